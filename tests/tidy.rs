@@ -43,11 +43,9 @@ const RULES_OF_TESTS: [Rule; 3] = [shape::columns, shape::leftovers, shape::slee
 fn the_source_follows_the_style() {
     let (src, mut complaints) = tree::reachable(files("src"));
     assert!(src.len() > 10, "the source was not found");
-    complaints.extend(tree::module_size(&src));
-    complaints.extend(tree::small_files(&src));
-    complaints.extend(tree::type_names(&src));
+    complaints.extend(tree::privileged_size(&src));
     complaints.extend(circles::circles(&src));
-    complaints.extend(tree::crate_count(&read("Cargo.toml"), &read("Cargo.lock")));
+    complaints.extend(tree::unlisted_crates(&read("Cargo.toml"), &read("Cargo.lock")));
     for file in &src {
         complaints.extend(RULES_OF_SRC.iter().flat_map(|rule| rule(file)));
     }

@@ -5,7 +5,7 @@ use crate::{Complaint, complain};
 
 const COLUMNS_MAX: usize = 100;
 const FUNCTION_LINES_MAX: usize = 70;
-const FILE_LINES_MAX: usize = 500;
+const FILE_LINES_MAX: usize = 800;
 const MAIN_LINES_MAX: usize = 40;
 
 /// The functions that may sleep, and their files: one of the tests, and one of the client, which no

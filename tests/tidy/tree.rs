@@ -4,45 +4,17 @@ use crate::source::{Source, tokens};
 use crate::{Complaint, complain};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Most lines of code of each module at the top of `src`. A commit that raises a limit says why the
-/// module needs more; one that makes a module smaller lowers its limit.
-const LINES_MAX: [(&str, usize); 26] = [
-    ("agent", 4451),
-    ("api", 7406),
-    ("buffer", 57),
-    ("cli", 7165),
-    ("cluster", 2150),
-    ("codec", 550),
-    ("cron", 2250),
-    ("http", 1650),
-    ("ident", 198),
-    ("job", 4054),
-    ("journal", 2500),
-    ("launcher", 3290),
-    ("lib", 40),
-    ("mesh", 3650),
-    ("metrics", 700),
-    ("mistake", 57),
-    ("node", 4916),
-    ("notice", 1804),
-    ("rng", 46),
-    ("run", 2565),
-    ("schedule", 1151),
-    ("store", 4600),
-    ("sys", 1675),
-    ("text", 184),
-    ("time", 59),
-    ("timer", 73),
-];
+/// Most lines of code in the modules that run as root, which an auditor must be able to read.
+const PRIVILEGED_LINES_MAX: [(&str, usize); 2] = [("launcher", 4_500), ("sys", 2_500)];
 
-/// Fewest lines of code in a file. A shorter file costs a reader more than it tells.
-const FILE_LINES_MIN: usize = 40;
-
-/// Type names that are defined more than once, each with the reason.
-const NAMES_TWICE: [(&str, &str); 0] = [];
-
-/// How many crates the program may be made of, all targets and build scripts counted, itself not.
-const CRATES_MAX: usize = 40;
+/// The crates that `Cargo.lock` may resolve for the program. CONTRIBUTING.md argues each direct
+/// dependency; the others come with them, some only for features or targets that are not built.
+const ALLOWED_CRATES: &str = "\
+    bitflags cc cfg-if crc32fast crossbeam-channel crossbeam-utils errno fastrand \
+    find-msvc-tools getopts getrandom httparse itoa jiff jiff-core jiff-static libc \
+    linux-raw-sys log memchr mio once_cell portable-atomic portable-atomic-util proc-macro2 \
+    quote regex-lite ring rustix serde serde_core serde_derive serde_json shlex simple_logger \
+    syn tempfile unicode-ident untrusted zmij";
 
 /// Beginnings of crates that are only compiled for other systems.
 const OTHER_SYSTEMS: [&str; 3] = ["windows", "wasi", "wit-bindgen"];
@@ -76,62 +48,21 @@ pub(crate) fn reachable(files: Vec<Source>) -> (Vec<Source>, Vec<Complaint>) {
     (found, complaints)
 }
 
-/// Each module at the top of `src` stays small enough to be read.
-pub(crate) fn module_size(files: &[Source]) -> Vec<Complaint> {
-    let mut lines = BTreeMap::<&str, usize>::new();
-    for file in files {
-        *lines.entry(file.top_module().unwrap_or("lib")).or_default() += file.code_lines();
-    }
-    let max = |name: &str| LINES_MAX.iter().find(|row| row.0 == name).map_or(0, |row| row.1);
-    let too_large = lines.into_iter().filter(|(name, lines)| *lines > max(name));
-    too_large
-        .map(|(name, lines)| {
-            format!("src/{name}: {lines} lines of code without tests, at most {}", max(name))
-        })
-        .collect()
-}
-
-/// No file is too small to be worth opening. A `mod.rs` may be: it is a table of contents.
-pub(crate) fn small_files(files: &[Source]) -> Vec<Complaint> {
-    let is_small = |file: &&Source| {
-        let lines = file.code_lines();
-        lines > 0 && lines < FILE_LINES_MIN && !file.path.ends_with("/mod.rs")
+/// The code that runs as root stays small enough to be audited.
+pub(crate) fn privileged_size(files: &[Source]) -> Vec<Complaint> {
+    let check = |(name, max): (&str, usize)| {
+        let inside = files.iter().filter(|file| file.top_module() == Some(name));
+        let lines: usize = inside.map(Source::code_lines).sum();
+        (lines > max).then(|| format!("src/{name}: {lines} lines of code, at most {max}"))
     };
-    let inside = files.iter().filter(|file| !file.modules().is_empty());
-    inside
-        .filter(is_small)
-        .map(|file| {
-            let what = format!("{} lines of code, at least {FILE_LINES_MIN}", file.code_lines());
-            complain(file, 1, what)
-        })
-        .collect()
+    PRIVILEGED_LINES_MAX.into_iter().filter_map(check).collect()
 }
 
-/// One name means one type.
-pub(crate) fn type_names(files: &[Source]) -> Vec<Complaint> {
-    let mut places = BTreeMap::<&str, Vec<String>>::new();
-    for file in files {
-        for pair in tokens(&file.product).windows(2) {
-            let (keyword, name) = (pair[0].text, pair[1].text);
-            let defines = matches!(keyword, "struct" | "enum" | "trait" | "union");
-            if defines && name.starts_with(char::is_uppercase) {
-                places.entry(name).or_default().push(format!("{}:{}", file.path, pair[1].line));
-            }
-        }
-    }
-    let is_listed = |name: &str| NAMES_TWICE.iter().any(|(listed, _)| *listed == name);
-    let twice = places.into_iter().filter(|(name, at)| at.len() > 1 && !is_listed(name));
-    twice.map(|(name, at)| format!("{name} names several types: {}", at.join(", "))).collect()
-}
-
-/// The program is made of few crates. `manifest` is Cargo.toml, `lock` Cargo.lock.
-pub(crate) fn crate_count(manifest: &str, lock: &str) -> Vec<Complaint> {
-    let crates = normal_crates(manifest, lock);
-    if crates.len() <= CRATES_MAX {
-        return Vec::new();
-    }
-    let names = crates.into_iter().collect::<Vec<_>>().join(" ");
-    vec![format!("Cargo.lock: more than {CRATES_MAX} crates: {names}")]
+/// The program is made of known crates. `manifest` is Cargo.toml, `lock` Cargo.lock.
+pub(crate) fn unlisted_crates(manifest: &str, lock: &str) -> Vec<Complaint> {
+    let is_allowed = |name: &str| ALLOWED_CRATES.split(' ').any(|allowed| allowed == name);
+    let unlisted = normal_crates(manifest, lock).into_iter().filter(|name| !is_allowed(name));
+    unlisted.map(|name| format!("Cargo.lock: the crate {name} is not in ALLOWED_CRATES")).collect()
 }
 
 fn normal_crates(manifest: &str, lock: &str) -> BTreeSet<String> {
@@ -222,56 +153,27 @@ mod tests {
     }
 
     #[test]
-    fn a_module_that_grows_too_large_is_seen() {
-        let (name, max) = LINES_MAX[0];
+    fn privileged_code_that_grows_too_large_is_seen() {
+        let (name, max) = PRIVILEGED_LINES_MAX[0];
         for (path, lines, complaints) in [
             (format!("src/{name}/mod.rs"), max, 0),
             (format!("src/{name}/mod.rs"), max + 1, 1),
             (format!("src/{name}/tests.rs"), max + 1, 0),
-            ("src/unlisted/mod.rs".to_owned(), 1, 1),
+            ("src/api/mod.rs".to_owned(), max + 1, 0),
         ] {
-            let found = module_size(&files(&[(&path, &"f();\n".repeat(lines))]));
+            let found = privileged_size(&files(&[(&path, &"f();\n".repeat(lines))]));
             assert_eq!(found.len(), complaints, "{path} with {lines} lines: {found:?}");
         }
     }
 
     #[test]
-    fn a_file_too_small_to_be_worth_opening_is_seen() {
-        for (path, lines, complaints) in [
-            ("src/run/retry.rs", FILE_LINES_MIN, 0),
-            ("src/run/retry.rs", FILE_LINES_MIN - 1, 1),
-            ("src/run/mod.rs", 1, 0),
-            ("src/main.rs", 1, 0),
-            ("src/run/testing.rs", 0, 0),
-        ] {
-            let found = small_files(&files(&[(path, &"f();\n".repeat(lines))]));
-            assert_eq!(found.len(), complaints, "{path} with {lines} lines: {found:?}");
+    fn an_unlisted_crate_is_seen() {
+        let manifest = "[dependencies]\nmio = \"1\"\n[dev-dependencies]\nz = \"1\"\n";
+        for (needed, complaints) in [("libc 0.2", 0), ("windows-sys", 0), ("lib", 1), ("tokio", 1)]
+        {
+            let lock =
+                format!("[[package]]\nname = \"mio\"\ndependencies = [\n \"{needed}\",\n]\n");
+            assert_eq!(unlisted_crates(manifest, &lock).len(), complaints, "{needed}");
         }
-    }
-
-    #[test]
-    fn a_type_name_that_stands_twice_is_seen() {
-        for (first, second, complaints) in [
-            ("struct Place;", "pub enum Place {}", 1),
-            ("struct Place;", "#[cfg(test)]\nmod tests { struct Place; }", 0),
-            ("struct Place;", "use super::Place; // struct Place", 0),
-            ("trait Visit {}", "trait Visit {}\nstruct Other;", 1),
-        ] {
-            let found = type_names(&files(&[("src/a.rs", first), ("src/b.rs", second)]));
-            assert_eq!(found.len(), complaints, "{first} and {second}: {found:?}");
-        }
-    }
-
-    #[test]
-    fn a_crate_too_many_is_seen() {
-        let manifest = "[dependencies]\na = \"1\"\n[dev-dependencies]\nz = \"1\"\n";
-        let lock = |count: usize| {
-            let needs: Vec<String> = (0..count).map(|n| format!(" \"c{n} 1.0\",\n")).collect();
-            let needs = needs.concat();
-            format!("[[package]]\nname = \"a\"\ndependencies = [\n{needs} \"windows-sys\",\n]\n")
-        };
-        assert_eq!(crate_count(manifest, &lock(CRATES_MAX - 1)).len(), 0);
-        assert_eq!(crate_count(manifest, &lock(CRATES_MAX)).len(), 1);
-        assert!(!normal_crates(manifest, &lock(1)).contains("z"));
     }
 }

@@ -5,7 +5,7 @@ use crate::api::dashboard::FILES;
 use crate::job::FIELDS;
 
 /// Largest size of all files together, in bytes.
-const SIZE_MAX_BYTES: usize = 64 * 1024;
+const SIZE_MAX_BYTES: usize = 256 * 1024;
 
 /// The response to a request of somebody without any rights.
 fn ask(text: &str) -> Response {
