@@ -283,10 +283,7 @@ fn check_characters(
             "has {shown} at column {column}; {letters}, digits, '_', '.' and '-' are allowed"
         ));
     }
-    match name.starts_with(['.', '-']) {
-        true => Err("must not start with '.' or '-'".into()),
-        false => Ok(()),
-    }
+    if name.starts_with(['.', '-']) { Err("must not start with '.' or '-'".into()) } else { Ok(()) }
 }
 
 #[cfg(test)]

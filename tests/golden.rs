@@ -80,9 +80,12 @@ fn check(name: &str, got: &str) {
 
 /// `text` without the digest in the tag of a job, which also covers keys that are new since then.
 fn without_digest(text: &str) -> String {
-    let cut = |line: &str| match line.starts_with("etag: ") {
-        true => format!("{}\n", line.split('-').next().unwrap_or_default()),
-        false => format!("{line}\n"),
+    let cut = |line: &str| {
+        if line.starts_with("etag: ") {
+            format!("{}\n", line.split('-').next().unwrap_or_default())
+        } else {
+            format!("{line}\n")
+        }
     };
     text.lines().map(cut).collect()
 }

@@ -167,10 +167,8 @@ impl Conn {
         if awaits_room == self.awaits_room || self.http.is_done() {
             return;
         }
-        let interest = match awaits_room {
-            true => Interest::READABLE | Interest::WRITABLE,
-            false => Interest::READABLE,
-        };
+        let interest =
+            if awaits_room { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
         self.awaits_room = awaits_room;
         if registry.reregister(&mut self.accepted.socket, token, interest).is_err() {
             self.http.abort();

@@ -57,9 +57,8 @@ impl NodeToJoin {
     /// Asks `service` for the addresses of the name, and logs when it begins or ceases to fail.
     fn look_up(&mut self, service: &dyn Fn(&str, u16) -> io::Result<Vec<SocketAddr>>) {
         let NodeAddress::Name(name, port) = &self.node else { return };
-        let found = service(name, *port).and_then(|found| match found.is_empty() {
-            true => Err(io::Error::other("it has no address")),
-            false => Ok(found),
+        let found = service(name, *port).and_then(|found| {
+            if found.is_empty() { Err(io::Error::other("it has no address")) } else { Ok(found) }
         });
         match found {
             Ok(found) => {

@@ -138,9 +138,12 @@ impl Listener {
                 let (stream, _) = listener.accept()?;
                 let uid = unix_socket::peer_uid(&stream).ok();
                 let groups = || unix_socket::peer_groups(&stream).unwrap_or_default();
-                let role = uid.and_then(|uid| match is_admin(uid) {
-                    true => Some(Role::Admin),
-                    false => guests.role_at_socket(uid, groups),
+                let role = uid.and_then(|uid| {
+                    if is_admin(uid) {
+                        Some(Role::Admin)
+                    } else {
+                        guests.role_at_socket(uid, groups)
+                    }
                 });
                 let who = uid.map_or_else(|| "unknown".to_owned(), |uid| format!("uid {uid}"));
                 let caller = Caller { role, who, origin: CallerOrigin::UnixSocket };

@@ -362,12 +362,11 @@ mod tests {
         let mut disk = FileStorage::open(dir.try_clone().unwrap()).unwrap();
         for bytes in [1, 1 << 20, (1 << 20) + 4_097] {
             for by_writing in [false, true] {
-                match by_writing {
-                    false => disk.reserve("kept", bytes).unwrap(),
-                    true => {
-                        let file = dir.file("kept", Access::CreateNew).unwrap();
-                        write_out(&file, bytes).unwrap();
-                    }
+                if !by_writing {
+                    disk.reserve("kept", bytes).unwrap()
+                } else {
+                    let file = dir.file("kept", Access::CreateNew).unwrap();
+                    write_out(&file, bytes).unwrap();
                 }
                 let made = dir.metadata("kept").unwrap().unwrap();
                 assert!(made.length == bytes && made.taken_bytes >= bytes, "{made:?}");

@@ -42,9 +42,10 @@ pub fn system_zone(zones: &FileZones) -> Result<String, String> {
 impl SystemFiles<'_> {
     /// What to do if the system names a zone that can't be used.
     fn remedy(&self) -> &'static str {
-        match fs::read_dir(self.zones.dir()).is_ok_and(|mut dir| dir.next().is_some()) {
-            true => "set the option timezone to the name of a zone, such as Europe/Paris or UTC",
-            false => "install tzdata, or set the option timezone to UTC",
+        if fs::read_dir(self.zones.dir()).is_ok_and(|mut dir| dir.next().is_some()) {
+            "set the option timezone to the name of a zone, such as Europe/Paris or UTC"
+        } else {
+            "install tzdata, or set the option timezone to UTC"
         }
     }
 

@@ -136,9 +136,10 @@ pub(super) fn claim_by_hand(view: &ApiView<'_>, job: &Job, force: bool) -> Resul
         return Err(NotRun { status: 503, code: "unreachable", sentence });
     }
     if targets.is_empty() {
-        let sentence = match why.is_empty() {
-            true => "no registered node may run this job: see its tags and run_on".into(),
-            false => format!("no node can run this job: {why}"),
+        let sentence = if why.is_empty() {
+            "no registered node may run this job: see its tags and run_on".into()
+        } else {
+            format!("no node can run this job: {why}")
         };
         return Err(conflict("no_node", sentence));
     }

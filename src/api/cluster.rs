@@ -149,10 +149,7 @@ pub(super) fn next_leader(view: &ApiView<'_>, to: Option<NodeId>) -> Response {
 
 pub(super) fn is_leader(call: &Call<'_>) -> Handled {
     let leads = call.view.leader.is_some_and(|(id, _)| id == call.view.me);
-    let (status, words) = match leads {
-        true => (200, "I am a leader"),
-        false => (404, "I am a follower"),
-    };
+    let (status, words) = if leads { (200, "I am a leader") } else { (404, "I am a follower") };
     Ok(Answer::Now(call.json(status, Value::from(words).to_string().into_bytes())))
 }
 
@@ -180,9 +177,10 @@ json_object! {
 /// such as job names and paths.
 pub(super) fn ready(call: &Call<'_>) -> Handled {
     let body = Readiness(call.view).to_json();
-    Ok(Answer::Now(match call.view.not_ready.is_empty() {
-        true => call.json(200, body),
-        false => call.json(503, body).header("Retry-After", "1"),
+    Ok(Answer::Now(if call.view.not_ready.is_empty() {
+        call.json(200, body)
+    } else {
+        call.json(503, body).header("Retry-After", "1")
     }))
 }
 

@@ -66,9 +66,10 @@ pub fn dashboard_page(request: &Request) -> Option<Response> {
 
 fn file_response(request: &Request, name: &str, text: &str) -> Response {
     let tag = format!("\"{:016x}\"", stable_hash(text.as_bytes()));
-    let mut response = match is_known(&request.headers, &tag) {
-        true => Response::new(304, Body::Empty),
-        false => Response::new(200, Body::Bytes(text.as_bytes().to_vec())),
+    let mut response = if is_known(&request.headers, &tag) {
+        Response::new(304, Body::Empty)
+    } else {
+        Response::new(200, Body::Bytes(text.as_bytes().to_vec()))
     };
     for (name, value) in FIELDS {
         response = response.header(name, value);

@@ -163,10 +163,8 @@ pub fn forwarded(peer: Caller, request: Request) -> (Caller, Request) {
         }
     }
     let request = Request { headers, host: None, version_10: false, ..request };
-    let path = match is_limited(&request) {
-        true => LIMITED_PATH.to_owned() + &request.path,
-        false => request.path,
-    };
+    let path =
+        if is_limited(&request) { LIMITED_PATH.to_owned() + &request.path } else { request.path };
     let request = Request { path, ..request };
     (Caller { origin: CallerOrigin::Forwarded, ..peer }, request)
 }

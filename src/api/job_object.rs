@@ -102,10 +102,11 @@ fn schedule_words(view: &ApiView<'_>, job: &Job) -> Option<String> {
 pub(super) fn location(name: &str) -> String {
     let mut path = String::from("/v1/jobs/");
     for byte in name.bytes() {
-        match byte.is_ascii() {
-            true => path.push(char::from(byte)),
-            // Writing to a text can't fail.
-            false => drop(write!(path, "%{byte:02X}")),
+        if byte.is_ascii() {
+            path.push(char::from(byte));
+        } else {
+            // Writing to a string can't fail.
+            let _ = write!(path, "%{byte:02X}");
         }
     }
     path

@@ -320,9 +320,12 @@ fn check_parent(view: &ApiView<'_>, spec: &Spec) -> Result<(), Response> {
         let sentence = format!("ephemeral: the job is the parent_job of {children}; use false");
         return Err(Response::error(409, "has_dependents", &sentence));
     }
-    let parent_of = |of: &str| match of == name {
-        true => Some(parent),
-        false => view.state.job_named(of).map(|job| &*job.timing.parent),
+    let parent_of = |of: &str| {
+        if of == name {
+            Some(parent)
+        } else {
+            view.state.job_named(of).map(|job| &*job.timing.parent)
+        }
     };
     check_chain(name, &parent_of, &mut BTreeSet::new()).map_err(|error| {
         invalid(match error {

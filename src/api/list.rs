@@ -76,9 +76,10 @@ impl Page {
 /// The values of `_start` and `_end`.
 fn range(call: &Call<'_>) -> Result<(usize, Option<usize>), Response> {
     let (start, end) = (call.number(&START)?.unwrap_or(0), call.number(&END)?);
-    match end.is_some_and(|end| end < start) {
-        true => Err(bad_query("_end must not be less than _start")),
-        false => Ok((start, end)),
+    if end.is_some_and(|end| end < start) {
+        Err(bad_query("_end must not be less than _start"))
+    } else {
+        Ok((start, end))
     }
 }
 

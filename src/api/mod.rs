@@ -383,9 +383,10 @@ fn answer(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Handled {
         return Err(unavailable(STARTING, sentence));
     }
     let is_dry = found.route.changes && guard::is_dry_run(request);
-    let key = match found.route.changes && !is_dry {
-        true => keys::key_of(request, &found.object(), found.route.is_streamed)?,
-        false => None,
+    let key = if found.route.changes && !is_dry {
+        keys::key_of(request, &found.object(), found.route.is_streamed)?
+    } else {
+        None
     };
     let call = Call::new(view, peer, request, (&found.route.query, &found.segments));
     if let Some(wait) = by_hand::wait(&call)?.filter(|_| !is_dry) {

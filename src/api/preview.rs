@@ -21,10 +21,8 @@ pub(super) fn of_job(call: &Call<'_>) -> Handled {
     let spec = stored_spec(job)?;
     let count = preview_count(call)?;
     if !spec.parent_job.is_empty() {
-        let body = match call.has(&EXPLAIN) {
-            true => SchedulePreview::default().to_json(),
-            false => b"[]".to_vec(),
-        };
+        let body =
+            if call.has(&EXPLAIN) { SchedulePreview::default().to_json() } else { b"[]".to_vec() };
         return Ok(Answer::Now(call.json(200, body)));
     }
     let zone = spec_zone(call.view, &spec)?;
@@ -81,9 +79,10 @@ pub(super) fn of_schedule(call: &Call<'_>) -> Handled {
     let name = call.text(&NAME).unwrap_or("");
     let place = JobTraits { zone: &zone, name, anchor: now };
     let times = due_times(&expression.schedule, &place, now, count, None);
-    match call.has(&EXPLAIN) {
-        true => explained(call, &expression, &zone, name, &times),
-        false => Ok(Answer::Now(call.json(200, shown_times(&times, &zone).to_json()))),
+    if call.has(&EXPLAIN) {
+        explained(call, &expression, &zone, name, &times)
+    } else {
+        Ok(Answer::Now(call.json(200, shown_times(&times, &zone).to_json())))
     }
 }
 

@@ -153,9 +153,10 @@ impl Restore {
     /// # Errors
     /// 409 if a dry run has too much to say.
     pub fn needs(&mut self, view: &ApiView<'_>, part: &RestorePart) -> Result<bool, Response> {
-        let about_request = match self.plan.is_dry {
-            true => self.warnings.remove(&part.put.name).unwrap_or_default(),
-            false => Vec::new(),
+        let about_request = if self.plan.is_dry {
+            self.warnings.remove(&part.put.name).unwrap_or_default()
+        } else {
+            Vec::new()
         };
         let needs = self.plan.take(view, part, about_request)?;
         self.staged += usize::from(needs);
@@ -309,9 +310,10 @@ impl Restore {
         let is_there = parent.is_empty()
             || self.names.get(parent) == Some(&true)
             || (!self.replace && view.state.job_named(parent).is_some());
-        match is_there {
-            true => self.ready.push(part),
-            false => self.waiting.entry(parent.clone()).or_default().push(part),
+        if is_there {
+            self.ready.push(part)
+        } else {
+            self.waiting.entry(parent.clone()).or_default().push(part)
         }
     }
 
@@ -334,9 +336,10 @@ impl Restore {
             entry.remove();
             return Ok(true);
         };
-        let why = match self.names.contains_key(&parent) {
-            true => format!("\"{parent}\" can't be restored, or both would run after each other"),
-            false => format!("there would be no job named \"{parent}\""),
+        let why = if self.names.contains_key(&parent) {
+            format!("\"{parent}\" can't be restored, or both would run after each other")
+        } else {
+            format!("there would be no job named \"{parent}\"")
         };
         self.names.remove(&part.put.name);
         self.refuse(Some(part.put.name), format!("parent_job: {why}"))?;

@@ -125,9 +125,12 @@ impl RunQuery {
 /// 400 for an unknown state.
 pub(super) fn states(call: &Call<'_>) -> Result<Vec<&'static str>, Response> {
     let given = call.words(&STATE)?;
-    let is_wanted = |state: &&str| match given.is_empty() {
-        true => !["skipped", "missed"].contains(state),
-        false => given.contains(state) || given.contains(&"all"),
+    let is_wanted = |state: &&str| {
+        if given.is_empty() {
+            !["skipped", "missed"].contains(state)
+        } else {
+            given.contains(state) || given.contains(&"all")
+        }
     };
     Ok(STATES.into_iter().filter(is_wanted).collect())
 }

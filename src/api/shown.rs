@@ -270,10 +270,7 @@ fn kill_at(view: &ApiView<'_>, job: &Job, execution: &Execution) -> Option<Wall>
         return None;
     }
     // The answer to the request is made before the state changes.
-    let killed = match view.state.is_to_end(run) {
-        true => view.state.killed_at(run)?,
-        false => view.now.wall,
-    };
+    let killed = if view.state.is_to_end(run) { view.state.killed_at(run)? } else { view.now.wall };
     let spec = claimed_spec(view.state.fire(job.id, run.group)?)?;
     Some(killed + spec.kill_grace)
 }

@@ -87,12 +87,11 @@ impl SortedJobs {
     pub(super) fn ids(&self, descending: bool) -> Box<dyn Iterator<Item = JobId> + '_> {
         let last = (Rank::first(Rank::LAST), JobId(0));
         let id = |(_, id): &(Rank, JobId)| *id;
-        match descending {
-            false => Box::new(self.order.iter().map(id)),
-            true => {
-                let others = self.order.range(..&last).rev();
-                Box::new(others.chain(self.order.range(&last..)).map(id))
-            }
+        if !descending {
+            Box::new(self.order.iter().map(id))
+        } else {
+            let others = self.order.range(..&last).rev();
+            Box::new(others.chain(self.order.range(&last..)).map(id))
         }
     }
 

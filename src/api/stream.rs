@@ -287,9 +287,10 @@ impl ResponseStream {
         let mut progress = StreamProgress::More;
         while piece.len() - start < PIECE_BYTES && progress == StreamProgress::More {
             let wanted = self.wanted(view);
-            progress = match wanted.is_empty() {
-                true => self.next(view, &has_node, &mut piece),
-                false => StreamProgress::Wants(wanted),
+            progress = if wanted.is_empty() {
+                self.next(view, &has_node, &mut piece)
+            } else {
+                StreamProgress::Wants(wanted)
             };
         }
         match &mut self.pretty {

@@ -49,9 +49,10 @@ pub(super) fn stream_if_changed(
 /// Adds the tag `print` to the response with a list, or returns 304 if the client already has it.
 fn with_tag(call: &Call<'_>, response: Response, print: u64) -> Response {
     let tag = format!("\"{print:016x}\"");
-    match is_known(call.headers(), &tag) {
-        true => Response::new(304, Body::Empty).header("ETag", tag),
-        false => response.header("ETag", tag),
+    if is_known(call.headers(), &tag) {
+        Response::new(304, Body::Empty).header("ETag", tag)
+    } else {
+        response.header("ETag", tag)
     }
 }
 

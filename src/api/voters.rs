@@ -52,10 +52,7 @@ pub(super) fn replace(call: &Call<'_>) -> Handled {
 /// Transfers leadership to the voter in `to`, or by default to the voter with the most complete
 /// journal. Nothing changes if `to` is already the leader.
 pub(super) fn transfer(call: &Call<'_>) -> Handled {
-    let mut body = match call.body().is_empty() {
-        true => Map::new(),
-        false => body(call)?,
-    };
+    let mut body = if call.body().is_empty() { Map::new() } else { body(call)? };
     let to = name(&mut body, TO)?;
     let to = to.map(|to| server(call.view, &to).map(|member| member.id)).transpose()?;
     if to == Some(call.view.me) {

@@ -306,13 +306,12 @@ impl WhyQuestion<'_> {
         let nearest: Vec<String> =
             before.into_iter().chain(after).map(|at| self.show(at)).collect();
         let clock = moment::is_skipped(&schedule, &traits, self.from);
-        let clock = match clock {
-            true => " The clocks were changed around that time, which moved it.",
-            false => "",
-        };
-        let text = match nearest.is_empty() {
-            true => format!("It was not due then, nor at any other time.{clock}"),
-            false => format!("It was not due then. Nearest: {}.{clock}", nearest.join(" and ")),
+        let clock =
+            if clock { " The clocks were changed around that time, which moved it." } else { "" };
+        let text = if nearest.is_empty() {
+            format!("It was not due then, nor at any other time.{clock}")
+        } else {
+            format!("It was not due then. Nearest: {}.{clock}", nearest.join(" and "))
         };
         Some(Explained::new("not_due", text))
     }
@@ -327,9 +326,10 @@ impl WhyQuestion<'_> {
             return None;
         }
         let codes = &self.view.not_ready;
-        let why = match codes.is_empty() {
-            true => "the leader has not decided it yet".to_owned(),
-            false => format!("the cluster is not ready: {}", codes.join(", ")),
+        let why = if codes.is_empty() {
+            "the leader has not decided it yet".to_owned()
+        } else {
+            format!("the cluster is not ready: {}", codes.join(", "))
         };
         Some(Explained::new("waiting", format!("It is due, and {why}.")))
     }

@@ -29,10 +29,7 @@ pub(super) fn lock(path: &Path, dir: &Dir) -> Result<File, String> {
         ));
     }
     let lock = dir.file(LOCK, Access::Create).map_err(failed)?;
-    match file::lock_exclusive(&lock).map_err(failed)? {
-        true => Ok(lock),
-        false => Err(IN_USE.to_owned()),
-    }
+    if file::lock_exclusive(&lock).map_err(failed)? { Ok(lock) } else { Err(IN_USE.to_owned()) }
 }
 
 /// The refusal while an agent uses the directory.

@@ -88,9 +88,10 @@ fn to_send(data: &str) -> Result<RequestBody, String> {
     }
     let opened = File::open(path).and_then(|file| Ok((file.metadata()?, file)));
     let (found, file) = opened.map_err(|error| format!("{}: {error}", quoted(path)))?;
-    match found.is_file() {
-        true => Ok(RequestBody::Sized(Box::new(file), found.len())),
-        false => Ok(RequestBody::Stream(Box::new(file))),
+    if found.is_file() {
+        Ok(RequestBody::Sized(Box::new(file), found.len()))
+    } else {
+        Ok(RequestBody::Stream(Box::new(file)))
     }
 }
 

@@ -295,12 +295,13 @@ fn is_list(text: &str) -> bool {
 
 fn read_token(text: &str, path: &Path) -> Result<String, String> {
     let token = text.trim();
-    match !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        true => Ok(token.to_owned()),
-        false => Err(format!(
+    if !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        Ok(token.to_owned())
+    } else {
+        Err(format!(
             "{}: must contain only a token, as bellwether keygen token prints it",
             escape_control(&path.to_string_lossy())
-        )),
+        ))
     }
 }
 

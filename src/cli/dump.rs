@@ -43,10 +43,7 @@ pub(super) fn run(
 ) -> Result<ExitCode, String> {
     let mut printer = Printer::new(choice, out);
     let wrong = look_again(&open(path)?, |storage| {
-        let wrong = match choice.runs {
-            true => printer.runs(storage)?,
-            false => printer.journal(storage)?,
-        };
+        let wrong = if choice.runs { printer.runs(storage)? } else { printer.journal(storage)? };
         let is_final = wrong.is_none();
         Ok((wrong, is_final))
     })?;

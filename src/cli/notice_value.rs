@@ -42,10 +42,7 @@ impl NoticeValue {
             // The value may be a secret.
             Self::Header => http::header(text).ok_or("must be like \"Name: value\"".into()),
         }?;
-        match read.is_empty() {
-            true => Err("must not be empty".into()),
-            false => Ok(read),
-        }
+        if read.is_empty() { Err("must not be empty".into()) } else { Ok(read) }
     }
 
     /// A value for the example of a configuration file.

@@ -54,9 +54,12 @@ impl Findings {
         }
         let url = text("notify-url");
         let url = url.trim_end_matches('/');
-        let heartbeat = values.text("heartbeat").map(|heartbeat| match is_url(&heartbeat) {
-            true => Heartbeat::Url(heartbeat),
-            false => Heartbeat::Command(heartbeat),
+        let heartbeat = values.text("heartbeat").map(|heartbeat| {
+            if is_url(&heartbeat) {
+                Heartbeat::Url(heartbeat)
+            } else {
+                Heartbeat::Command(heartbeat)
+            }
         });
         NoticeSettings {
             rules,
@@ -114,8 +117,5 @@ fn format(values: &Values, [url, template, headers]: [&str; 3]) -> Option<Webhoo
 /// `path` with the folder in which sendmail is.
 fn with_sbin(path: String) -> String {
     const SBIN: &str = "/usr/sbin";
-    match path.split(':').any(|folder| folder == SBIN) {
-        true => path,
-        false => format!("{path}:{SBIN}"),
-    }
+    if path.split(':').any(|folder| folder == SBIN) { path } else { format!("{path}:{SBIN}") }
 }

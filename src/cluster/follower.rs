@@ -156,11 +156,12 @@ fn millis(at: Mono) -> i64 {
 /// a time.
 fn resume_at(prev: Index, found: EntryId, first: Index, log: &LogShape) -> Index {
     let common = log.last_up_to(found.epoch);
-    let below = match common.epoch == found.epoch {
+    let below = if common.epoch == found.epoch {
         // Both have records of that epoch. They are the same, as far as both journals go.
-        true => common.index.min(found.index),
+        common.index.min(found.index)
+    } else {
         // Only the follower has records of that epoch. It must remove all of them.
-        false => Index(first.0.saturating_sub(1)),
+        Index(first.0.saturating_sub(1))
     };
     Index(below.0.min(prev.0.saturating_sub(1)) + 1)
 }

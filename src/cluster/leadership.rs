@@ -126,9 +126,12 @@ impl Leadership {
         voters: &Voters,
         out: &mut VecDeque<ConsensusAction>,
     ) {
-        let answered = |node| match node == me {
-            true => Index(self.round),
-            false => Index(self.followers.get(&node).map_or(0, |peer| peer.round)),
+        let answered = |node| {
+            if node == me {
+                Index(self.round)
+            } else {
+                Index(self.followers.get(&node).map_or(0, |peer| peer.round))
+            }
         };
         let round = voters.durable_on_majority(answered).0;
         while let Some(&(_, at)) = self.unanswered.front().filter(|(begun, _)| *begun <= round) {

@@ -254,14 +254,14 @@ impl Replication {
     /// Commits the records that a majority has. Returns false if there are no new ones.
     pub(super) fn commit(&mut self, voters: &Voters) -> bool {
         let Some(leadership) = &self.leadership else { return false };
-        let own = match own_copy_waits_for_disk() {
-            true => self.durable,
-            false => self.shape.last().index,
-        };
+        let own = if own_copy_waits_for_disk() { self.durable } else { self.shape.last().index };
         let follower = |node| leadership.followers.get(&node);
-        let reached = |node| match node == self.me {
-            true => own,
-            false => follower(node).map(|peer| peer.matched).unwrap_or_default(),
+        let reached = |node| {
+            if node == self.me {
+                own
+            } else {
+                follower(node).map(|peer| peer.matched).unwrap_or_default()
+            }
         };
         let is_recent = |peer: &Follower| peer.round + 2 > leadership.round;
         let seems_alive = |node| node == self.me || follower(node).is_some_and(is_recent);

@@ -129,9 +129,10 @@ pub(super) fn encode_head(
 fn push_field(out: &mut Vec<u8>, name: &str, value: &str) {
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b": ");
-    match value.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
-        true => out.extend_from_slice(value.as_bytes()),
-        false => out.extend_from_slice(value.replace(char::is_control, " ").as_bytes()),
+    if value.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        out.extend_from_slice(value.as_bytes())
+    } else {
+        out.extend_from_slice(value.replace(char::is_control, " ").as_bytes())
     }
     out.extend_from_slice(b"\r\n");
 }

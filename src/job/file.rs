@@ -72,9 +72,10 @@ const NO_NAME: &str = "a job begins with its name, as in [backup]";
 /// Reads at most `jobs_max` jobs, and adds what is wrong to `mistakes`.
 fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileMistake>) -> Vec<FileJob> {
     let mut jobs = Vec::<FileJob>::new();
-    let content = match bytes.len() <= FILE_MAX_BYTES {
-        true => text::utf8(bytes),
-        false => Err((0, format!("the file is larger than {FILE_MAX_BYTES} bytes"))),
+    let content = if bytes.len() <= FILE_MAX_BYTES {
+        text::utf8(bytes)
+    } else {
+        Err((0, format!("the file is larger than {FILE_MAX_BYTES} bytes")))
     };
     let content = match content {
         Ok(content) => content,
@@ -85,9 +86,8 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileMistake>) -> Vec<F
     };
     // A file from Windows has its own line ends; other files may have a CR in a value.
     let has_crs = content.lines().count() == content.matches("\r\n").count();
-    let mut lines = content.split('\n').zip(1..).map(|(line, number)| match has_crs {
-        true => (line.strip_suffix('\r').unwrap_or(line), number),
-        false => (line, number),
+    let mut lines = content.split('\n').zip(1..).map(|(line, number)| {
+        if has_crs { (line.strip_suffix('\r').unwrap_or(line), number) } else { (line, number) }
     });
     while let Some((line, number)) = lines.next().filter(|_| mistakes.len() < MISTAKES_MAX) {
         let trimmed = line.trim();
@@ -150,12 +150,11 @@ fn split(line: &str) -> Result<(&str, EntryValue<'_>), String> {
     let equals = line.find('=').unwrap_or(line.len());
     if let Some((key, end)) = line.split_once("<<").filter(|(key, _)| key.len() < equals) {
         let (key, end) = (key.trim(), end.trim());
-        return match end.is_empty() || end.contains(char::is_whitespace) {
-            true => {
-                let key = shown_name(key);
-                Err(format!("{key}: after << comes one word, which ends the value"))
-            }
-            false => Ok((key, EntryValue::Until(end))),
+        return if end.is_empty() || end.contains(char::is_whitespace) {
+            let key = shown_name(key);
+            Err(format!("{key}: after << comes one word, which ends the value"))
+        } else {
+            Ok((key, EntryValue::Until(end)))
         };
     }
     match line.split_once('=') {

@@ -155,9 +155,10 @@ impl NoticeRule {
         }
         let names_nobody =
             [&rule.mail, &rule.command, &rule.webhook].iter().all(|to| to.is_empty());
-        match names_nobody && !rule.on.is_empty() {
-            true => Err(": names nobody; give mail, command or webhook".into()),
-            false => Ok(rule),
+        if names_nobody && !rule.on.is_empty() {
+            Err(": names nobody; give mail, command or webhook".into())
+        } else {
+            Ok(rule)
         }
     }
 
@@ -231,12 +232,13 @@ pub fn url(text: &str) -> Result<String, String> {
     check_text(text, RECIPIENT_MAX_BYTES)?;
     let scheme = text.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
     let is_http = matches!(scheme.as_deref(), Some("http" | "https"));
-    match text.is_empty()
+    if text.is_empty()
         || text == MASK
         || is_http && !text.contains(|c: char| c.is_control() || c == ' ')
     {
-        true => Ok(text.to_owned()),
-        false => Err(format!("{} is no URL for HTTP", quoted(text))),
+        Ok(text.to_owned())
+    } else {
+        Err(format!("{} is no URL for HTTP", quoted(text)))
     }
 }
 

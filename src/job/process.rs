@@ -188,9 +188,10 @@ impl FieldType for ProcessLimits {
             let size = value.as_str().and_then(parse_size).filter(|_| key == MEMORY);
             number.read(&size.map_or_else(|| value.clone(), Value::from), range).map_err(|_| {
                 let (value, bounds) = (shown(value), u64::describe(range));
-                match key == MEMORY {
-                    true => refused(format!("must be a size of 1MiB to 1PiB, not {value}")),
-                    false => refused(format!("must be {bounds}, not {value}")),
+                if key == MEMORY {
+                    refused(format!("must be a size of 1MiB to 1PiB, not {value}"))
+                } else {
+                    refused(format!("must be {bounds}, not {value}"))
                 }
             })?;
             *place(self) = Some(number);

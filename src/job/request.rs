@@ -416,9 +416,10 @@ fn check_parent(spec: &Spec) -> Result<(), String> {
         return Ok(());
     }
     check_job_name(&spec.parent_job).map_err(|why| format!("parent_job: {why}"))?;
-    match spec.parent_job == spec.name {
-        true => Err("parent_job: a job can't run after itself; name another".into()),
-        false => Ok(()),
+    if spec.parent_job == spec.name {
+        Err("parent_job: a job can't run after itself; name another".into())
+    } else {
+        Ok(())
     }
 }
 

@@ -97,9 +97,10 @@ impl FileHeader {
             let what = "the index in its header is out of range";
             return Err(Damage { file: file.to_owned(), offset: 0, what }.into());
         }
-        match owner.is_none_or(|owner| owner == header.owner) {
-            true => Ok(header),
-            false => Err(OpenError::Foreign { file: file.to_owned() }),
+        if owner.is_none_or(|owner| owner == header.owner) {
+            Ok(header)
+        } else {
+            Err(OpenError::Foreign { file: file.to_owned() })
         }
     }
 }

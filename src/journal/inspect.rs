@@ -241,9 +241,10 @@ impl<'s> Inspection<'s> {
             }
             Ok(())
         })?;
-        match is_last && log.end.index < needed.index {
-            true => Err(self.mismatch(&file, log.length)),
-            false => Ok(()),
+        if is_last && log.end.index < needed.index {
+            Err(self.mismatch(&file, log.length))
+        } else {
+            Ok(())
         }
     }
 

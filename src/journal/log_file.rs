@@ -326,10 +326,7 @@ impl LogFile {
         let read = storage.read_at(&self.name, self.length, &mut bytes)?;
         bytes.truncate(read);
         let behind = bytes.get((damage.offset - self.length) as usize..).unwrap_or_default();
-        match was_followed(behind, self.end.next()) {
-            true => Err(damage.into()),
-            false => Ok(bytes),
-        }
+        if was_followed(behind, self.end.next()) { Err(damage.into()) } else { Ok(bytes) }
     }
 }
 

@@ -156,9 +156,10 @@ impl SnapshotWriter {
         let start = reader.offset;
         while reader.offset - start < CHUNK_MAX_BYTES as u64 {
             if reader.next_chunk(storage)?.is_none() {
-                return match reader.crc == self.crc && reader.meta == self.meta {
-                    true => Ok(true),
-                    false => Err(reader.damage("it differs from what was written")),
+                return if reader.crc == self.crc && reader.meta == self.meta {
+                    Ok(true)
+                } else {
+                    Err(reader.damage("it differs from what was written"))
                 };
             }
         }

@@ -50,10 +50,8 @@ pub(super) fn write(dir: &Dir, table: &mut Table) {
     while let Some(reply) = table.poll_answer(&|_| None) {
         protocol::encode_answer(&reply, &mut bytes);
     }
-    let written = match table.has_ended() {
-        true => dir.replace(FILE, &bytes),
-        false => dir.unlink(FILE).map(drop),
-    };
+    let written =
+        if table.has_ended() { dir.replace(FILE, &bytes) } else { dir.unlink(FILE).map(drop) };
     if let Err(error) = written {
         log::error!(runs, why:% = error; "cannot write how runs have ended");
     }

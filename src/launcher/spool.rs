@@ -91,9 +91,10 @@ impl Spool {
 
     /// Sets how much space the spool may use.
     pub(super) fn limit(&mut self, limits: SpoolLimits) {
-        let linked = match self.rights.are_of_root() {
-            true => folders::link(&self.data, self.chosen.as_ref()),
-            false => Ok(()),
+        let linked = if self.rights.are_of_root() {
+            folders::link(&self.data, self.chosen.as_ref())
+        } else {
+            Ok(())
         };
         if let Err(error) = linked.and_then(|()| self.rights.as_root(|| self.change_folder())) {
             log::warn!(why:% = error; "the folder for output is not as it should be");
@@ -248,9 +249,10 @@ impl Spool {
 
     /// Opens the folders that exist. Takes the usual one from an agent that had its own launcher.
     fn open_folders(&self) -> io::Result<SpoolFolders> {
-        let folders = match self.rights.are_of_root() {
-            true => SpoolFolders::of_root(&self.data, self.chosen.as_deref())?,
-            false => SpoolFolders::find(&self.data)?,
+        let folders = if self.rights.are_of_root() {
+            SpoolFolders::of_root(&self.data, self.chosen.as_deref())?
+        } else {
+            SpoolFolders::find(&self.data)?
         };
         folders.usual().map_or(Ok(()), |dir| self.rights.keep_from_agent(dir))?;
         Ok(folders)

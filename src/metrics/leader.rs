@@ -65,9 +65,10 @@ impl LeaderMetrics {
     /// The jobs that get metrics of their own: all of them, or if there are more than `max`, those
     /// that need someone.
     pub fn shown_jobs(&self, state: &State, now: Second, max: usize) -> Vec<JobId> {
-        match state.jobs().len() <= max {
-            true => state.jobs_by_name().map(|job| job.id).collect(),
-            false => self.attention.worst(state, now, max),
+        if state.jobs().len() <= max {
+            state.jobs_by_name().map(|job| job.id).collect()
+        } else {
+            self.attention.worst(state, now, max)
         }
     }
 

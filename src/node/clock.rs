@@ -112,9 +112,10 @@ impl ClockGuard {
     pub(super) fn compare(&mut self, voters: Option<Wall>, now: Now) {
         let off = voters.map(|wall| now.wall.ms_since(wall).saturating_abs());
         self.voters = voters;
-        self.off_since = match off.is_some_and(|off| off > OFF_MS) {
-            true => self.off_since.or(Some(now.mono)),
-            false => None,
+        self.off_since = if off.is_some_and(|off| off > OFF_MS) {
+            self.off_since.or(Some(now.mono))
+        } else {
+            None
         };
     }
 

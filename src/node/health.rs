@@ -73,10 +73,7 @@ impl Core {
 
     /// Whether the leader knows this start of the node.
     fn is_known(&self) -> bool {
-        match self.settings.server {
-            true => self.is_registered(),
-            false => self.leader_session.is_open(),
-        }
+        if self.settings.server { self.is_registered() } else { self.leader_session.is_open() }
     }
 
     /// Whether records from before the start may be committed and are not applied yet. They may

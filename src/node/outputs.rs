@@ -147,9 +147,10 @@ impl Core {
 
     /// Passes a part of an output that this node has kept to the node that has asked for it.
     pub(super) fn spool_read(&mut self, to: NodeId, number: u64, part: OutputPart) {
-        match to == self.identity.node {
-            true => self.output_received(to, number, part),
-            false => self.send(to, PeerMessage::OutputPart(number, part)),
+        if to == self.identity.node {
+            self.output_received(to, number, part)
+        } else {
+            self.send(to, PeerMessage::OutputPart(number, part))
         }
     }
 

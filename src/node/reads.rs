@@ -92,9 +92,10 @@ impl Core {
 
     /// Another node asks up to which index a consistent read must see the journal.
     pub(super) fn read_requested(&mut self, leads: bool, from: NodeId, theirs: u64) {
-        match leads {
-            true => self.wait_to_read(Requester::Node(from, theirs), ReadWait::Majority),
-            false => self.send(from, PeerMessage::ReadAt(theirs, None)),
+        if leads {
+            self.wait_to_read(Requester::Node(from, theirs), ReadWait::Majority)
+        } else {
+            self.send(from, PeerMessage::ReadAt(theirs, None))
         }
     }
 
@@ -143,9 +144,10 @@ impl Core {
         for number in due.map(|(&number, _)| number).collect::<Vec<_>>() {
             match self.reads.waiting.remove(&number) {
                 Some(WaitingRead { requester: Requester::Client(asked), wait, .. }) => {
-                    match is_seen(wait) {
-                        true => self.request(leader.as_deref_mut(), asked),
-                        false => self.reply(asked.id, no_leader()),
+                    if is_seen(wait) {
+                        self.request(leader.as_deref_mut(), asked)
+                    } else {
+                        self.reply(asked.id, no_leader())
                     }
                 }
                 Some(WaitingRead { requester: Requester::Answered(id, _), .. }) => {

@@ -49,9 +49,10 @@ impl Core {
         let mut overview = std::mem::take(&mut self.searches.overview);
         let is_ready = overview.find(&self.view(leader.as_deref()), &search);
         self.searches.overview = overview;
-        match is_ready {
-            true => self.request(leader, asked),
-            false => self.searches.waiting.push_front((asked, search)),
+        if is_ready {
+            self.request(leader, asked)
+        } else {
+            self.searches.waiting.push_front((asked, search))
         }
     }
 

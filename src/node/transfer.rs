@@ -119,9 +119,10 @@ impl Core {
         }
         receiving.next += 1;
         (receiving.is_written, receiving.is_whole) = (false, is_last);
-        let work = match is_last {
-            true => SnapshotWork::End(chunks, Vec::new(), Index(0)),
-            false => SnapshotWork::Part(chunks),
+        let work = if is_last {
+            SnapshotWork::End(chunks, Vec::new(), Index(0))
+        } else {
+            SnapshotWork::Part(chunks)
         };
         self.effects.push_back(Effect::Snapshot(position.index, work));
     }

@@ -128,12 +128,13 @@ impl PeerMessage {
     /// if the receiver is not registered yet.
     pub fn is_for(&self, known: Option<&Member>) -> Option<ProvenRole> {
         match self {
-            Self::Session(_) | Self::Leads(..) | Self::ReadOutput(_) => {
-                known.map(|member| match member.server {
-                    true => ProvenRole::Server,
-                    false => ProvenRole::Worker(member.name.clone()),
-                })
-            }
+            Self::Session(_) | Self::Leads(..) | Self::ReadOutput(_) => known.map(|member| {
+                if member.server {
+                    ProvenRole::Server
+                } else {
+                    ProvenRole::Worker(member.name.clone())
+                }
+            }),
             Self::Consensus(_)
             | Self::WhoLeads
             | Self::ReadIndex(_)

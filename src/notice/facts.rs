@@ -115,10 +115,8 @@ impl<'a> NoticeFacts<'a> {
     /// The notice in a few words, such as `backup on db1: exit 1`.
     pub(super) fn headline(&self) -> String {
         let (name, notice) = (&self.name, self.notice);
-        let place = match self.node.is_empty() {
-            true => name.clone(),
-            false => format!("{name} on {}", self.node),
-        };
+        let place =
+            if self.node.is_empty() { name.clone() } else { format!("{name} on {}", self.node) };
         match self.trouble {
             NoticeKind::Failure | NoticeKind::Reminder => {
                 let times = match notice.count {
@@ -150,10 +148,7 @@ impl<'a> NoticeFacts<'a> {
         let (name, notice) = (&self.name, self.notice);
         let ended = self.ending().map(|ending| ending.finished);
         let at = self.clock.show_with_zone(ended.unwrap_or(notice.at));
-        let on = match self.node.is_empty() {
-            true => String::new(),
-            false => format!(" on {}", self.node),
-        };
+        let on = if self.node.is_empty() { String::new() } else { format!(" on {}", self.node) };
         match self.trouble {
             _ if notice.kind == NoticeKind::Reminder => {
                 let since = self.clock.show_with_zone(notice.since);

@@ -63,9 +63,10 @@ impl NoticeMail {
         let mut message: String = self.headers().map(|header| header + "\n").collect();
         let is_plain =
             self.text.is_ascii() && self.text.lines().all(|line| line.len() <= LINE_MAX_BYTES);
-        let (encoding, text) = match is_plain {
-            true => ("7bit", self.text.clone()),
-            false => ("quoted-printable", quoted_printable(&self.text)),
+        let (encoding, text) = if is_plain {
+            ("7bit", self.text.clone())
+        } else {
+            ("quoted-printable", quoted_printable(&self.text))
         };
         message.push_str("MIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n");
         message.push_str(&format!("Content-Transfer-Encoding: {encoding}\n\n{text}"));
@@ -115,9 +116,10 @@ fn notice_text(
         line("All output:", &format!("bellwether output {id}"));
     }
     if facts.is_live(message.context.state) {
-        match facts.is_failing() {
-            true => line("Run again:", &format!("bellwether run {name} -f")),
-            false => line("Details:", &format!("bellwether why {name}")),
+        if facts.is_failing() {
+            line("Run again:", &format!("bellwether run {name} -f"))
+        } else {
+            line("Details:", &format!("bellwether why {name}"))
         }
     }
     match message.url(Some(facts)) {
@@ -176,9 +178,10 @@ fn quoted_printable(text: &str) -> String {
                 out.push_str("=\n");
                 length = 0;
             }
-            match is_plain {
-                true => out.push(char::from(byte)),
-                false => out.push_str(&format!("={byte:02X}")),
+            if is_plain {
+                out.push(char::from(byte))
+            } else {
+                out.push_str(&format!("={byte:02X}"))
             }
             length += width;
         }

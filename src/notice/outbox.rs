@@ -239,9 +239,10 @@ impl Outbox {
         let is_settled = |message: &mut OpenMessage| message.notices == settled.notices;
         let message = mailbox.message.take_if(is_settled)?;
         let (count, dropped) = (message.notices.len() as u64, u64::from(message.dropped));
-        match settled.delivered {
-            true => self.counts.delivered += count,
-            false => self.counts.failed += count,
+        if settled.delivered {
+            self.counts.delivered += count
+        } else {
+            self.counts.failed += count
         }
         self.counts.dropped += dropped;
         Some(message)

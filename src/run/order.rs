@@ -284,9 +284,10 @@ impl IfAny {
             return Ok(Box::default());
         }
         let extras: SpawnExtras = input.get()?;
-        match extras.is_empty() {
-            true => Err(DecodeError::Invalid("list of extras")),
-            false => Ok(Box::new(extras)),
+        if extras.is_empty() {
+            Err(DecodeError::Invalid("list of extras"))
+        } else {
+            Ok(Box::new(extras))
         }
     }
 }
@@ -339,9 +340,10 @@ impl OutputTail {
 
     pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<Vec<u8>> {
         let tail: Vec<u8> = input.get()?;
-        match tail.len() <= TAIL_MAX_BYTES {
-            true => Ok(tail),
-            false => Err(DecodeError::Invalid("length of an output tail")),
+        if tail.len() <= TAIL_MAX_BYTES {
+            Ok(tail)
+        } else {
+            Err(DecodeError::Invalid("length of an output tail"))
         }
     }
 }

@@ -133,10 +133,7 @@ fn check_member(member: &Member) -> Result<(), &'static str> {
     if [&member.address, &member.version].iter().any(|text| text.contains(char::is_control)) {
         return Err("address or version of a node");
     }
-    match member.tags.is_sorted_by(|(a, _), (b, _)| a < b) {
-        true => Ok(()),
-        false => Err("list of tags"),
-    }
+    if member.tags.is_sorted_by(|(a, _), (b, _)| a < b) { Ok(()) } else { Err("list of tags") }
 }
 
 /// Checks the sizes of an order. The launcher checks its texts, and refuses the order if one is
@@ -152,8 +149,9 @@ fn check_order(order: &SpawnOrder) -> Result<(), &'static str> {
     if order.extras.input.len() > INPUT_MAX_BYTES {
         return Err("length of an input");
     }
-    match order.tail_max_bytes as usize <= TAIL_MAX_BYTES {
-        true => Ok(()),
-        false => Err("length of an output tail"),
+    if order.tail_max_bytes as usize <= TAIL_MAX_BYTES {
+        Ok(())
+    } else {
+        Err("length of an output tail")
     }
 }

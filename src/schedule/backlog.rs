@@ -85,9 +85,10 @@ impl Scheduler {
     /// Why the due times up to `until` are skipped that are too old to be claimed.
     pub(super) fn why_too_old(&self, state: &State, until: Second) -> SkipReason {
         let waited = self.backlog.as_ref().is_some_and(|backlog| backlog.since <= until);
-        match waited && state.schema() >= LATE_SKIPS_SCHEMA {
-            true => SkipReason::DeadlinePassed,
-            false => SkipReason::WindowPassed,
+        if waited && state.schema() >= LATE_SKIPS_SCHEMA {
+            SkipReason::DeadlinePassed
+        } else {
+            SkipReason::WindowPassed
         }
     }
 }

@@ -23,11 +23,12 @@ impl Scheduler {
         // changed, there is usually none.
         let Some(spec) = self.read_spec(job) else { return Decision::default() };
         let count = self.claims_in_turn(second).min(reach.room);
-        let mut claimed = match has_waited {
+        let mut claimed = if has_waited {
             // These due times were not missed in an outage: they are late because no node was
             // reachable.
-            true => undecided.first(count + 1, timeline),
-            false => undecided.wanted(self.wanted(job, &spec, newest, second), count + 1, timeline),
+            undecided.first(count + 1, timeline)
+        } else {
+            undecided.wanted(self.wanted(job, &spec, newest, second), count + 1, timeline)
         };
         let more = claimed.len() > count;
         // The remaining due times are decided after these records are applied.

@@ -60,10 +60,11 @@ impl Scheduler {
         let mut choice = choose(state, spec, job.id, salt, reach.near);
         if choice.missing > 0 {
             let deadline = whole_seconds(spec.start_deadline);
-            let until = match choice.targets.is_empty() {
+            let until = if choice.targets.is_empty() {
                 // A new leader has no connections to other nodes yet.
-                true => since.plus(deadline).max(self.live_since.plus(NODES_WITHIN)),
-                false => since.plus(deadline.min(NODES_WITHIN)),
+                since.plus(deadline).max(self.live_since.plus(NODES_WITHIN))
+            } else {
+                since.plus(deadline.min(NODES_WITHIN))
             };
             if reach.may_wait && now.wall.second() < until {
                 return Err(NodeWait { since, until });

@@ -55,9 +55,10 @@ pub fn choose(
     };
     let mut known = 0;
     let counted = candidates.inspect(|_| known += 1);
-    let mut targets: Vec<NodeId> = match spec.runs_on_each() {
-        true => counted.collect(),
-        false => counted.filter(|&node| near(node)).collect(),
+    let mut targets: Vec<NodeId> = if spec.runs_on_each() {
+        counted.collect()
+    } else {
+        counted.filter(|&node| near(node)).collect()
     };
     let missing = known.min(count).saturating_sub(targets.len());
     if targets.len() > count {

@@ -196,9 +196,10 @@ fields!(RequestKey { text, print, status } check RequestKey::check);
 
 impl RequestKey {
     fn check(&self) -> Result<(), &'static str> {
-        match (1..=KEY_MAX_BYTES).contains(&self.text.len()) && (200..300).contains(&self.status) {
-            true => Ok(()),
-            false => Err("key of a request"),
+        if (1..=KEY_MAX_BYTES).contains(&self.text.len()) && (200..300).contains(&self.status) {
+            Ok(())
+        } else {
+            Err("key of a request")
         }
     }
 }
@@ -322,9 +323,10 @@ fields!(State {
 
 impl State {
     fn check_drained(&self) -> Result<(), &'static str> {
-        match self.drained.iter().all(|node| self.members.contains_key(node)) {
-            true => Ok(()),
-            false => Err("list of drained nodes"),
+        if self.drained.iter().all(|node| self.members.contains_key(node)) {
+            Ok(())
+        } else {
+            Err("list of drained nodes")
         }
     }
 }
@@ -341,9 +343,10 @@ impl Registry {
         let list: Vec<Member> = input.get()?;
         let count = list.len();
         let members: BTreeMap<_, _> = list.into_iter().map(|member| (member.id, member)).collect();
-        match members.len() == count {
-            true => Ok(members),
-            false => Err(DecodeError::Invalid("list of nodes")),
+        if members.len() == count {
+            Ok(members)
+        } else {
+            Err(DecodeError::Invalid("list of nodes"))
         }
     }
 }
@@ -359,9 +362,10 @@ impl OwedEnds {
     fn decode(input: &mut Decoder<'_>) -> Decoded<Chains> {
         let mut chains = Chains::default();
         let owed: Vec<(JobId, Index)> = input.get()?;
-        match owed.into_iter().all(|(id, end)| chains.restore(id, end)) {
-            true => Ok(chains),
-            false => Err(DecodeError::Invalid("list of pending fires")),
+        if owed.into_iter().all(|(id, end)| chains.restore(id, end)) {
+            Ok(chains)
+        } else {
+            Err(DecodeError::Invalid("list of pending fires"))
         }
     }
 }
@@ -427,18 +431,20 @@ impl Claim {
     /// Each node may be listed only once, or two runs would have the same id and one would never
     /// end.
     fn check(&self) -> Result<(), &'static str> {
-        match self.targets.len() <= TARGETS_MAX && self.targets.is_sorted_by(|a, b| a < b) {
-            true => Ok(()),
-            false => Err("list of targets"),
+        if self.targets.len() <= TARGETS_MAX && self.targets.is_sorted_by(|a, b| a < b) {
+            Ok(())
+        } else {
+            Err("list of targets")
         }
     }
 }
 
 impl SetBack {
     fn check(&self) -> Result<(), &'static str> {
-        match self.jobs.len() <= SET_BACK_MAX && self.jobs.is_sorted_by(|a, b| a < b) {
-            true => Ok(()),
-            false => Err("list of jobs"),
+        if self.jobs.len() <= SET_BACK_MAX && self.jobs.is_sorted_by(|a, b| a < b) {
+            Ok(())
+        } else {
+            Err("list of jobs")
         }
     }
 }

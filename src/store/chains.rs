@@ -140,9 +140,12 @@ impl State {
         {
             return false;
         }
-        let parent_of = |name: &str| match name == put.name {
-            true => Some(&*put.timing.parent),
-            false => self.job_named(name).map(|job| &*job.timing.parent),
+        let parent_of = |name: &str| {
+            if name == put.name {
+                Some(&*put.timing.parent)
+            } else {
+                self.job_named(name).map(|job| &*job.timing.parent)
+            }
         };
         put.timing.parent.is_empty()
             || check_chain(&put.name, &parent_of, &mut BTreeSet::new()).is_ok()

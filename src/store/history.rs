@@ -95,10 +95,7 @@ impl History {
     pub(super) fn push(&mut self, fire: Fire) {
         let newest = self.open.back().map(|fire| fire.group);
         assert!(newest < Some(fire.group), "claims are in order");
-        match fire.is_over() {
-            true => self.keep_ended(&fire),
-            false => self.open.push_back(fire),
-        }
+        if fire.is_over() { self.keep_ended(&fire) } else { self.open.push_back(fire) }
     }
 
     /// The open fire of the claim at `group`.

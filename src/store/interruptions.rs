@@ -79,9 +79,10 @@ impl PauseNote {
 
     pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<String> {
         let note: String = input.get()?;
-        match note.len() <= PAUSE_NOTE_MAX_BYTES {
-            true => Ok(note),
-            false => Err(DecodeError::Invalid("length of a note")),
+        if note.len() <= PAUSE_NOTE_MAX_BYTES {
+            Ok(note)
+        } else {
+            Err(DecodeError::Invalid("length of a note"))
         }
     }
 }

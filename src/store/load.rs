@@ -142,9 +142,10 @@ impl SnapshotLoader {
             return Err(SnapshotError::Order("two jobs with the same name"));
         }
         self.state.jobs = self.jobs.into_iter().collect();
-        match self.state.link_all() {
-            true => Ok(self.state),
-            false => Err(SnapshotError::Order("a job whose parent is missing or runs after it")),
+        if self.state.link_all() {
+            Ok(self.state)
+        } else {
+            Err(SnapshotError::Order("a job whose parent is missing or runs after it"))
         }
     }
 
@@ -162,9 +163,10 @@ impl SnapshotLoader {
         let follows = former.last_key_value().is_none_or(|(last, _)| *last < key);
         former.insert(key, name);
         let is_valid = follows && key.1 <= *applied && former.len() <= FORMER_NAMES_MAX;
-        match self.place == LoadPosition::Header && is_valid {
-            true => Ok(()),
-            false => Err(SnapshotError::Order("former names out of order")),
+        if self.place == LoadPosition::Header && is_valid {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("former names out of order"))
         }
     }
 
@@ -244,9 +246,10 @@ impl SnapshotLoader {
             }
             past.skips.push_back(skip);
         }
-        match past.skips.len() > SKIPS_MAX {
-            true => Err(SnapshotError::Order("too many skips of a job")),
-            false => Ok(()),
+        if past.skips.len() > SKIPS_MAX {
+            Err(SnapshotError::Order("too many skips of a job"))
+        } else {
+            Ok(())
         }
     }
 
@@ -261,9 +264,10 @@ impl SnapshotLoader {
             return Err(SnapshotError::Order("former schedules out of order"));
         }
         past.revisions = revisions;
-        match past.revisions.len() > REVISIONS_MAX {
-            true => Err(SnapshotError::Order("too many former schedules of a job")),
-            false => Ok(()),
+        if past.revisions.len() > REVISIONS_MAX {
+            Err(SnapshotError::Order("too many former schedules of a job"))
+        } else {
+            Ok(())
         }
     }
 
@@ -271,18 +275,20 @@ impl SnapshotLoader {
         let is_first = self.place <= LoadPosition::Interruptions;
         self.place = LoadPosition::Interruptions;
         self.state.interruptions.push_back(interruption);
-        match is_first && self.state.interruptions.len() <= INTERRUPTIONS_MAX {
-            true => Ok(()),
-            false => Err(SnapshotError::Order("interruptions out of order, or too many")),
+        if is_first && self.state.interruptions.len() <= INTERRUPTIONS_MAX {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("interruptions out of order, or too many"))
         }
     }
 
     fn add_notice(&mut self, entry: NoticeEntry) -> Result<(), SnapshotError> {
         let is_first = self.place <= LoadPosition::Notices;
         self.place = LoadPosition::Notices;
-        match is_first && self.state.notices.restore(entry) {
-            true => Ok(()),
-            false => Err(SnapshotError::Order("notices out of order, or too many")),
+        if is_first && self.state.notices.restore(entry) {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("notices out of order, or too many"))
         }
     }
 
@@ -291,9 +297,10 @@ impl SnapshotLoader {
         let follows = audit.back().is_none_or(|last| last.index < entry.index);
         let is_valid = follows && entry.index <= *applied && audit.len() < AUDIT_MAX;
         audit.push_back(Rc::new(entry));
-        match is_valid {
-            true => Ok(()),
-            false => Err(SnapshotError::Order("an audit trail out of order, or too long")),
+        if is_valid {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("an audit trail out of order, or too long"))
         }
     }
 
@@ -312,9 +319,10 @@ impl SnapshotLoader {
         if staged.newest() >= Some(index) || index > *applied {
             return Err(SnapshotError::Order("jobs of a restore out of order"));
         }
-        match staged.add(index, part, timings) {
-            true => Ok(()),
-            false => Err(SnapshotError::Order("two restores, or one that is too large")),
+        if staged.add(index, part, timings) {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("two restores, or one that is too large"))
         }
     }
 
@@ -362,9 +370,10 @@ impl SnapshotLoader {
                 let deletion = job.deletion().map(|deletion| (deletion.index, job.id));
                 self.state.deletions.extend(deletion);
                 self.state.deleted.insert(job.id, job);
-                match self.state.deletions.len() > DELETED_MAX {
-                    true => Err(SnapshotError::Order("too many deleted jobs")),
-                    false => Ok(()),
+                if self.state.deletions.len() > DELETED_MAX {
+                    Err(SnapshotError::Order("too many deleted jobs"))
+                } else {
+                    Ok(())
                 }
             }
             (false, _) if job.deletion().is_some() => {

@@ -193,9 +193,10 @@ impl Notices {
             NoticeKind::Failure | NoticeKind::Late | NoticeKind::Long | NoticeKind::Unstable => {}
         }
         let waiting = self.waiting.entry(notice.recipient).or_default();
-        match waiting.notices.len() < WAITING_MAX {
-            true => drop(waiting.notices.insert(id, notice)),
-            false => waiting.dropped = waiting.dropped.saturating_add(1),
+        if waiting.notices.len() < WAITING_MAX {
+            waiting.notices.insert(id, notice);
+        } else {
+            waiting.dropped = waiting.dropped.saturating_add(1)
         }
     }
 
@@ -281,9 +282,10 @@ fields!(NoticeChanges { until, settled, forgotten as _, decided });
 
 impl Told {
     fn check(&self) -> Result<(), &'static str> {
-        match self.kind.is_trouble() || self.kind == NoticeKind::Missed {
-            true => Ok(()),
-            false => Err("kind of trouble"),
+        if self.kind.is_trouble() || self.kind == NoticeKind::Missed {
+            Ok(())
+        } else {
+            Err("kind of trouble")
         }
     }
 }

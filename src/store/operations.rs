@@ -90,11 +90,10 @@ impl State {
         let Some(&id) = self.open.get(&run).or_else(|| self.owed.get(&run)) else {
             return lost.map_or(StateChange::Void(None), |id| StateChange::Killed(id, run));
         };
-        match self.is_queued(run) {
-            true => {
-                self.end_queued(vec![run], (FinalState::Skipped, Reason::Killed), index, wall);
-            }
-            false => self.end_retries(id, run, index, wall),
+        if self.is_queued(run) {
+            self.end_queued(vec![run], (FinalState::Skipped, Reason::Killed), index, wall);
+        } else {
+            self.end_retries(id, run, index, wall)
         }
         StateChange::Killed(id, run)
     }

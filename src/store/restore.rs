@@ -184,9 +184,10 @@ impl RestorePart {
 impl State {
     pub(super) fn stage(&mut self, part: RestorePart, index: Index) -> StateChange {
         self.forget_all_but(part.restore);
-        match self.staged.add(index, part, &mut self.timings) {
-            true => StateChange::Staged,
-            false => StateChange::Void(None),
+        if self.staged.add(index, part, &mut self.timings) {
+            StateChange::Staged
+        } else {
+            StateChange::Void(None)
         }
     }
 
@@ -209,9 +210,10 @@ impl State {
     pub(super) fn commit_restore(&mut self, commit: RestoreCommit, index: Index, wall: Wall) {
         self.forget_all_but(commit.restore);
         let jobs = commit.jobs.map(|jobs| jobs as usize);
-        let next = match jobs == Some(self.staged.parts.len()) {
-            true => RestoreStep::Check,
-            false => RestoreStep::Forget(StateChange::Void(None)),
+        let next = if jobs == Some(self.staged.parts.len()) {
+            RestoreStep::Check
+        } else {
+            RestoreStep::Forget(StateChange::Void(None))
         };
         self.join(commit, next, index, wall);
     }

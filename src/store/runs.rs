@@ -107,9 +107,10 @@ impl State {
         if finished.ending.is_given_up() {
             self.remember_lost(id, finished.run);
         }
-        match owes_retry {
-            true => drop(self.owed.insert(finished.run, id)),
-            false => self.end_target(id, finished.run, index, wall),
+        if owes_retry {
+            self.owed.insert(finished.run, id);
+        } else {
+            self.end_target(id, finished.run, index, wall)
         }
         match ephemeral.filter(|_| !self.jobs.contains_key(&id)) {
             Some(name) => StateChange::Completed(id, finished.run, name),
@@ -235,9 +236,10 @@ impl State {
             // These runs may have happened, so they count as errors instead of missed runs.
             SkipReason::Lost => past.count_lost(count),
         }
-        match shares_skips {
-            true => past.extend_skip(past.history.newest(), (index, wall), skip),
-            false => past.push_skip(index, wall, skip),
+        if shares_skips {
+            past.extend_skip(past.history.newest(), (index, wall), skip)
+        } else {
+            past.push_skip(index, wall, skip)
         }
         StateChange::Skipped(id)
     }

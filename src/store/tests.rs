@@ -197,10 +197,7 @@ impl World {
                 first: Second(number("after").unwrap_or(0) + 1),
                 count: number("count").unwrap_or(1) as u32,
                 more: false,
-                reason: match flag("lost") {
-                    true => SkipReason::Lost,
-                    false => SkipReason::WindowPassed,
-                },
+                reason: if flag("lost") { SkipReason::Lost } else { SkipReason::WindowPassed },
                 parent: number("for").map(|end| Index(end as u64)),
             }),
             "setback" => Record::ClockSetBack(SetBack {

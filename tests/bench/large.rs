@@ -238,9 +238,10 @@ fn watch(dir: &Path, live: f64) -> (f64, f64) {
         let is_writing = || dir.join("snapshot.tmp").exists();
         let before = is_writing();
         let ratio = bytes_in(dir) as f64 / live;
-        match before || is_writing() {
-            true => writing = writing.max(ratio),
-            false => rest = rest.max(ratio),
+        if before || is_writing() {
+            writing = writing.max(ratio)
+        } else {
+            rest = rest.max(ratio)
         }
         (inode() != first).then_some(())
     });

@@ -224,10 +224,7 @@ impl Connection {
     }
 
     fn need(&mut self, max_bytes: usize) -> io::Result<()> {
-        match self.fill(max_bytes)? {
-            true => Ok(()),
-            false => Err(io::ErrorKind::UnexpectedEof.into()),
-        }
+        if self.fill(max_bytes)? { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
     }
 
     /// Reads once; false at the end.

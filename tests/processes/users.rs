@@ -139,13 +139,12 @@ fn a_file_with_output_is_written_by_the_user_of_the_job() {
             let run = run_as(&agent, user, "echo here", &more);
             assert_eq!(text(&run, "state"), "succeeded", "{run}");
             let file = folder.join(format!("{}.log", text(&run, "id")));
-            match folder == &open {
-                true => {
-                    assert_eq!(fs::read_to_string(&file).expect("a text"), "here\n");
-                    let found = fs::metadata(&file).expect("it is there");
-                    assert_eq!((found.uid(), found.mode() & 0o7777), (uid, 0o644));
-                }
-                false => assert!(text(&run, "output").contains("Permission denied"), "{run}"),
+            if folder == &open {
+                assert_eq!(fs::read_to_string(&file).expect("a text"), "here\n");
+                let found = fs::metadata(&file).expect("it is there");
+                assert_eq!((found.uid(), found.mode() & 0o7777), (uid, 0o644));
+            } else {
+                assert!(text(&run, "output").contains("Permission denied"), "{run}")
             }
         }
     }

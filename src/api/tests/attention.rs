@@ -125,9 +125,12 @@ fn notices_that_wait_for_long_are_shown_with_their_recipient() {
     let [mail, hook] = [notice("a", "ops@example.org"), notice("b", "https://example.org")];
     for (minutes, is_late) in [(1, false), (1, true)] {
         wait(&mut world, minutes);
-        let shown = |notice: &str| match is_late {
-            true => format!(r#"200 | ~ "undelivered":[{notice}]"#),
-            false => "200 | ! since".into(),
+        let shown = |notice: &str| {
+            if is_late {
+                format!(r#"200 | ~ "undelivered":[{notice}]"#)
+            } else {
+                "200 | ! since".into()
+            }
         };
         world.talk(&[
             ("GET /v1/jobs/a", &shown(&mail)),

@@ -475,9 +475,10 @@ fn nodes_have_the_tags_of_a_dkron_node_unless_they_set_others() {
         (r#""role":"dkron","server":"true""#, false),
     ] {
         let (put, run) = (put("a", &format!(r#""tags":{{{tags}}}"#)), "POST /v1/jobs/a/run");
-        let (stored, started) = match runs {
-            true => ("201 | ! warnings", "200"),
-            false => ("201 | ~ no registered node has", "409"),
+        let (stored, started) = if runs {
+            ("201 | ! warnings", "200")
+        } else {
+            ("201 | ~ no registered node has", "409")
         };
         world.talk(&[(&put, stored), (run, started), ("DELETE /v1/jobs/a", "200")]);
     }

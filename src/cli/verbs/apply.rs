@@ -109,18 +109,20 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
     let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
     files.retain(|file| file.extension().is_some_and(|end| end == "conf"));
     files.sort();
-    match files.is_empty() {
-        true => Err(format!("{shown}: no file in it ends with .conf")),
-        false => Ok(files),
+    if files.is_empty() {
+        Err(format!("{shown}: no file in it ends with .conf"))
+    } else {
+        Ok(files)
     }
 }
 
 fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let limit = FILE_MAX_BYTES as u64 + 1;
-    match path == Path::new(STDIN) {
-        true => std::io::stdin().take(limit).read_to_end(&mut bytes)?,
-        false => fs::File::open(path)?.take(limit).read_to_end(&mut bytes)?,
+    if path == Path::new(STDIN) {
+        std::io::stdin().take(limit).read_to_end(&mut bytes)?
+    } else {
+        fs::File::open(path)?.take(limit).read_to_end(&mut bytes)?
     };
     Ok(bytes)
 }

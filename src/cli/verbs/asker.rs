@@ -143,9 +143,10 @@ impl Asker<'_> {
 
     /// `refusal`, or if it says that there is no job `name`, which one may be meant.
     pub(super) fn or_unknown(&self, name: &str, refusal: Refusal) -> Refusal {
-        match refusal.sentence.contains("no job named") {
-            true => self.unknown(name).unwrap_or(refusal),
-            false => refusal,
+        if refusal.sentence.contains("no job named") {
+            self.unknown(name).unwrap_or(refusal)
+        } else {
+            refusal
         }
     }
 

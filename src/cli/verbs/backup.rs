@@ -78,9 +78,10 @@ pub(super) fn restore(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
             let opened = File::open(path).and_then(|file| Ok((file.metadata()?, file)));
             let refuse = |error| Refusal::new(USAGE, format!("{}: {error}", quoted(path)));
             let (found, file) = opened.map_err(refuse)?;
-            match found.is_file() {
-                true => RequestBody::Sized(Box::new(file), found.len()),
-                false => RequestBody::Stream(Box::new(file.take(u64::MAX))),
+            if found.is_file() {
+                RequestBody::Sized(Box::new(file), found.len())
+            } else {
+                RequestBody::Stream(Box::new(file.take(u64::MAX)))
             }
         }
     };

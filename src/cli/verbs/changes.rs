@@ -40,9 +40,10 @@ pub(super) fn add(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
 fn command(words: &[String]) -> String {
     let quote = |word: &String| {
         let is_plain = |c: char| c.is_alphanumeric() || "-_./=:,@%+".contains(c);
-        match !word.is_empty() && word.chars().all(is_plain) {
-            true => word.clone(),
-            false => format!("'{}'", word.replace('\'', "'\\''")),
+        if !word.is_empty() && word.chars().all(is_plain) {
+            word.clone()
+        } else {
+            format!("'{}'", word.replace('\'', "'\\''"))
         }
     };
     match words {

@@ -99,11 +99,10 @@ fn keys(bytes: &[u8], name: &str) -> Result<Value, Refusal> {
 
 /// Keeps the text of the user after an error, and says where.
 fn kept(file: NamedTempFile, name: &str, refusal: Refusal) -> Refusal {
-    let why = match refusal.sentence.contains("which If-Match does not name") {
-        true => {
-            format!("somebody has changed {name} in the meantime; see: bellwether job show {name}")
-        }
-        false => refusal.sentence,
+    let why = if refusal.sentence.contains("which If-Match does not name") {
+        format!("somebody has changed {name} in the meantime; see: bellwether job show {name}")
+    } else {
+        refusal.sentence
     };
     let sentence = match file.keep() {
         Ok((_, path)) => {

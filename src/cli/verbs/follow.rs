@@ -282,9 +282,10 @@ pub(super) fn output(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
         return Ok(ExitCode::from(code));
     }
     copy(asked, asked.asker.ask("GET", &format!("{run}/output"), None)?)?;
-    let code = match asked.has("exit-code") {
-        true => exit_code(&asked.asker.get(&format!("{run}?output_size_limit=0"))?),
-        false => 0,
+    let code = if asked.has("exit-code") {
+        exit_code(&asked.asker.get(&format!("{run}?output_size_limit=0"))?)
+    } else {
+        0
     };
     Ok(ExitCode::from(code))
 }
@@ -292,13 +293,12 @@ pub(super) fn output(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
 /// Ends a run, or all open runs of a job.
 pub(super) fn kill(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
     for word in &asked.line.words {
-        let runs: Vec<Value> = match is_run(word) {
-            true => vec![run_with_id(asked, word)?],
-            false => {
-                let all = asked.asker.get("/v1/busy?output_size_limit=0")?;
-                let all = all.as_array().into_iter().flatten();
-                all.filter(|run| run["job_name"] == **word).cloned().collect()
-            }
+        let runs: Vec<Value> = if is_run(word) {
+            vec![run_with_id(asked, word)?]
+        } else {
+            let all = asked.asker.get("/v1/busy?output_size_limit=0")?;
+            let all = all.as_array().into_iter().flatten();
+            all.filter(|run| run["job_name"] == **word).cloned().collect()
         };
         if runs.is_empty() {
             let none = format!("{word} has no open run");

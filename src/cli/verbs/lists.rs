@@ -51,9 +51,10 @@ pub(super) fn jobs(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
             let is_wide = format == Format::Wide;
             let more = if is_wide { &["TIMEZONE", "COMMAND"][..] } else { &[] };
             let head = [&["NAME", "SCHEDULE", "NEXT", "LAST", "RESULT"], more].concat();
-            let empty = match asked.line.words.is_empty() && !asked.has("failing") {
-                true => "there is no job yet; see: bellwether help add",
-                false => "there is no such job",
+            let empty = if asked.line.words.is_empty() && !asked.has("failing") {
+                "there is no job yet; see: bellwether help add"
+            } else {
+                "there is no such job"
             };
             let mut rows = Rows::new(asked, &head, empty);
             let (mut all, mut failing) = (0, 0);
@@ -84,9 +85,10 @@ fn readable(asked: &Asked<'_>, schedule: String) -> String {
 /// The name of a job, its schedule, the next run, and when and how the last one ended.
 pub(super) fn job_row(asked: &Asked<'_>, job: &Value) -> [String; 5] {
     let parent = text(job, "parent_job");
-    let schedule = match parent.is_empty() {
-        true => readable(asked, text(job, "schedule")),
-        false => format!("after {parent}"),
+    let schedule = if parent.is_empty() {
+        readable(asked, text(job, "schedule"))
+    } else {
+        format!("after {parent}")
     };
     let next = match asked.time(job, "next") {
         next if !next.is_empty() => next,
@@ -167,9 +169,10 @@ pub(super) fn upcoming(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
     let mut frequent = Vec::new();
     each(answer, &mut |job| {
         let row = [asked.time(job, "next"), text(job, "job_name"), text(job, "count")];
-        match job["count"].as_u64() > Some(OFTEN) {
-            true => frequent.push(row),
-            false => return rows.push(row),
+        if job["count"].as_u64() > Some(OFTEN) {
+            frequent.push(row)
+        } else {
+            return rows.push(row);
         }
         Ok(())
     })?;
@@ -195,9 +198,10 @@ pub(super) fn nodes(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
                     address if address.is_empty() => address,
                     address => format!("{address}:{}", text(node, "Port")),
                 };
-                let status = match node["drained"] == true {
-                    true => text(node, "statusText") + ", drained",
-                    false => text(node, "statusText"),
+                let status = if node["drained"] == true {
+                    text(node, "statusText") + ", drained"
+                } else {
+                    text(node, "statusText")
                 };
                 let tags = node["Tags"].as_object().into_iter().flatten();
                 let tags = tags.map(|(key, _)| format!("{key}={}", text(&node["Tags"], key)));

@@ -155,9 +155,10 @@ pub(super) fn find(name: &str) -> Option<&'static AskingVerb> {
 pub(super) fn parse(verb: &'static AskingVerb, words: &[String]) -> Result<VerbLine, String> {
     let mut options = Options::new();
     for VerbOption { short, name, value, .. } in verb.options.iter().chain(&COMMON) {
-        match value.is_empty() {
-            true => options.optflag(short, name, ""),
-            false => options.optopt(short, name, "", ""),
+        if value.is_empty() {
+            options.optflag(short, name, "")
+        } else {
+            options.optopt(short, name, "", "")
         };
     }
     let found = options.parse(words).map_err(|fail| wrong_option(verb, &fail))?;

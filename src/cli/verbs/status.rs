@@ -165,9 +165,10 @@ fn last_words(asked: &Asked<'_>, job: &str) -> Result<String, Refusal> {
     let output = run["output"].as_str().unwrap_or_default();
     let line = output.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
     let line: String = escape_control(line.trim()).chars().take(LINE_MAX).collect();
-    Ok(match line.is_empty() || line == reason {
-        true => format!(": {reason}"),
-        false => format!(": {reason}: \"{line}\""),
+    Ok(if line.is_empty() || line == reason {
+        format!(": {reason}")
+    } else {
+        format!(": {reason}: \"{line}\"")
     })
 }
 
@@ -188,9 +189,10 @@ fn running(asked: &Asked<'_>) -> Result<String, Refusal> {
         0 => String::new(),
         more => format!(", and {more} more"),
     };
-    let line = match runs.is_empty() {
-        true => "Running: nothing".to_owned(),
-        false => format!("Running: {}{more}", runs.join(", ")),
+    let line = if runs.is_empty() {
+        "Running: nothing".to_owned()
+    } else {
+        format!("Running: {}{more}", runs.join(", "))
     };
     Ok(asked.cut(line) + "\n")
 }
@@ -243,9 +245,10 @@ fn cluster(asked: &Asked<'_>) -> Result<String, Refusal> {
         });
         let kind = if is_worker { "worker" } else { "server" };
         let plural = if all == 1 { "" } else { "s" };
-        match all == alive {
-            true => (all, format!("{all} {kind}{plural}")),
-            false => (all, format!("{alive} of {all} {kind}{plural}")),
+        if all == alive {
+            (all, format!("{all} {kind}{plural}"))
+        } else {
+            (all, format!("{alive} of {all} {kind}{plural}"))
         }
     };
     let ((_, servers), (workers, worker_text)) = (count(false), count(true));

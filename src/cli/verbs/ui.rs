@@ -208,9 +208,8 @@ fn send(http: &mut Connection, stream: &mut TcpStream) -> io::Result<()> {
 
 /// The path and the query of `request`, as a client writes them.
 fn target(request: &Request) -> String {
-    let pairs = request.query.iter().map(|(key, value)| match value.is_empty() {
-        true => in_path(key),
-        false => format!("{}={}", in_path(key), in_path(value)),
+    let pairs = request.query.iter().map(|(key, value)| {
+        if value.is_empty() { in_path(key) } else { format!("{}={}", in_path(key), in_path(value)) }
     });
     match pairs.collect::<Vec<_>>().join("&") {
         query if query.is_empty() => request.path.clone(),

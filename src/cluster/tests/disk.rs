@@ -99,9 +99,10 @@ impl Journal {
     /// Removes the records that the snapshot contains. If the snapshot does not match this journal,
     /// removes all records.
     pub(super) fn install(&mut self, snapshot: Snapshot) {
-        match self.holds(snapshot.place) {
-            true => self.entries.retain(|(raw, _)| raw.index > snapshot.place.index),
-            false => self.entries.clear(),
+        if self.holds(snapshot.place) {
+            self.entries.retain(|(raw, _)| raw.index > snapshot.place.index)
+        } else {
+            self.entries.clear()
         }
         self.base = snapshot;
     }

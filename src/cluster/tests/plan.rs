@@ -308,14 +308,14 @@ pub(super) fn apply(world: &mut World, fault: Fault) {
 fn lose_disk(world: &mut World, id: NodeId, mistake: Mistake) {
     let refused = world.servers.values().filter(|server| server.refused).count();
     let disk = &world.servers[&id].disk;
-    let start = match mistake == Mistake::WipedSameId {
-        true => Some(Boot(0)),
+    let start = if mistake == Mistake::WipedSameId {
+        Some(Boot(0))
+    } else {
         // A single voter needs no other server.
-        false => disk
-            .saved
+        disk.saved
             .as_ref()
             .filter(|saved| !saved.decides_alone(id))
-            .map(|saved| saved.starts.newest()),
+            .map(|saved| saved.starts.newest())
     };
     let is_known = start.is_some_and(|start| world.would_know(id, start));
     if world.is_refused(id) || !is_known || refused >= (world.servers.len() - 1) / 2 {
@@ -323,9 +323,10 @@ fn lose_disk(world: &mut World, id: NodeId, mistake: Mistake) {
     }
     world.crash(id);
     let server = world.servers.get_mut(&id).unwrap();
-    match mistake == Mistake::WipedSameId {
-        true => server.disk.wipe(),
-        false => server.disk.roll_back(),
+    if mistake == Mistake::WipedSameId {
+        server.disk.wipe()
+    } else {
+        server.disk.roll_back()
     }
     server.refused = !made(mistake);
 }

@@ -804,8 +804,9 @@ pub(super) fn names(config: Option<&Config>) -> String {
     let Some(config) = config else { return "nobody".into() };
     let voters: Vec<String> = config.voters.nodes().iter().map(NodeId::to_string).collect();
     let learners: Vec<String> = config.learners.iter().map(NodeId::to_string).collect();
-    match learners.is_empty() {
-        true => format!("voters {}", voters.join(" ")),
-        false => format!("voters {}, learners {}", voters.join(" "), learners.join(" ")),
+    if learners.is_empty() {
+        format!("voters {}", voters.join(" "))
+    } else {
+        format!("voters {}, learners {}", voters.join(" "), learners.join(" "))
     }
 }

@@ -154,9 +154,10 @@ impl SpoolLayout {
     /// Notes that a run has ended. `is_copied` says whether the journal gets its whole output.
     pub(super) fn end(&mut self, run: RunId, is_copied: bool, now_s: i64) {
         let files = self.open.remove(&run).unwrap_or_default();
-        match is_copied {
-            true => self.copies.extend(files),
-            false => self.ended.extend(files.into_iter().map(|file| (file, now_s))),
+        if is_copied {
+            self.copies.extend(files)
+        } else {
+            self.ended.extend(files.into_iter().map(|file| (file, now_s)))
         }
         while self.copies.len() > COPIES_MAX {
             let oldest = self.copies.pop_front();

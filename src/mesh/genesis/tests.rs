@@ -154,9 +154,8 @@ fn all_servers_found_the_same_cluster_or_none() {
         let count = 2 + rng.below(6) as usize;
         // In every other world there are more than they wait for, or they don't agree on that.
         let is_sound = seed % 2 == 0;
-        let expect = |rng: &mut Rng| match is_sound {
-            true => count as u8,
-            false => 2 + rng.below(count as u64 - 1) as u8,
+        let expect = |rng: &mut Rng| {
+            if is_sound { count as u8 } else { 2 + rng.below(count as u64 - 1) as u8 }
         };
         let expects: Vec<u8> = (0..count).map(|_| expect(&mut rng)).collect();
         let mut world = World::new(seed, &expects);

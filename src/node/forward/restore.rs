@@ -260,9 +260,10 @@ impl Core {
             let sentence = "the leader is gone, and nothing was changed; try again in a moment";
             self.reply(
                 sent.request,
-                match sent.is_whole {
-                    true => api::outcome_unknown(),
-                    false => api::unavailable("no_leader", sentence),
+                if sent.is_whole {
+                    api::outcome_unknown()
+                } else {
+                    api::unavailable("no_leader", sentence)
                 },
             );
         }

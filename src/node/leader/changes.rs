@@ -146,9 +146,10 @@ impl Leader {
     }
 
     fn let_wait(&mut self, core: &mut Core, lock: ChangeLock, asked: ClientRequest) {
-        match self.waiting.len() < WAITING_MAX {
-            true => self.waiting.push((lock, asked)),
-            false => core.reply(asked.id, overloaded()),
+        if self.waiting.len() < WAITING_MAX {
+            self.waiting.push((lock, asked))
+        } else {
+            core.reply(asked.id, overloaded())
         }
     }
 
@@ -156,9 +157,10 @@ impl Leader {
     pub(in crate::node) fn retry_waiting(&mut self, core: &mut Core) {
         for (lock, asked) in std::mem::take(&mut self.waiting) {
             let is_unsettled = |job: &Job| !core.log.is_settled(job.id, &core.state);
-            match self.is_locked(&lock) || lock.job(&core.state).is_some_and(is_unsettled) {
-                true => self.waiting.push((lock, asked)),
-                false => core.request(Some(self), asked),
+            if self.is_locked(&lock) || lock.job(&core.state).is_some_and(is_unsettled) {
+                self.waiting.push((lock, asked))
+            } else {
+                core.request(Some(self), asked)
             }
         }
     }
@@ -206,9 +208,10 @@ impl Leader {
         if let Some(key) = key {
             self.keys.remove(&key.text);
         }
-        let response = match is_void {
-            true => api::overtaken(),
-            false => api::applied(&core.view(Some(self)), &lock, then, index),
+        let response = if is_void {
+            api::overtaken()
+        } else {
+            api::applied(&core.view(Some(self)), &lock, then, index)
         };
         core.reply(request, response);
     }

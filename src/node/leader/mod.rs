@@ -121,9 +121,10 @@ impl Leader {
             core.reply(waiting.id, api::unavailable("no_leader", sentence));
         }
         if let Some(restoring) = self.restoring {
-            let response = match restoring.is_committing() {
-                true => api::outcome_unknown(),
-                false => api::unavailable("no_leader", sentence),
+            let response = if restoring.is_committing() {
+                api::outcome_unknown()
+            } else {
+                api::unavailable("no_leader", sentence)
             };
             core.reply(restoring.request, response);
         }

@@ -141,9 +141,10 @@ impl Leader {
         if !has_news && outbox.is_idle(state) {
             return;
         }
-        let mut changes = match has_news {
-            true => watch.decide(state, &core.scheduler, rules, now.wall),
-            false => NoticeChanges::default(),
+        let mut changes = if has_news {
+            watch.decide(state, &core.scheduler, rules, now.wall)
+        } else {
+            NoticeChanges::default()
         };
         let listed: Vec<RunId> = core.deliveries.keys().copied().collect();
         changes.settled = outbox.settled();

@@ -271,9 +271,10 @@ impl Launcher {
             else {
                 continue;
             };
-            let entry = match killed {
-                true => ended(slot, ExitStatus::Signal(15), EndCause::Killed, now),
-                false => ending(slot, self.fails, rng, now),
+            let entry = if killed {
+                ended(slot, ExitStatus::Signal(15), EndCause::Killed, now)
+            } else {
+                ending(slot, self.fails, rng, now)
             };
             slot.over = Some(entry.clone());
             self.ends.insert(run, entry.clone());

@@ -43,10 +43,7 @@ pub(super) fn check_forward(caller: &Caller, request: &Request) -> Result<(), &'
     if !headers.iter().all(|(name, _)| SENT_FIELDS.contains(&name)) {
         return Err("header field of a request");
     }
-    match host.is_none() && !version_10 {
-        true => Ok(()),
-        false => Err("host of a request"),
-    }
+    if host.is_none() && !version_10 { Ok(()) } else { Err("host of a request") }
 }
 
 /// What makes an answer unfit for another node.

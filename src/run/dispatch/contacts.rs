@@ -123,10 +123,8 @@ impl Dispatch {
     pub(super) fn note(&mut self, run: RunId, contact: RunContact) {
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
         let before = std::mem::replace(&mut tracked.contact, contact);
-        let waiting = match tracked.by_hand {
-            true => &mut self.waiting.by_hand,
-            false => &mut self.waiting.others,
-        };
+        let waiting =
+            if tracked.by_hand { &mut self.waiting.by_hand } else { &mut self.waiting.others };
         *waiting -= usize::from(before == RunContact::Ordered);
         *waiting += usize::from(contact == RunContact::Ordered);
     }

@@ -124,9 +124,10 @@ impl Dispatch {
     ) {
         let failed = self.retries.retried_by(job, run.group, run.node);
         failed.into_iter().for_each(|failed| self.retries.forget(failed));
-        let left = match state.applied() <= self.held_up {
-            true => launch::late_time_left(state, scheduler, job, run, now.wall),
-            false => launch::retry_time_left(state, job, run, now.wall),
+        let left = if state.applied() <= self.held_up {
+            launch::late_time_left(state, scheduler, job, run, now.wall)
+        } else {
+            launch::retry_time_left(state, job, run, now.wall)
         };
         let (contact, not_before) = (RunContact::Unsent, not_before(state, job, run, now));
         let (by_hand, deadline) = (is_by_hand(state, job, run), now.mono + left);

@@ -92,9 +92,10 @@ impl Dispatch {
         let deadline = now.mono + left.unwrap_or_default();
         let by_hand = fire.trigger == FireTrigger::Manual;
         for run in runs {
-            let deadline = match state.applied() <= self.held_up {
-                true => now.mono + launch::late_time_left(state, scheduler, job, run, now.wall),
-                false => deadline,
+            let deadline = if state.applied() <= self.held_up {
+                now.mono + launch::late_time_left(state, scheduler, job, run, now.wall)
+            } else {
+                deadline
             };
             let (contact, not_before) = (RunContact::Unsent, now.mono);
             let is_ordered = false;

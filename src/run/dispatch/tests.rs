@@ -350,9 +350,10 @@ fn a_run_that_a_full_disk_delays_is_not_given_up_as_late() {
                 dispatch.claimed(&state, &scheduler, job, at(until));
                 assert_eq!(polled(&mut dispatch), "order", "{what}");
             }
-            match is_told {
-                true => dispatch.tick(&state, at(until)),
-                false => dispatch.report(&state, run, RunReport::NeverStarted, at(until)),
+            if is_told {
+                dispatch.tick(&state, at(until))
+            } else {
+                dispatch.report(&state, run, RunReport::NeverStarted, at(until))
             }
             assert_eq!(polled(&mut dispatch), says, "{what}");
         }

@@ -220,9 +220,10 @@ impl Watch {
         match (ending.end, ending.reason) {
             (FinalState::Lost, Some(Reason::Unreachable)) => {
                 let bounds = claimed.start_deadline + claimed.timeout + claimed.kill_grace;
-                let limit = match claimed.timeout.is_zero() {
-                    true => LOST_AFTER,
-                    false => (bounds + LOST_GRACE).min(LOST_AFTER),
+                let limit = if claimed.timeout.is_zero() {
+                    LOST_AFTER
+                } else {
+                    (bounds + LOST_GRACE).min(LOST_AFTER)
                 };
                 let waited = Duration::from_nanos(t - seen);
                 assert!(waited + LOST_GRACE / 60 >= limit, "{run} is given up after {waited:?}");
