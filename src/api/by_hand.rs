@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use super::call::bad_query;
+use super::error::Remedy;
+use super::error::{ApiError, ErrorCode};
 use super::params::{FORCE, WAIT};
 use super::shown::Style;
 use super::stream::{ExecutionItem, Items, ResponseStream};
 use super::tags::check_version;
-use super::{ApiView, Call, ChangeLock, Handled, OnApplied, unavailable};
+use super::{ApiView, Call, ChangeLock, Handled, OnApplied};
 use crate::http::{Body, Response};
 use crate::ident::{Index, JobId};
 use crate::job::Spec;
@@ -26,10 +28,7 @@ pub(super) fn run(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     check_version(call, Some(job))?;
     let force = call.has(&FORCE);
-    let claim = claim_by_hand(call.view, job, force).map_err(|not_run| match not_run.status {
-        503 => unavailable(not_run.code, &not_run.sentence),
-        status => Response::error(status, not_run.code, &not_run.sentence),
-    })?;
+    let claim = claim_by_hand(call.view, job, force)?;
     let lock = ChangeLock::Job(job.name.to_string());
     Ok(call.change(lock, claim, OnApplied::Claimed { style: call.job_style() }))
 }
@@ -49,7 +48,7 @@ pub struct RunWait {
 ///
 /// # Errors
 /// 400 if the time is invalid or too long.
-pub(super) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, Response> {
+pub(super) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError> {
     let Some(time) = call.takes(&WAIT).then(|| call.duration(&WAIT)).transpose()?.flatten() else {
         return Ok(None);
     };
@@ -80,25 +79,22 @@ pub fn runs_of_group(
     (Response::new(status, Body::Empty).header(GROUP, group.to_string()), stream)
 }
 
-/// The reason why a manual run is refused.
-#[derive(Debug)]
-pub(super) struct NotRun {
-    status: u16,
-    code: &'static str,
-    pub(super) sentence: String,
-}
-
 /// The record that claims a manual run of `job`.
 ///
 /// # Errors
 /// If the cluster is paused and `force` is false; if the job forbids overlapping runs and a run is
 /// open or will be retried; if the queue of the job is full; if too many runs by hand wait; if no
 /// node may run the job; or if too few of these nodes are reachable.
-pub(super) fn claim_by_hand(view: &ApiView<'_>, job: &Job, force: bool) -> Result<Record, NotRun> {
-    let conflict = |code, sentence: String| NotRun { status: 409, code, sentence };
+pub(super) fn claim_by_hand(
+    view: &ApiView<'_>,
+    job: &Job,
+    force: bool,
+) -> Result<Record, ApiError> {
+    let error = |code, message: String| ApiError::new(code, message).of_job(&*job.name);
     if view.state.paused().is_some() && !force {
-        let sentence = "the cluster is paused; unpause it, or run the job with ?force";
-        return Err(conflict("paused", sentence.into()));
+        return Err(
+            error(ErrorCode::Paused, "the cluster is paused".into()).with_remedy(Remedy::Force)
+        );
     }
     if job.facts.overlap == Overlap::Forbid {
         let id = |run| crate::run::launch::execution_id(view.state, run);
@@ -106,18 +102,15 @@ pub(super) fn claim_by_hand(view: &ApiView<'_>, job: &Job, force: bool) -> Resul
         let retry = || Some(format!("the run {} is tried again", id(job.owed_retries().next()?)));
         if let Some(what) = open.or_else(retry) {
             let sentence = format!("{what}, and the job forbids two at once");
-            return Err(conflict("overlap", sentence));
+            return Err(error(ErrorCode::Overlap, sentence));
         }
     }
     if view.leads.is_some_and(|leads| !leads.dispatch.has_room_by_hand()) {
         let sentence = format!("{BY_HAND_MAX} such runs wait to be started; try again in a moment");
-        return Err(NotRun { status: 503, code: "overloaded", sentence });
+        return Err(error(ErrorCode::Overloaded, sentence));
     }
-    let spec = Spec::from_bytes(&job.spec).map_err(|error| NotRun {
-        status: 500,
-        code: "bug",
-        sentence: unreadable(&error),
-    })?;
+    let spec =
+        Spec::from_bytes(&job.spec).map_err(|why| error(ErrorCode::Bug, unreadable(&why)))?;
     let salt = view.state.applied().0 as i64;
     let sessions = view.leads.map(|leads| leads.sessions);
     let near = |node| sessions.is_some_and(|all| all.is_responsive(node, view.now.mono));
@@ -133,7 +126,7 @@ pub(super) fn claim_by_hand(view: &ApiView<'_>, job: &Job, force: bool) -> Resul
             found => format!("only {found} of the nodes that are to run this job have come back"),
         };
         let sentence = format!("{sentence}; nothing was started, try again in a moment");
-        return Err(NotRun { status: 503, code: "unreachable", sentence });
+        return Err(error(ErrorCode::Unreachable, sentence));
     }
     if targets.is_empty() {
         let sentence = if why.is_empty() {
@@ -141,12 +134,12 @@ pub(super) fn claim_by_hand(view: &ApiView<'_>, job: &Job, force: bool) -> Resul
         } else {
             format!("no node can run this job: {why}")
         };
-        return Err(conflict("no_node", sentence));
+        return Err(error(ErrorCode::NoNode, sentence));
     }
     if job.skipped_on(&targets).len() == targets.len() {
         let sentence =
             "another run of the job is open, and as many wait for it as queue_max allows";
-        return Err(conflict("overlap", sentence.into()));
+        return Err(error(ErrorCode::Overlap, sentence.into()));
     }
     Ok(Record::Claim(Claim {
         job: job.id,

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use super::error::{ApiError, ErrorCode};
 use super::guard::Caller;
 use super::keys::key_text;
 use super::params::{Param, ParamKind};
@@ -69,7 +70,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is not a duration.
-    pub(super) fn duration(&self, param: &Param) -> Result<Option<Duration>, Response> {
+    pub(super) fn duration(&self, param: &Param) -> Result<Option<Duration>, ApiError> {
         let parse = |text| {
             duration::parse(text).map_err(|_| {
                 bad_query(&format!("{} must be a duration such as 90s or 15m", param.key))
@@ -82,7 +83,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is not a whole number.
-    pub(super) fn number(&self, param: &Param) -> Result<Option<usize>, Response> {
+    pub(super) fn number(&self, param: &Param) -> Result<Option<usize>, ApiError> {
         match self.text(param) {
             None => Ok(None),
             // A number that overflows has the same effect as no limit.
@@ -97,7 +98,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is none of the words.
-    pub(super) fn word(&self, param: &Param) -> Result<Option<&'static str>, Response> {
+    pub(super) fn word(&self, param: &Param) -> Result<Option<&'static str>, ApiError> {
         let (ParamKind::Word(words), Some(text)) = (param.kind, self.text(param)) else {
             return Ok(None);
         };
@@ -111,7 +112,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if one of them is unknown.
-    pub(super) fn words(&self, param: &Param) -> Result<Vec<&'static str>, Response> {
+    pub(super) fn words(&self, param: &Param) -> Result<Vec<&'static str>, ApiError> {
         let (ParamKind::Words(words), Some(text)) = (param.kind, self.text(param)) else {
             return Ok(Vec::new());
         };
@@ -127,7 +128,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is neither a time nor a duration.
-    pub(super) fn time(&self, param: &Param, sign: i64) -> Result<Option<Wall>, Response> {
+    pub(super) fn time(&self, param: &Param, sign: i64) -> Result<Option<Wall>, ApiError> {
         let Some(text) = self.text(param) else { return Ok(None) };
         let days = || DAY.checked_mul(text.strip_suffix('d')?.parse().ok()?);
         let from_now = |distance: Duration| {
@@ -176,14 +177,15 @@ impl<'a> Call<'a> {
     }
 
     /// The job that the first variable segment names.
-    pub(super) fn job(&self) -> Result<&'a Job, Response> {
+    pub(super) fn job(&self) -> Result<&'a Job, ApiError> {
         self.job_named(self.segment(0))
     }
 
-    pub(super) fn job_named(&self, name: &str) -> Result<&'a Job, Response> {
+    pub(super) fn job_named(&self, name: &str) -> Result<&'a Job, ApiError> {
         self.view.state.job_named(name).ok_or_else(|| {
             let shown: String = crate::text::escape_control(name).chars().take(128).collect();
-            Response::error(404, "not_found", &format!("there is no job named \"{shown}\""))
+            ApiError::new(ErrorCode::NotFound, format!("there is no job named \"{shown}\""))
+                .of_job(shown)
         })
     }
 
@@ -206,6 +208,6 @@ fn one_of(words: &[&'static str], text: &str) -> Option<&'static str> {
 }
 
 /// The 400 response to an invalid query.
-pub(super) fn bad_query(sentence: &str) -> Response {
-    Response::error(400, "bad_query", sentence)
+pub(super) fn bad_query(sentence: &str) -> ApiError {
+    ApiError::new(ErrorCode::BadQuery, sentence)
 }

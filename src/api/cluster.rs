@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::error::{ApiError, ErrorCode};
 use super::list::Page;
 use super::params::{CLUSTER, MEMBER_SORT};
 use super::shown::contact;
-use super::{Answer, ApiView, Call, Handled, Role, unavailable};
+use super::{Answer, ApiView, Call, Handled, Role};
 use crate::http::Response;
 use crate::ident::NodeId;
 use crate::job::object::{JsonValue, Maybe, json_object};
@@ -128,7 +129,7 @@ pub(super) fn members(call: &Call<'_>) -> Handled {
 pub(super) fn leader(call: &Call<'_>) -> Handled {
     match leader_json(call.view) {
         Some(body) => Ok(Answer::Now(call.json(200, body))),
-        None => Err(unavailable("no_leader", "there is no leader at the moment")),
+        None => Err(ApiError::new(ErrorCode::NoLeader, "there is no leader at the moment")),
     }
 }
 
@@ -155,7 +156,10 @@ pub(super) fn is_leader(call: &Call<'_>) -> Handled {
 
 pub(super) fn leave(call: &Call<'_>) -> Handled {
     if call.view.leader.is_none() {
-        return Err(unavailable("no_leader", "nobody is there to write it down; try again"));
+        return Err(ApiError::new(
+            ErrorCode::NoLeader,
+            "nobody is there to write it down; try again",
+        ));
     }
     Ok(Answer::Leave)
 }
@@ -212,7 +216,7 @@ json_object! {
 pub(super) fn metrics(call: &Call<'_>) -> Handled {
     match call.has(&CLUSTER) && call.view.leads.is_none() {
         true if call.view.is_server => Ok(Answer::LeaderMetrics),
-        true => Err(unavailable("not_a_server", "this node is a worker; ask a server")),
+        true => Err(ApiError::new(ErrorCode::NotAServer, "this node is a worker; ask a server")),
         false => Ok(Answer::Metrics),
     }
 }
@@ -325,12 +329,12 @@ json_object! {
 }
 
 /// The node with this name or number. If several nodes have had the name, this is the current one.
-pub(super) fn member_named<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, Response> {
+pub(super) fn member_named<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
     let is_meant = |member: &&Member| member.name == name || member.id.to_string() == name;
     let found = view.state.members().filter(is_meant);
     found.min_by_key(|member| member.state == MemberState::Left).ok_or_else(|| {
         let shown: String = crate::text::escape_control(name).chars().take(128).collect();
-        Response::error(404, "not_found", &format!("there is no node named \"{shown}\""))
+        ApiError::new(ErrorCode::NotFound, format!("there is no node named \"{shown}\""))
     })
 }
 

@@ -1,11 +1,10 @@
 //! The definition of a job in requests and answers, as keys or as a job file.
 
-use serde_json::Value;
-
+use super::error::{ApiError, ErrorCode};
 use super::fields::Fields;
 use super::{ApiView, Call, Handled, job_object};
 use crate::cron::{Zone, Zones};
-use crate::http::{Body, Response};
+use crate::http::Response;
 use crate::job::file::{self, FileJob};
 use crate::job::write::Object;
 use crate::job::{Context, Draft, Mode};
@@ -50,18 +49,16 @@ pub(super) fn read(call: &Call<'_>, mode: Mode, store: impl FnOnce(Draft) -> Han
         return Err(invalid(sentence.into()));
     }
     let job = file::parse_one(text);
-    let job = job.map_err(|(line, what)| invalid(format!("line {line}: {what}")))?;
+    let job = job.map_err(|(line, what)| invalid(what).at_line(line))?;
     store(Draft::of(job.keys.clone())).map_err(|refused| with_line(refused, &job))
 }
 
 /// Adds the line of the key that an error message is about.
-fn with_line(refused: Response, job: &FileJob) -> Response {
-    let Body::Bytes(body) = &refused.body else { return refused };
-    let mut error: Value = serde_json::from_slice(body).unwrap_or_default();
-    let sentence = error["error"].as_str().unwrap_or_default();
-    let Some(line) = job.line_of(sentence) else { return refused };
-    error["error"] = format!("line {line}: {sentence}").into();
-    Response { body: Body::Bytes(error.to_string().into_bytes()), ..refused }
+fn with_line(error: ApiError, job: &FileJob) -> ApiError {
+    match job.line_of(&error.message) {
+        Some(line) => error.at_line(line),
+        None => error,
+    }
 }
 
 /// Leaves only the wanted keys in the compact JSON object of a job, and adds [`FILE`] if it is one
@@ -128,10 +125,10 @@ pub enum RunOnce {
     Done,
 }
 
-pub(super) fn malformed(sentence: String) -> Response {
-    Response::error(400, "malformed", &sentence)
+pub(super) fn malformed(sentence: String) -> ApiError {
+    ApiError::new(ErrorCode::Malformed, sentence)
 }
 
-pub(super) fn invalid(sentence: String) -> Response {
-    Response::error(400, "invalid", &sentence)
+pub(super) fn invalid(sentence: String) -> ApiError {
+    ApiError::new(ErrorCode::Invalid, sentence)
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use super::call::bad_query;
 use super::ended_runs::{is_frequent, wanted};
+use super::error::ApiError;
 use super::params::{FROM, REACHES, STEP};
 use super::{ApiView, Call};
-use crate::http::Response;
 use crate::ident::JobId;
 use crate::store::{JobTiming, StateChange};
 use crate::time::{Mono, Second, Wall};
@@ -46,7 +46,7 @@ impl Steps {
     ///
     /// # Errors
     /// 400 for an invalid value, and for too many steps.
-    pub(super) fn of(call: &Call<'_>) -> Result<Self, Response> {
+    pub(super) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
         let now = call.view.now.wall.second();
         let step = match call.duration(&STEP)? {
             None => STEP_DEFAULT,

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use super::error::{ApiError, ErrorCode};
 use super::execution::ExecutionObject;
 use super::fields::Fields;
 use super::list::Page;
@@ -11,21 +12,12 @@ use super::recent::{find, newest_first};
 use super::run_query::states;
 use super::shown::{Shown, Style};
 use super::stream::{ExecutionItem, Items, ResponseStream};
-use super::tags::{check_version, stream_if_changed};
-use super::{Answer, ApiView, Call, ChangeLock, Handled, OnApplied, StoredAnswer};
+use super::tags::stream_if_changed;
+use super::{Answer, ApiView, Call, Handled};
 use crate::http::{Body, Response};
 use crate::ident::{JobId, RunId};
 use crate::job::object::JsonObject;
-use crate::store::{Job, Record};
-
-/// Clears the history of a job and its counts, except for runs that may be alive.
-pub(super) fn clear(call: &Call<'_>) -> Handled {
-    let job = call.job()?;
-    check_version(call, Some(job))?;
-    let lock = ChangeLock::Job(job.name.to_string());
-    let then = StoredAnswer { status: 200, pretty: call.wants_pretty(), ..StoredAnswer::default() };
-    Ok(call.change(lock, Record::HistoryCleared(job.id), OnApplied::Stored(then)))
-}
+use crate::store::Job;
 
 /// Lists the executions of a job, newest first.
 pub(super) fn list(call: &Call<'_>) -> Handled {
@@ -66,9 +58,9 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
 }
 
 /// The response if the job has no execution with the given id.
-pub(super) fn unknown() -> Response {
+pub(super) fn unknown() -> ApiError {
     let sentence = "the job has no execution of this id, or it is no longer kept";
-    Response::error(404, "not_found", sentence)
+    ApiError::new(ErrorCode::NotFound, sentence)
 }
 
 /// The response with one execution of `job` and its output.
@@ -127,6 +119,6 @@ pub(super) fn streamed(
     Ok(stream_if_changed(call, head, print, stream))
 }
 
-pub(super) fn style(call: &Call<'_>, contact: bool) -> Result<Style, Response> {
+pub(super) fn style(call: &Call<'_>, contact: bool) -> Result<Style, ApiError> {
     Ok(Style { output_max: call.number(&OUTPUT_MAX)?, contact, usual: false })
 }

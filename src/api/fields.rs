@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::Call;
 use super::call::bad_query;
+use super::error::ApiError;
 use super::params::FIELDS;
-use crate::http::Response;
 use crate::job::canonical::pairs;
 use crate::text::{escape_control, nearest};
 
@@ -24,7 +24,7 @@ impl Fields {
     pub(super) fn of(
         call: &Call<'_>,
         known: impl Iterator<Item = &'static str> + Clone,
-    ) -> Result<Self, Response> {
+    ) -> Result<Self, ApiError> {
         let Some(list) = call.text(&FIELDS) else {
             return Ok(Self::default());
         };

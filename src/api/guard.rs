@@ -9,6 +9,7 @@ use core::net::SocketAddr;
 use std::borrow::Cow;
 
 use super::ApiView;
+use super::error::{ApiError, ErrorCode};
 use super::params::{DRY_RUN, Param, SET};
 use crate::http::{Headers, Method, Request, Response};
 
@@ -180,7 +181,7 @@ pub(super) fn admit(
     peer: &Caller,
     role: Option<Role>,
     changes: bool,
-) -> Result<(), Response> {
+) -> Result<(), ApiError> {
     // Health checks name an address, a load balancer, or nothing, and show only codes.
     if role.is_some() {
         check_host(view, request, peer)?;
@@ -192,27 +193,26 @@ pub(super) fn admit(
     match (role, peer.role) {
         (None, _) => Ok(()),
         (Some(needed), Some(has)) if has >= needed => Ok(()),
-        (Some(needed), Some(has)) => Err(Response::error(
-            403,
-            "forbidden",
-            &format!("this needs the role {}; you have {}", needed.name(), has.name()),
+        (Some(needed), Some(has)) => Err(ApiError::new(
+            ErrorCode::Forbidden,
+            format!("this needs the role {}; you have {}", needed.name(), has.name()),
         )),
         (Some(_), None) => Err(stranger(peer.origin)),
     }
 }
 
 /// The response to a caller without any rights. It says how to get some.
-fn stranger(origin: CallerOrigin) -> Response {
+fn stranger(origin: CallerOrigin) -> ApiError {
     let how = "bellwether help keygen says how to get one";
     let (challenge, sentence) = match origin {
         CallerOrigin::UnixSocket => {
             let sentence = "this socket serves root, the user that the agent runs as, and whom the \
                             setting socket-role names";
-            return Response::error(403, "forbidden", sentence);
+            return ApiError::new(ErrorCode::Forbidden, sentence);
         }
         CallerOrigin::WithoutToken(TokenRefusal::TooMany) => {
             let sentence = "too many wrong tokens have come from this address; wait for a second";
-            return Response::error(429, "too_many", sentence).header("Retry-After", "1");
+            return ApiError::new(ErrorCode::TooMany, sentence);
         }
         CallerOrigin::WithoutToken(TokenRefusal::Missing) => {
             ("Bearer", format!("a token is needed, as in \"Authorization: Bearer TOKEN\"; {how}"))
@@ -227,7 +227,7 @@ fn stranger(origin: CallerOrigin) -> Response {
             ("Bearer", sentence.to_owned())
         }
     };
-    Response::error(401, "unauthorized", &sentence).header("WWW-Authenticate", challenge)
+    ApiError::new(ErrorCode::Unauthorized, sentence).header("WWW-Authenticate", challenge)
 }
 
 /// A page that directs its own name to this node (DNS rebinding) would send no token. So the name
@@ -239,11 +239,11 @@ pub(super) fn check_host(
     view: &ApiView<'_>,
     request: &Request,
     peer: &Caller,
-) -> Result<(), Response> {
+) -> Result<(), ApiError> {
     if peer.origin != CallerOrigin::Network {
         return Ok(());
     }
-    let misdirected = |sentence: &str| Err(Response::error(421, "misdirected", sentence));
+    let misdirected = |sentence: &str| Err(ApiError::new(ErrorCode::Misdirected, sentence));
     let Some(host) = &request.host else {
         return misdirected("the Host header is missing; it must name this node");
     };
@@ -279,13 +279,13 @@ fn is_unregistrable(name: &str) -> bool {
 ///
 /// # Errors
 /// The 403 response.
-pub fn check_origin(hosts: &HostRule, request: &Request) -> Result<(), Response> {
+pub fn check_origin(hosts: &HostRule, request: &Request) -> Result<(), ApiError> {
     if foreign_origin(hosts, request).is_some() {
         return Ok(());
     }
     let refuse = |what: &str| {
         let sentence = format!("a page from elsewhere may not change anything here ({what})");
-        Err(Response::error(403, "cross_site", &sentence))
+        Err(ApiError::new(ErrorCode::CrossSite, sentence))
     };
     let mut sites = request.headers.all("Sec-Fetch-Site");
     match (sites.next(), sites.next()) {
@@ -354,7 +354,7 @@ impl ForeignPage {
 
 /// Refuses a change by GET if it comes from a browser, which may send GET just to follow or
 /// prefetch a link. Old clients use GET to leave the cluster, so other GET requests are allowed.
-fn check_not_looked_at(request: &Request) -> Result<(), Response> {
+fn check_not_looked_at(request: &Request) -> Result<(), ApiError> {
     let hints = ["origin", "referer", "purpose", "sec-purpose"];
     let of_browser = |name: &str| {
         let name = name.to_ascii_lowercase();
@@ -362,7 +362,7 @@ fn check_not_looked_at(request: &Request) -> Result<(), Response> {
     };
     if request.method == Method::Get && request.headers.iter().any(|(name, _)| of_browser(name)) {
         return Err(
-            Response::error(405, "method_not_allowed", "use POST").header("Allow", "POST, OPTIONS")
+            ApiError::new(ErrorCode::MethodNotAllowed, "use POST").header("Allow", "POST, OPTIONS")
         );
     }
     Ok(())

@@ -7,6 +7,7 @@
 
 use serde_json::json;
 
+use super::error::{ApiError, ErrorCode};
 use super::job_object::{self, JobStyle};
 use super::{ApiView, OnApplied, WAIT};
 use crate::codec::Encoder;
@@ -36,7 +37,7 @@ pub(super) fn key_of(
     request: &Request,
     object: &[String],
     is_streamed: bool,
-) -> Result<Option<RequestKey>, Response> {
+) -> Result<Option<RequestKey>, ApiError> {
     let Some(text) = key_text(request) else { return Ok(None) };
     let visible = text.bytes().all(|byte| byte.is_ascii_graphic());
     let alone = request.headers.all(HEADER).count() == 1;
@@ -44,7 +45,7 @@ pub(super) fn key_of(
         let sentence = format!(
             "{HEADER} must be given once, as 1 to {KEY_MAX_BYTES} visible ASCII characters"
         );
-        return Err(Response::error(400, "bad_idempotency_key", &sentence));
+        return Err(ApiError::new(ErrorCode::BadIdempotencyKey, sentence));
     }
     let body = if is_streamed { &[] } else { request.body.as_slice() };
     let print = print(request, object, body);
@@ -56,7 +57,7 @@ pub(super) fn repeat(view: &ApiView<'_>, key: &RequestKey, style: JobStyle) -> O
     let (index, answered) = view.state.answered(&key.text, view.now.wall)?;
     if answered.key.print != key.print {
         let sentence = format!("{HEADER} was used for another request less than an hour ago");
-        return Some(Response::error(409, "idempotency_key_reused", &sentence));
+        return Some(ApiError::new(ErrorCode::IdempotencyKeyReused, sentence).into());
     }
     let body = match view.state.job(answered.job) {
         Some(job) => job_object::job(view, job, Vec::new(), style),

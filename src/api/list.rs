@@ -6,9 +6,9 @@ use std::rc::Rc;
 use serde::de::DeserializeOwned;
 
 use super::call::bad_query;
+use super::error::ApiError;
 use super::params::{DISABLED, END, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT};
 use super::{ApiView, Call};
-use crate::http::Response;
 use crate::job::Status;
 use crate::job::canonical::peek;
 use crate::job::value::{Texts, Word};
@@ -31,7 +31,7 @@ impl Page {
     ///
     /// # Errors
     /// 400 for an invalid number, an unknown order, or an end before the start.
-    pub(super) fn of(call: &Call<'_>, descending: bool) -> Result<Self, Response> {
+    pub(super) fn of(call: &Call<'_>, descending: bool) -> Result<Self, ApiError> {
         let (start, end) = range(call)?;
         let descending = call.word(&ORDER)?.map_or(descending, |order| order == "DESC");
         Ok(Self { start, end, descending })
@@ -42,7 +42,7 @@ impl Page {
     ///
     /// # Errors
     /// 400 for an invalid number, an end before the start, or an end that is greater than `max`.
-    pub(super) fn limited(call: &Call<'_>, default: usize, max: usize) -> Result<Self, Response> {
+    pub(super) fn limited(call: &Call<'_>, default: usize, max: usize) -> Result<Self, ApiError> {
         let (start, end) = range(call)?;
         let end = end.unwrap_or(start.saturating_add(default).min(max));
         if start.max(end) > max {
@@ -74,7 +74,7 @@ impl Page {
 }
 
 /// The values of `_start` and `_end`.
-fn range(call: &Call<'_>) -> Result<(usize, Option<usize>), Response> {
+fn range(call: &Call<'_>) -> Result<(usize, Option<usize>), ApiError> {
     let (start, end) = (call.number(&START)?.unwrap_or(0), call.number(&END)?);
     if end.is_some_and(|end| end < start) {
         Err(bad_query("_end must not be less than _start"))
@@ -148,7 +148,7 @@ impl JobQuery {
     ///
     /// # Errors
     /// 400 for an unknown value.
-    pub(super) fn of(call: &Call<'_>) -> Result<Self, Response> {
+    pub(super) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
         let texts = |param| {
             let texts = call.texts(param).into_iter();
             texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()

@@ -17,11 +17,14 @@ mod dashboard;
 mod definition;
 mod dry_run;
 mod due_times;
+mod edit;
 mod ended_runs;
+mod error;
 mod execution;
 mod executions;
 mod fields;
 mod guard;
+pub mod host;
 mod job_object;
 mod jobs;
 mod keys;
@@ -39,6 +42,7 @@ mod prints;
 mod reason;
 mod recent;
 mod restore;
+mod restored;
 mod route;
 mod routes;
 mod run_query;
@@ -57,10 +61,12 @@ pub use by_hand::{RunWait, group_of, runs_of_group};
 pub use cluster::members_by_status;
 pub use dashboard::dashboard_page;
 pub use definition::{RunOnce, StoredAnswer};
+pub use error::{ApiError, ErrorCode, Remedy};
 pub use guard::{
     ANSWER_FIELDS, Caller, CallerOrigin, ForeignPage, HostRule, Role, SENT_FIELDS, TokenRefusal,
     check_origin, forwarded,
 };
+pub use host::HostStatus;
 pub use job_object::JobStyle;
 pub use keys::key_text;
 pub use notices::{NoticeTest, NoticeTestResult};
@@ -159,8 +165,8 @@ pub struct ApiView<'a> {
     pub now: Now,
     /// The names that requests may contain in addition to those of this node itself.
     pub hosts: &'a HostRule,
-    /// The users as which everyone may let jobs run who may change them.
-    pub any_writer: &'a [String],
+    /// The state of this node's launcher and configuration files.
+    pub host: &'a HostStatus,
 }
 
 /// The result of a handler.
@@ -278,8 +284,13 @@ pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> Answer
     let bound = view.api_address;
     view.api_address = bound.and_then(|bound| guard::called_address(bound, request));
     let handled = match dashboard_page(request) {
-        Some(page) => guard::check_host(&view, request, peer).map(|()| Answer::Now(page)),
-        None => answer(&view, request, peer),
+        Some(page) => {
+            guard::check_host(&view, request, peer).map(|()| Answer::Now(page)).map_err(Into::into)
+        }
+        None => {
+            let request = &*guard::received(request, peer);
+            routes::find(request).and_then(|found| Ok(answer(&view, request, peer, &found)?))
+        }
     };
     match handled {
         Ok(answer) => answer,
@@ -331,7 +342,7 @@ pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: In
 /// # Errors
 /// A sentence that says why the job can't run at the moment.
 pub fn claim_by_hand(view: &ApiView<'_>, job: &Job) -> Result<Record, String> {
-    by_hand::claim_by_hand(view, job, false).map_err(|not_run| not_run.sentence)
+    by_hand::claim_by_hand(view, job, false).map_err(|error| error.message)
 }
 
 /// The response of a node that has left the cluster: the members as this node last knew them.
@@ -346,17 +357,18 @@ pub fn handed_over(view: &ApiView<'_>) -> Response {
 
 /// The response to a change whose record was no longer valid when it was applied.
 pub fn overtaken() -> Response {
-    conflict("the job was changed at the same moment; nothing was done")
+    conflict("the job was changed at the same moment; nothing was done").into()
 }
 
 /// The 503 response of a node that can't handle the request at the moment.
-pub fn unavailable(code: &'static str, sentence: &str) -> Response {
-    Response::error(503, code, sentence).header("Retry-After", "1")
+pub fn unavailable(code: ErrorCode, message: &str) -> Response {
+    debug_assert_eq!(code.status(), 503);
+    ApiError::new(code, message).into()
 }
 
 /// The 409 response to a request that the current state does not allow.
-fn conflict(sentence: &str) -> Response {
-    Response::error(409, "conflict", sentence)
+fn conflict(sentence: &str) -> ApiError {
+    ApiError::new(ErrorCode::Conflict, sentence)
 }
 
 /// The 504 response when it is unknown whether the change was made.
@@ -364,23 +376,26 @@ pub fn outcome_unknown() -> Response {
     let sentence = "nobody has said in time whether the change was made: a disk is full, or the \
                     leader is gone; look whether it was, or repeat it with the same \
                     Idempotency-Key";
-    Response::error(504, "outcome_unknown", sentence)
+    ApiError::new(ErrorCode::OutcomeUnknown, sentence).into()
 }
 
-fn answer(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Handled {
-    let request = &*guard::received(request, peer);
-    let found = routes::find(request)?;
+fn answer(
+    view: &ApiView<'_>,
+    request: &Request,
+    peer: &Caller,
+    found: &routes::RouteMatch,
+) -> Handled {
     guard::admit(view, request, peer, found.route.role, found.route.changes)?;
     if !view.is_server && !found.route.on_worker {
         let sentence = "this node is a worker, which keeps no jobs; ask a server";
-        return Err(unavailable("not_a_server", sentence));
+        return Err(ApiError::new(ErrorCode::NotAServer, sentence));
     }
     // Even "not found" could contradict a response that this node sent before its restart. Only the
     // leader has metrics of jobs.
     let shows_jobs = found.route.role.is_some() && found.route.reply != ReplyBody::Metrics;
     if shows_jobs && view.not_ready.contains(&STARTING) {
         let sentence = "this node does not yet know all of its journal; try again";
-        return Err(unavailable(STARTING, sentence));
+        return Err(ApiError::new(ErrorCode::Starting, sentence));
     }
     let is_dry = found.route.changes && guard::is_dry_run(request);
     let key = if found.route.changes && !is_dry {
@@ -443,7 +458,7 @@ fn wants_pretty(request: &Request) -> bool {
 }
 
 /// The result of a handler: an answer, or an error response that ends the handler early.
-type Handled = Result<Answer, Response>;
+type Handled = Result<Answer, ApiError>;
 
 #[cfg(test)]
 mod tests;

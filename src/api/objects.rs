@@ -9,7 +9,7 @@ use std::fmt;
 
 use serde_json::{Map, Value};
 
-use crate::http::Response;
+use super::error::{ApiError, ErrorCode};
 use crate::job::json;
 use crate::text::{self, BYTE_ORDER_MARK};
 
@@ -135,7 +135,7 @@ impl ObjectReader {
     ///
     /// # Errors
     /// 400 if the text is malformed or truncated.
-    pub(super) fn next(&mut self) -> Result<NextObject, Response> {
+    pub(super) fn next(&mut self) -> Result<NextObject, ApiError> {
         loop {
             let Some(&byte) = self.text.get(self.at) else { return self.at_end() };
             if self.expected == Expected::Start && !self.is_utf8 {
@@ -144,7 +144,7 @@ impl ObjectReader {
                     return Ok(ReadStep::NeedsMore);
                 }
                 if let Some(other) = text::other_format(rest) {
-                    return Err(Response::error(400, "malformed", other));
+                    return Err(ApiError::new(ErrorCode::Malformed, other));
                 }
                 self.is_utf8 = true;
                 self.at +=
@@ -202,7 +202,7 @@ impl ObjectReader {
     }
 
     /// Refuses the next character, when all of its bytes have arrived.
-    fn refuse(&self, why: &str) -> Result<NextObject, Response> {
+    fn refuse(&self, why: &str) -> Result<NextObject, ApiError> {
         let rest = &self.text[self.at..];
         if rest.len() < text::FORMAT_BYTES && !self.is_complete {
             return Ok(ReadStep::NeedsMore);
@@ -212,7 +212,7 @@ impl ObjectReader {
         Err(malformed(self.place, &format!("{why}{found}")))
     }
 
-    fn at_end<T>(&self) -> Result<ReadStep<T>, Response> {
+    fn at_end<T>(&self) -> Result<ReadStep<T>, ApiError> {
         let is_whole = self.may_end && self.at == self.text.len();
         match (self.expected, &self.boundary) {
             _ if !self.is_complete => Ok(ReadStep::NeedsMore),
@@ -221,18 +221,18 @@ impl ObjectReader {
             (_, Some(_)) => Err(not_one_file()),
             (Expected::Start, None) if self.at == self.text.len() => {
                 let sentence = "the body is empty; a backup or an array of jobs is needed";
-                Err(Response::error(400, "incomplete", sentence))
+                Err(ApiError::new(ErrorCode::Incomplete, sentence))
             }
             (_, None) => {
                 let sentence = "the backup is incomplete: its end is missing";
-                Err(Response::error(400, "incomplete", sentence))
+                Err(ApiError::new(ErrorCode::Incomplete, sentence))
             }
         }
     }
 
     /// Skips the parts of a form before its file or after it. Returns false if more of the text
     /// must arrive first.
-    fn skip_form(&mut self) -> Result<bool, Response> {
+    fn skip_form(&mut self) -> Result<bool, ApiError> {
         let boundary = self.boundary.as_deref().unwrap_or_default();
         let rest = &self.text[self.at..];
         let (length, next) = if self.expected == Expected::FormHead {
@@ -259,7 +259,7 @@ impl ObjectReader {
         Ok(true)
     }
 
-    fn object(&mut self) -> Result<NextObject, Response> {
+    fn object(&mut self) -> Result<NextObject, ApiError> {
         let rest = &self.text[self.at..];
         if rest.len() < self.wanted && !self.is_complete {
             return Ok(ReadStep::NeedsMore);
@@ -287,13 +287,13 @@ impl ObjectReader {
     }
 }
 
-fn not_one_file() -> Response {
-    Response::error(400, "malformed", "the form must have one file and nothing else")
+fn not_one_file() -> ApiError {
+    ApiError::new(ErrorCode::Malformed, "the form must have one file and nothing else")
 }
 
 /// The 400 response to a text that is malformed at `place`.
-pub(super) fn malformed(place: Place, why: &str) -> Response {
-    Response::error(400, "malformed", &format!("{place}: {why}"))
+pub(super) fn malformed(place: Place, why: &str) -> ApiError {
+    ApiError::new(ErrorCode::Malformed, format!("{place}: {why}"))
 }
 
 #[cfg(test)]
@@ -325,7 +325,7 @@ mod tests {
                     return found;
                 }
                 Err(refused) => {
-                    let Body::Bytes(body) = refused.body else {
+                    let Body::Bytes(body) = crate::http::Response::from(refused).body else {
                         panic!("the error response has no message")
                     };
                     let body: Value = serde_json::from_slice(&body).unwrap();

@@ -5,13 +5,14 @@ use serde_json::{Map, Value, json};
 use super::attention::JobTrouble;
 use super::audit::Change;
 use super::cluster::{Health, MemberObject, NodeStatus, Readiness};
+use super::error::ApiError;
 use super::execution::ExecutionObject;
 use super::notices::NoticeTestResult;
 use super::operations::PauseState;
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::preview::SchedulePreview;
+use super::restored::RestoredJob;
 use super::route::{BodyKind, ReplyBody, Route};
-use super::stream::RestoredJob;
 use super::summary::ClusterSummary;
 use super::timeline::{RunTimeline, UpcomingJob};
 use super::voters::VoterList;
@@ -42,21 +43,8 @@ pub(super) fn document(routes: &[Route]) -> Value {
                 "JobDefinition": definition_schema(),
                 "Execution": ExecutionObject::schema(),
                 "Member": MemberObject::schema(),
-                "Error": error_schema(),
+                "Error": ApiError::schema(),
             },
-        },
-    })
-}
-
-/// The schema of the object that [`crate::http::Response::error`] makes.
-fn error_schema() -> Value {
-    let text = |help: &str| described(str::schema(), help);
-    json!({
-        "type": "object",
-        "required": ["error", "code"],
-        "properties": {
-            "error": text("What is wrong, for people."),
-            "code": text("What is wrong, for programs."),
         },
     })
 }

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use super::cluster::{MemberObject, member_named};
-use super::jobs::note;
+use super::edit::note;
+use super::error::{ApiError, ErrorCode};
 use super::shown::{Shown, Style};
 use super::{
     Answer, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, executions,
-    unavailable,
 };
 use crate::http::Response;
 use crate::ident::{JobId, NodeId, RunId};
@@ -67,7 +67,7 @@ pub(super) fn forget(call: &Call<'_>) -> Handled {
 fn end(
     call: &Call<'_>,
     is_over: &dyn Fn(&Execution) -> bool,
-    decide: &dyn Fn(&mut Execution) -> Result<Record, Response>,
+    decide: &dyn Fn(&mut Execution) -> Result<Record, ApiError>,
 ) -> Handled {
     let found = execution(call);
     let over = found.as_ref().ok().filter(|(_, execution)| is_over(execution));
@@ -181,7 +181,7 @@ fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
 
 /// The execution that the path names, with its job. It is a run that may still be alive, even if
 /// its job is deleted, or an execution in the history of the job.
-fn execution<'a>(call: &Call<'a>) -> Result<(&'a Job, Execution), Response> {
+fn execution<'a>(call: &Call<'a>) -> Result<(&'a Job, Execution), ApiError> {
     let (view, name, id) = (call.view, call.segment(0), call.segment(1));
     let is_meant = |&(run, of): &(RunId, JobId)| {
         let job = view.state.job_or_deleted(of);
@@ -199,7 +199,7 @@ fn execution<'a>(call: &Call<'a>) -> Result<(&'a Job, Execution), Response> {
         Some((job, execution))
     });
     let sentence = "no run of this id is open, and the job keeps none";
-    kept.ok_or_else(|| Response::error(404, "not_found", sentence))
+    kept.ok_or_else(|| ApiError::new(ErrorCode::NotFound, sentence))
 }
 
 /// The response with an execution, but without its output, which would have to be read first.
@@ -216,9 +216,12 @@ fn check_gone(
     view: &ApiView<'_>,
     (node, name): (NodeId, &str),
     instead: &str,
-) -> Result<(), Response> {
+) -> Result<(), ApiError> {
     let Some(leads) = view.leads else {
-        return Err(unavailable("no_leader", "only the leader knows whether the node is away"));
+        return Err(ApiError::new(
+            ErrorCode::NoLeader,
+            "only the leader knows whether the node is away",
+        ));
     };
     let (is_reachable, silent) = leads.contact(node, view.now);
     if is_reachable {

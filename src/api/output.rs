@@ -3,6 +3,7 @@
 //! A range counts the bytes that the run has printed (RFC 9110, section 14). The node reads the
 //! output, which may be on another node, and then calls [`output_head`].
 
+use super::error::{ApiError, ErrorCode};
 use super::params::FOLLOW;
 use super::recent::find;
 use super::shown::Shown;
@@ -83,8 +84,8 @@ pub fn output_head(
     let total = total.map_or("*".to_owned(), |total| total.to_string());
     let Some((start, end)) = found else {
         let sentence = format!("no byte of this range is kept; {}", name_ranges(kept));
-        let refused = Response::error(416, "range_not_kept", &sentence);
-        return Err(refused.header("Content-Range", format!("bytes */{total}")));
+        let refused = ApiError::new(ErrorCode::RangeNotKept, sentence);
+        return Err(refused.header("Content-Range", format!("bytes */{total}")).into());
     };
     let field = format!("bytes {start}-{}/{total}", end - 1);
     let head = as_text(Response::new(206, Body::Empty)).header("Content-Range", field);

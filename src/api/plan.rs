@@ -10,10 +10,11 @@ use std::rc::Rc;
 
 use super::call::bad_query;
 use super::dry_run::next_of;
+use super::edit;
+use super::error::{ApiError, ErrorCode};
 use super::params::{ADOPT, DELETE_UP_TO, DRY_RUN, PARTIAL, PRUNE, REPLACE, SET};
-use super::stream::{JobDifference, RestoredJob, UnchangedJobs};
-use super::{ApiView, Call, conflict, job_object, jobs};
-use crate::http::Response;
+use super::restored::{JobDifference, RestoredJob, UnchangedJobs};
+use super::{ApiView, Call, conflict, job_object};
 use crate::ident::{JobId, check_job_name};
 use crate::job::canonical::peek;
 use crate::job::object::JsonValue;
@@ -57,7 +58,7 @@ pub(super) struct RestorePlan {
 
 impl RestorePlan {
     /// Reads what the query wants.
-    pub(super) fn of(call: &Call<'_>) -> Result<Self, Response> {
+    pub(super) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
         let (replace, partial, prune) = (call.has(&REPLACE), call.has(&PARTIAL), call.has(&PRUNE));
         let (set, adopt) = (call.text(&SET), call.has(&ADOPT));
         let refused = [
@@ -135,7 +136,7 @@ impl RestorePlan {
         view: &ApiView<'_>,
         part: &RestorePart,
         warnings: Vec<String>,
-    ) -> Result<bool, Response> {
+    ) -> Result<bool, ApiError> {
         let put = &part.put;
         if self.prune || self.is_dry {
             let link = (put.timing.parent.clone(), put.facts.ends.is_ephemeral());
@@ -176,14 +177,14 @@ impl RestorePlan {
         Ok(false)
     }
 
-    fn say(&mut self, job: RestoredJob<'_>) -> Result<(), Response> {
+    fn say(&mut self, job: RestoredJob<'_>) -> Result<(), ApiError> {
         let row = job.to_json();
         self.rows_bytes += row.len();
         if self.rows_bytes > ROWS_MAX_BYTES {
             let sentence = format!(
                 "the answer would be longer than {ROWS_MAX_BYTES} bytes; restore the jobs in parts"
             );
-            return Err(Response::error(409, "too_many_jobs", &sentence));
+            return Err(ApiError::new(ErrorCode::TooManyJobs, sentence));
         }
         self.rows.insert(job.name.unwrap_or_default().to_owned(), row);
         Ok(())
@@ -202,7 +203,7 @@ impl RestorePlan {
     /// # Errors
     /// 409 if a job was changed at the same time, or if jobs can't be deleted, and 400 if a parent
     /// job of a dry run is wrong.
-    pub(super) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, Response> {
+    pub(super) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
         let start = self.checked.clone().map_or(Bound::Unbounded, Bound::Excluded);
         let next = self.unchanged.range((start, Bound::Unbounded)).take(CHECKED_AT_ONCE);
         for (name, (id, version)) in next {
@@ -232,7 +233,7 @@ impl RestorePlan {
     }
 
     /// The jobs of the set that the restore does not have, each after its child jobs.
-    fn choose_pruned(&self, view: &ApiView<'_>) -> Result<Vec<(Rc<str>, JobId)>, Response> {
+    fn choose_pruned(&self, view: &ApiView<'_>) -> Result<Vec<(Rc<str>, JobId)>, ApiError> {
         let is_own = |job: &&Job| set_of(job) == self.set;
         let own: Vec<&Job> = view.state.jobs_by_name().filter(is_own).collect();
         let all = own.len();
@@ -264,7 +265,7 @@ impl RestorePlan {
         if let Some(child) = child {
             let sentence =
                 format!("the parent_job of \"{child}\" would be deleted; change that job first");
-            return Err(Response::error(409, "has_dependents", &sentence));
+            return Err(ApiError::new(ErrorCode::HasDependents, sentence));
         }
         let depth = |job: &&Job| {
             let parent = |job: &&Job| view.state.job_named(&job.timing.parent);
@@ -312,7 +313,7 @@ impl RestorePlan {
 
 /// The response to a restore in which the parent job of a job is missing, runs after that job or is
 /// ephemeral.
-pub fn unlinked(error: &ChainError) -> Response {
+pub fn unlinked(error: &ChainError) -> ApiError {
     let sentence = match error {
         ChainError::Missing(job, parent) => {
             format!("job \"{job}\": parent_job: there would be no job named \"{parent}\"")
@@ -321,10 +322,10 @@ pub fn unlinked(error: &ChainError) -> Response {
             format!("job \"{job}\": parent_job: it would run after itself in the end")
         }
         ChainError::Ephemeral(job, parent) => {
-            format!("job \"{job}\": {}", jobs::ephemeral_parent(parent))
+            format!("job \"{job}\": {}", edit::ephemeral_parent(parent))
         }
     };
-    Response::error(400, "invalid", &sentence)
+    ApiError::new(ErrorCode::Invalid, sentence)
 }
 
 /// The set to which a job belongs.

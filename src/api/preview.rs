@@ -2,12 +2,12 @@
 
 use super::call::bad_query;
 use super::due_times::Steps;
-use super::jobs::stored_spec;
+use super::edit::stored_spec;
+use super::error::{ApiError, ErrorCode};
 use super::overview::Search;
 use super::params::{COUNT, EXPLAIN, NAME, SCHEDULE, TIMEZONE};
 use super::{Answer, ApiView, Call, Handled};
 use crate::cron::{self, Explanation, Expression, JobTraits, Zone, civil};
-use crate::http::Response;
 use crate::job::Spec;
 use crate::job::object::{JsonValue, Maybe, json_object};
 use crate::time::{Second, Wall};
@@ -44,7 +44,7 @@ pub(super) fn next_times(
     zone: &Zone,
     marks: (Second, Second),
     count: usize,
-) -> Result<Vec<Second>, Response> {
+) -> Result<Vec<Second>, ApiError> {
     if spec.disabled {
         return Ok(Vec::new());
     }
@@ -57,7 +57,7 @@ pub(super) fn next_times(
 }
 
 /// The time zone of the schedule of `spec`.
-pub(super) fn spec_zone(view: &ApiView<'_>, spec: &Spec) -> Result<Zone, Response> {
+pub(super) fn spec_zone(view: &ApiView<'_>, spec: &Spec) -> Result<Zone, ApiError> {
     let own = cron::parse(&spec.schedule).ok().and_then(|expression| expression.zone);
     known_zone(view, own.as_deref().unwrap_or(&spec.timezone))
 }
@@ -71,7 +71,7 @@ pub(super) fn of_schedule(call: &Call<'_>) -> Handled {
     }
     let count = preview_count(call)?;
     let expression = cron::parse(call.text(&SCHEDULE).unwrap_or_default())
-        .map_err(|error| Response::error(400, "invalid_schedule", &format!("schedule: {error}")))?;
+        .map_err(|error| ApiError::new(ErrorCode::InvalidSchedule, format!("schedule: {error}")))?;
     let named = call.text(&TIMEZONE);
     let zone_name = expression.zone.as_deref().or(named).unwrap_or(call.view.default_zone);
     let zone = known_zone(call.view, zone_name)?;
@@ -140,14 +140,14 @@ json_object! {
     same_second: Maybe<u64> = Maybe(preview.same_second);
 }
 
-fn known_zone(view: &ApiView<'_>, name: &str) -> Result<Zone, Response> {
+fn known_zone(view: &ApiView<'_>, name: &str) -> Result<Zone, ApiError> {
     view.zones.zone(name).ok_or_else(|| {
         let shown: String = crate::text::escape_control(name).chars().take(64).collect();
         bad_query(&format!("the time zone \"{shown}\" is not known here"))
     })
 }
 
-fn preview_count(call: &Call<'_>) -> Result<usize, Response> {
+fn preview_count(call: &Call<'_>) -> Result<usize, ApiError> {
     match call.number(&COUNT)?.unwrap_or(1) {
         count if count <= PREVIEW_MAX => Ok(count),
         _ => Err(bad_query(&format!("count must be at most {PREVIEW_MAX}"))),

@@ -13,13 +13,14 @@ use std::rc::Rc;
 use serde_json::{Map, Value};
 
 use super::definition::{OldZones, context};
+use super::edit;
+use super::error::{ApiError, ErrorCode};
 use super::objects::{ObjectReader, Place, ReadStep, malformed};
 use super::params::{PARTIAL, REPLACE};
 use super::plan::RestorePlan;
-use super::stream::{
-    BackupLines, FORMAT, Items, RefusedJob, ResponseStream, RestoreResults, VERSION,
-};
-use super::{Answer, ApiView, Call, Handled, JobStyle, jobs, keys, unavailable};
+use super::restored::{RefusedJob, RestoreResults};
+use super::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
+use super::{Answer, ApiView, Call, Handled, JobStyle, keys};
 use crate::http::{Body, BodyPiece, Response, Streamed};
 use crate::ident::JobId;
 use crate::job::warnings::{lasting, limited};
@@ -90,7 +91,7 @@ pub fn streamed() -> Streamed {
 pub(super) fn backup(call: &Call<'_>) -> Handled {
     let Some(backup) = call.view.state.begin_backup() else {
         let sentence = format!("{BACKUPS_MAX} backups are being read already; try again later");
-        return Err(unavailable("overloaded", &sentence));
+        return Err(ApiError::new(ErrorCode::Overloaded, sentence));
     };
     let head = Response::new(200, Body::Empty).header("Content-Type", "application/x-ndjson");
     let lines = Items::Backup(BackupLines::new(call.view, backup));
@@ -104,7 +105,7 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
     if is("multipart/") && !is("multipart/form-data;") {
         let sentence = "send the backup itself as the body, as curl's --data-binary does, or as \
                         the one file of a form";
-        return Err(Response::error(415, "unsupported_media_type", sentence));
+        return Err(ApiError::new(ErrorCode::UnsupportedMediaType, sentence));
     }
     let plan = RestorePlan::of(call)?;
     let (replace, partial) = (call.has(&REPLACE), call.has(&PARTIAL));
@@ -152,7 +153,7 @@ impl Restore {
     ///
     /// # Errors
     /// 409 if a dry run has too much to say.
-    pub fn needs(&mut self, view: &ApiView<'_>, part: &RestorePart) -> Result<bool, Response> {
+    pub fn needs(&mut self, view: &ApiView<'_>, part: &RestorePart) -> Result<bool, ApiError> {
         let about_request = if self.plan.is_dry {
             self.warnings.remove(&part.put.name).unwrap_or_default()
         } else {
@@ -179,7 +180,7 @@ impl Restore {
     /// # Errors
     /// 409 if a job was changed at the same time or can't be deleted, and 400 if a parent job of a
     /// dry run is wrong.
-    pub fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, Response> {
+    pub fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
         self.plan.settle(view)
     }
 
@@ -202,7 +203,7 @@ impl Restore {
         &mut self,
         view: &ApiView<'_>,
         id: u64,
-    ) -> Result<ReadStep<Box<RestorePart>>, Response> {
+    ) -> Result<ReadStep<Box<RestorePart>>, ApiError> {
         loop {
             if let Some(part) = self.ready.pop() {
                 return Ok(ReadStep::Item(Box::new(self.stage(part))));
@@ -274,7 +275,7 @@ impl Restore {
     }
 
     /// Whether `object` is the first or the last line of a backup.
-    fn is_edge(&mut self, object: &Map<String, Value>, place: Place) -> Result<bool, Response> {
+    fn is_edge(&mut self, object: &Map<String, Value>, place: Place) -> Result<bool, ApiError> {
         let number = |key: &str| object.get(key).and_then(Value::as_u64);
         if !std::mem::replace(&mut self.is_begun, true) {
             let Some(format) = object.get("format") else {
@@ -311,14 +312,14 @@ impl Restore {
             || self.names.get(parent) == Some(&true)
             || (!self.replace && view.state.job_named(parent).is_some());
         if is_there {
-            self.ready.push(part)
+            self.ready.push(part);
         } else {
-            self.waiting.entry(parent.clone()).or_default().push(part)
+            self.waiting.entry(parent.clone()).or_default().push(part);
         }
     }
 
     /// Counts an invalid job.
-    fn refuse(&mut self, name: Option<String>, why: String) -> Result<(), Response> {
+    fn refuse(&mut self, name: Option<String>, why: String) -> Result<(), ApiError> {
         if self.refused.len() < REFUSED_MAX {
             self.refused.push(RefusedJob { name, why });
             return Ok(());
@@ -329,7 +330,7 @@ impl Restore {
     }
 
     /// Refuses the next job whose parent job never came. Returns false if there is none.
-    fn refuse_waiting(&mut self) -> Result<bool, Response> {
+    fn refuse_waiting(&mut self) -> Result<bool, ApiError> {
         let Some(mut entry) = self.waiting.first_entry() else { return Ok(false) };
         let parent = entry.key().clone();
         let Some(part) = entry.get_mut().pop() else {
@@ -347,7 +348,7 @@ impl Restore {
     }
 
     /// Ends the restore if invalid jobs must not be left out, or if they are too many.
-    fn check_refused(&self) -> Result<(), Response> {
+    fn check_refused(&self) -> Result<(), ApiError> {
         let refused = self.refused.len() + self.refused_more;
         if refused == 0 || (self.partial && self.refused_more == 0) {
             return Ok(());
@@ -365,7 +366,7 @@ impl Restore {
         }
         let sentence =
             format!("{jobs} can't be restored, so none was{hint}: {}", sentences.join(" | "));
-        Err(Response::error(400, "invalid", &sentence))
+        Err(ApiError::new(ErrorCode::Invalid, sentence))
     }
 
     /// Notes that a job is there. The jobs that wait for it become ready.
@@ -383,25 +384,25 @@ impl Restore {
         view: &ApiView<'_>,
         part: &RestorePart,
         place: Place,
-    ) -> Result<(), Response> {
+    ) -> Result<(), ApiError> {
         self.staged_bytes += part.staged_bytes();
         if self.names.len() > JOBS_MAX || self.staged_bytes > STAGED_MAX_BYTES {
             let sentence = format!(
                 "{place}: at most {JOBS_MAX} jobs, which take at most {STAGED_MAX_BYTES} bytes, \
                  are restored at once"
             );
-            return Err(Response::error(409, "too_many_jobs", &sentence));
+            return Err(ApiError::new(ErrorCode::TooManyJobs, sentence));
         }
         self.new += usize::from(view.state.job_named(&part.put.name).is_none());
         self.check_count(view)
     }
 
-    fn check_count(&self, view: &ApiView<'_>) -> Result<(), Response> {
+    fn check_count(&self, view: &ApiView<'_>) -> Result<(), ApiError> {
         if self.replace || view.state.jobs_by_name().len() + self.new <= JOBS_MAX {
             return Ok(());
         }
         let sentence = format!("there would be more than {JOBS_MAX} jobs, which is the limit");
-        Err(Response::error(409, "too_many_jobs", &sentence))
+        Err(ApiError::new(ErrorCode::TooManyJobs, sentence))
     }
 
     fn part(
@@ -429,7 +430,7 @@ impl Restore {
             Entry::Vacant(place) => place.insert(false),
             Entry::Occupied(_) => return Err(format!("name: \"{}\" is there twice", spec.name)),
         };
-        let canonical = jobs::readable(view, &spec, canonical);
+        let canonical = edit::readable(view, &spec, canonical);
         if !warnings.is_empty() {
             let lasting = lasting(&canonical, &|_| true);
             warnings.retain(|warning| !lasting.contains(warning));
@@ -439,7 +440,7 @@ impl Restore {
         }
         let put = JobPut {
             timing: crate::schedule::timing(&spec),
-            facts: jobs::facts(&spec),
+            facts: edit::facts(&spec),
             name: spec.name,
             spec: canonical,
             mark: kept.decided_until,
@@ -451,7 +452,7 @@ impl Restore {
 }
 
 /// Refuses a job that not all servers can read.
-fn check_schema(view: &ApiView<'_>, part: &RestorePart, place: Place) -> Result<(), Response> {
+fn check_schema(view: &ApiView<'_>, part: &RestorePart, place: Place) -> Result<(), ApiError> {
     if view.state.schema() == SCHEMA || part.put.schema() <= view.state.schema() {
         return Ok(());
     }
@@ -459,5 +460,5 @@ fn check_schema(view: &ApiView<'_>, part: &RestorePart, place: Place) -> Result<
     let sentence = format!(
         "{place}: an older server could not read the job \"{name}\"; upgrade all servers first"
     );
-    Err(unavailable("not_upgraded", &sentence))
+    Err(ApiError::new(ErrorCode::NotUpgraded, sentence))
 }

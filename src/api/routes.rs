@@ -6,6 +6,8 @@ use std::sync::LazyLock;
 use serde_json::Value;
 
 use super::call::bad_query;
+use super::edit;
+use super::error::{ApiError, ErrorCode};
 use super::guard::Role;
 use super::operations::{forget, kill};
 use super::params::{
@@ -53,7 +55,7 @@ fn jobs_routes() -> Vec<Route> {
             .takes(&[RUN_ON_CREATE, FIELDS])
             .with(BodyKind::Job)
     };
-    let merges = |path| stores(Patch, path, jobs::merge).with(BodyKind::JobKeys);
+    let merges = |path| stores(Patch, path, edit::merge).with(BodyKind::JobKeys);
     let sets = |path, handler| {
         changes(Post, path, Role::Write, ReplyBody::Job, handler).with(BodyKind::Keys(&[NOTE]))
     };
@@ -65,21 +67,21 @@ fn jobs_routes() -> Vec<Route> {
             .takes(&JOB_FILTERS)
             .takes(&PAGE)
             .takes(&[JOB_SORT, FIELDS]),
-        stores(Post, "/v1/jobs", jobs::replace).does("Create a job, or replace its definition"),
+        stores(Post, "/v1/jobs", edit::replace).does("Create a job, or replace its definition"),
         merges("/v1/jobs").does("Create a job, or change the given keys"),
         reads("/v1/jobs/{job}", ReplyBody::Job, jobs::show).does("Show a job").takes(&[FIELDS]),
-        stores(Put, "/v1/jobs/{job}", jobs::replace)
+        stores(Put, "/v1/jobs/{job}", edit::replace)
             .does("Create the job of this name, or replace its definition"),
         merges("/v1/jobs/{job}").does("Create the job of this name, or change the given keys"),
-        changes(Delete, "/v1/jobs/{job}", Role::Write, ReplyBody::Job, jobs::delete)
+        changes(Delete, "/v1/jobs/{job}", Role::Write, ReplyBody::Job, edit::delete)
             .does("Delete a job")
             .takes(&[KILL]),
         runs("/v1/jobs/{job}").does("Run a job now, even a disabled one"),
         runs("/v1/jobs/{job}/run").does("Run a job now"),
-        sets("/v1/jobs/{job}/toggle", jobs::toggle)
+        sets("/v1/jobs/{job}/toggle", edit::toggle)
             .does("Enable a disabled job, or disable an enabled one"),
-        sets("/v1/jobs/{job}/enable", jobs::enable).does("Enable a job"),
-        sets("/v1/jobs/{job}/disable", jobs::disable).does("Disable a job"),
+        sets("/v1/jobs/{job}/enable", edit::enable).does("Enable a job"),
+        sets("/v1/jobs/{job}/disable", edit::disable).does("Disable a job"),
         changes(
             Post,
             "/v1/jobs/{job}/notify-test",
@@ -136,7 +138,7 @@ fn execution_routes() -> Vec<Route> {
             "/v1/jobs/{job}/executions",
             Role::Write,
             ReplyBody::Job,
-            executions::clear,
+            edit::clear_history,
         )
         .does("Clear the history of a job"),
         reads("/v1/jobs/{job}/executions/{id}/output", ReplyBody::Output, output::show)
@@ -235,7 +237,7 @@ fn data_routes() -> Vec<Route> {
 /// method. The response to OPTIONS, which needs no handler, is also returned as an error.
 pub(super) fn find(request: &Request) -> Result<RouteMatch, Response> {
     let segments = request.segments().map_err(|error| {
-        Response::error(400, "bad_request", &format!("the path of the request {error}"))
+        ApiError::new(ErrorCode::BadRequest, format!("the path of the request {error}"))
     })?;
     // HEAD uses the GET route, unless that route changes something.
     let is_head = request.method == Method::Head;
@@ -259,7 +261,7 @@ pub(super) fn find(request: &Request) -> Result<RouteMatch, Response> {
         allowed = vec!["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"];
     }
     if allowed.is_empty() {
-        return Err(Response::error(404, "not_found", "there is nothing under this path"));
+        return Err(ApiError::new(ErrorCode::NotFound, "there is nothing under this path").into());
     }
     allowed.push("OPTIONS");
     allowed.dedup();
@@ -275,7 +277,7 @@ pub(super) fn not_taken(request: &Request, allowed: &[&str]) -> Response {
         return Response::json(200, body).header("Allow", allow);
     }
     let sentence = format!("this path takes {allow}, not {}", request.method.name());
-    Response::error(405, "method_not_allowed", &sentence).header("Allow", allow)
+    ApiError::new(ErrorCode::MethodNotAllowed, sentence).header("Allow", allow).into()
 }
 
 /// The description of the API.

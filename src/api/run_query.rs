@@ -3,13 +3,13 @@
 use std::rc::Rc;
 
 use super::call::bad_query;
+use super::error::ApiError;
 use super::execution::STATES;
 use super::list::Rank;
 use super::params::{BEFORE, NODE, SINCE, STATE, UNTIL};
 use super::recent::{id_of, newest_first};
 use super::shown::Shown;
 use super::{ApiView, Call};
-use crate::http::Response;
 use crate::run::launch::node_name;
 use crate::store::Job;
 use crate::time::Wall;
@@ -39,7 +39,7 @@ impl RunQuery {
     ///
     /// # Errors
     /// 400 for an unknown state or an invalid time or number.
-    pub(super) fn of(call: &Call<'_>) -> Result<Self, Response> {
+    pub(super) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
         let before = call.text(&BEFORE);
         let last = before.filter(|text| text.contains('-')).map(str::to_owned);
         let group = before.map(|text| text.split('-').next().unwrap_or_default().parse::<i64>());
@@ -123,7 +123,7 @@ impl RunQuery {
 ///
 /// # Errors
 /// 400 for an unknown state.
-pub(super) fn states(call: &Call<'_>) -> Result<Vec<&'static str>, Response> {
+pub(super) fn states(call: &Call<'_>) -> Result<Vec<&'static str>, ApiError> {
     let given = call.words(&STATE)?;
     let is_wanted = |state: &&str| {
         if given.is_empty() {

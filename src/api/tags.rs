@@ -5,6 +5,7 @@
 //! only the version matters, so `If-Match` compares only the version. Clients may write it as `7`,
 //! as `"7"`, or as the tag from a GET response.
 
+use super::error::{ApiError, ErrorCode};
 use super::{Answer, Call, ResponseStream};
 use crate::http::{Body, Headers, Response};
 use crate::rng::stable_hash;
@@ -65,8 +66,8 @@ pub(super) fn is_known(headers: &Headers, tag: &str) -> bool {
 ///
 /// # Errors
 /// 412 if `If-Match` or `If-None-Match` excludes the stored version.
-pub(super) fn check_version(call: &Call<'_>, stored: Option<&Job>) -> Result<(), Response> {
-    let refuse = |sentence: &str| Err(Response::error(412, "version_mismatch", sentence));
+pub(super) fn check_version(call: &Call<'_>, stored: Option<&Job>) -> Result<(), ApiError> {
+    let refuse = |sentence: &str| Err(ApiError::new(ErrorCode::VersionMismatch, sentence));
     let is_stored = |tag: &str| {
         stored.is_some_and(|job| tag == "*" || version_of(tag) == job.version.to_string())
     };

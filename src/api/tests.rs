@@ -51,7 +51,7 @@ struct World {
     sessions: Sessions,
     zones: BTreeMap<String, Zone>,
     hosts: HostRule,
-    any_writer: Vec<String>,
+    host: HostStatus,
     notice_rules: Vec<NoticeRule>,
     is_server: bool,
     live: BTreeSet<NodeId>,
@@ -78,7 +78,7 @@ impl World {
                 names: vec!["cron.example".into()],
                 origins: vec!["https://board.example".into()],
             },
-            any_writer: vec!["www-data".into()],
+            host: HostStatus::default(),
             notice_rules: Vec::new(),
             is_server: true,
             live: BTreeSet::new(),
@@ -89,6 +89,7 @@ impl World {
             peer: peer(Some(Role::Admin)),
             outputs: BTreeMap::new(),
         };
+        world.host.any_writer.push("www-data".into());
         world.apply(Record::Config(Servers::of(ClusterId(5), vec![node(1)])));
         world.apply(Record::Node(member(1, "n1")));
         world.sessions.own_node_registered(node(1));
@@ -149,7 +150,7 @@ impl World {
             uptime: Duration::from_secs(90),
             now: self.now,
             hosts: &self.hosts,
-            any_writer: &self.any_writer,
+            host: &self.host,
         }
     }
 
@@ -184,7 +185,7 @@ impl World {
                 return self.answer(request);
             }
             Answer::Forward => {
-                unavailable("no_leader", "the node would forward this to the leader")
+                unavailable(ErrorCode::NoLeader, "the node would forward this to the leader")
             }
             Answer::Stream(mut head, mut stream) => {
                 head.body = Body::Bytes(self.read(&mut stream));
@@ -194,7 +195,9 @@ impl World {
             Answer::Metrics => {
                 Response::new(200, Body::Bytes(b"0".into())).header("Content-Type", "text/plain")
             }
-            Answer::LeaderMetrics => unavailable("no_leader", "the node would ask the leader"),
+            Answer::LeaderMetrics => {
+                unavailable(ErrorCode::NoLeader, "the node would ask the leader")
+            }
             Answer::Change(change) => self.change(*change),
             Answer::Restore(mut restore) => match self.restore(&mut restore, &request.body) {
                 Ok(response) => response,
@@ -255,7 +258,7 @@ impl World {
         let record = keyed(Record::RestoreCommit(commit), restore.key.clone());
         let mut jobs = match self.apply(record) {
             store::StateChange::Restored(jobs) => jobs,
-            store::StateChange::Unlinked(error) => return Err(unlinked(&error)),
+            store::StateChange::Unlinked(error) => return Err(unlinked(&error).into()),
             other => panic!("unexpected change: {other:?}"),
         };
         for (name, job) in restore.take_pruned() {

@@ -7,10 +7,10 @@
 use serde_json::{Map, Value, json};
 
 use super::cluster::{self, MemberObject, member_named};
+use super::error::{ApiError, ErrorCode};
 use super::params::{ADD, NEW, OLD, Param, REMOVE, TO};
 use super::{Answer, ApiView, Call, ChangeLock, Handled, OnApplied, conflict};
 use crate::cluster::VOTERS_MAX;
-use crate::http::Response;
 use crate::ident::NodeId;
 use crate::job::object::{JsonValue, json_object};
 use crate::job::write::Object;
@@ -175,7 +175,7 @@ fn want(call: &Call<'_>, add: &[String], remove: &[String]) -> Handled {
 }
 
 /// The server with this name or number.
-fn server<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, Response> {
+fn server<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
     let member = member_named(view, name)?;
     if !member.server {
         return Err(conflict(&format!("{} is a worker; only a server can vote", member.name)));
@@ -187,7 +187,7 @@ fn name_of(view: &ApiView<'_>, node: NodeId) -> String {
     view.state.member(node).map_or_else(|| node.to_string(), |member| member.name.clone())
 }
 
-fn body(call: &Call<'_>) -> Result<Map<String, Value>, Response> {
+fn body(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
     crate::job::json::read_object(call.body())
         .map_err(|error| malformed(&format!("the body is not a valid JSON object: {error}")))
 }
@@ -195,7 +195,7 @@ fn body(call: &Call<'_>) -> Result<Map<String, Value>, Response> {
 fn name(
     body: &mut Map<String, Value>,
     Param { key, .. }: Param,
-) -> Result<Option<String>, Response> {
+) -> Result<Option<String>, ApiError> {
     match body.remove(key) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(name)) => Ok(Some(name)),
@@ -203,7 +203,7 @@ fn name(
     }
 }
 
-fn names(body: &mut Map<String, Value>, Param { key, .. }: Param) -> Result<Vec<String>, Response> {
+fn names(body: &mut Map<String, Value>, Param { key, .. }: Param) -> Result<Vec<String>, ApiError> {
     let wrong = || malformed(&format!("\"{key}\" must be a list of at most {NAMED_MAX} names"));
     let list = match body.remove(key) {
         None | Some(Value::Null) => return Ok(Vec::new()),
@@ -218,6 +218,6 @@ fn names(body: &mut Map<String, Value>, Param { key, .. }: Param) -> Result<Vec<
     list.into_iter().map(text).collect()
 }
 
-fn malformed(sentence: &str) -> Response {
-    Response::error(400, "malformed", sentence)
+fn malformed(sentence: &str) -> ApiError {
+    ApiError::new(ErrorCode::Malformed, sentence)
 }

@@ -130,9 +130,9 @@ fn push_field(out: &mut Vec<u8>, name: &str, value: &str) {
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b": ");
     if value.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
-        out.extend_from_slice(value.as_bytes())
+        out.extend_from_slice(value.as_bytes());
     } else {
-        out.extend_from_slice(value.replace(char::is_control, " ").as_bytes())
+        out.extend_from_slice(value.replace(char::is_control, " ").as_bytes());
     }
     out.extend_from_slice(b"\r\n");
 }

@@ -163,8 +163,11 @@ fn split(line: &str) -> Result<(&str, EntryValue<'_>), String> {
     }
 }
 
-/// Adds a value to the keys of a job.
-fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<(), String> {
+/// Adds the entry `key = value` to the keys of a job.
+///
+/// # Errors
+/// If the key is unknown or given twice, or if the value has the wrong type.
+pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<(), String> {
     let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
     let Some(field) = FIELDS.iter().find(|field| field.key == own) else {
         let near = nearest(own, FIELDS.iter().map(|field| field.key));

@@ -92,7 +92,7 @@ impl Core {
         let ClientRequest { id, peer, request } = asked;
         let Some(leader) = self.known_leader(None).filter(|_| !Self::is_forwarded(id)) else {
             let sentence = "there is no leader at the moment; try again in a moment";
-            self.reply(id, api::unavailable("no_leader", sentence));
+            self.reply(id, api::unavailable(api::ErrorCode::NoLeader, sentence));
             return None;
         };
         if self.forwards.sent.len() + self.forwards.restores.sent() >= FORWARDS_MAX {
@@ -136,7 +136,7 @@ impl Core {
             (false, _) => self.reply(id, overloaded_by("too many changes are waiting")),
             (true, None) => {
                 let sentence = "the node is no longer the leader; try again in a moment";
-                self.reply(id, api::unavailable("no_leader", sentence));
+                self.reply(id, api::unavailable(api::ErrorCode::NoLeader, sentence));
             }
         }
     }

@@ -54,7 +54,7 @@ impl Leader {
         let is_possible = to.or(core.consensus.transfer_target()).is_some();
         if !is_possible || core.handover.is_some() {
             let sentence = "no other voter can lead at the moment";
-            return core.reply(request, api::unavailable("no_leader", sentence));
+            return core.reply(request, api::unavailable(api::ErrorCode::NoLeader, sentence));
         }
         core.log(Level::Info, "handing over", Vec::new());
         core.handover = Some(Handover { to, until: core.now.mono + HANDOVER_WAIT, request });
@@ -97,7 +97,7 @@ impl Leader {
             core.handover = None;
             core.log(Level::Warn, "no other voter took over", Vec::new());
             let sentence = "the other voter did not take over in time; this node still leads";
-            core.reply(request, api::unavailable("no_leader", sentence));
+            core.reply(request, api::unavailable(api::ErrorCode::NoLeader, sentence));
             if matches!(core.leaving, Leaving::Registry { .. }) {
                 core.append(Record::Node(core.registration()), BY_NODE);
             } else if let Some(next) = self.next_config(core) {

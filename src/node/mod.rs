@@ -172,8 +172,7 @@ struct Core {
     worker: Worker,
     /// The processes of the launcher that deliver notices.
     deliveries: BTreeMap<RunId, ListedRun>,
-    /// The users as which everyone may let jobs run who may change them.
-    any_writer: Vec<String>,
+    host: crate::api::HostStatus,
     forwards: Forwards,
     reads: Reads,
     searches: Searches,
@@ -287,7 +286,7 @@ impl Node {
             search: LeaderSearch::new(seed.rotate_left(7), now.mono),
             worker,
             deliveries: BTreeMap::new(),
-            any_writer: Vec::new(),
+            host: crate::api::HostStatus::default(),
             forwards: Forwards::new(seed),
             reads: Reads::new(seed.rotate_left(21)),
             searches: Searches::default(),
@@ -345,10 +344,10 @@ impl Node {
             Input::Outputs(id, outputs) => core.outputs_read(leader, id, outputs),
             Input::Measured(id, measures) => core.begin_scrape(leader.as_deref(), id, &measures),
             Input::Spool(to, number, part) => core.spool_read(to, number, part),
-            Input::Launcher(LauncherEvent::AnyWriter(users)) => core.any_writer = users,
+            Input::Launcher(LauncherEvent::AnyWriter(users)) => core.host.any_writer = users,
             Input::Launcher(event) => {
                 if event == LauncherEvent::Gone {
-                    core.any_writer.clear();
+                    core.host.any_writer.clear();
                 }
                 if let Some(event) = core.take_deliveries(event) {
                     core.worker.launcher(event, now);

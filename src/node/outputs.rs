@@ -148,9 +148,9 @@ impl Core {
     /// Passes a part of an output that this node has kept to the node that has asked for it.
     pub(super) fn spool_read(&mut self, to: NodeId, number: u64, part: OutputPart) {
         if to == self.identity.node {
-            self.output_received(to, number, part)
+            self.output_received(to, number, part);
         } else {
-            self.send(to, PeerMessage::OutputPart(number, part))
+            self.send(to, PeerMessage::OutputPart(number, part));
         }
     }
 
@@ -270,7 +270,7 @@ impl Core {
         let sentence = format!(
             "the output is on node \"{name}\", which does not answer; try again when it is back"
         );
-        self.reply(request, api::unavailable("unreachable", &sentence));
+        self.reply(request, api::unavailable(api::ErrorCode::Unreachable, &sentence));
     }
 
     /// Sends the head of the response, if that is still missing, and keeps the part for the client.

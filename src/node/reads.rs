@@ -93,9 +93,9 @@ impl Core {
     /// Another node asks up to which index a consistent read must see the journal.
     pub(super) fn read_requested(&mut self, leads: bool, from: NodeId, theirs: u64) {
         if leads {
-            self.wait_to_read(Requester::Node(from, theirs), ReadWait::Majority)
+            self.wait_to_read(Requester::Node(from, theirs), ReadWait::Majority);
         } else {
-            self.send(from, PeerMessage::ReadAt(theirs, None))
+            self.send(from, PeerMessage::ReadAt(theirs, None));
         }
     }
 
@@ -145,9 +145,9 @@ impl Core {
             match self.reads.waiting.remove(&number) {
                 Some(WaitingRead { requester: Requester::Client(asked), wait, .. }) => {
                     if is_seen(wait) {
-                        self.request(leader.as_deref_mut(), asked)
+                        self.request(leader.as_deref_mut(), asked);
                     } else {
-                        self.reply(asked.id, no_leader())
+                        self.reply(asked.id, no_leader());
                     }
                 }
                 Some(WaitingRead { requester: Requester::Answered(id, _), .. }) => {
@@ -189,5 +189,5 @@ impl Core {
 
 fn no_leader() -> Response {
     let sentence = "no leader has answered, so the data may be outdated; try again in a moment";
-    api::unavailable("no_leader", sentence)
+    api::unavailable(api::ErrorCode::NoLeader, sentence)
 }

@@ -100,7 +100,10 @@ impl Core {
 }
 
 pub(super) fn handing_over() -> Response {
-    api::unavailable("no_leader", "another node is about to lead; try again in a moment")
+    api::unavailable(
+        api::ErrorCode::NoLeader,
+        "another node is about to lead; try again in a moment",
+    )
 }
 
 pub(super) fn overloaded() -> Response {
@@ -108,27 +111,27 @@ pub(super) fn overloaded() -> Response {
 }
 
 pub(super) fn overloaded_by(sentence: &str) -> Response {
-    api::unavailable("overloaded", sentence)
+    api::unavailable(api::ErrorCode::Overloaded, sentence)
 }
 
 pub(super) fn clock_untrusted() -> Response {
     let sentence = "the clock of this node looks wrong, and gets two minutes to be set before it \
                     is believed; try again then";
-    api::unavailable("starting", sentence)
+    api::unavailable(api::ErrorCode::Starting, sentence)
 }
 
 pub(super) fn disk_full() -> Response {
     let sentence = "the disk of this node is full, so nothing was changed; jobs go on for as long \
                     as they can be recorded, and changes as soon as there is room";
-    api::unavailable(api::DISK_FULL, sentence)
+    api::unavailable(api::ErrorCode::DiskFull, sentence)
 }
 
 pub(super) fn not_upgraded() -> Response {
     let sentence = "a server of an older version could not read this change; upgrade all servers \
                     first";
-    api::unavailable("not_upgraded", sentence)
+    api::unavailable(api::ErrorCode::NotUpgraded, sentence)
 }
 
 pub(super) fn stopping() -> Response {
-    api::unavailable("read_only", "this node is stopping and accepts no more changes")
+    api::unavailable(api::ErrorCode::ReadOnly, "this node is stopping and accepts no more changes")
 }

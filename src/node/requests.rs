@@ -93,7 +93,7 @@ impl Core {
             uptime: self.now.mono.since(self.started),
             now: self.now,
             hosts: &self.settings.hosts,
-            any_writer: &self.any_writer,
+            host: &self.host,
         }
     }
 }

@@ -50,9 +50,9 @@ impl Core {
         let is_ready = overview.find(&self.view(leader.as_deref()), &search);
         self.searches.overview = overview;
         if is_ready {
-            self.request(leader, asked)
+            self.request(leader, asked);
         } else {
-            self.searches.waiting.push_front((asked, search))
+            self.searches.waiting.push_front((asked, search));
         }
     }
 

@@ -117,9 +117,9 @@ fn notice_text(
     }
     if facts.is_live(message.context.state) {
         if facts.is_failing() {
-            line("Run again:", &format!("bellwether run {name} -f"))
+            line("Run again:", &format!("bellwether run {name} -f"));
         } else {
-            line("Details:", &format!("bellwether why {name}"))
+            line("Details:", &format!("bellwether why {name}"));
         }
     }
     match message.url(Some(facts)) {
@@ -179,9 +179,9 @@ fn quoted_printable(text: &str) -> String {
                 length = 0;
             }
             if is_plain {
-                out.push(char::from(byte))
+                out.push(char::from(byte));
             } else {
-                out.push_str(&format!("={byte:02X}"))
+                out.push_str(&format!("={byte:02X}"));
             }
             length += width;
         }

@@ -240,9 +240,9 @@ impl Outbox {
         let message = mailbox.message.take_if(is_settled)?;
         let (count, dropped) = (message.notices.len() as u64, u64::from(message.dropped));
         if settled.delivered {
-            self.counts.delivered += count
+            self.counts.delivered += count;
         } else {
-            self.counts.failed += count
+            self.counts.failed += count;
         }
         self.counts.dropped += dropped;
         Some(message)

@@ -196,7 +196,7 @@ impl Notices {
         if waiting.notices.len() < WAITING_MAX {
             waiting.notices.insert(id, notice);
         } else {
-            waiting.dropped = waiting.dropped.saturating_add(1)
+            waiting.dropped = waiting.dropped.saturating_add(1);
         }
     }
 

@@ -93,7 +93,7 @@ impl State {
         if self.is_queued(run) {
             self.end_queued(vec![run], (FinalState::Skipped, Reason::Killed), index, wall);
         } else {
-            self.end_retries(id, run, index, wall)
+            self.end_retries(id, run, index, wall);
         }
         StateChange::Killed(id, run)
     }

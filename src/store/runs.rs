@@ -110,7 +110,7 @@ impl State {
         if owes_retry {
             self.owed.insert(finished.run, id);
         } else {
-            self.end_target(id, finished.run, index, wall)
+            self.end_target(id, finished.run, index, wall);
         }
         match ephemeral.filter(|_| !self.jobs.contains_key(&id)) {
             Some(name) => StateChange::Completed(id, finished.run, name),
@@ -237,9 +237,9 @@ impl State {
             SkipReason::Lost => past.count_lost(count),
         }
         if shares_skips {
-            past.extend_skip(past.history.newest(), (index, wall), skip)
+            past.extend_skip(past.history.newest(), (index, wall), skip);
         } else {
-            past.push_skip(index, wall, skip)
+            past.push_skip(index, wall, skip);
         }
         StateChange::Skipped(id)
     }

@@ -2,8 +2,8 @@
 
 use super::super::call::bad_query;
 use super::super::{ApiView, Call};
+use crate::api::error::ApiError;
 use crate::cron::{self, JobTraits, Schedule, Zone, civil, duration};
-use crate::http::Response;
 use crate::job::canonical::peek;
 use crate::store::{Job, JobTiming};
 use crate::time::Second;
@@ -13,7 +13,7 @@ const BACK_MAX: i64 = 4 * 366 * 86_400;
 
 /// The job that the path names. If the time of the question is before its creation, or no such job
 /// exists, the deleted job of that name.
-pub(super) fn job<'a>(call: &Call<'a>, asked: Option<&str>) -> Result<&'a Job, Response> {
+pub(super) fn job<'a>(call: &Call<'a>, asked: Option<&str>) -> Result<&'a Job, ApiError> {
     let (name, state) = (call.segment(0), call.view.state);
     let live = state.job_named(name);
     let deleted = || state.deleted_jobs().filter(|job| &*job.name == name);
@@ -38,7 +38,7 @@ pub(super) fn job<'a>(call: &Call<'a>, asked: Option<&str>) -> Result<&'a Job, R
 ///
 /// # Errors
 /// 400 for any other text.
-pub(super) fn parse(text: &str, zone: &Zone, now: Second) -> Result<(Second, Second), Response> {
+pub(super) fn parse(text: &str, zone: &Zone, now: Second) -> Result<(Second, Second), ApiError> {
     let text = text.trim();
     let today = civil::format_in(now, zone);
     let date = today.get(..10).unwrap_or_default();

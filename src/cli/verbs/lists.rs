@@ -170,7 +170,7 @@ pub(super) fn upcoming(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
     each(answer, &mut |job| {
         let row = [asked.time(job, "next"), text(job, "job_name"), text(job, "count")];
         if job["count"].as_u64() > Some(OFTEN) {
-            frequent.push(row)
+            frequent.push(row);
         } else {
             return rows.push(row);
         }

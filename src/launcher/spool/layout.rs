@@ -155,9 +155,9 @@ impl SpoolLayout {
     pub(super) fn end(&mut self, run: RunId, is_copied: bool, now_s: i64) {
         let files = self.open.remove(&run).unwrap_or_default();
         if is_copied {
-            self.copies.extend(files)
+            self.copies.extend(files);
         } else {
-            self.ended.extend(files.into_iter().map(|file| (file, now_s)))
+            self.ended.extend(files.into_iter().map(|file| (file, now_s)));
         }
         while self.copies.len() > COPIES_MAX {
             let oldest = self.copies.pop_front();

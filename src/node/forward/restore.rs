@@ -263,7 +263,7 @@ impl Core {
                 if sent.is_whole {
                     api::outcome_unknown()
                 } else {
-                    api::unavailable("no_leader", sentence)
+                    api::unavailable(api::ErrorCode::NoLeader, sentence)
                 },
             );
         }

@@ -198,7 +198,7 @@ fn a_restore_is_forwarded_without_its_body_and_the_refusal_of_an_old_leader_is_p
     let Ok(PeerMessage::Forward(number, ..)) = forwarded(&mut node, restore) else {
         panic!("it is forwarded");
     };
-    let old = Box::new(api::unavailable("no_leader", "ask the leader itself, n1"));
+    let old = Box::new(api::unavailable(api::ErrorCode::NoLeader, "ask the leader itself, n1"));
     let now = node.core.now;
     node.handle(Input::Peer(other(), PeerMessage::Answer(number, Index(0), old)), now);
     assert_eq!(replies(&mut node), [503]);

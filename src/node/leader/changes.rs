@@ -86,7 +86,7 @@ impl Leader {
         if change.settle.is_some() && !core.is_registered() {
             // Due times of the job can be decided only when the registered nodes are known.
             let sentence = "this node has only just begun to lead; try again in a moment";
-            return Some(api::unavailable("starting", sentence));
+            return Some(api::unavailable(api::ErrorCode::Starting, sentence));
         }
         let schema = core.state.schema();
         if schema < SCHEMA && record.schema() > schema {
@@ -94,12 +94,12 @@ impl Leader {
         }
         if matches!(record, Record::Config(_)) && !core.consensus.may_change_voters() {
             let sentence = "another change of the voters is not committed yet; try again";
-            return Some(api::unavailable("no_leader", sentence));
+            return Some(api::unavailable(api::ErrorCode::NoLeader, sentence));
         }
         let unpauses = matches!(record, Record::Operation(Operation::Unpause));
         if unpauses && (core.has_undecided_due_times() || core.log.decides_due_times(&core.state)) {
             let sentence = "due times from before the pause are still being decided; try again";
-            return Some(api::unavailable("overloaded", sentence));
+            return Some(api::unavailable(api::ErrorCode::Overloaded, sentence));
         }
         // The change would skip due times that can't be decided.
         let moves_mark = match record {
@@ -147,9 +147,9 @@ impl Leader {
 
     fn let_wait(&mut self, core: &mut Core, lock: ChangeLock, asked: ClientRequest) {
         if self.waiting.len() < WAITING_MAX {
-            self.waiting.push((lock, asked))
+            self.waiting.push((lock, asked));
         } else {
-            core.reply(asked.id, overloaded())
+            core.reply(asked.id, overloaded());
         }
     }
 
@@ -158,9 +158,9 @@ impl Leader {
         for (lock, asked) in std::mem::take(&mut self.waiting) {
             let is_unsettled = |job: &Job| !core.log.is_settled(job.id, &core.state);
             if self.is_locked(&lock) || lock.job(&core.state).is_some_and(is_unsettled) {
-                self.waiting.push((lock, asked))
+                self.waiting.push((lock, asked));
             } else {
-                core.request(Some(self), asked)
+                core.request(Some(self), asked);
             }
         }
     }

@@ -118,13 +118,13 @@ impl Leader {
         }
         let sentence = "this node no longer leads; nothing was changed; try again in a moment";
         for (_, waiting) in self.waiting {
-            core.reply(waiting.id, api::unavailable("no_leader", sentence));
+            core.reply(waiting.id, api::unavailable(api::ErrorCode::NoLeader, sentence));
         }
         if let Some(restoring) = self.restoring {
             let response = if restoring.is_committing() {
                 api::outcome_unknown()
             } else {
-                api::unavailable("no_leader", sentence)
+                api::unavailable(api::ErrorCode::NoLeader, sentence)
             };
             core.reply(restoring.request, response);
         }

@@ -219,7 +219,7 @@ impl Leader {
                 core.log(Level::Info, "restored", fields);
                 restoring.answer(core, restored);
             }
-            StateChange::Unlinked(error) => core.reply(request, api::unlinked(&error)),
+            StateChange::Unlinked(error) => core.reply(request, api::unlinked(&error).into()),
             _ => core.reply(request, api::overtaken()),
         }
     }
@@ -244,7 +244,7 @@ impl Leader {
         if matches!(restoring.phase, RestorePhase::Waiting(until) if until <= core.now.mono) {
             let sentence =
                 "the rest of the restore did not arrive, and nothing was changed; try again";
-            return Err(api::unavailable("unreachable", sentence));
+            return Err(api::unavailable(api::ErrorCode::Unreachable, sentence));
         }
         if may_read {
             self.stage_jobs(core, restoring)?;

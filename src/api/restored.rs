@@ -1,0 +1,162 @@
+//! The response to a restore: what it did with each job.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use serde_json::Value;
+
+use super::ApiView;
+use super::job_object::{self};
+use crate::cron::civil;
+use crate::ident::JobId;
+use crate::job::object::{JsonValue, Maybe, json_object};
+use crate::job::warnings::{TagLookup, limited};
+use crate::store::Restored;
+use crate::time::Wall;
+
+/// Jobs by name, with their ids and versions.
+pub(super) type UnchangedJobs = BTreeMap<Rc<str>, (JobId, u64)>;
+
+/// What a restore did with each job.
+#[derive(Debug)]
+pub(super) struct RestoreResults {
+    /// What a dry run says about each job, as JSON.
+    pub(super) planned: std::collections::btree_map::IntoValues<String, Vec<u8>>,
+    /// The jobs that were changed.
+    pub(super) jobs: std::vec::IntoIter<(Rc<str>, JobId, Restored)>,
+    /// The jobs that were already as wanted.
+    pub(super) unchanged: UnchangedJobs,
+    /// The warnings about what the restore said of them, by name.
+    pub(super) warnings: BTreeMap<String, Vec<String>>,
+    /// The jobs that were left out.
+    pub(super) left_out: std::vec::IntoIter<RefusedJob>,
+}
+
+impl RestoreResults {
+    /// Appends the next job with its result; `None` after the last one.
+    pub(super) fn next(
+        &mut self,
+        view: &ApiView<'_>,
+        has_node: TagLookup<'_>,
+        out: &mut Vec<u8>,
+    ) -> Option<()> {
+        if let Some(row) = self.planned.next() {
+            out.extend_from_slice(&row);
+            return Some(());
+        }
+        let changed = self.jobs.as_slice().first().map(|(name, ..)| name);
+        let is_first = |name: &Rc<str>| changed.is_none_or(|changed| name < changed);
+        let unchanged = match self.unchanged.first_key_value() {
+            Some((name, _)) if is_first(name) => self.unchanged.pop_first(),
+            Some(_) | None => None,
+        };
+        let next = match unchanged {
+            Some((name, (id, _))) => Some((name, id, "unchanged")),
+            None => self.jobs.next().map(|(name, id, result)| (name, id, word(result))),
+        };
+        let Some((name, id, result)) = next else {
+            let RefusedJob { name, why } = self.left_out.next()?;
+            let left_out = RestoredJob { error: Some(&why), ..RestoredJob::new("", "left_out") };
+            RestoredJob { name: name.as_deref(), ..left_out }.put(out);
+            return Some(());
+        };
+        let job = view.state.job(id);
+        let lasting = job.map_or(Vec::new(), |job| {
+            job_object::lasting(view, (&job.spec, &job.timing.timezone), has_node)
+        });
+        let about_request = self.warnings.remove(&*name).unwrap_or_default();
+        let warnings = limited(lasting.into_iter().chain(about_request));
+        let warnings = Some(&warnings).filter(|warnings| !warnings.is_empty());
+        RestoredJob { warnings, ..RestoredJob::new(&name, result) }.put(out);
+        Some(())
+    }
+}
+
+fn word(result: Restored) -> &'static str {
+    match result {
+        Restored::Created => "created",
+        Restored::Replaced => "replaced",
+        Restored::Removed => "removed",
+    }
+}
+
+/// What a restore did with a job, or would do.
+pub(super) struct RestoredJob<'a> {
+    pub(super) name: Option<&'a str>,
+    pub(super) result: &'static str,
+    pub(super) warnings: Option<&'a Vec<String>>,
+    pub(super) error: Option<&'a str>,
+    pub(super) next: Option<Option<Wall>>,
+    pub(super) differences: Option<Vec<JobDifference>>,
+}
+
+impl<'a> RestoredJob<'a> {
+    pub(super) fn new(name: &'a str, result: &'static str) -> Self {
+        let (warnings, error, next, differences) = (None, None, None, None);
+        Self { name: Some(name), result, warnings, error, next, differences }
+    }
+}
+
+json_object! {
+    job: RestoredJob<'_>;
+    /// The name of the job, if it is known.
+    name: Option<&str> = job.name;
+    /// created, replaced, unchanged, removed or left_out.
+    result: &str = job.result;
+    /// What the definition asks for and does not get.
+    warnings: Maybe<&Vec<String>> = Maybe(job.warnings);
+    /// Why the job was left out.
+    error: Maybe<&str> = Maybe(job.error);
+    /// In a dry run: the next due time.
+    next: Maybe<Option<Wall>> = Maybe(job.next);
+    /// In a dry run: what differs from the stored job.
+    changes: Maybe<&Vec<JobDifference>> = Maybe(job.differences.as_ref());
+}
+
+/// A value that a restore changes.
+pub(super) struct JobDifference {
+    key: String,
+    old: Value,
+    new: Value,
+}
+
+impl JobDifference {
+    pub(super) fn all(differences: Vec<(String, Value, Value)>) -> Vec<Self> {
+        differences.into_iter().map(|(key, old, new)| Self { key, old, new }).collect()
+    }
+
+    /// The difference between two times; `None` if they are equal.
+    pub(super) fn of_times(key: &str, old: Option<Wall>, new: Option<Wall>) -> Option<Self> {
+        let shown = |at: Option<Wall>| at.map_or(Value::Null, |at| civil::format_utc(at).into());
+        (old != new).then(|| Self { key: key.to_owned(), old: shown(old), new: shown(new) })
+    }
+}
+
+json_object! {
+    difference: JobDifference;
+    /// The key in the job object.
+    key: &String = &difference.key;
+    /// The value before the restore.
+    old: &Value = &difference.old;
+    /// The value after it.
+    new: &Value = &difference.new;
+}
+
+/// A job that can't be restored.
+#[derive(Debug)]
+pub(super) struct RefusedJob {
+    /// The name, if it is known.
+    pub(super) name: Option<String>,
+    /// What is wrong, and where.
+    pub(super) why: String,
+}
+
+impl RefusedJob {
+    /// The name and what is wrong.
+    pub(super) fn sentence(&self) -> String {
+        match &self.name {
+            Some(name) => format!("job \"{name}\": {}", self.why),
+            None => self.why.clone(),
+        }
+    }
+}
