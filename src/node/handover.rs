@@ -80,7 +80,8 @@ impl Leader {
         let now = core.now.mono;
         let is_tried = core.zones_tried.is_some_and(|at| now.since(at) < ZONES_TRIED);
         let is_free = core.leaving == Leaving::No && core.handover.is_none();
-        if core.scheduler.waiting_for_zone() == 0 || is_tried || !is_free {
+        let stuck = core.scheduler.waiting_for_zone() + core.scheduler.unreadable_jobs();
+        if stuck == 0 || is_tried || !is_free {
             return;
         }
         if let Some(to) = core.consensus.next_voter() {

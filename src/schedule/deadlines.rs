@@ -11,7 +11,7 @@ use super::{Scheduler, timeline, whole_seconds};
 use crate::cron::duration;
 use crate::ident::Index;
 use crate::job::canonical::peek;
-use crate::store::{Ending, Execution, FinalState, Job, Reason, RunState, Status};
+use crate::store::{Ending, Execution, FinalState, Job, Overlap, Reason, RunState, Status};
 use crate::time::{Second, Wall};
 
 /// How many of the last successful runs say how long a run takes.
@@ -23,6 +23,8 @@ const SUCCESSES_MIN: usize = 3;
 const LISTED_SEARCHED_MAX: usize = 100;
 /// The time that every run has, however short the last ones were.
 const SPARE_MIN: Duration = Duration::from_secs(60);
+/// With this many replaced fires in a row, a job has too little time for its runs.
+const REPLACED_MIN: u32 = 2;
 /// Most runs of one job that are searched. Older ones count as dropped from the history.
 const SEARCHED_MAX: usize = 1_000;
 
@@ -159,6 +161,25 @@ pub fn usual_duration(job: &Job) -> Option<Duration> {
     middle.copied().map(Duration::from_millis)
 }
 
+/// How many of the newest ended fires of `job` were all replaced before they ended. `None` if they
+/// are fewer than two, or if the job no longer replaces its runs.
+pub fn replaced_in_a_row(job: &Job) -> Option<u32> {
+    let runs = job.newest_executions().take(SEARCHED_MAX);
+    let ended = runs.filter_map(|run| Some((run.group, run.run.outcome()?)));
+    let started = ended.filter(|(_, ending)| ending.end.may_have_started());
+    let replaced = started.take_while(|(_, ending)| ending.is_replaced());
+    let fires: BTreeSet<Index> = replaced.map(|(group, _)| group).collect();
+    let count = u32::try_from(fires.len()).ok()?;
+    (count >= REPLACED_MIN && job.facts.overlap == Overlap::Replace).then_some(count)
+}
+
+/// Since when `job` has been able to run: it exists, is enabled, and has reached its `starts_at`.
+fn active_since(job: &Job) -> Wall {
+    let enabled = job.revisions().iter().rfind(|revision| revision.disabled);
+    let later = enabled.map(|revision| revision.until).max(job.timing.starts.map(Second::wall));
+    later.map_or(job.created, |later| later.max(job.created))
+}
+
 /// A duration that the definition of `job` has under `key`, if it has one.
 fn own_duration(job: &Job, key: &str) -> Option<Duration> {
     let [text] = peek(&job.spec, [key]);
@@ -173,17 +194,27 @@ impl Scheduler {
         is_expected.then(|| self.late_from(job, recent, after))?
     }
 
-    /// The time from which a success of `job` is overdue: the `after`-th due time since the last
-    /// success has passed, and its runs have had time to start and to end. `None` for jobs without
-    /// due times of their own, and for disabled ones. While the cluster is paused, the caller must
-    /// not call a job late.
+    /// The time from which a success of `job` is overdue. `None` for disabled jobs, and for those
+    /// that have neither `expect` nor due times of their own. While the cluster is paused, the
+    /// caller must not call a job late.
     pub fn late_from(&self, job: &Job, recent: &RecentRuns, after: u32) -> Option<Second> {
-        if job.facts.disabled || !job.timing.parent.is_empty() {
+        if job.facts.disabled {
             return None;
         }
-        if let Some(expect) = own_duration(job, "expect") {
-            return Some((recent.last_success? + expect).second());
+        match (own_duration(job, "expect"), recent.last_success) {
+            (None, _) => self.late_by_schedule(job, recent, after),
+            (Some(expect), Some(success)) => Some((success + expect).second()),
+            // A job that is new, or whose history was cleared, first gets a chance to run.
+            (Some(expect), None) => {
+                let expected = (active_since(job) + expect).second();
+                self.late_by_schedule(job, recent, 1).max(Some(expected))
+            }
         }
+    }
+
+    /// When the `after`-th due time since the last success has passed, and its runs have had time
+    /// to start and to end.
+    fn late_by_schedule(&self, job: &Job, recent: &RecentRuns, after: u32) -> Option<Second> {
         let timeline = timeline(self.jobs.get(&job.id)?.plan_of(job)?, job);
         let dropped = recent.dropped_since.and_then(|since| timeline.next_after(since.second()));
         let dropped = dropped.filter(|_| recent.failures > 0);

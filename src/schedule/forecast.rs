@@ -25,11 +25,16 @@ impl Scheduler {
         std::mem::take(&mut self.unreported)
     }
 
-    /// The number of jobs that don't run because their time zone is missing on this node, or
-    /// because their schedule or definition can't be read. Their due times stay undecided for the
-    /// moment.
+    /// The number of jobs that don't run because their time zone is missing on this node. Their due
+    /// times stay undecided for the moment.
     pub fn waiting_for_zone(&self) -> usize {
-        self.unplanned.len()
+        self.unplanned.len() - self.unreadable.len()
+    }
+
+    /// The number of jobs that don't run because this node can't read their schedule or definition.
+    /// Only the leader reads a definition, when the job is due.
+    pub fn unreadable_jobs(&self) -> usize {
+        self.unreadable.len()
     }
 
     /// The number of due times of `job` after `after` and up to each of `ends`, which must be in

@@ -30,7 +30,7 @@ use crate::time::{Now, Second, Wall};
 use crate::timer::TimerQueue;
 
 use backlog::{Backlog, runs_in};
-pub use deadlines::{RecentRuns, usual_duration};
+pub use deadlines::{RecentRuns, replaced_in_a_row, usual_duration};
 pub use fire::NODES_WITHIN;
 use fire::{NodeWait, Reach};
 pub use set_back::SetBackJobs;
@@ -79,6 +79,8 @@ pub struct Scheduler {
     /// Jobs without a plan, because their time zone is missing or their schedule or definition
     /// can't be read.
     unplanned: BTreeSet<JobId>,
+    /// Those of them whose schedule or definition can't be read.
+    unreadable: BTreeSet<JobId>,
     /// Those of them that [`Scheduler::take_unplanned`] has not yet returned.
     unreported: BTreeSet<JobId>,
     /// After a restore: the plans of this job and of all jobs with higher ids are outdated.
@@ -186,6 +188,7 @@ impl Scheduler {
         self.forget_waits(id);
         self.jobs.remove(&id);
         self.unplanned.remove(&id);
+        self.unreadable.remove(&id);
         self.unreported.remove(&id);
     }
 
@@ -332,7 +335,8 @@ impl Scheduler {
     /// Reads the definition of a due job. If it is unreadable, the job loses its plan.
     fn read_spec(&mut self, job: &Job) -> Option<Spec> {
         let spec = Spec::from_bytes(&job.spec).ok();
-        if spec.is_none() && self.unplanned.insert(job.id) {
+        if spec.is_none() && self.unreadable.insert(job.id) {
+            self.unplanned.insert(job.id);
             self.unreported.insert(job.id);
             if let Some(scheduled) = self.jobs.get_mut(&job.id) {
                 scheduled.plan = None;
@@ -372,11 +376,17 @@ impl Scheduler {
 
     fn plan(&mut self, state: &State, job: &Job, zones: &dyn Zones) {
         let plan = self.intern(&job.timing, zones);
+        self.unreadable.remove(&job.id);
         if plan.is_some() || !job.timing.parent.is_empty() {
             self.unplanned.remove(&job.id);
             self.unreported.remove(&job.id);
-        } else if self.unplanned.insert(job.id) {
-            self.unreported.insert(job.id);
+        } else {
+            if self.unplanned.insert(job.id) {
+                self.unreported.insert(job.id);
+            }
+            if cron::parse(&job.timing.schedule).is_err() {
+                self.unreadable.insert(job.id);
+            }
         }
         self.jobs.insert(job.id, Scheduled { plan, token: 0 });
         self.arm_job(state, job);

@@ -143,3 +143,17 @@ fn notices_that_wait_for_long_are_shown_with_their_recipient() {
         assert_eq!(found.len(), if is_late { 2 } else { 0 }, "{summary}");
     }
 }
+
+#[test]
+fn a_child_job_is_late_by_its_own_expect() {
+    let mut world = World::new();
+    world.body(&put("parent", ""), 201);
+    world.body(&put("child", r#""parent_job":"parent","expect":"1h""#), 201);
+    for late in ["13:00:00", "15:00:01"] {
+        world.talk(&[("GET /v1/attention", "200 | = []")]);
+        world.now.wall = Wall(world.now.wall.0 + 7_200_000);
+        let wanted = format!(r#"200 | ~ "child","late_since":"2026-06-01T{late}Z""#);
+        world.talk(&[("GET /v1/attention", &wanted), ("POST /v1/jobs/child", "200")]);
+        world.end(world.state.applied().0, 1, FinalState::Succeeded, b"");
+    }
+}

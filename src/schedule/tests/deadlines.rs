@@ -170,3 +170,23 @@ fn only_jobs_with_due_times_can_be_late_and_notices_may_wait_for_further_ones() 
         assert_eq!(found, late.map(|late| Second(BEGIN + late)), "{spec:?}");
     }
 }
+
+#[test]
+fn expect_applies_before_the_first_success() {
+    let with = |schedule| Spec { expect: Some(Duration::from_secs(7_200)), ..spec(schedule) };
+    let later = Spec { starts_at: Some(at(9 * HOUR).wall), ..with("@manually") };
+    for (spec, past, late) in [
+        (with("0 * * * *"), &[Good(HOUR, 10)][..], Some(3 * HOUR + 10)),
+        (with("0 * * * *"), &[Missed(HOUR)], Some(2 * HOUR)),
+        (with("0 * * * *"), &[Open(HOUR)], Some(2 * HOUR)),
+        (with("@every 5h"), &[], Some(5 * HOUR + 120)),
+        (with("@manually"), &[], Some(2 * HOUR)),
+        (later, &[], Some(11 * HOUR)),
+        (Spec { disabled: true, ..with("@manually") }, &[], None),
+    ] {
+        let (leader, id) = after(&spec, 100, past);
+        let job = leader.state.job(id).unwrap();
+        let found = leader.scheduler.overdue_from(job, &RecentRuns::of(job), 1);
+        assert_eq!(found, late.map(|late| Second(BEGIN + late)), "{spec:?}");
+    }
+}
