@@ -8,14 +8,13 @@ use std::time::Duration;
 use super::error::{ApiError, ErrorCode};
 use super::guard::Caller;
 use super::keys::key_text;
-use super::params::{Param, ParamKind};
+use super::params::{LOCAL_ZONE, Param, ParamKind};
 use super::{Answer, ApiView, ChangeLock, ChangeRequest, JobStyle, OnApplied, wants_pretty};
-use crate::cron::{civil, duration};
+use crate::cron::moment::{self, Direction, Form, Moment};
+use crate::cron::{Zone, duration};
 use crate::http::{Headers, Request, Response};
 use crate::store::{Job, Record};
 use crate::time::Wall;
-
-const DAY: Duration = Duration::from_secs(86_400);
 
 /// A request whose route is known.
 pub(super) struct Call<'a> {
@@ -72,9 +71,8 @@ impl<'a> Call<'a> {
     /// 400 if the value is not a duration.
     pub(super) fn duration(&self, param: &Param) -> Result<Option<Duration>, ApiError> {
         let parse = |text| {
-            duration::parse(text).map_err(|_| {
-                bad_query(&format!("{} must be a duration such as 90s or 15m", param.key))
-            })
+            duration::parse(text)
+                .map_err(|_| param.invalid("must be a duration such as 90s or 15m"))
         };
         self.text(param).map(parse).transpose()
     }
@@ -90,7 +88,7 @@ impl<'a> Call<'a> {
             Some(text) if text.bytes().all(|byte| byte.is_ascii_digit()) => {
                 Ok(Some(text.parse().unwrap_or(usize::MAX)))
             }
-            Some(_) => Err(bad_query(&format!("{} must be a whole number", param.key))),
+            Some(_) => Err(param.invalid("must be a whole number")),
         }
     }
 
@@ -104,7 +102,7 @@ impl<'a> Call<'a> {
         };
         one_of(words, text).map(Some).ok_or_else(|| {
             let (last, others) = words.split_last().unwrap_or((&"", &[]));
-            bad_query(&format!("{} must be {} or {last}", param.key, others.join(", ")))
+            param.invalid(format!("must be {} or {last}", others.join(", ")))
         })
     }
 
@@ -117,31 +115,56 @@ impl<'a> Call<'a> {
             return Ok(Vec::new());
         };
         let found = text.split(',').map(|text| one_of(words, text.trim()));
-        found.collect::<Option<_>>().ok_or_else(|| {
-            let sentence = format!("{} must be some of {}", param.key, words.join(", "));
-            bad_query(&sentence)
-        })
+        found
+            .collect::<Option<_>>()
+            .ok_or_else(|| param.invalid(format!("must be some of {}", words.join(", "))))
     }
 
-    /// The time of `param`; `None` if it is missing or empty. A duration counts from now: back if
-    /// `sign` is -1, and ahead if it is 1.
+    /// The time of `param`; `None` if it is missing or empty.
     ///
     /// # Errors
-    /// 400 if the value is neither a time nor a duration.
-    pub(super) fn time(&self, param: &Param, sign: i64) -> Result<Option<Wall>, ApiError> {
-        let Some(text) = self.text(param) else { return Ok(None) };
-        let days = || DAY.checked_mul(text.strip_suffix('d')?.parse().ok()?);
-        let from_now = |distance: Duration| {
-            let distance = i64::try_from(distance.as_millis()).unwrap_or(i64::MAX);
-            Wall(self.view.now.wall.0.saturating_add(sign * distance))
+    /// 400 if the value is not a time, or needs a time zone that this node does not have.
+    pub(super) fn time(
+        &self,
+        param: &Param,
+        direction: Direction,
+    ) -> Result<Option<Wall>, ApiError> {
+        Ok(self.moment(param, self.view.now.wall, direction)?.map(|moment| moment.at))
+    }
+
+    /// Like [`Call::time`], for the end of a range: a time of day is the first one after `start`.
+    pub(super) fn end_time(
+        &self,
+        param: &Param,
+        direction: Direction,
+        start: Option<Wall>,
+    ) -> Result<Option<Wall>, ApiError> {
+        let end = match (self.moment(param, self.view.now.wall, direction)?, start) {
+            (Some(Moment { form: Form::TimeOfDay, .. }), Some(start)) => {
+                self.moment(param, start, Direction::Future)?
+            }
+            (end, _) => end,
         };
-        // A plus sign that is not percent-encoded arrives as a space.
-        let time = || civil::parse_rfc3339(&text.replace(' ', "+"));
-        let distance = duration::parse(text).ok().or_else(days);
-        distance.map(from_now).or_else(time).map(Some).ok_or_else(|| {
-            let example = "such as 2026-01-02T03:04:05Z, or a duration such as 90m or 2d";
-            bad_query(&format!("{} must be a time {example}", param.key))
-        })
+        Ok(end.map(|moment| moment.at))
+    }
+
+    fn moment(
+        &self,
+        param: &Param,
+        now: Wall,
+        direction: Direction,
+    ) -> Result<Option<Moment>, ApiError> {
+        let Some(text) = self.text(param) else { return Ok(None) };
+        let parse = |zone: &Zone| {
+            moment::parse(text, now, zone, direction).map_err(|why| param.invalid(why.to_string()))
+        };
+        let in_utc = parse(&Zone::utc())?;
+        if !in_utc.is_local {
+            return Ok(Some(in_utc));
+        }
+        let name = self.text(&LOCAL_ZONE).unwrap_or(self.view.default_zone);
+        let zone = known_zone(self.view, name).map_err(|error| LOCAL_ZONE.blame(error))?;
+        parse(&zone).map(Some)
     }
 
     /// The names and texts of `param`, which is written as `key[name]=text`.
@@ -205,6 +228,14 @@ impl<'a> Call<'a> {
 /// The word that is equal to `text` in any letter case.
 fn one_of(words: &[&'static str], text: &str) -> Option<&'static str> {
     words.iter().find(|word| word.eq_ignore_ascii_case(text)).copied()
+}
+
+/// The time zone `name`, or the error 400.
+pub(super) fn known_zone(view: &ApiView<'_>, name: &str) -> Result<Zone, ApiError> {
+    view.zones.zone(name).ok_or_else(|| {
+        let shown: String = crate::text::escape_control(name).chars().take(64).collect();
+        bad_query(&format!("the time zone \"{shown}\" is not known here"))
+    })
 }
 
 /// The 400 response to an invalid query.

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::call::bad_query;
 use super::ended_runs::{is_frequent, wanted};
 use super::error::ApiError;
 use super::params::{FROM, REACHES, STEP};
 use super::{ApiView, Call};
+use crate::cron::moment::Direction;
 use crate::ident::JobId;
 use crate::store::{JobTiming, StateChange};
 use crate::time::{Mono, Second, Wall};
@@ -54,17 +54,19 @@ impl Steps {
                 let seconds = i64::try_from(step.as_secs()).ok();
                 let is_whole = |step: &i64| *step >= STEP_MIN && step % STEP_MIN == 0;
                 let seconds = seconds.filter(is_whole).filter(|_| step.subsec_nanos() == 0);
-                seconds.ok_or_else(|| bad_query("step must be whole minutes, such as 15m or 1h"))?
+                seconds.ok_or_else(|| STEP.invalid("must be whole minutes, such as 15m or 1h"))?
             }
         };
-        let from = call.time(&FROM, -1)?.map_or(now.plus(-REACH), Wall::second);
-        let until = call.time(&REACHES, 1)?.map_or(now.plus(REACH), Wall::second);
+        let start = call.time(&FROM, Direction::Past)?;
+        let end = call.end_time(&REACHES, Direction::Future, start)?;
+        let from = start.map_or(now.plus(-REACH), Wall::second);
+        let until = end.map_or(now.plus(REACH), Wall::second);
         let first = from.0.div_euclid(step);
         let last = until.0.saturating_sub(1).div_euclid(step);
         let count = last.saturating_sub(first).saturating_add(1);
         if until <= from || count > STEPS_MAX {
-            let sentence = format!("from must be before until, with at most {STEPS_MAX} steps");
-            return Err(bad_query(&sentence));
+            let detail = format!("must be before until, with at most {STEPS_MAX} steps");
+            return Err(FROM.invalid(detail));
         }
         Ok(Self { from: first * step, step, count })
     }

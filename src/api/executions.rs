@@ -8,20 +8,21 @@ use super::fields::Fields;
 use super::list::Page;
 use super::params::{OPEN_RUN_SORT, OUTPUT_MAX, RUN_SORT};
 use super::prints;
-use super::recent::{find, newest_first};
+use super::recent::{id_of, newest_first};
 use super::run_query::states;
 use super::shown::{Shown, Style};
 use super::stream::{ExecutionItem, Items, ResponseStream};
 use super::tags::stream_if_changed;
 use super::{Answer, ApiView, Call, Handled};
+use crate::cron::civil::format_utc;
 use crate::http::{Body, Response};
-use crate::ident::{JobId, RunId};
+use crate::ident::{Index, JobId, RunId};
 use crate::job::object::JsonObject;
 use crate::store::Job;
 
 /// Lists the executions of a job, newest first.
 pub(super) fn list(call: &Call<'_>) -> Handled {
-    let job = call.job()?;
+    let job = existing_job(call, call.segment(0))?;
     let wanted = states(call)?;
     let page = Page::of(call, true)?;
     let mut found: Vec<Shown<'_>> =
@@ -49,12 +50,46 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
 
 /// Shows the execution with the given id.
 pub(super) fn show(call: &Call<'_>) -> Handled {
-    let job = call.job()?;
-    let id = call.segment(1);
-    let Some(found) = find(call.view, job, id) else {
-        return Err(unknown());
-    };
+    let (job, found) = find_named(call, call.segment(0), call.segment(1))?;
     single(call, job, &found)
+}
+
+/// The execution `id` of the job `name`, or of a deleted job that had this name.
+///
+/// # Errors
+/// 404 if it is in none of their histories.
+pub(super) fn find_named<'a>(
+    call: &Call<'a>,
+    name: &str,
+    id: &str,
+) -> Result<(&'a Job, Shown<'a>), ApiError> {
+    let (view, group) = (call.view, group_in(id));
+    let deleted = view.state.deleted_jobs().filter(|job| &*job.name == name);
+    // The id of a job is the index of the record that created it, which precedes all its claims.
+    let older = |job: &&Job| Some(Index(job.id.0)) < group;
+    let owner = deleted.chain(view.state.job_named(name)).filter(older).last();
+    let is_meant = |shown: &Shown<'_>| Some(shown.group()) == group && id_of(view, shown) == id;
+    let found = owner.and_then(|job| Some((job, newest_first(job).find(is_meant)?)));
+    found.ok_or_else(|| existing_job(call, name).err().unwrap_or_else(unknown))
+}
+
+/// The job `name`.
+///
+/// # Errors
+/// 404, which says who deleted the job and when, if that is known.
+pub(super) fn existing_job<'a>(call: &Call<'a>, name: &str) -> Result<&'a Job, ApiError> {
+    call.job_named(name).map_err(|error| {
+        let deleted = call.view.state.deleted_jobs().filter(|job| &*job.name == name).last();
+        let Some(deletion) = deleted.and_then(Job::deletion) else { return error };
+        let (at, who) = (format_utc(deletion.until.second().wall()), &deletion.actor);
+        let message = format!("{}; it was deleted at {at} by {who}", error.message);
+        ApiError::new(error.code, message).of_job(name)
+    })
+}
+
+/// The group with which the id of an execution begins.
+pub(super) fn group_in(id: &str) -> Option<Index> {
+    id.split_once('-')?.0.parse().ok().map(Index)
 }
 
 /// The response if the job has no execution with the given id.

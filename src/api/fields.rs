@@ -35,7 +35,8 @@ impl Fields {
                     None => String::new(),
                 };
                 let shown: String = escape_control(word).chars().take(SHOWN_MAX).collect();
-                bad_query(&format!("fields: these objects have no key \"{shown}\"{hint}"))
+                let message = format!("fields: these objects have no key \"{shown}\"{hint}");
+                FIELDS.blame(bad_query(&message))
             })
         };
         list.split(',').map(|word| find(word.trim())).collect::<Result<_, _>>().map(Some).map(Self)

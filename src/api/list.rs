@@ -5,7 +5,6 @@ use std::rc::Rc;
 
 use serde::de::DeserializeOwned;
 
-use super::call::bad_query;
 use super::error::ApiError;
 use super::params::{DISABLED, END, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT};
 use super::{ApiView, Call};
@@ -46,7 +45,8 @@ impl Page {
         let (start, end) = range(call)?;
         let end = end.unwrap_or(start.saturating_add(default).min(max));
         if start.max(end) > max {
-            return Err(bad_query(&format!("_start and _end must be at most {max}")));
+            let param = if start > max { START } else { END };
+            return Err(param.invalid(format!("must be at most {max}")));
         }
         Ok(Self { start, end: Some(end), descending: false })
     }
@@ -77,7 +77,7 @@ impl Page {
 fn range(call: &Call<'_>) -> Result<(usize, Option<usize>), ApiError> {
     let (start, end) = (call.number(&START)?.unwrap_or(0), call.number(&END)?);
     if end.is_some_and(|end| end < start) {
-        Err(bad_query("_end must not be less than _start"))
+        Err(END.invalid("must not be less than _start"))
     } else {
         Ok((start, end))
     }

@@ -4,8 +4,8 @@
 //! output, which may be on another node, and then calls [`output_head`].
 
 use super::error::{ApiError, ErrorCode};
+use super::executions::find_named;
 use super::params::FOLLOW;
-use super::recent::find;
 use super::shown::Shown;
 use super::{Answer, Call, Handled};
 use crate::http::{Body, Headers, Response};
@@ -37,14 +37,9 @@ enum ByteRange {
 
 /// Answers with the output of an execution.
 pub(super) fn show(call: &Call<'_>) -> Handled {
-    let job = call.job()?;
-    let execution = match find(call.view, job, call.segment(1)) {
-        Some(Shown::Run(execution)) => execution,
+    let (job, Shown::Run(execution)) = find_named(call, call.segment(0), call.segment(1))? else {
         // Nothing was run, so nothing was printed.
-        Some(Shown::Skip(..)) => {
-            return Ok(Answer::Now(as_text(Response::new(200, Body::Empty))));
-        }
-        None => return Err(super::executions::unknown()),
+        return Ok(Answer::Now(as_text(Response::new(200, Body::Empty))));
     };
     let follows = call.has(&FOLLOW);
     let range = if follows { None } else { range_of(call.headers()) };

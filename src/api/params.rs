@@ -6,6 +6,7 @@
 use serde_json::{Value, json};
 
 use super::execution::STATES;
+use super::{ApiError, ErrorCode};
 
 /// One parameter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,7 +29,7 @@ pub(super) enum ParamKind {
     Word(&'static [&'static str]),
     /// Some of these words, separated by commas.
     Words(&'static [&'static str]),
-    /// An RFC 3339 time, or a duration from now, such as `90m` or `2d`.
+    /// A time in one of the forms of [`crate::cron::moment`].
     Time,
     /// Texts by name: `key[name]=text`.
     Texts,
@@ -36,11 +37,28 @@ pub(super) enum ParamKind {
     Names,
 }
 
+impl Param {
+    /// The 400 error for this parameter. `detail` continues a sentence that begins with the key.
+    pub(super) fn invalid(&self, detail: impl Into<String>) -> ApiError {
+        ApiError::new(ErrorCode::BadQuery, detail).in_parameter(self.key)
+    }
+
+    /// Names this parameter as the cause of `error`, whose message stays as it is.
+    pub(super) fn blame(&self, mut error: ApiError) -> ApiError {
+        error.parameter = Some(self.key.into());
+        error
+    }
+}
+
 impl ParamKind {
     /// The JSON Schema of the value.
     pub(super) fn schema(self) -> Value {
         match self {
-            Self::Flag | Self::Text | Self::Time => json!({ "type": "string" }),
+            Self::Flag | Self::Text => json!({ "type": "string" }),
+            Self::Time => {
+                let examples = ["2026-01-02T03:04:05Z", "2026-01-02", "3:00", "yesterday", "90m"];
+                json!({ "type": "string", "examples": examples })
+            }
             Self::Number => json!({ "type": "integer", "minimum": 0 }),
             Self::Word(words) => json!({ "type": "string", "enum": words }),
             Self::Words(words) => {
@@ -142,6 +160,8 @@ pub(super) const UNTIL: Param = time("until", "Only executions that started then
 pub(super) const BEFORE: Param =
     text("before", "Only executions that follow this one in the list: its id, or its group");
 
+pub(super) const LOCAL_ZONE: Param =
+    text("timezone", "The time zone of times without an offset; by default that of the server");
 pub(super) const DUE_UNTIL: Param = time("until", "The last due time; in 24 hours by default");
 pub(super) const FROM: Param = time("from", "The beginning; 12 hours ago by default");
 pub(super) const REACHES: Param = time("until", "The end; in 12 hours by default");
@@ -156,10 +176,8 @@ pub(super) const OUTPUT_MAX: Param =
     number("output_size_limit", "How many bytes of each output to show, from the end");
 pub(super) const FOLLOW: Param = flag("follow", "Continue until the run ends");
 
-pub(super) const AT: Param = text(
-    "at",
-    "The time to explain, such as 2026-12-17T02:00:00Z, or 02:00 in the job's time zone",
-);
+pub(super) const AT: Param =
+    time("at", "The time or day to explain, in the job's time zone, or the id of an execution");
 pub(super) const WHO: Param = text("who", "Only changes by this user or token");
 pub(super) const SUBJECT: Param = text("name", "Only changes of this job or node");
 pub(super) const ACTION: Param = word("action", &ACTIONS, "Only changes of this kind");

@@ -1,6 +1,6 @@
 //! Routes that list the next due times of a job, or of a schedule that need not belong to one.
 
-use super::call::bad_query;
+use super::call::{bad_query, known_zone};
 use super::due_times::Steps;
 use super::edit::stored_spec;
 use super::error::{ApiError, ErrorCode};
@@ -67,14 +67,16 @@ pub(super) fn spec_zone(view: &ApiView<'_>, spec: &Spec) -> Result<Zone, ApiErro
 /// due at the same time.
 pub(super) fn of_schedule(call: &Call<'_>) -> Handled {
     if !call.has(&SCHEDULE) {
-        return Err(bad_query("schedule is missing; give the schedule to preview"));
+        return Err(SCHEDULE.invalid("is missing; give the schedule to preview"));
     }
     let count = preview_count(call)?;
-    let expression = cron::parse(call.text(&SCHEDULE).unwrap_or_default())
-        .map_err(|error| ApiError::new(ErrorCode::InvalidSchedule, format!("schedule: {error}")))?;
+    let expression = cron::parse(call.text(&SCHEDULE).unwrap_or_default()).map_err(|error| {
+        SCHEDULE.blame(ApiError::new(ErrorCode::InvalidSchedule, format!("schedule: {error}")))
+    })?;
     let named = call.text(&TIMEZONE);
     let zone_name = expression.zone.as_deref().or(named).unwrap_or(call.view.default_zone);
-    let zone = known_zone(call.view, zone_name)?;
+    let source = if expression.zone.is_some() { SCHEDULE } else { TIMEZONE };
+    let zone = known_zone(call.view, zone_name).map_err(|error| source.blame(error))?;
     let now = call.view.now.wall.second();
     let name = call.text(&NAME).unwrap_or("");
     let place = JobTraits { zone: &zone, name, anchor: now };
@@ -140,17 +142,10 @@ json_object! {
     same_second: Maybe<u64> = Maybe(preview.same_second);
 }
 
-fn known_zone(view: &ApiView<'_>, name: &str) -> Result<Zone, ApiError> {
-    view.zones.zone(name).ok_or_else(|| {
-        let shown: String = crate::text::escape_control(name).chars().take(64).collect();
-        bad_query(&format!("the time zone \"{shown}\" is not known here"))
-    })
-}
-
 fn preview_count(call: &Call<'_>) -> Result<usize, ApiError> {
     match call.number(&COUNT)?.unwrap_or(1) {
         count if count <= PREVIEW_MAX => Ok(count),
-        _ => Err(bad_query(&format!("count must be at most {PREVIEW_MAX}"))),
+        _ => Err(COUNT.invalid(format!("must be at most {PREVIEW_MAX}"))),
     }
 }
 

@@ -36,11 +36,6 @@ pub(super) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>> {
     })
 }
 
-/// The execution of `job` with this id, if it is in the history.
-pub(super) fn find<'a>(view: &ApiView<'_>, job: &'a Job, id: &str) -> Option<Shown<'a>> {
-    newest_first(job).find(|shown| id_of(view, shown) == id)
-}
-
 /// The id of an execution.
 pub(super) fn id_of(view: &ApiView<'_>, shown: &Shown<'_>) -> String {
     match shown {
@@ -102,6 +97,6 @@ fn last_attempts(job: &Job) -> impl FnMut(&Execution) -> bool {
         if fire.replace(execution.group) != Some(execution.group) {
             seen.clear();
         }
-        seen.insert(execution.run.node) && !open.contains(&execution.group)
+        seen.insert(execution.run.node) && open.binary_search(&execution.group).is_err()
     }
 }

@@ -5,17 +5,16 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use super::call::bad_query;
 use super::edit;
 use super::error::{ApiError, ErrorCode};
 use super::guard::Role;
 use super::operations::{forget, kill};
 use super::params::{
     ACTION, ADD, ADOPT, AT, BEFORE, CLUSTER, COUNT, DELETE_UP_TO, DUE_UNTIL, END, EXPLAIN, FIELDS,
-    FOLLOW, FORCE, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_SORT, KILL, MEMBER_SORT, NAME, NEW, NODE,
-    NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, PAGE, PARTIAL, PRUNE, REACHES, REMOVE, REPLACE,
-    RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START, STATE, STEP, SUBJECT, TIMEZONE,
-    TO, UNTIL, WAIT, WHO,
+    FOLLOW, FORCE, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_SORT, KILL, LOCAL_ZONE, MEMBER_SORT, NAME,
+    NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, PAGE, PARTIAL, PRUNE, REACHES, REMOVE,
+    REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START, STATE, STEP, SUBJECT,
+    TIMEZONE, TO, UNTIL, WAIT, WHO,
 };
 use super::route::{BodyKind, ReplyBody, Route, changes, local, open, reads};
 use super::{
@@ -98,7 +97,7 @@ fn jobs_routes() -> Vec<Route> {
             .takes(&[AT]),
         reads("/v1/upcoming", ReplyBody::Upcoming, timeline::upcoming)
             .does("List the jobs that are due next, soonest first")
-            .takes(&[START, END, DUE_UNTIL, FIELDS]),
+            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, FIELDS]),
         reads("/v1/attention", ReplyBody::Attention, timeline::attention)
             .does("List the jobs that fail, are late, or run longer than usual, newest first")
             .takes(&[START, END]),
@@ -123,10 +122,11 @@ fn execution_routes() -> Vec<Route> {
         lists("/v1/jobs/{job}/executions").does("List the executions of a job"),
         reads("/v1/executions", ReplyBody::Executions, runs::list)
             .does("List the executions of all jobs, newest first")
-            .takes(&[START, END, STATE, JOB, NODE, SINCE, UNTIL, BEFORE, OUTPUT_MAX, FIELDS]),
+            .takes(&[START, END, STATE, JOB, NODE, SINCE, UNTIL, LOCAL_ZONE, BEFORE])
+            .takes(&[OUTPUT_MAX, FIELDS]),
         reads("/v1/timeline", ReplyBody::Timeline, timeline::show)
             .does("Count the runs of all jobs or of one, and the due times, in equal steps")
-            .takes(&[FROM, REACHES, STEP, JOB, FREQUENT]),
+            .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT]),
         reads("/v1/summary", ReplyBody::Summary, summary::show)
             .does("Show what needs somebody, what runs, and what is due next"),
         lists("/v1/executions/{job}").does("List the executions of a job, as in Dkron 0.7"),
@@ -290,7 +290,7 @@ fn describe(call: &Call<'_>) -> Handled {
     if let Some(name) = call.text(&SCHEMA) {
         document = document["components"]["schemas"][name].take();
         if document.is_null() {
-            return Err(bad_query("schema must be the name of one of the components/schemas"));
+            return Err(SCHEMA.invalid("must be the name of one of the components/schemas"));
         }
     }
     Ok(Answer::Now(call.json(200, document.to_string().into_bytes())))

@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use super::call::bad_query;
 use super::error::ApiError;
 use super::execution::STATES;
 use super::list::Rank;
@@ -10,6 +9,7 @@ use super::params::{BEFORE, NODE, SINCE, STATE, UNTIL};
 use super::recent::{id_of, newest_first};
 use super::shown::Shown;
 use super::{ApiView, Call};
+use crate::cron::moment::Direction;
 use crate::run::launch::node_name;
 use crate::store::Job;
 use crate::time::Wall;
@@ -45,13 +45,14 @@ impl RunQuery {
         let group = before.map(|text| text.split('-').next().unwrap_or_default().parse::<i64>());
         let before = match group.transpose() {
             Ok(group) => group.map(|group| group.saturating_add(last.is_some().into())),
-            Err(_) => return Err(bad_query("before must be the id or the group of an execution")),
+            Err(_) => return Err(BEFORE.invalid("must be the id or the group of an execution")),
         };
+        let since = call.time(&SINCE, Direction::Past)?;
         Ok(Self {
             states: states(call)?,
             node: call.text(&NODE).map(str::to_owned),
-            since: call.time(&SINCE, -1)?,
-            until: call.time(&UNTIL, -1)?,
+            since,
+            until: call.end_time(&UNTIL, Direction::Past, since)?,
             before,
             last,
         })

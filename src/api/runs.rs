@@ -5,7 +5,7 @@
 
 use std::collections::BinaryHeap;
 
-use super::executions::{streamed, style};
+use super::executions::{existing_job, streamed, style};
 use super::list::{Page, Rank, Window};
 use super::overview::Search;
 use super::params::JOB;
@@ -30,7 +30,7 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
     let view = call.view;
     let (items, total) = match call.text(&JOB) {
         Some(name) => {
-            let job = call.job_named(name)?;
+            let job = existing_job(call, name)?;
             let runs = newest_first(job).filter(|shown| wanted.takes(view, shown));
             let mut follows = wanted.follows(view);
             let runs = runs.filter(|shown| follows(shown));

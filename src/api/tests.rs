@@ -18,6 +18,7 @@ mod keys;
 mod lists;
 mod openapi;
 mod operations;
+mod queries;
 mod restore;
 mod roles;
 mod routes;
@@ -216,7 +217,8 @@ impl World {
 
     /// The response with an output of which only the journal has a part.
     fn output(&self, wanted: &OutputRequest) -> Response {
-        let execution = self.state.job(wanted.job).and_then(|job| job.execution(wanted.run));
+        let execution =
+            self.state.job_or_deleted(wanted.job).and_then(|job| job.execution(wanted.run));
         let record = execution.map_or(Index(0), |execution| execution.run.record);
         let tail = self.outputs.get(&record).cloned().unwrap_or_default();
         let total = tail.len() as u64;

@@ -11,6 +11,7 @@ use super::sorted::ListQuery;
 use super::tags::tagged_list;
 use super::{Answer, ApiView, Call, Handled};
 use crate::cron::duration;
+use crate::cron::moment::Direction;
 use crate::job::object::{JsonObject, JsonValue, Maybe, json_object};
 use crate::time::{Second, Wall};
 
@@ -129,7 +130,8 @@ pub(super) fn upcoming(call: &Call<'_>) -> Handled {
     let fields = Fields::of(call, UpcomingJob::KEYS.iter().copied())?;
     let view = call.view;
     let now = view.now.wall.second();
-    let until = call.time(&DUE_UNTIL, 1)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
+    let until =
+        call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
     let query = ListQuery::Jobs(JobQuery::by_next());
     let Some(jobs) = view.overview.lists.get(view, &query) else {
         return Ok(Answer::Search(Box::new(Search::List(query))));

@@ -6,11 +6,13 @@
 mod history;
 mod moment;
 
-use super::params::AT;
+use self::moment::Subject;
+use super::shown::Shown;
 use super::{Answer, ApiView, Call, Handled};
 use crate::cron::civil::format_in;
 use crate::cron::{JobTraits, Schedule, Zone};
 use crate::job::object::{JsonValue, json_object};
+use crate::schedule::replaced_in_a_row;
 use crate::store::{InterruptionCause, Job, JobTiming, Revision};
 use crate::time::{Second, Wall};
 
@@ -18,7 +20,7 @@ use crate::time::{Second, Wall};
 struct Explained {
     /// A word for programs. The man page bellwether-job(5) lists all of them.
     slug: &'static str,
-    /// One or two sentences, which begin with "It" or "That".
+    /// A few sentences.
     text: String,
     /// When the cluster decided this, if it did.
     decided: Option<Wall>,
@@ -35,7 +37,8 @@ impl Explained {
     }
 }
 
-/// The question: a job, and a time of at most a minute.
+/// The question: a job, and a time of at most a day.
+#[derive(Clone)]
 struct WhyQuestion<'a> {
     view: &'a ApiView<'a>,
     job: &'a Job,
@@ -66,7 +69,7 @@ json_object! {
     reply: WhyReply<'_>;
     /// The reason as a word; bellwether-job(5) lists all of them.
     slug: &str = reply.explained.slug;
-    /// What happened, in one or two sentences.
+    /// What happened, in a few sentences.
     text: &str = &reply.explained.text;
     /// The job.
     job_name: &str = &reply.question.job.name;
@@ -90,36 +93,18 @@ json_object! {
 /// Explains what happened at the time in the query, or at the newest due time without a success.
 pub(super) fn explain(call: &Call<'_>) -> Handled {
     let view = call.view;
-    let asked = call.text(&AT);
-    let job = moment::job(call, asked)?;
+    let (job, subject) = moment::subject(call)?;
+    // A change in this second holds from the next one on.
+    let from = view.now.wall.second().plus(1);
     let zone = moment::zone_of(view, &job.timing);
-    let now = view.now.wall.second();
-    let question = |from, until| WhyQuestion { view, job, zone: zone.clone(), from, until };
-    let (question, explained) = match asked {
-        Some(text) => {
-            let (from, until) = moment::parse(text, &zone, now)?;
-            let question = question(from, until);
-            let explained = question.answer();
-            (question, explained)
-        }
-        None => {
-            // A change in this second holds from the next one on.
-            let current = question(now.plus(1), now.plus(2));
-            let obstacle = current.obstacle().filter(|_| !job.has_open_fire());
-            match (obstacle, history::newest(job)) {
-                (Some(obstacle), _) => (current, obstacle),
-                (None, Some(at)) => {
-                    let question = question(at, at.plus(1));
-                    let explained = question.answer();
-                    (question, explained)
-                }
-                (None, None) => {
-                    let explained = current.never();
-                    (current, explained)
-                }
-            }
-        }
+    let current = WhyQuestion { view, job, zone, from, until: from.plus(1) };
+    let (question, mut explained) = match subject {
+        Subject::Latest => current.latest(),
+        Subject::Time(at) => current.about(at, if at.0 % 60 == 0 { 60 } else { 1 }).answered(),
+        Subject::Day(from, until) => current.about(from, until - from).narrowed().answered(),
+        Subject::Execution(shown) => current.execution(&shown),
     };
+    question.add_context(&mut explained);
     // Only the leader knows what an open run waits for.
     if matches!(explained.slug, "waiting" | "running") && view.leads.is_none() {
         return Ok(Answer::Forward);
@@ -129,6 +114,86 @@ pub(super) fn explain(call: &Call<'_>) -> Handled {
 }
 
 impl WhyQuestion<'_> {
+    /// The question about the same job and other seconds.
+    fn about(&self, from: Second, seconds: i64) -> Self {
+        Self { from, until: from.plus(seconds), ..self.clone() }
+    }
+
+    fn answered(self) -> (Self, Explained) {
+        let explained = self.answer();
+        (self, explained)
+    }
+
+    /// Explains what keeps the job from running now, or else its newest run without a success.
+    fn latest(self) -> (Self, Explained) {
+        let is_idle = !self.job.has_open_fire() && self.view.state.job(self.job.id).is_some();
+        let obstacle = self.obstacle().filter(|_| is_idle);
+        match (obstacle, history::newest(self.job, ..)) {
+            (None, Some(at)) => self.about(at, 1).answered(),
+            (obstacle, _) => {
+                let explained = obstacle.or_else(|| self.deleted()).unwrap_or_else(|| self.never());
+                (self, explained)
+            }
+        }
+    }
+
+    /// Narrows a day to its newest run without a success, its newest run, or its first due time.
+    fn narrowed(self) -> Self {
+        let from = self.from.max(self.job.created.second().plus(1));
+        let first_due = || Self { from, ..self.clone() }.due();
+        match history::newest(self.job, self.from..self.until).or_else(first_due) {
+            Some(at) => self.about(at, 1),
+            None => self,
+        }
+    }
+
+    fn execution(&self, shown: &Shown<'_>) -> (Self, Explained) {
+        let question = self.about(history::due_time(shown), 1);
+        let explained = match *shown {
+            Shown::Run(run) => question.of_runs(vec![run]).unwrap_or_else(|| self.forgotten()),
+            Shown::Skip(_, wall, skip) => question.of_skip(skip.until, wall, skip),
+        };
+        (question, explained)
+    }
+
+    /// Who deleted the job and when; `None` if it exists.
+    fn deleted(&self) -> Option<Explained> {
+        if self.view.state.job(self.job.id).is_some() {
+            return None;
+        }
+        let details = self.job.deletion().map_or(String::new(), |deletion| {
+            format!(" at {} by {}", self.show(deletion.until.second()), deletion.actor)
+        });
+        Some(Explained::new("deleted", format!("The job was deleted{details}.")))
+    }
+
+    /// Adds what holds for the job as a whole to the explanation of one time.
+    fn add_context(&self, explained: &mut Explained) {
+        if let Some(deleted) = self.deleted() {
+            if explained.slug != deleted.slug {
+                explained.text = format!("{} {}", deleted.text, explained.text);
+            }
+            explained.advice.clear();
+        } else if let Some(count) =
+            replaced_in_a_row(self.job).filter(|_| self.is_replaced(explained))
+        {
+            explained.text = format!(
+                "Each run is replaced by the next one before it ends, {count} times in a row. {}",
+                explained.text
+            );
+            explained.advice = "Run it less often, or set concurrency to forbid or queue.".into();
+        }
+    }
+
+    /// Whether `explained` is about a run that is open or was replaced.
+    fn is_replaced(&self, explained: &Explained) -> bool {
+        let runs = self.job.newest_executions();
+        let mut latest =
+            runs.take_while(|run| run.run.outcome().is_none_or(|end| end.is_replaced()));
+        !explained.executions.is_empty()
+            && latest.any(|run| run.scheduled_for().second() < self.until)
+    }
+
     fn next(&self) -> Option<Second> {
         self.view.scheduler.next_due(self.job, self.view.now)
     }
@@ -168,11 +233,7 @@ impl WhyQuestion<'_> {
             return Some(Explained::new("created_later", text));
         }
         let deletion = self.job.deletion()?;
-        let (at, who) = (deletion.until.second(), &deletion.actor);
-        (self.from > at).then(|| {
-            let text = format!("The job was deleted at {} by {who}.", self.show(at));
-            Explained::new("deleted", text)
-        })
+        self.deleted().filter(|_| self.from > deletion.until.second())
     }
 
     /// When the job was due at the time of the question; `None` if that is no longer known.

@@ -4,7 +4,6 @@
 //! the first or last time of that range.
 
 use super::Zone;
-use super::zone::OFFSET_MAX;
 use crate::time::{MS_PER_SECOND, Second, Wall};
 use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime, Time};
@@ -53,12 +52,13 @@ pub fn format_in(at: Second, zone: &Zone) -> String {
     format!("{local}{sign}{:02}:{:02}", minutes / 60, minutes % 60)
 }
 
-/// Parses an RFC 3339 time. Digits after the milliseconds are ignored. `None` for any other text,
+/// Parses an RFC 3339 time, also with a space for `T` and with an offset such as `+0100` or `+01`,
+/// which may follow a space. Digits after the milliseconds are ignored. `None` for any other text,
 /// for a text without an offset, and for the leap second 60.
 pub fn parse_rfc3339(text: &str) -> Option<Wall> {
     let bytes = text.as_bytes();
     let (stamp, rest) = bytes.split_at_checked("2026-01-02T03:04:05".len())?;
-    let [y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1, b'T' | b't', time @ ..] = stamp else {
+    let [y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1, b'T' | b't' | b' ', time @ ..] = stamp else {
         return None;
     };
     let [h0, h1, b':', n0, n1, b':', s0, s1] = time else {
@@ -70,24 +70,15 @@ pub fn parse_rfc3339(text: &str) -> Option<Wall> {
     let time = Time::new(two(*h0, *h1)?, two(*n0, *n1)?, two(*s0, *s1)?, 0).ok()?;
     let local = date.to_datetime(time).duration_since(EPOCH).as_secs();
     let (ms, offset) = fraction(rest)?;
-    let second = Second(local - offset_seconds(offset)?);
+    let second = Second(local - offset_seconds(offset.strip_prefix(b" ").unwrap_or(offset))?);
     (FIRST..=LAST).contains(&second).then(|| Wall(second.wall().0 + ms))
 }
 
-/// Parses a local time of `zone`, such as `2026-01-02 03:04` or `2026-01-02T03:04:05`: the first
-/// instant at which the local clock shows this time or a later one. `None` for any other text.
-pub fn parse_local(text: &str, zone: &Zone) -> Option<Second> {
-    let seconds = if text.len() == 16 { ":00" } else { "" };
-    let local = parse_rfc3339(&format!("{}{seconds}Z", text.replacen(' ', "T", 1)))?.second();
-    let mut at = local.0 - OFFSET_MAX;
-    loop {
-        let span = zone.span_at(at);
-        let reached = at.max(local.0 - span.offset);
-        if reached < span.end {
-            return Some(Second(reached));
-        }
-        at = span.end;
-    }
+/// Like [`parse_rfc3339`], but only for the grammar of the RFC. Text that is stored as it was sent
+/// must pass this, because clients and older servers read it.
+pub fn parse_rfc3339_strict(text: &str) -> Option<Wall> {
+    let has_full_offset = matches!(text.as_bytes(), [.., b'Z' | b'z'] | [.., b':', _, _]);
+    parse_rfc3339(text).filter(|_| has_full_offset && !text.contains(' '))
 }
 
 /// Converts seconds since 1970 to a date and time on the same clock.
@@ -128,17 +119,20 @@ fn fraction(bytes: &[u8]) -> Option<(i64, &[u8])> {
     (len > 0).then_some((ms, rest))
 }
 
-fn offset_seconds(bytes: &[u8]) -> Option<i64> {
-    match bytes {
-        [b'Z' | b'z'] => Some(0),
-        [sign @ (b'+' | b'-'), h0, h1, b':', m0, m1] => {
-            let (hours, minutes) = (two(*h0, *h1)?, two(*m0, *m1)?);
-            let seconds = i64::from(hours) * 3_600 + i64::from(minutes) * 60;
-            let signed = if *sign == b'-' { -seconds } else { seconds };
-            (hours < 24 && minutes < 60).then_some(signed)
-        }
-        _ => None,
-    }
+/// Parses `Z`, `+01:00`, `+0100` or `+01` to seconds ahead of UTC.
+pub(super) fn offset_seconds(bytes: &[u8]) -> Option<i64> {
+    let (sign, digits) = match bytes {
+        [b'Z' | b'z'] => return Some(0),
+        [b'+', digits @ ..] => (1, digits),
+        [b'-', digits @ ..] => (-1, digits),
+        _ => return None,
+    };
+    let (hours, minutes) = match *digits {
+        [h0, h1] => (two(h0, h1)?, 0),
+        [h0, h1, m0, m1] | [h0, h1, b':', m0, m1] => (two(h0, h1)?, two(m0, m1)?),
+        _ => return None,
+    };
+    (hours < 24 && minutes < 60).then(|| sign * (i64::from(hours) * 60 + i64::from(minutes)) * 60)
 }
 
 fn two(tens: u8, ones: u8) -> Option<i8> {
@@ -194,7 +188,20 @@ mod tests {
             ("+026-01-02T03:04:05Z", None),
             ("2026-01-02T03:04:0éZ", None),
         ] {
-            assert_eq!(parse_rfc3339(text), ms.map(Wall), "{text}");
+            assert_eq!(parse_rfc3339_strict(text), ms.map(Wall), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_space_and_a_short_offset_are_accepted_but_not_strictly() {
+        for text in [
+            "2026-01-02 03:04:05Z",
+            "2026-01-02T04:34:05+0130",
+            "2026-01-02T02:04:05-01",
+            "2026-01-02 04:04:05 +01:00",
+        ] {
+            assert_eq!(parse_rfc3339(text), Some(Wall(1_767_323_045_000)), "{text}");
+            assert_eq!(parse_rfc3339_strict(text), None, "{text}");
         }
     }
 

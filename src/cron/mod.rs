@@ -16,6 +16,7 @@ mod display;
 pub mod duration;
 mod explain;
 mod field;
+pub mod moment;
 mod next;
 mod parse;
 #[cfg(test)]

@@ -21,6 +21,13 @@ fn with_seeds(count: u64, check: impl Fn(&mut Rng) + std::panic::RefUnwindSafe) 
     }
 }
 
+impl Zone {
+    /// A zone with the current rules of Europe/Paris.
+    pub(crate) fn paris() -> Self {
+        Self::from_tzif("Europe/Paris", &tzif(&[], 3_600, "CET-1CEST,M3.5.0,M10.5.0/3")).unwrap()
+    }
+}
+
 fn next(schedule: &Schedule, after: i64, zone: &Zone) -> Option<i64> {
     let place = JobTraits { zone, name: "job", anchor: Second(0) };
     schedule.next_after(Second(after), &place).map(|next| next.0)

@@ -1,7 +1,7 @@
 //! Parses schedules that begin with `@`.
 
 use super::ExpressionKind;
-use super::civil::parse_rfc3339;
+use super::civil::parse_rfc3339_strict;
 use super::duration::{self, DurationError};
 use super::field::{Token, parse_fields, split};
 use crate::text::{Diagnostic, escape_control, nearest};
@@ -83,7 +83,7 @@ fn every(word: Token<'_>, arguments: &[Token<'_>]) -> Result<ExpressionKind, Dia
 
 fn at(word: Token<'_>, arguments: &[Token<'_>]) -> Result<ExpressionKind, Diagnostic> {
     let time = only("@at", "a time such as 2026-01-02T03:04:05Z", word, arguments)?;
-    match parse_rfc3339(time.text) {
+    match parse_rfc3339_strict(time.text) {
         Some(wall) => Ok(ExpressionKind::At(wall.second())),
         None => {
             let shown = escape_control(time.text);

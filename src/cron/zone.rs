@@ -83,6 +83,20 @@ impl Zone {
         true
     }
 
+    /// The first instant at which the local clock shows `local`, in seconds since 1970, or a later
+    /// time.
+    pub(super) fn first_instant(&self, local: i64) -> Second {
+        let mut at = local - OFFSET_MAX;
+        loop {
+            let span = self.span_at(at);
+            let reached = at.max(local - span.offset);
+            if reached < span.end {
+                return Second(reached);
+            }
+            at = span.end;
+        }
+    }
+
     /// The span that contains `second`. Consecutive spans may have the same offset, because some
     /// transitions change only the abbreviation of the zone.
     pub(super) fn span_at(&self, second: i64) -> OffsetSpan {

@@ -103,7 +103,7 @@ fn differs(field: &JobField, value: &Value, spec: &Spec) -> bool {
             "timezone" => is_default_zone(text) || text.trim() == spec.timezone,
             "schedule" => text.trim() == spec.schedule,
             // Clients expect times in the format of RFC 3339.
-            "starts_at" | "expires_at" if civil::parse_rfc3339(text).is_none() => false,
+            "starts_at" | "expires_at" if civil::parse_rfc3339_strict(text).is_none() => false,
             _ => is_read_as(field, value, spec),
         }
 }

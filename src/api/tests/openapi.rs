@@ -21,7 +21,7 @@ fn check(document: &Value, schema: &Value, value: &Value, at: &str) {
             ("minimum", Value::Number(number)) => number.as_u64() >= rule.as_u64(),
             ("format", Value::String(text)) => {
                 assert_eq!(rule, "date-time", "{at}");
-                crate::cron::civil::parse_rfc3339(text).is_some()
+                crate::cron::civil::parse_rfc3339_strict(text).is_some()
             }
             ("items", Value::Array(values)) => {
                 values.iter().for_each(|value| check(document, rule, value, &format!("{at}[]")));

@@ -113,7 +113,7 @@ fn runs_are_explained_by_what_became_of_them() {
     check(&mut world, "", "waiting", &["It was claimed and waits"]);
     check(&mut world, "2026-06-01T15:00:00Z", "ran", &["succeeded"]);
     check(&mut world, "2026-06-02+17:00", "later", &["not come yet"]);
-    world.talk(&[("GET /v1/jobs/a/why?at=yesterday", "400 | ~ at must be a time such as")]);
+    world.talk(&[("GET /v1/jobs/a/why?at=soon", "400 | ~ at must be a time such as")]);
 }
 
 #[test]
@@ -205,10 +205,21 @@ fn a_deleted_job_is_still_explained() {
     pass(&mut world, 70);
     world.talk(&[("DELETE /v1/jobs/a", "200")]);
     pass(&mut world, 130);
-    check(&mut world, "", "ran", &["it exited with status 7"]);
+    let deleted = "The job was deleted at 2026-06-01 13:10 by test.";
+    check(&mut world, "", "ran", &[deleted, "it exited with status 7"]);
+    let gone = r#"404 | ~ it was deleted at 2026-06-01T13:10:00Z by test | ~ "job":"a""#;
+    world.talk(&[
+        ("GET /v1/jobs/a/why", r#"200 | ~ "executions":["5-n1-1"]"#),
+        ("GET /v1/jobs/a/executions/5-n1-1", r#"200 | ~ "job_deleted":true"#),
+        ("GET /v1/jobs/a/executions/5-n1-1/output", "200"),
+        ("GET /v1/jobs/a/executions/6-n1-1/output", gone),
+        ("GET /v1/jobs/a/executions", gone),
+        ("GET /v1/executions?job=a", gone),
+    ]);
     check(&mut world, "14:00", "deleted", &["deleted at 2026-06-01 13:10 by"]);
     world.talk(&[(&hourly(""), "201"), ("GET /v1/jobs/b/why", "404")]);
     check(&mut world, "13:00", "ran", &["it exited with status 7"]);
+    check(&mut world, "5-n1-1", "ran", &[deleted, "it exited with status 7"]);
     check(&mut world, "14:05", "created_later", &["exists since 2026-06-01 14:10"]);
 }
 
@@ -235,4 +246,61 @@ fn the_audit_trail_says_who_changed_what() {
         ("GET /v1/audit?_start=1&_end=2", "200 | X-Total-Count: 3 | ~ \"name\":\"a\""),
         ("GET /v1/audit?action=steal", "400 | ~ action must be create, change"),
     ]);
+}
+
+#[test]
+fn a_deleted_job_gets_no_advice() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","disabled":true"#), "201")]);
+    pass(&mut world, 70);
+    world.talk(&[
+        ("DELETE /v1/jobs/a", "200"),
+        ("GET /v1/jobs/a/why", r#"200 | ~ "slug":"deleted" | ~ by test | ~ "advice":"""#),
+        ("GET /v1/jobs/a/why?at=13:00", r#"200 | ~ "slug":"disabled" | ~ "advice":"""#),
+    ]);
+}
+
+#[test]
+fn a_day_or_an_execution_can_be_explained() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    check(&mut world, "today", "later", &[]);
+    run(&mut world, 60, Some(ending(60, FinalState::Failed, 3)));
+    run(&mut world, 120, Some(ending(120, FinalState::Succeeded, 0)));
+    skip(&mut world, (900, 900), SkipReason::NoNode);
+    for (time, slug, part) in [
+        ("2026-06-01", "ran", "status 3"),
+        ("yesterday+14:00", "ran", "succeeded"),
+        ("2026-06-01T15:00:00+01:00", "ran", "succeeded"),
+        ("today", "no_node", "not started"),
+        ("3:00", "no_node", "not started"),
+        ("tomorrow", "later", "not come yet"),
+        ("2026-05-31", "created_later", "exists since"),
+        ("2d", "created_later", "exists since"),
+        ("7-n1-1", "ran", "succeeded"),
+        ("9-skip", "no_node", "not started"),
+    ] {
+        check(&mut world, time, slug, &[part]);
+    }
+    world.talk(&[
+        ("GET /v1/jobs/a/why?at=8-n1-1", "404 | ~ no execution of this id"),
+        ("GET /v1/jobs/a/why?at=2026-02-30", r#"400 | ~ "parameter":"at""#),
+    ]);
+}
+
+#[test]
+fn a_job_whose_runs_are_all_replaced_says_so() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","concurrency":"replace""#), "201")]);
+    run(&mut world, 60, Some(ending(60, FinalState::Succeeded, 0)));
+    let mut open = run(&mut world, 120, None);
+    for (minutes, wanted) in
+        [(180, "! Each run"), (240, "~ before it ends, 2 times | ~ less often")]
+    {
+        let replaced = std::mem::replace(&mut open, run(&mut world, minutes, None));
+        let ending = Ending::decided(FinalState::Killed, Reason::Replaced, at(minutes));
+        world.apply(Record::Finished(Finished { run: replaced, ending, tail: Vec::new() }));
+        world.talk(&[("GET /v1/jobs/a/why", &format!("200 | {wanted}"))]);
+    }
+    world.talk(&[("GET /v1/jobs/a/why?at=13:00", "200 | ! Each run")]);
 }

@@ -11,15 +11,20 @@ use crate::store::{
     Ending, Execution, FinalState, InterruptionCause, Job, Reason, RunState, Skip, SkipReason,
 };
 use crate::time::{Second, Wall};
+use std::ops::RangeBounds;
 use std::time::Duration;
 
-/// The due time of the newest run that has not succeeded, or else of the newest run.
-pub(super) fn newest(job: &Job) -> Option<Second> {
-    let all: Vec<Shown<'_>> = newest_first(job).collect();
-    let due = |item: &Shown<'_>| match item {
+/// The due time of a run, or the last one of a skip.
+pub(super) fn due_time(shown: &Shown<'_>) -> Second {
+    match shown {
         Shown::Run(execution) => execution.scheduled_for().second(),
         Shown::Skip(_, _, skip) => skip.until,
-    };
+    }
+}
+
+/// The due time of the newest run in `range` that has not succeeded, or else of the newest run.
+pub(super) fn newest(job: &Job, range: impl RangeBounds<Second>) -> Option<Second> {
+    let all: Vec<_> = newest_first(job).filter(|item| range.contains(&due_time(item))).collect();
     let has_succeeded = |item: &&Shown<'_>| match item {
         Shown::Run(execution) => match execution.run.state {
             RunState::Ended(ending) => ending.end == FinalState::Succeeded,
@@ -27,7 +32,7 @@ pub(super) fn newest(job: &Job) -> Option<Second> {
         },
         Shown::Skip(..) => false,
     };
-    all.iter().find(|item| !has_succeeded(item)).or(all.first()).map(due)
+    all.iter().find(|item| !has_succeeded(item)).or(all.first()).map(due_time)
 }
 
 /// How the last run of a parent job ended before the question, as a clause.
@@ -50,7 +55,11 @@ impl WhyQuestion<'_> {
             let at = execution.scheduled_for().second();
             self.from <= at && at < self.until
         };
-        let all: Vec<Execution> = self.job.executions().filter(is_meant).collect();
+        self.of_runs(self.job.executions().filter(is_meant).collect())
+    }
+
+    /// Explains one fire among these runs; `None` if there are none.
+    pub(super) fn of_runs(&self, all: Vec<Execution>) -> Option<Explained> {
         // Of several runs, the newest one that was due says more than one by hand.
         let group = all.iter().max_by_key(|run| (run.due.is_some(), run.group))?.group;
         let runs: Vec<Execution> = all.into_iter().filter(|run| run.group == group).collect();
@@ -115,9 +124,14 @@ impl WhyQuestion<'_> {
         let covers = |skip: &Skip| skip.parent.is_none() && skip.first <= due && due <= skip.until;
         let mut skips = self.job.skips().filter(|(.., skip)| covers(skip));
         let (_, wall, skip) = skips.next()?;
+        Some(self.of_skip(due, *wall, skip))
+    }
+
+    /// Explains the due time `due` of a skip that was recorded at `wall`.
+    pub(super) fn of_skip(&self, due: Second, wall: Wall, skip: &Skip) -> Explained {
         let clause = reason::of_skip(skip.reason);
         let (slug, text) = match skip.reason {
-            SkipReason::WindowPassed => self.interrupted(due, *wall),
+            SkipReason::WindowPassed => self.interrupted(due, wall),
             SkipReason::Overlap => ("overlap", format!("It was not started: {clause}.")),
             SkipReason::NoNode => ("no_node", format!("It was not started: {clause}.")),
             SkipReason::Unreachable => ("unreachable", format!("It was not started: {clause}.")),
@@ -127,11 +141,11 @@ impl WhyQuestion<'_> {
             }
         };
         let advice = match skip.reason {
-            SkipReason::WindowPassed => self.catchup_advice(due, *wall),
+            SkipReason::WindowPassed => self.catchup_advice(due, wall),
             SkipReason::Overlap => "With concurrency = queue, it would have waited.".into(),
             _ => String::new(),
         };
-        Some(Explained { decided: Some(*wall), advice, ..Explained::new(slug, text) })
+        Explained { decided: Some(wall), advice, ..Explained::new(slug, text) }
     }
 
     /// Why a due time was decided so late that it could no longer be caught up.

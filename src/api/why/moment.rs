@@ -1,9 +1,11 @@
 //! The job, the time and the schedule that a question is about.
 
-use super::super::call::bad_query;
-use super::super::{ApiView, Call};
-use crate::api::error::ApiError;
-use crate::cron::{self, JobTraits, Schedule, Zone, civil, duration};
+use super::super::executions::{find_named, group_in};
+use super::super::params::AT;
+use super::super::shown::Shown;
+use super::super::{ApiError, ApiView, Call};
+use crate::cron::moment::{self, Direction, Form, Moment};
+use crate::cron::{self, JobTraits, Schedule, Zone, civil};
 use crate::job::canonical::peek;
 use crate::store::{Job, JobTiming};
 use crate::time::Second;
@@ -11,52 +13,53 @@ use crate::time::Second;
 /// How far back the last due time is searched, in seconds: a leap year has one due time at least.
 const BACK_MAX: i64 = 4 * 366 * 86_400;
 
-/// The job that the path names. If the time of the question is before its creation, or no such job
-/// exists, the deleted job of that name.
-pub(super) fn job<'a>(call: &Call<'a>, asked: Option<&str>) -> Result<&'a Job, ApiError> {
-    let (name, state) = (call.segment(0), call.view.state);
-    let live = state.job_named(name);
-    let deleted = || state.deleted_jobs().filter(|job| &*job.name == name);
-    let Some(live) = live else {
-        let newest = deleted().max_by_key(|job| job.id);
-        return newest.map_or_else(|| call.job(), Ok);
-    };
-    let now = call.view.now.wall.second();
-    let zone = zone_of(call.view, &live.timing);
-    let Some(Ok((at, _))) = asked.map(|text| parse(text, &zone, now)) else { return Ok(live) };
-    let was_there = |job: &&Job| {
-        let until = job.deletion().map_or(at, |deletion| deletion.until.second());
-        job.created.second() <= at && at <= until
-    };
-    let before = || deleted().find(was_there);
-    Ok(if at < live.created.second() { before().unwrap_or(live) } else { live })
+/// What a client wants explained.
+pub(super) enum Subject<'a> {
+    /// The current obstacle, or the newest run without a success.
+    Latest,
+    /// A second, or the minute that begins with it.
+    Time(Second),
+    /// A day: its first second, and that of the next day.
+    Day(Second, Second),
+    /// One execution.
+    Execution(Shown<'a>),
 }
 
-/// The seconds that a text means: a minute if it names no seconds. The text is a time with an
-/// offset, a local time such as `2026-12-17 02:00`, a time of the last day such as `02:00`, or a
-/// duration back from `now` such as `3h`.
+/// The subject of a request, and its job. That is a deleted job if no job of the name exists, or if
+/// the subject is from the time of the deleted one.
 ///
 /// # Errors
-/// 400 for any other text.
-pub(super) fn parse(text: &str, zone: &Zone, now: Second) -> Result<(Second, Second), ApiError> {
-    let text = text.trim();
-    let today = civil::format_in(now, zone);
-    let date = today.get(..10).unwrap_or_default();
-    let on_day = |at: Second| if at > now { at.plus(-86_400) } else { at };
-    let at = civil::parse_rfc3339(text)
-        .map(|at| at.second())
-        .or_else(|| civil::parse_local(text, zone))
-        .or_else(|| civil::parse_local(&format!("{date} {text}"), zone).map(on_day))
-        .or_else(|| {
-            let back = duration::parse(text).ok()?;
-            Some(now.plus(-i64::try_from(back.as_secs()).ok()?))
-        });
-    let Some(at) = at else {
-        let sentence = "at must be a time such as 2026-12-17T02:00:00Z, 2026-12-17 02:00 or 02:00";
-        return Err(bad_query(sentence));
+/// 404 for an unknown job or execution, 400 if `at` is neither a time nor an id.
+pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), ApiError> {
+    let (name, view) = (call.segment(0), call.view);
+    let deleted = || view.state.deleted_jobs().filter(|job| &*job.name == name);
+    let newest = call.job().or_else(|error| deleted().last().ok_or(error))?;
+    let Some(text) = call.text(&AT) else { return Ok((newest, Subject::Latest)) };
+    let zone = zone_of(view, &newest.timing);
+    let (at, form) = match moment::parse(text, view.now.wall, &zone, Direction::Past) {
+        Ok(Moment { at, form, .. }) => (at.second(), form),
+        Err(not_a_time) => {
+            // An impossible date has the form of an id, too.
+            let is_id = group_in(text).is_some()
+                && !text.contains(':')
+                && text.contains(char::is_alphabetic);
+            return match find_named(call, name, text) {
+                Ok((job, shown)) => Ok((job, Subject::Execution(shown))),
+                Err(unknown) if is_id => Err(unknown),
+                Err(_) => Err(AT.invalid(format!("{not_a_time}, or the id of an execution"))),
+            };
+        }
     };
-    let length = if at.0.rem_euclid(60) == 0 { 60 } else { 1 };
-    Ok((at, at.plus(length)))
+    let (subject, last) = match form {
+        Form::Day { end } => (Subject::Day(at, end), end.plus(-1)),
+        Form::Exact | Form::TimeOfDay => (Subject::Time(at), at),
+    };
+    let existed = |job: &&Job| {
+        let until = job.deletion().map_or(at, |deletion| deletion.until.second());
+        job.created.second() <= last && at <= until
+    };
+    let former = (last < newest.created.second()).then(|| deleted().find(existed)).flatten();
+    Ok((former.unwrap_or(newest), subject))
 }
 
 /// The schedule of a job and its time zone; `None` if one of them can't be read on this node.
