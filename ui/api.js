@@ -2,9 +2,12 @@
 
 const TIMEOUT_MS = 30_000;
 const KNOWN_MAX = 40;
+// The Date header has whole seconds, so smaller differences between the clocks mean nothing.
+const CLOCK_TOLERANCE_MS = 1_500;
 
 // The last answer to each request, with its entity tag.
 const known = new Map();
+// How far the clock of the server is ahead of that of the browser, in milliseconds.
 let ahead = 0;
 
 /** The time by the clock of the server, in milliseconds. That of the reader may be wrong. */
@@ -34,8 +37,7 @@ export async function ask(method, path, { body, headers, timeout = TIMEOUT_MS } 
     throw refusal(0, "The agent does not answer.");
   }
   const difference = Date.parse(answer.headers.get("Date")) - Date.now();
-  // The header has whole seconds.
-  if (Math.abs(difference - ahead) > 1500) ahead = difference;
+  if (Math.abs(difference - ahead) > CLOCK_TOLERANCE_MS) ahead = difference;
   if (!answer.ok && answer.status !== 304) {
     const { error } = await answer.json().catch(() => ({}));
     const sentence = error ?? `The answer has the status ${answer.status}.`;

@@ -5,10 +5,14 @@ const EVENTS = ["onclick", "oninput", "onsubmit", "onblur"];
 
 // Control characters, and those that let a text seem to say something else than it does.
 const HIDDEN = /[\0-\x08\x0b-\x1f\x7f\u202a-\u202e\u2066-\u2069]/g;
+// The Unicode block with a symbol for each ASCII control character.
+const CONTROL_PICTURES = 0x2400;
 
+/** Replaces hidden characters with symbols that can be seen. */
 export const visible = (text) => String(text).replace(HIDDEN, (found) => {
   const code = found.charCodeAt(0);
-  return code < 32 ? String.fromCharCode(0x2400 + code) : `[U+${code.toString(16).toUpperCase()}]`;
+  if (code < 32) return String.fromCharCode(CONTROL_PICTURES + code);
+  return `[U+${code.toString(16).toUpperCase()}]`;
 });
 
 /**
@@ -21,11 +25,11 @@ export function h(tag, ...children) {
   const space = SVG.includes(name) ? "http://www.w3.org/2000/svg" : "http://www.w3.org/1999/xhtml";
   const node = document.createElementNS(space, name);
   // What somebody edits keeps all characters.
-  const shown = /input|textarea/.test(name) ? String : visible;
+  const shown = name === "input" || name === "textarea" ? String : visible;
   if (classes.length) node.setAttribute("class", classes.join(" "));
   for (const [key, value] of Object.entries(props)) {
     if ([null, undefined, false].includes(value)) continue;
-    if (/^(on|key)/.test(key)) node[key] = value;
+    if (key === "key" || EVENTS.includes(key)) node[key] = value;
     else node.setAttribute(key, value === true ? "" : shown(value));
   }
   const parts = children.flat(Infinity).filter(Boolean);

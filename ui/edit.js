@@ -1,4 +1,4 @@
-// The form for a job. The agent checks each change while it is typed, and says what it does.
+// The form for a job. The agent checks each change while it is typed, and says what it would do.
 
 import { ask, get, path, query } from "./api.js";
 import { h, section, table } from "./dom.js";
@@ -6,15 +6,25 @@ import { $, draw, notice } from "./page.js";
 import { count, ownZone, short, time } from "./text.js";
 
 const TYPING_MS = 250;
-// What people know from cron.
+// A key whose value may be this long gets a field with several lines.
+const MULTILINE_MIN_LENGTH = 4_096;
+// The defaults that users of cron expect.
 const NEW = { shell: true, run_on: "any" };
 
 /** Edits the job `name`, or makes a new one, which may begin as a copy of the job `from`. */
 export function editView(name, from) {
-  // The stored job, its texts, those in the form, and those that somebody has stored since. While
-  // the job is edited as text, its job file is the only one of the texts.
-  let [stored, base, texts, theirs] = [];
-  let [preview, refusal, typing, checking] = [{}];
+  // The job that the edit is based on, and its values as strings by key.
+  let stored = null;
+  let base = null;
+  // The strings in the form. While the job is edited as a job file, `file` is the only key.
+  let texts = null;
+  // The job that another user has stored since the edit began.
+  let theirs = null;
+  // The result of the last check.
+  let preview = {};
+  let error = null;
+  let typingTimer = 0;
+  let pendingCheck = null;
   const lists = { timezone: Intl.supportedValuesOf("timeZone") };
   // An error waits until the reader has seen its field.
   const seen = new Set();
@@ -29,7 +39,10 @@ export function editView(name, from) {
       : ask("POST", `/jobs${more}`, { body, headers: { "If-None-Match": "*" } });
   };
 
-  const check = async (isWhole = texts.file || name || (texts.name && texts.command)) => {
+  const isComplete = () => Boolean(texts.file || name || (texts.name && texts.command));
+
+  // Validates the schedule and, with `isWhole`, the whole job in a dry run.
+  const check = async (isWhole = isComplete()) => {
     const typed = texts;
     const { schedule, timezone } = texts;
     const plan = `?dry-run${isFile() ? "" : "&fields=next,warnings,file"}`;
@@ -39,20 +52,23 @@ export function editView(name, from) {
     ]);
     if (texts !== typed) return;
     preview = { ...times.value, job: job.value };
-    refusal = times.reason ?? job.reason;
+    error = times.reason ?? job.reason;
     draw();
   };
 
   const type = ({ target }) => {
     texts = { ...texts, [target.name]: target.value };
     seen.add(target.name);
-    clearTimeout(typing);
-    typing = setTimeout(() => (checking = check()), TYPING_MS);
+    clearTimeout(typingTimer);
+    typingTimer = setTimeout(() => {
+      pendingCheck = check();
+    }, TYPING_MS);
   };
 
-  const refuse = (error) => {
-    const [key, column] = [fieldOf(error), error.message.match(/column (\d+)/)?.[1]];
-    refusal = error;
+  const showError = (failure) => {
+    error = failure;
+    const key = fieldOf(error);
+    const column = error.message.match(/column (\d+)/)?.[1];
     seen.add(key);
     draw();
     $(key)?.focus();
@@ -62,9 +78,10 @@ export function editView(name, from) {
   // Turns the form into text, or back. The agent translates, and only what is valid.
   const turn = async () => {
     const typed = texts;
-    clearTimeout(typing);
-    await check(texts.file ?? (name || from || seen.size));
-    if (refusal) return refuse(refusal);
+    clearTimeout(typingTimer);
+    const isBlank = isFile() ? texts.file === "" : !name && !from && seen.size === 0;
+    await check(!isBlank);
+    if (error) return showError(error);
     if (texts !== typed) return;
     texts = isFile() ? textsOf(preview.job || stored) : { file: preview.job?.file ?? "" };
     await check();
@@ -72,54 +89,55 @@ export function editView(name, from) {
 
   const save = async (event) => {
     event.preventDefault();
-    clearTimeout(typing);
-    await checking;
+    clearTimeout(typingTimer);
+    await pendingCheck;
     try {
       const job = await (await store("", { "If-Match": stored.tag })).json();
       notice(`${job.name} is saved.`, `bellwether job show ${job.name}`);
       location.hash = path("jobs", job.name);
-    } catch (error) {
-      if (error.status === 412 && name) {
+    } catch (failure) {
+      if (failure.status === 412 && name) {
         theirs = await get(path("jobs", name));
         // Only the form shows what differs.
         if (isFile()) await turn();
       }
-      refuse(error);
+      showError(failure);
     }
   };
 
   const field = (key) => {
-    const { description, enum: words, type: kind, examples, maxLength } = schema[key];
-    const options = words ?? (kind === "boolean" && ["false", "true"]);
-    const text = texts[key] ?? "";
-    const isWrong = refusal && fieldOf(refusal) === key && seen.has(key);
+    const isWrong = error && fieldOf(error) === key && seen.has(key);
     const help = `${key}-help`;
-    const props = { id: key, name: key, "aria-describedby": help, "aria-invalid": isWrong };
-    const input = () => h("input", {
-      ...props, value: text, placeholder: examples?.[0],
-      "data-first": key === (name ? "schedule" : "name"), list: `${key}-list`,
-    });
+    const attributes = {
+      id: key,
+      name: key,
+      "aria-describedby": help,
+      "aria-invalid": isWrong && "true",
+      "data-first": key === (name ? "schedule" : "name"),
+    };
     return h("div.field", { key }, h("label", { for: key }, key),
-      options
-        ? h("select", props, options.map((word) => h("option", { selected: word === text }, word)))
-        : isObject(key) || maxLength > 4095 ? h("textarea", props, text) : input(),
-      h("small", { id: help }, description.split(" Value:")[0]),
+      control(key, texts[key] ?? "", attributes),
+      h("small", { id: help }, schema[key].description.split(" Value:")[0]),
       lists[key] && h("datalist", { id: `${key}-list` }, lists[key].map((value) =>
         h("option", { value }))),
-      isWrong && h("p.broken", refusal.message),
+      isWrong && h("p.broken", error.message),
       key === "schedule" && preview.times && explain(preview, texts, stored));
   };
 
-  const group = ([title, keys], at) => h("details", { key: title, open: at < 3 },
+  const group = ([title, keys]) => h("details", { key: title, open: OPEN_GROUPS.includes(title) },
     h("summary", title),
-    keys.split(" ").filter((key) => isOwn(texts, key)).map(field));
+    // An older server does not know every key.
+    keys.filter((key) => key in schema && isOwn(texts, key)).map(field));
 
   // Somebody else has changed the job. Only what both have changed is in dispute.
   const compare = () => {
-    const [mine, other] = [changed(), textsOf(theirs)];
+    const mine = changed();
+    const other = textsOf(theirs);
     const keep = () => {
       texts = { ...other, ...Object.fromEntries(mine.map((key) => [key, texts[key]])) };
-      [stored, base, theirs] = [theirs, other, null];
+      stored = theirs;
+      base = other;
+      theirs = null;
       check();
     };
     return section("Somebody has changed this job meanwhile",
@@ -147,12 +165,25 @@ export function editView(name, from) {
         isFile()
           ? h("textarea", { name: "file", rows: 24, "aria-label": "Job file" }, texts.file)
           : [!name && field("name"), Object.entries(GROUPS).map(group)],
-        refusal && !schema[fieldOf(refusal)] && h("p.broken", refusal.message),
+        error && !schema[fieldOf(error)] && h("p.broken", error.message),
         h("div.tools", h("button.main.last", "Save"),
           h("button", { type: "button", onclick: turn }, isFile() ? "As a form" : "As text"),
           name && h("a.button", { href: `#/new${query({ from: name })}` }, "Copy"))),
     ],
   };
+}
+
+/** The element in which the value of `key` is edited. */
+function control(key, text, attributes) {
+  const { enum: words, type, examples, maxLength } = schema[key];
+  const options = type === "boolean" ? ["false", "true"] : words;
+  if (options) {
+    return h("select", attributes,
+      options.map((word) => h("option", { selected: word === text }, word)));
+  }
+  if (isObject(key) || maxLength >= MULTILINE_MIN_LENGTH) return h("textarea", attributes, text);
+  return h("input",
+    { ...attributes, value: text, placeholder: examples?.[0], list: `${key}-list` });
 }
 
 /** The key that an error is about, as in "schedule: hour field: …". */
@@ -163,30 +194,46 @@ function explain({ text, times, warnings, job, same_second: others }, { timezone
   const isMoved = job?.next && stored.next && job.next !== stored.next;
   return h("div.explained", h("p", text),
     [...warnings, ...(job?.warnings ?? [])].map((warning) => h("p.absent", warning)),
-    isMoved && h("p", `The next run moves from ${short(stored.next, zone)} to ${
-      short(job.next, zone)}.`),
+    isMoved && h("p",
+      `The next run moves from ${short(stored.next, zone)} to ${short(job.next, zone)}.`),
     others > 0 && h("p", `In the same second: ${count(others, "other job")}.`),
     h("ol", times.map((at) => h("li", time(at, { timezone: zone }),
       short(at, zone) !== short(at) && h("small", `${short(at)} here`)))));
 }
 
 const GROUPS = {
-  When: "schedule timezone parent_job starts_at expires_at",
-  What: "command shell payload env cwd run_as_user executor executor_config processors",
-  Where: "run_on tags",
-  "If it fails": "notify retries retry_backoff idempotent catchup catchup_window catchup_max",
-  Limits: "timeout warn_after expect start_deadline concurrency queue_max kill_grace limits",
-  About: "displayname owner owner_email note metadata disabled ephemeral keep output_limit",
+  When: ["schedule", "timezone", "parent_job", "starts_at", "expires_at"],
+  What: [
+    "command", "shell", "payload", "env", "cwd", "run_as_user", "executor", "executor_config",
+    "processors",
+  ],
+  Where: ["run_on", "tags"],
+  "If it fails": [
+    "notify", "retries", "retry_backoff", "idempotent", "catchup", "catchup_window", "catchup_max",
+  ],
+  Limits: [
+    "timeout", "warn_after", "expect", "start_deadline", "concurrency", "queue_max", "kill_grace",
+    "limits",
+  ],
+  About: [
+    "displayname", "owner", "owner_email", "note", "metadata", "disabled", "disabled_reason",
+    "ephemeral", "keep", "output_limit",
+  ],
 };
+const OPEN_GROUPS = ["When", "What", "Where"];
 
 // What the API says about each key: its type, its choices, an example, and what it is for.
 let schema;
 
-const isObject = (key) => /object|array/.test(schema[key].type);
+function isObject(key) {
+  const types = [schema[key].type].flat();
+  return types.includes("object") || types.includes("array");
+}
 
 // For commands, `executor_config` has only what other keys have, too.
 const isOwn = (job, key) => key !== "executor_config" || job.executor === "http";
 
+/** The definition of a job as a string for each key. */
 const textsOf = (job) => Object.fromEntries(
   Object.keys(schema).map((key) => [key, isOwn(job, key) ? textOf(job[key]) : ""]));
 
@@ -194,9 +241,14 @@ const textsOf = (job) => Object.fromEntries(
 function textOf(value) {
   if (!(value instanceof Object)) return String(value ?? "");
   // Only `notify` is a list. A single rule is written like an object.
-  const lines = Object.entries(value.length === 1 ? value[0] : value).map((part) => part.join("="));
-  if (lines.some((line) => /\n|=\[object/.test(line))) return JSON.stringify(value);
-  return lines.join("\n").replace(/^on=$/, "none");
+  const isSingleRule = Array.isArray(value) && value.length === 1;
+  const parts = Object.entries(isSingleRule ? value[0] : value);
+  const isNested = parts.some(([, part]) => part?.constructor === Object);
+  const lines = parts.map(([key, part]) => `${key}=${part ?? ""}`);
+  if (isNested || lines.some((line) => line.includes("\n"))) return JSON.stringify(value);
+  const text = lines.join("\n");
+  // A rule without events turns notifications off.
+  return isSingleRule && text === "on=" ? "none" : text;
 }
 
 /** The value for the API, which reads numbers from texts. Null stands for the default. */
@@ -208,6 +260,12 @@ function valueOf(key, text, before) {
   return value;
 }
 
-const partsOf = (text) => (/^[[{]/.test(text) ? JSON.parse(text) : Object.fromEntries(
-  text.split("\n").filter(Boolean).map((line) =>
-    line.trimStart().replace(/ *=|$/, "\n").split("\n"))));
+/** Parses JSON, or lines of the form key=value. */
+function partsOf(text) {
+  if (text.startsWith("[") || text.startsWith("{")) return JSON.parse(text);
+  const lines = text.split("\n").filter(Boolean);
+  return Object.fromEntries(lines.map((line) => {
+    const [key, ...value] = line.split("=");
+    return [key.trim(), value.join("=")];
+  }));
+}

@@ -7,7 +7,7 @@ import { changeTable } from "./nodes.js";
 import { line, undelivered } from "./now.js";
 import { action, may, notice, send } from "./page.js";
 import { SLIM, isOpen, runTable } from "./runs.js";
-import { away, mark, runPath, short, stamp, time, zoneOf } from "./text.js";
+import { away, mark, runPath, short, span, stamp, time, zoneOf } from "./text.js";
 
 const UNDO_MS = 10_000;
 
@@ -15,28 +15,28 @@ const UNDO_MS = 10_000;
 export function jobView(name, why) {
   const own = path("jobs", name);
   // What changes only together with the job.
-  let more = [];
+  let details = {};
   return {
     title: name,
     command: why === undefined ? `bellwether job show ${name}` : `bellwether why ${name} ${why}`,
-    isLive: ([runs]) => runs.some(isOpen),
+    isLive: ({ runs }) => runs.some(isOpen),
     load: async () => {
       const [job, runs] = await Promise.all([
         get(`${own}?fields=${KEYS},note,failures_in_a_row,warnings,undelivered,file`),
         get(`${own}/executions?state=all&_end=20&${SLIM}`),
       ]);
-      if (more[0] !== job) {
-        more = await Promise.all([
-          job,
+      if (details.job !== job) {
+        const [times, hours, reason, changes] = await Promise.all([
           get(`${own}/next?count=5`),
           get(`/timeline${query({ job: name })}`),
           why !== undefined && get(`${own}/why${query({ at: why })}`),
           may("write") ? get(`/audit${query({ name, _end: 10 })}`) : [],
         ]);
+        details = { job, times, hours, reason, changes };
       }
-      return [runs, ...more];
+      return { runs, ...details };
     },
-    render: ([runs, job, times, hours, reason, changes]) => [
+    render: ({ runs, job, times, hours, reason, changes }) => [
       job.displayname && h("p", job.displayname),
       h("p", mark(...stateOf(job)), sentence(job)),
       h("div.tools",
@@ -70,6 +70,7 @@ function sentence(job) {
     next];
 }
 
+// Starts a run, and opens its page.
 function runButton(name) {
   const own = path("jobs", name);
   const then = async () => {
@@ -98,7 +99,7 @@ function remove(name) {
     close();
   };
   const button = h("button", { onclick: undo }, "Undo");
-  const close = notice(`${name} will be deleted in 10 s.`, command, button);
+  const close = notice(`${name} will be deleted in ${span(UNDO_MS)}.`, command, button);
   location.hash = "#/jobs";
 }
 

@@ -4,7 +4,7 @@ import { ask, get, path, query } from "./api.js";
 import { choices, h, input, table } from "./dom.js";
 import { noJobs } from "./now.js";
 import { may, notice, refresh } from "./page.js";
-import { count, jobLink, mark, quote, strip, time } from "./text.js";
+import { count, jobLink, mark, moment, quote, strip, time } from "./text.js";
 
 const PAGE = 50;
 const TYPING_MS = 150;
@@ -50,7 +50,12 @@ export function jobsView({ q = "", start = 0, sort = "", ...chosen }) {
     },
     isLive: () => chosen.status === "running",
     load: () => get(`/jobs${query({
-      ...chosen, ...search(typed), _sort: sort, _start: start, _end: +start + PAGE, fields: KEYS,
+      ...chosen,
+      ...search(typed),
+      _sort: sort,
+      _start: start,
+      _end: Number(start) + PAGE,
+      fields: KEYS,
     })}`),
     render: (jobs) => [
       h("div.tools",
@@ -64,7 +69,7 @@ export function jobsView({ q = "", start = 0, sort = "", ...chosen }) {
       !jobs.length && (typed || query(chosen) ? h("p", "No job is like this.") : noJobs()),
       h("div.tools.last.selected", "Selected jobs:", ["run", "enable", "disable"].map((verb) =>
         may(verb === "run" ? verb : "write") && h("button", { onclick: () => doAll(verb) }, verb))),
-      pages(jobs.total, +start, here),
+      pages(jobs.total, Number(start), here),
     ],
   };
 }
@@ -103,7 +108,9 @@ export function stateOf(job) {
 export const scheduleOf = (job) =>
   (job.parent_job ? `after ${job.parent_job}` : job.schedule_text?.split(", counted")[0]);
 
-const lastOf = (job) => [job.last_success ?? "", job.last_error ?? ""].sort()[1];
+/** When the last run of a job ended. */
+const lastOf = ({ last_success: success, last_error: error }) =>
+  ((moment(success) ?? 0) > (moment(error) ?? 0) ? success : error);
 
 function pages(total, start, here) {
   const link = (to, text) => h("a", { href: here({ start: to }) }, text);

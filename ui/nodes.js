@@ -6,7 +6,9 @@ import { action, may, send } from "./page.js";
 import { mark, quote, time } from "./text.js";
 
 export function nodesView() {
-  let [changes, known] = [[]];
+  let changes = [];
+  // The journal index at which the changes were read.
+  let known = null;
   return {
     title: "Cluster",
     command: "bellwether nodes",
@@ -25,7 +27,7 @@ export function nodesView() {
           [node.version, node.tzdata && h("small", `tzdata ${node.tzdata}`)],
           h("span.off", Object.entries(node.Tags).map((tag) => `${tag.join("=")} `)),
           may("admin") && changeNode(node)])),
-      may("write") && changePause(isPaused),
+      may("write") && section("Schedules", changePause(isPaused)),
       changes.length > 0 && section("Changes", changeTable(changes)),
     ],
   };
@@ -51,7 +53,8 @@ function changeNode({ Name: name, statusText, drained }) {
 
 function changePause(isPaused) {
   if (isPaused) {
-    return h("p", action("Unpause", "bellwether unpause", "Schedules go on.", "/unpause"));
+    return h("p",
+      action("Unpause", "bellwether unpause", "All schedules are followed again.", "/unpause"));
   }
   const pause = (body) =>
     send(`bellwether pause ${quote(body.note)}`, "All schedules are paused.", "/pause", { body });

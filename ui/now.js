@@ -22,7 +22,7 @@ export const nowView = () => ({
     summary.open_runs > 0 && section(
       h("a", { href: `#/runs?state=${OPEN}` }, count(summary.open_runs, "open run")),
       runTable(summary.open)),
-    summary.jobs > 0 && lines[0] && hours(lines),
+    summary.jobs > 0 && timelines && hours(timelines),
     h("p.off", h("a", { href: "#/jobs" }, count(summary.jobs, "job")), " on ",
       h("a", { href: "#/nodes" }, count(summary.nodes_alive, "node")),
       summary.leader && `, led by ${summary.leader}`),
@@ -55,29 +55,36 @@ export const noJobs = () => h("p", "There is no job yet. ",
   h("a", { href: "#/new" }, "Make one"), ", or take yours over: ",
   h("code", "bellwether import crontab"), ".");
 
-// Counting may take a while, and a minute changes little.
-let [lines, readAt, wantsAll] = [[], 0, false];
+// Counting takes the agent some time, and a minute changes little.
+const TIMELINE_REFRESH_MS = 60_000;
+
+let timelines = null;
+let readAt = 0;
+let wantsFrequent = false;
+
 async function readLines() {
-  if (now() - readAt < 6e4) return;
+  if (now() - readAt < TIMELINE_REFRESH_MS) return;
   readAt = now();
   const read = (frequent) => get(`/timeline?frequent=${frequent}`);
   try {
-    lines = await Promise.all([read(false), wantsAll && read(true)]);
+    const [most, frequent] = await Promise.all([read(false), wantsFrequent && read(true)]);
+    timelines = { most, frequent };
     draw(true);
   } catch {
     readAt = 0;
   }
 }
 
-// Jobs that run every minute would hide the others.
-const hours = ([most, frequent]) => section("24 hours", line(most),
+// Jobs that run every minute would hide the others, so they have a line of their own.
+const hours = ({ most, frequent }) => section("24 hours", line(most),
   most.frequent_jobs > 0 && h("details",
     h("summary", { onclick: openFrequent },
       `More often than hourly: ${count(most.frequent_jobs, "job")}`),
     frequent && line(frequent)));
 
 function openFrequent() {
-  [readAt, wantsAll] = [0, true];
+  readAt = 0;
+  wantsFrequent = true;
   readLines();
 }
 
@@ -101,7 +108,7 @@ export function line({ steps }, job) {
     return Object.entries(counts).map(([word, count]) => {
       const height = Math.max(4, scale * count);
       y -= height;
-      return h(`rect.${family(word)[0]}`, { x, y, width: ".8%", height });
+      return h(`rect.${family(word).name}`, { x, y, width: ".8%", height });
     });
   };
   return [

@@ -7,6 +7,7 @@ import { ask, get, now, setToken } from "./api.js";
 import { form, h, input, update } from "./dom.js";
 import { mark, short } from "./text.js";
 
+const TICK_MS = 1_000;
 const LIVE_MS = 2_000;
 const QUIET_MS = 4_000;
 const NOTICE_MS = 12_000;
@@ -32,6 +33,7 @@ export function open(next) {
 
 const isLive = () => shown.view === view && view.isLive?.(shown.data);
 
+/** Loads the data of the view, and schedules the next refresh. */
 export async function refresh(isByTimer) {
   clearTimeout(timer);
   const asked = view;
@@ -56,7 +58,7 @@ export async function refresh(isByTimer) {
     if (asked === view) {
       $("bar").hidden = true;
       const wait = $("trouble").firstChild || isLive() ? LIVE_MS : QUIET_MS;
-      if (!document.hidden) timer = setTimeout(refresh, wait, true);
+      if (!document.hidden) timer = setTimeout(() => refresh(true), wait);
     }
   }
 }
@@ -118,6 +120,7 @@ export async function send(command, done, path, { method = "POST", body } = {}) 
   }
 }
 
+// The confirmation that a button is waiting for.
 let question = null;
 
 /**
@@ -150,4 +153,6 @@ document.addEventListener("visibilitychange", () => {
   else refresh(true);
 });
 // Durations go on between two answers.
-setInterval(() => !document.hidden && isLive() && draw(true), 1_000);
+setInterval(() => {
+  if (!document.hidden && isLive()) draw(true);
+}, TICK_MS);

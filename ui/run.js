@@ -1,15 +1,19 @@
-// One run: how it ended, and the end of its output, which may be of any size.
+// One run: how it ended, and what it printed. Only a part of the output is on the page, so that a
+// run may print any amount.
 
 import { ask, get, path, token } from "./api.js";
 import { h, visible } from "./dom.js";
 import { duration, isOpen, killButton, reasonOf } from "./runs.js";
 import { full, mark, runPath, span } from "./text.js";
 
+const MIB = 1024 * 1024;
+
 export function runView(name, id) {
   const all = path("jobs", name, "executions");
   const own = all + path(id);
   const output = followOutput(own);
-  let [others, state] = [[]];
+  let others = [];
+  let state = "";
   return {
     title: `${name}, run ${id}`,
     command: `bellwether output ${id}`,
@@ -40,8 +44,10 @@ function facts(run) {
     ["Due", full(run.scheduled_for)],
     ["Started", full(run.started_at)],
     ["Because of", run.trigger],
+    ["Exit code", run.exit_code?.toString()],
+    ["Signal", run.signal],
     ["Processor", run.cpu_ms > 0 && span(run.cpu_ms)],
-    ["Memory", run.max_rss_bytes && `${Math.ceil(run.max_rss_bytes / 2 ** 20)} MiB`],
+    ["Memory", run.max_rss_bytes && `${Math.ceil(run.max_rss_bytes / MIB)} MiB`],
   ];
   return h("dl", rows.filter(([, value]) => value)
     .map(([term, value]) => h("div", h("dt", term), h("dd", value))));
@@ -54,14 +60,25 @@ function neighbours(run, others) {
   return [link(others[at + 1], "Run before"), link(others[at - 1], "Run after")];
 }
 
+/** How many bytes are read at once. */
 const PIECE = 65_536;
 /** With more bytes or coloured parts than these, the page begins anew with the last piece. */
-const [SHOWN_MAX, PARTS_MAX] = [8 * PIECE, 1_000];
+const SHOWN_MAX = 8 * PIECE;
+const PARTS_MAX = 1_000;
+const DOWNLOAD_TIMEOUT_MS = 3_600_000;
+/** How long the browser may take to save a download. */
+const SAVE_MS = 60_000;
+const NEWLINE = 0x0a;
 
+/** Follows the output of the run at `path` of the API. */
 function followOutput(path) {
   const box = h("pre", { key: path, tabindex: 0, "aria-label": "Output" });
   // Which bytes are on the page, and the colour after them.
-  let [start, end, colour, isOver, problem] = [0, 0, "", false, ""];
+  let start = 0;
+  let end = 0;
+  let colour = "";
+  let isOver = false;
+  let problem = "";
 
   /** Adds a range of the output, at the end or before the others. Returns whether it was all. */
   const add = async (range, isBefore) => {
@@ -69,9 +86,12 @@ function followOutput(path) {
     const from = Number(answer.headers.get("Content-Range")?.match(/\d+/) ?? 0);
     const bytes = new Uint8Array(await answer.arrayBuffer());
     // One byte may be there already. Otherwise the piece begins with a whole line.
-    const cut = from === end - 1 ? 1 : from && bytes.indexOf(10) + 1;
+    let cut = 0;
+    if (from === end - 1) cut = 1;
+    else if (from > 0) cut = bytes.indexOf(NEWLINE) + 1;
     const text = new TextDecoder().decode(bytes.subarray(cut));
-    const [piece, height] = [new DocumentFragment(), box.scrollHeight];
+    const piece = new DocumentFragment();
+    const height = box.scrollHeight;
     const last = paint(piece, text, isBefore ? "" : colour);
     if (isBefore || !end) start = from + cut;
     if (isBefore) {
@@ -79,7 +99,8 @@ function followOutput(path) {
       box.scrollTop += box.scrollHeight - height;
     } else {
       box.append(piece);
-      [end, colour] = [from + bytes.length, last];
+      end = from + bytes.length;
+      colour = last;
       // The box may not be on the page yet.
       requestAnimationFrame(() => box.scrollTo(0, box.scrollHeight));
     }
@@ -95,10 +116,10 @@ function followOutput(path) {
     // A link cannot send a token.
     if (!token()) return;
     event.preventDefault();
-    const answer = await ask("GET", `${path}/output`, { timeout: 36e5 });
+    const answer = await ask("GET", `${path}/output`, { timeout: DOWNLOAD_TIMEOUT_MS });
     const href = URL.createObjectURL(await answer.blob());
     h("a", { href, download: "output.txt" }).click();
-    setTimeout(URL.revokeObjectURL, 6e4, href);
+    setTimeout(() => URL.revokeObjectURL(href), SAVE_MS);
   };
   const addStart = () => add(`${Math.max(0, start - PIECE)}-${start - 1}`, true);
 

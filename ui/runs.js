@@ -23,6 +23,10 @@ export function runsView({ state = "all", before, ...filters }) {
   const here = (more) => `#/runs${query({ state, ...filters, ...more })}`;
   // The newest run on the page. Newer ones wait until the reader wants them.
   let newest = null;
+  const showNewer = () => {
+    newest = null;
+    draw();
+  };
   const options = Object.entries(filters).map(([key, value]) =>
     `${key === "job" ? "" : ` --${key}`} ${quote(value)}`);
   return {
@@ -39,7 +43,7 @@ export function runsView({ state = "all", before, ...filters }) {
           FIELDS.map(([name, label]) => input(name, label, filters[name])),
           h("button", "Filter")),
         h("p", { "aria-live": "polite" }, fresh.length > 0
-          && h("button", { onclick: () => draw(newest = null) }, count(fresh.length, "new run"))),
+          && h("button", { onclick: showNewer }, count(fresh.length, "new run"))),
         runs.length
           ? runTable(runs.filter((run) => run.group <= newest))
           : h("p", "No run is like this."),
@@ -80,9 +84,12 @@ export const duration = (run, whole = run.usual_ms) => [
   run.usual_ms > 0 && h("small", `usually ${span(run.usual_ms)}`)];
 
 /** Why a run is in its state. */
-export const reasonOf = (run) => (run.kill_at
-  ? `SIGTERM sent; SIGKILL ${away(run.kill_at)}`
-  : run.reason.replace(/\d+-\S+Z$/, (at) => short(at)));
+export function reasonOf(run) {
+  if (run.kill_at) return `SIGTERM sent; SIGKILL ${away(run.kill_at)}`;
+  if (!isOpen(run)) return run.reason;
+  // The reason of a retry that waits ends with a time in UTC.
+  return run.reason.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z$/, (at) => short(at));
+}
 
 export const killButton = (run) => isOpen(run) && !run.kill_at && may("run") && action("Kill",
   `bellwether kill ${run.id}`, `The run of ${run.job_name} is asked to end.`,

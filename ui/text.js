@@ -3,24 +3,28 @@
 import { now, path } from "./api.js";
 import { h } from "./dom.js";
 
-const DAY = 864e5;
-const UNITS = [[DAY, "d"], [36e5, "h"], [6e4, "min"], [1e3, "s"], [1, "ms"]];
+const SECOND = 1_000;
+const MINUTE = 60 * SECOND;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+const UNITS = [[DAY, "d"], [HOUR, "h"], [MINUTE, "min"], [SECOND, "s"], [1, "ms"]];
 
 /** A duration with one or two units, such as "2 min 10 s". */
 export function span(ms, units = 2) {
   const at = UNITS.findIndex(([unit]) => ms >= unit);
   if (at < 0) return "0 s";
   const [unit, name] = UNITS[at];
-  const rest = units > 1 && unit > 1e3 && ms % unit >= UNITS[at + 1][0];
+  const rest = units > 1 && unit > SECOND && ms % unit >= UNITS[at + 1][0];
   return `${Math.floor(ms / unit)} ${name}${rest ? ` ${span(ms % unit, 1)}` : ""}`;
 }
 
 /** The time of the API in milliseconds; null if it is missing, or Go's zero time. */
 export const moment = (at) => (!at || /^0001/.test(at) ? null : new Date(at).getTime());
 
+/** How far a time is away, such as "in 4 min". */
 export function away(at) {
   const ms = moment(at) - now();
-  if (Math.abs(ms) < 1e3) return "now";
+  if (Math.abs(ms) < SECOND) return "now";
   return ms > 0 ? `in ${span(ms, 1)}` : `${span(-ms, 1)} ago`;
 }
 
@@ -45,11 +49,13 @@ export const ownZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 export const zoneOf = (job) => job.timezone || job.zone || ownZone;
 
+/** A time in full, with its zone. */
 export const full = (at, zone = ownZone) =>
   `${format(at, zone, { dateStyle: "medium", timeStyle: "medium" })} ${zone}`;
 
 /** A time as the API reads it in the time zone of a job, such as "2026-12-24 03:00". */
 export const stamp = (at, zone) =>
+  // Swedish dates have the form of ISO 8601.
   format(at, zone, { locale: "sv", dateStyle: "short", timeStyle: "short" });
 
 /**
@@ -74,21 +80,22 @@ export const time = (at, job = {}) => moment(at) !== null && h("time",
 
 // Shape, word and colour: nobody needs to see colours.
 const FAMILIES = [
-  ["fine", "●", ["succeeded", "success", "alive"]],
-  ["broken", "✕", ["failed", "timed_out", "lost", "partially_failed"]],
-  ["absent", "◇", ["missed"]],
-  ["live", "▶", ["starting", "running", "terminating"]],
-  ["due", "◔", ["due"]],
-  ["off", "◇", ["skipped"]],
-  ["off", "‖", ["killed", "disabled", "paused", "drained", "left"]],
-  ["off", "◔", ["claimed", "queued", ""]],
+  { name: "fine", sign: "●", states: ["succeeded", "success", "alive"] },
+  { name: "broken", sign: "✕", states: ["failed", "timed_out", "lost", "partially_failed"] },
+  { name: "absent", sign: "◇", states: ["missed"] },
+  { name: "live", sign: "▶", states: ["starting", "running", "terminating"] },
+  { name: "due", sign: "◔", states: ["due"] },
+  { name: "off", sign: "◇", states: ["skipped"] },
+  { name: "off", sign: "‖", states: ["killed", "disabled", "paused", "drained", "left"] },
+  { name: "off", sign: "◔", states: ["claimed", "queued", ""] },
 ];
 
+/** The family of a state: its CSS class and its sign. */
 export const family = (state) =>
-  FAMILIES.find(([, , states]) => states.includes(state)) ?? FAMILIES.at(-1);
+  FAMILIES.find(({ states }) => states.includes(state)) ?? FAMILIES.at(-1);
 
 export function mark(state, text = state.replaceAll("_", " ")) {
-  const [name, sign] = family(state);
+  const { name, sign } = family(state);
   // The selector keeps phones from showing an emoji.
   return h(`span.state.${name}`, h("i", { "aria-hidden": "true" }, `${sign}\ufe0e`), " ", text);
 }
@@ -97,10 +104,11 @@ const OUTCOMES = {
   s: "succeeded", f: "failed", t: "timed_out", l: "lost", m: "missed", k: "killed",
 };
 
+/** The last outcomes of a job, a bar for each. */
 export function strip(recent) {
   const words = [...recent].map((letter) => OUTCOMES[letter]);
   return h("span.strip", { role: "img", title: words.join(", ") || "none" },
-    words.map((word) => h(`i.${family(word)[0]}`)));
+    words.map((word) => h(`i.${family(word).name}`)));
 }
 
 /** A word for a shell. What somebody typed must not become a command. */
