@@ -59,7 +59,7 @@ fn a_job_is_running_before_it_has_any_result() {
 fn jobs_that_run_every_minute_do_not_hide_the_others() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
-    for (name, schedule) in [("often", "@every 1m"), ("nightly", "0 0 3 * * *")] {
+    for (name, schedule) in [("often", "@every 1m"), ("seldom", "@every 8h")] {
         let job = json!({"name": name, "schedule": schedule, "command": "true"});
         agent.post("/v1/jobs", job).expect(201);
     }
