@@ -6,18 +6,23 @@
 mod command;
 mod line;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use super::quoted;
 use crate::job::file::entry;
 use crate::job::notify::addresses;
+use crate::job::words::command_words;
 use crate::text::{self, escape_control};
 use getopts::Options;
 use line::{CronLine, Variable};
 
 /// Largest crontab that is read, in bytes.
 pub(super) const FILE_MAX_BYTES: u64 = 16 << 20;
+
+/// Most variables in one crontab, which is more than a job can have.
+const VARIABLES_MAX: usize = 512;
 
 /// How to move the jobs, for the summary.
 const MOVE: &str = "To move without a double run: bellwether job apply -f FILE --set cron \
@@ -55,7 +60,28 @@ pub(super) struct Imported {
     pub(super) remarks: Vec<String>,
     jobs: usize,
     left_out: usize,
-    names: Vec<String>,
+    names: JobNames,
+}
+
+/// The names of the imported jobs.
+#[derive(Debug, Default)]
+struct JobNames {
+    used: BTreeSet<String>,
+    /// The last number that was appended to each name.
+    suffixes: BTreeMap<String, usize>,
+}
+
+impl JobNames {
+    /// Reserves the first unused name of `base`, `base-2`, `base-3` and so on.
+    fn reserve(&mut self, base: &str) -> String {
+        let suffix = self.suffixes.entry(base.to_owned()).or_insert(1);
+        let mut name = base.to_owned();
+        while !self.used.insert(name.clone()) {
+            *suffix += 1;
+            name = format!("{base}-{suffix}");
+        }
+        name
+    }
 }
 
 /// Parses the arguments after `bellwether import`.
@@ -136,8 +162,16 @@ impl Import<'_> {
         if bytes.len() as u64 > FILE_MAX_BYTES {
             return self.leave_out(0, &format!("it is larger than {FILE_MAX_BYTES} bytes"));
         }
+        if let Some(format) = text::other_format(bytes) {
+            return self.leave_out(1, format);
+        }
         let bytes = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
-        let content = String::from_utf8_lossy(bytes);
+        let mut content = String::from_utf8_lossy(bytes).replace("\r\n", "\n");
+        // Among lines that end in LF, a carriage return is a part of its line, as it is for cron.
+        if content.contains('\r') && !content.contains('\n') {
+            self.remark(1, "the lines end in carriage returns, so that cron never ran them");
+            content = content.replace('\r', "\n");
+        }
         if !content.is_empty() && !content.ends_with('\n') {
             let lines = content.lines().count();
             self.remark(lines, "this last line has no line end, so that cron never ran it");
@@ -148,7 +182,11 @@ impl Import<'_> {
     }
 
     fn line(&mut self, number: usize, line: &str) {
-        let trimmed = line.trim_start();
+        let trimmed = line.trim_start_matches(line::is_padding);
+        if trimmed.trim_end().contains('\r') {
+            let why = "a carriage return (U+000D) does not end this line, neither here nor in cron";
+            self.remark(number, why);
+        }
         if let Some(comment) = trimmed.strip_prefix('#') {
             let in_comment = line::parse(comment, self.rules.is_system);
             return match in_comment {
@@ -222,6 +260,9 @@ impl Import<'_> {
             _ => {}
         }
         self.variables.retain(|known| known.name != variable.name);
+        if self.variables.len() == VARIABLES_MAX {
+            return self.leave_out(number, &format!("{VARIABLES_MAX} variables are set already"));
+        }
         self.variables.push(variable);
     }
 
@@ -232,7 +273,11 @@ impl Import<'_> {
 
     /// Adds the job of one line.
     fn entry(&mut self, number: usize, line: CronLine, is_disabled: bool) {
-        let CronLine { schedule, user, command } = line;
+        let CronLine { schedule, user, command, unusual_blank } = line;
+        if let Some(blank) = unusual_blank {
+            let blank = text::character(blank);
+            self.remark(number, &format!("{blank} is read as a space here, but not by cron"));
+        }
         if schedule == "@reboot" {
             let why = "a command at boot belongs to systemd: a unit with Type=oneshot, \
                        ExecStart=COMMAND and WantedBy=multi-user.target";
@@ -268,6 +313,12 @@ impl Import<'_> {
         }
         let (script, input, warning) = command::split(&command);
         warning.into_iter().for_each(|warning| self.remark(number, warning));
+        if let Some((c, word)) =
+            command_words(&script).ok().as_ref().and_then(|all| all.deceptive())
+        {
+            let (c, word) = (text::character(c), quoted(word));
+            self.remark(number, &format!("the command has {c} in {word}; it is kept as it is"));
+        }
         let mut keys = self.keys(&schedule, &user, &script, input.as_deref());
         if is_disabled {
             keys.push(("disabled".into(), "true".into()));
@@ -321,13 +372,7 @@ impl Import<'_> {
     /// A name for the job that no other one has: from the comment above, or from its command.
     fn job_name(&mut self, script: &str) -> String {
         let given = self.comment.as_deref().and_then(|comment| comment.strip_prefix("Name:"));
-        let base = command::name_of(given.unwrap_or(script));
-        let is_free = |name: &String| !self.to.names.contains(name);
-        let numbered = (2..).map(|number| format!("{base}-{number}"));
-        let mut all = std::iter::once(base.clone()).chain(numbered);
-        let name = all.find(is_free).unwrap_or_else(|| base.clone());
-        self.to.names.push(name.clone());
-        name
+        self.to.names.reserve(&command::name_of(given.unwrap_or(script)))
     }
 
     fn remark(&mut self, number: usize, what: &str) {
@@ -423,6 +468,15 @@ mod tests {
                 &["now a mail says when", "\"a b\" is no mail address"],
             ),
             ("*/5 1-3 * * * x\n", job("x", "*/5 1-3 * * *", "x"), &["cron repeats the hour"]),
+            ("#\r\r0 3 * * * x\r", job("x", "0 3 * * *", "x"), &["end in carriage returns"]),
+            ("# a\r0 3 * * * x\n", String::new(), &["f:1: a carriage return (U+000D) does not"]),
+            ("0 3 * * * x\r\n", job("x", "0 3 * * *", "x"), &[]),
+            ("\n\u{feff}0 3 * * * x\n", job("x", "0 3 * * *", "x"), &[]),
+            ("0\u{a0}3 * * *\u{a0} x\n", job("x", "0 3 * * *", "x"), &["no-break space (U+00A0)"]),
+            ("@daily \u{3000}x\n", job("x", "@daily", "x"), &["(U+3000) is read as a space"]),
+            ("@daily x\u{a0}y\n", job("x-y", "@daily", "x\u{a0}y"), &["command has a no-break"]),
+            ("0 3 * * 1\u{2013}5 x\n", String::new(), &["a dash (U+2013)"]),
+            ("0\0 \0", String::new(), &["left out: this is UTF-16"]),
             ("0 3 * * * x", job("x", "0 3 * * *", "x"), &["cron never ran it"]),
             (
                 "0 3 * * * tar /b-$(date +%F)\n",
@@ -436,14 +490,35 @@ mod tests {
         }
     }
 
-    #[test]
-    fn two_jobs_never_have_the_same_name() {
-        let crontab = "0 1 * * * a b\n0 2 * * * a b\n0 3 * * * a b\n";
+    fn import(crontab: &str) -> Imported {
         let words = ["crontab", "f"].map(str::to_owned);
         let mut found = Imported::default();
         parse(&words).expect("valid").import("f", crontab.as_bytes(), &mut found);
-        assert_eq!(found.names, ["a-b", "a-b-2", "a-b-3"]);
+        found
+    }
+
+    #[test]
+    fn two_jobs_never_have_the_same_name() {
+        let found = import("@daily a\n@daily a 3\n@daily a\n@daily a\n@daily a 2\n");
+        let names: Vec<&str> = found.text.lines().filter(|line| line.starts_with('[')).collect();
+        assert_eq!(names, ["[a]", "[a-3]", "[a-2]", "[a-4]", "[a-2-2]"]);
         let summary = found.summary();
-        assert!(summary.starts_with("3 jobs, 0 lines left out, 0 remarks; cron "), "{summary}");
+        assert!(summary.starts_with("5 jobs, 0 lines left out, 0 remarks; cron "), "{summary}");
+    }
+
+    /// A search through all earlier names for each line would take hours.
+    #[test]
+    fn many_equal_commands_are_numbered() {
+        let found = import(&"@daily a\n".repeat(50_000));
+        assert_eq!(found.names.used.len(), 50_000);
+        assert!(found.text.contains("[a-50000]"));
+    }
+
+    #[test]
+    fn variables_beyond_the_limit_are_left_out() {
+        let lines: String = (0..=VARIABLES_MAX).map(|number| format!("V{number}=a\n")).collect();
+        let found = import(&format!("{lines}V0=b\n@daily a\n"));
+        assert_eq!(found.remarks, ["f:513: left out: 512 variables are set already"]);
+        assert!(found.text.contains("env.V0 = b\n"));
     }
 }

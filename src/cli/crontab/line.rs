@@ -10,6 +10,8 @@ pub(super) struct CronLine {
     /// The user of a system file; empty for the file of a user.
     pub(super) user: String,
     pub(super) command: String,
+    /// The first separator of fields that is neither a space nor a tab.
+    pub(super) unusual_blank: Option<char>,
 }
 
 /// A line that sets a variable.
@@ -60,14 +62,21 @@ pub(super) fn parse(line: &str, has_user: bool) -> Result<Option<CronLine>, Stri
         return Err("it has no command".into());
     }
     let (schedule, user) = (schedule.join(" "), user.to_owned());
-    Ok(Some(CronLine { schedule, user, command: rest.trim_end().to_owned() }))
+    let mut before_command = line[..line.len() - rest.len()].chars();
+    let unusual_blank = before_command.find(|&c| c.is_whitespace() && !matches!(c, ' ' | '\t'));
+    Ok(Some(CronLine { schedule, user, command: rest.trim_end().to_owned(), unusual_blank }))
+}
+
+/// Whether `c` is ignored at the start of a line. Concatenated files have byte-order marks there.
+pub(super) fn is_padding(c: char) -> bool {
+    c.is_whitespace() || crate::text::is_invisible(c)
 }
 
 /// The first word, and what follows it and its blanks.
 fn next_word(text: &str) -> Option<(&str, &str)> {
-    let end = text.find([' ', '\t']).unwrap_or(text.len());
+    let end = text.find(char::is_whitespace).unwrap_or(text.len());
     let (word, rest) = text.split_at(end);
-    (!word.is_empty()).then(|| (word, rest.trim_start_matches([' ', '\t'])))
+    (!word.is_empty()).then(|| (word, rest.trim_start()))
 }
 
 /// Whether the fields are a schedule, and not the words of a comment.
