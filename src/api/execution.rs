@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::reason::start_errno;
 use crate::ident::Index;
 use crate::job::object::{JsonValue, Maybe, json_object};
 use crate::job::value::ZERO_TIME;
@@ -120,6 +121,8 @@ json_object! {
     output_truncated: bool = (run.output.len() as u64) < run.output_bytes();
     /// Why the run ended so, or what it waits for.
     reason: &str = run.reason;
+    /// The errno(3) with which the start of the process failed.
+    errno: Maybe<i32> = Maybe(run.ending.as_ref().and_then(start_errno));
     /// The first of the due times that were skipped.
     skipped_from: Maybe<Wall> = Maybe(run.skipped.map(|skip| skip.first.wall()));
     /// How many due times were skipped.

@@ -143,7 +143,12 @@ pub(super) fn streamed(
     // Without these keys, no output need be read from the disk.
     let is_read = ["output", "output_truncated", "reason"].iter().any(|key| fields.has(key));
     let output_max = if is_read { style.output_max } else { Some(0) };
-    let style = Style { output_max, usual: fields.names("usual_ms"), ..style };
+    let style = Style {
+        output_max,
+        usual: fields.names("usual_ms"),
+        reason: fields.has("reason"),
+        ..style
+    };
     let print = prints::of_runs(call.view, items.iter(), (&fields, style), total);
     let items = Items::Executions(items, style);
     let stream = ResponseStream::new(items, call.wants_pretty()).only(fields);
@@ -155,5 +160,5 @@ pub(super) fn streamed(
 }
 
 pub(super) fn style(call: &Call<'_>, contact: bool) -> Result<Style, ApiError> {
-    Ok(Style { output_max: call.number(&OUTPUT_MAX)?, contact, usual: false })
+    Ok(Style { output_max: call.number(&OUTPUT_MAX)?, contact, usual: false, reason: true })
 }

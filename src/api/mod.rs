@@ -74,7 +74,7 @@ pub use objects::ReadStep;
 pub use output::{OutputRequest, output_head};
 pub use overview::{Overview, Search};
 pub use plan::unlinked;
-pub use reason::{of_run as why_ended, of_skip as why_skipped};
+pub use reason::{Cause, of_run as why_ended, of_skip as why_skipped, of_start as why_not_started};
 pub use restore::{Restore, streamed};
 pub use shown::execution_json;
 pub use stream::{ResponseStream, StreamProgress};

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::execution::ExecutionObject;
+use super::reason::Cause;
 use super::{ApiView, LeaderView, reason};
 use crate::ident::{Index, NodeId};
 use crate::job::object::JsonValue;
@@ -30,6 +31,8 @@ pub(super) struct Style {
     pub(super) contact: bool,
     /// Whether to show how long runs of the job usually take, although the run has ended.
     pub(super) usual: bool,
+    /// Whether to read an output that is not shown, if it has the cause of a failure.
+    pub(super) reason: bool,
 }
 
 impl Shown<'_> {
@@ -101,15 +104,13 @@ impl Shown<'_> {
         }
     }
 
-    /// The journal index of the record with the end of the output; `None` if there is no output to
-    /// show.
-    pub(super) fn output(&self, style: Style) -> Option<Index> {
-        match self {
-            Shown::Run(execution) if style.output_max != Some(0) => {
-                execution.may_have_output().then_some(execution.run.record)
-            }
-            Shown::Run(_) | Shown::Skip(..) => None,
-        }
+    /// The journal index of the record with the end of the output; `None` if the object does not
+    /// depend on it.
+    pub(super) fn output(&self, job: &Job, style: Style) -> Option<Index> {
+        let Shown::Run(execution) = self else { return None };
+        let has_cause = || Cause::of(job, execution).is_some_and(|cause| cause.needs_output());
+        let is_needed = style.output_max != Some(0) || style.reason && has_cause();
+        (is_needed && execution.may_have_output()).then_some(execution.run.record)
     }
 
     /// Appends the JSON object. `output` is the end of the output, if it is known.
@@ -122,9 +123,9 @@ impl Shown<'_> {
         out: &mut Vec<u8>,
     ) {
         match self {
-            Shown::Run(execution) => render_run(view, job, execution, (style, output), out),
+            Shown::Run(execution) => render_run(view, job, execution, style, output, out),
             Shown::Skip(index, wall, skip) => {
-                render_skip(self.state(view), job, (*index, *wall), skip, out);
+                render_skip(self.state(view), job, *index, *wall, skip, out);
             }
         }
     }
@@ -157,7 +158,8 @@ fn render_run(
     view: &ApiView<'_>,
     job: &Job,
     execution: &Execution,
-    (style, output): (Style, Option<&[u8]>),
+    style: Style,
+    output: Option<&[u8]>,
     out: &mut Vec<u8>,
 ) {
     let reason = match execution.run.state {
@@ -180,7 +182,7 @@ fn render_run(
         kill_at: kill_at(view, job, execution),
         contact: style.contact.then(|| contact(view, execution.run.node)),
     };
-    put_run((view.state, job, execution), &progress, (style, output), out);
+    put_run(view.state, job, execution, &progress, style, output, out);
 }
 
 /// The JSON object of a run that has ended or is running. `output` is the end of its output, of
@@ -203,14 +205,17 @@ pub fn execution_json(
     let progress = RunProgress { state: name, started_at, reason, kill_at, contact };
     let mut out = Vec::new();
     let style = Style { output_max: Some(output_max), ..Style::default() };
-    put_run((state, job, execution), &progress, (style, output), &mut out);
+    put_run(state, job, execution, &progress, style, output, &mut out);
     out
 }
 
 fn put_run(
-    (state, job, execution): (&State, &Job, &Execution),
+    state: &State,
+    job: &Job,
+    execution: &Execution,
     progress: &RunProgress,
-    (style, output): (Style, Option<&[u8]>),
+    style: Style,
+    output: Option<&[u8]>,
     out: &mut Vec<u8>,
 ) {
     let run = &execution.run;
@@ -296,13 +301,7 @@ pub(super) fn contact(view: &ApiView<'_>, node: NodeId) -> (bool, Wall) {
     (is_reachable, Wall(view.now.wall.0.saturating_sub(silent_ms)))
 }
 
-fn render_skip(
-    state: &str,
-    job: &Job,
-    (index, wall): (Index, Wall),
-    skip: &Skip,
-    out: &mut Vec<u8>,
-) {
+fn render_skip(state: &str, job: &Job, index: Index, wall: Wall, skip: &Skip, out: &mut Vec<u8>) {
     ExecutionObject {
         job_name: &job.name,
         node_name: "",

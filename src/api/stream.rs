@@ -14,6 +14,7 @@ use super::fields::Fields;
 use super::job_object::{self, JobStyle};
 use super::restored::RestoreResults;
 use super::shown::{Shown, Style};
+use super::why::reply::WhyReply;
 use crate::cron::civil;
 use crate::ident::{Index, JobId, RunId};
 use crate::job::warnings::TagLookup;
@@ -68,6 +69,8 @@ pub(super) enum Items {
     Restored(RestoreResults),
     /// Runs and skips, of any jobs.
     Executions(VecDeque<(JobId, ExecutionItem)>, Style),
+    /// An explanation, until it is written, and the record with the output that it needs.
+    Why(Option<Box<WhyReply>>, Index),
 }
 
 /// One entry of a list of executions.
@@ -165,10 +168,15 @@ impl ResponseStream {
     /// The records whose outputs must be read before the next object can be written. If there are
     /// any, the list also has those for the objects after it.
     fn wanted(&self, view: &ApiView<'_>) -> Vec<Index> {
+        if let Items::Why(_, record) = self.items
+            && !self.outputs.contains_key(&record)
+        {
+            return vec![record];
+        }
         let Items::Executions(items, style) = &self.items else { return Vec::new() };
         let output = |(job, item): &(JobId, ExecutionItem)| {
-            let (_, shown) = item.find(view, *job)?;
-            shown.output(*style).filter(|record| !self.outputs.contains_key(record))
+            let (job, shown) = item.find(view, *job)?;
+            shown.output(job, *style).filter(|record| !self.outputs.contains_key(record))
         };
         match items.front().and_then(output) {
             Some(_) => items.iter().take(LOOK_AHEAD).filter_map(output).take(OUTPUTS_MAX).collect(),
@@ -196,6 +204,9 @@ impl ResponseStream {
                 piece.truncate(start);
                 return lines.next(view, piece);
             }
+            Items::Why(reply, record) => reply.take().map(|reply| {
+                reply.write(self.outputs.get(record).and_then(Option::as_deref), piece);
+            }),
             Items::Restored(results) => results.next(view, has_node, piece),
             Items::Jobs(jobs, style) => jobs.pop_front().map(|id| {
                 if let Some(job) = view.state.job(id) {
@@ -206,7 +217,7 @@ impl ResponseStream {
             }),
             Items::Executions(items, style) => items.pop_front().map(|(job, item)| {
                 if let Some((job, shown)) = item.find(view, job) {
-                    let output = shown.output(*style).and_then(|at| self.outputs.remove(&at));
+                    let output = shown.output(job, *style).and_then(|at| self.outputs.remove(&at));
                     shown.render(view, job, *style, output.flatten().as_deref(), piece);
                 }
             }),

@@ -5,37 +5,21 @@
 
 mod history;
 mod moment;
+pub(super) mod reply;
 
 use self::moment::Subject;
 use super::shown::Shown;
+use super::stream::{Items, ResponseStream};
 use super::{Answer, ApiView, Call, Handled};
 use crate::cron::civil::format_in;
 use crate::cron::{JobTraits, Schedule, Zone};
-use crate::job::object::{JsonValue, json_object};
+use crate::http::{Body, Response};
+use crate::job::object::JsonValue;
 use crate::schedule::replaced_in_a_row;
 use crate::store::{InterruptionCause, Job, JobTiming, Revision};
-use crate::time::{Second, Wall};
-
-/// The reason why a job did or did not run.
-struct Explained {
-    /// A word for programs. The man page bellwether-job(5) lists all of them.
-    slug: &'static str,
-    /// A few sentences.
-    text: String,
-    /// When the cluster decided this, if it did.
-    decided: Option<Wall>,
-    /// What would have made the job run, if something would.
-    advice: String,
-    /// The ids of the executions.
-    executions: Vec<String>,
-}
-
-impl Explained {
-    fn new(slug: &'static str, text: impl Into<String>) -> Self {
-        let (decided, advice, executions) = (None, String::new(), Vec::new());
-        Self { slug, text: text.into(), decided, advice, executions }
-    }
-}
+use crate::time::Second;
+use reply::Explained;
+pub(super) use reply::WhyReply;
 
 /// The question: a job, and a time of at most a day.
 #[derive(Clone)]
@@ -59,37 +43,6 @@ struct InForce<'a> {
     ended: Option<&'a Revision>,
 }
 
-/// The answer to a question.
-pub(super) struct WhyReply<'a> {
-    question: &'a WhyQuestion<'a>,
-    explained: &'a Explained,
-}
-
-json_object! {
-    reply: WhyReply<'_>;
-    /// The reason as a word; bellwether-job(5) lists all of them.
-    slug: &str = reply.explained.slug;
-    /// What happened, in a few sentences.
-    text: &str = &reply.explained.text;
-    /// The job.
-    job_name: &str = &reply.question.job.name;
-    /// The time that the answer is about.
-    at: Wall = reply.question.from.wall();
-    /// The time zone of the times in the text.
-    timezone: &str = reply.question.zone.name();
-    /// The schedule of the job at that time.
-    schedule: Option<String> =
-        reply.question.in_force().map(|valid| valid.timing.schedule.clone());
-    /// When the cluster decided this.
-    decided_at: Option<Wall> = reply.explained.decided;
-    /// What would have made the job run.
-    advice: &str = &reply.explained.advice;
-    /// The ids of the executions.
-    executions: Vec<&str> = reply.explained.executions.iter().map(String::as_str).collect();
-    /// When the job is due next.
-    next: Option<Wall> = reply.question.next().map(Second::wall);
-}
-
 /// Explains what happened at the time in the query, or at the newest due time without a success.
 pub(super) fn explain(call: &Call<'_>) -> Handled {
     let view = call.view;
@@ -109,8 +62,13 @@ pub(super) fn explain(call: &Call<'_>) -> Handled {
     if matches!(explained.slug, "waiting" | "running") && view.leads.is_none() {
         return Ok(Answer::Forward);
     }
-    let reply = WhyReply { question: &question, explained: &explained };
-    Ok(Answer::Now(call.json(200, reply.to_json())))
+    let reply = question.reply(explained);
+    let Some((_, record)) = reply.explained.pending else {
+        return Ok(Answer::Now(call.json(200, reply.to_json())));
+    };
+    let stream =
+        ResponseStream::new(Items::Why(Some(Box::new(reply)), record), call.wants_pretty());
+    Ok(Answer::Stream(Response::new(200, Body::Empty), Box::new(stream.single())))
 }
 
 impl WhyQuestion<'_> {
@@ -192,6 +150,17 @@ impl WhyQuestion<'_> {
             runs.take_while(|run| run.run.outcome().is_none_or(|end| end.is_replaced()));
         !explained.executions.is_empty()
             && latest.any(|run| run.scheduled_for().second() < self.until)
+    }
+
+    fn reply(&self, explained: Explained) -> WhyReply {
+        WhyReply {
+            explained,
+            job_name: self.job.name.to_string(),
+            at: self.from.wall(),
+            timezone: self.zone.name().to_owned(),
+            schedule: self.in_force().map(|valid| valid.timing.schedule.clone()),
+            next: self.next().map(Second::wall),
+        }
     }
 
     fn next(&self) -> Option<Second> {

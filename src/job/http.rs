@@ -4,11 +4,13 @@
 //! list of processes nor a shell ever has a text of the user. After the body of the response, it
 //! prints the status. The leader compares both with what the job expects, see [`judge`].
 
+use std::ops::Range;
+
 use regex_lite::{Regex, RegexBuilder};
 
 use super::canonical::peek;
 use super::json::quoted;
-use super::process::{Executor, HEADERS};
+use super::process::HEADERS;
 use super::spec::Spec;
 use super::value;
 
@@ -40,13 +42,13 @@ const REDIRECTIONS_MAX: &str = "10";
 /// which could take longer than a tenth of a second with a larger expression.
 const EXPRESSION_MAX_BYTES: usize = 4 * 1024;
 /// The exit code of a run with an unexpected response. With its option `--fail`, curl has the same.
-const UNEXPECTED: i32 = 22;
+pub const UNEXPECTED: i32 = 22;
 /// The exit code of curl when nobody reads its output.
 pub const WRITE_FAILED: i32 = 23;
 const OTHER_BODY: &str = "expectBody does not match the end of the response";
 
 /// What curl prints after the body of the response, before its status.
-const STATUS: &str = "\nHTTP status ";
+pub const STATUS: &str = "\nHTTP status ";
 /// What it then prints with `debug`. Nothing of this has an unlimited length.
 const DETAILS: &str = " over HTTP %{http_version} from %{remote_ip} port %{remote_port}: \
                        %{size_download} bytes in %{time_total} seconds, %{num_redirects} \
@@ -281,21 +283,33 @@ pub fn is_request(stored: &[u8]) -> bool {
     peek(stored, ["executor"]) == [b"\"http\""]
 }
 
-/// What was wrong with a request whose run has exited with `code`, as a clause. `stored` is the
-/// canonical form of the definition. `None` if nothing more is known, as without an output.
-pub fn failure(stored: &[u8], code: i32, output: &[u8]) -> Option<String> {
-    let spec = Spec::from_bytes(stored).ok().filter(|spec| spec.executor == Executor::Http)?;
-    if code == UNEXPECTED {
-        // The search in the body takes too long for a list of runs.
-        status(output)?;
-        return unexpected_status(&spec, output).or_else(|| Some(OTHER_BODY.into()));
+/// Why a request failed whose run exited with `code`, as a clause. `stored` is the canonical form
+/// of the definition that ran. Without it, returns `None` unless `output` is that of curl.
+pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String> {
+    if code != UNEXPECTED {
+        let output = String::from_utf8_lossy(output);
+        let message = curl_error(&output, code).map(|line| output[line].to_owned());
+        return message.or_else(|| stored.map(|_| format!("curl failed with error {code}")));
     }
-    let output = String::from_utf8_lossy(output);
-    Some(output.lines().rfind(|line| line.starts_with("curl: "))?.to_owned())
+    let Some((_, status)) = status(output) else {
+        return stored.map(|_| "the response was not as expected".into());
+    };
+    Some(match stored.and_then(|stored| Spec::from_bytes(stored).ok()) {
+        // The search in the body takes too long for a list of runs.
+        Some(spec) => unexpected_status(&spec, output).unwrap_or_else(|| OTHER_BODY.into()),
+        None => format!("the response, with the status {status}, was not as expected"),
+    })
+}
+
+/// The position of the message with which curl explains its exit code `code`. The message may begin
+/// within a line of the body, and lines of advice may follow it.
+pub fn curl_error(output: &str, code: i32) -> Option<Range<usize>> {
+    let start = output.rfind(&format!("curl: ({code}) "))?;
+    Some(start..start + output[start..].lines().next()?.len())
 }
 
 /// The body of the response, or its end, and the status.
-fn status(output: &[u8]) -> Option<(&[u8], u16)> {
+pub fn status(output: &[u8]) -> Option<(&[u8], u16)> {
     let at = output.windows(STATUS.len()).rposition(|bytes| bytes == STATUS.as_bytes())?;
     let code = output.get(at + STATUS.len()..)?.get(..3)?;
     Some((&output[..at], std::str::from_utf8(code).ok()?.parse().ok()?))
@@ -326,6 +340,7 @@ fn unexpected_status(spec: &Spec, output: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::job::Executor;
 
     fn spec(config: &[(&str, &str)]) -> Spec {
         let config = config.iter().map(|(key, value)| ((*key).into(), (*value).into()));
@@ -466,7 +481,7 @@ mod tests {
             (&[("debug", "yes")], 0, good, good, Ok(())),
             // The body can't say another status than curl.
             (&[], 0, "\nHTTP status 200\n\nHTTP status 404\n", "", Err(not(404, "200-299"))),
-            (&[], 0, "ok", "ok", Err("the status of the response is not known".into())),
+            (&[], 0, "ok", "ok", Err("the response was not as expected".into())),
             (
                 &[],
                 7,
@@ -481,10 +496,9 @@ mod tests {
             assert_eq!(&output[..length], shown, "{config:?}");
             assert_eq!(judged == 0, wanted.is_ok(), "{config:?} {output}");
             if let Err(why) = wanted {
-                let why = Some(why).filter(|_| shown.contains("HTTP") || code > 0);
-                let found = failure(&spec.to_bytes(), judged, shown.as_bytes());
-                assert_eq!(found, why, "{config:?} {output}");
-                assert_eq!(failure(&spec.to_bytes(), judged, b""), None);
+                let found = failure(Some(&spec.to_bytes()), judged, shown.as_bytes());
+                assert_eq!(found, Some(why), "{config:?} {output}");
+                assert_eq!(failure(None, judged, b""), None);
             }
         }
     }

@@ -71,7 +71,7 @@ fn a_job_sends_a_request_and_checks_the_response() {
             json!({}),
             "failed",
             "gone\nHTTP status 404\n",
-            "it exited with status 22; the response has the status 404, not 200-299",
+            "the response has the status 404, not 200-299",
         ),
         ("/404/gone", json!({"expectCode": "200,404"}), "succeeded", "gone", ""),
         ("/200/good", json!({"expectBody": "^go+d$"}), "succeeded", "good", ""),
@@ -80,7 +80,7 @@ fn a_job_sends_a_request_and_checks_the_response() {
             json!({"expectBody": "^go+d$"}),
             "failed",
             "bad\nHTTP status 200\n",
-            "it exited with status 22; expectBody does not match the end of the response",
+            "expectBody does not match the end of the response",
         ),
         ("/200/processes", json!({"headers": secret}), "succeeded", "0 processes show it", ""),
     ] {

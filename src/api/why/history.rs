@@ -1,8 +1,9 @@
 //! What the history of a job says about a due time.
 
-use super::super::reason;
+use super::super::reason::{self, Cause};
 use super::super::recent::newest_first;
 use super::super::shown::Shown;
+use super::reply::with_cause;
 use super::{Explained, WhyQuestion};
 use crate::cron::duration;
 use crate::job::{Catchup, Spec};
@@ -63,11 +64,21 @@ impl WhyQuestion<'_> {
         // Of several runs, the newest one that was due says more than one by hand.
         let group = all.iter().max_by_key(|run| (run.due.is_some(), run.group))?.group;
         let runs: Vec<Execution> = all.into_iter().filter(|run| run.group == group).collect();
-        let last = runs.iter().max_by_key(|run| (run.run.is_open(), run.run.attempt))?;
+        // A failure on one node says more than the successes on the others.
+        let has_failed = |run: &Execution| match run.run.state {
+            RunState::Ended(ending) => {
+                ending.end.may_have_started()
+                    && ending.end != FinalState::Succeeded
+                    && !run.run.retried
+            }
+            RunState::Open | RunState::Queued => false,
+        };
+        let last =
+            runs.iter().max_by_key(|run| (run.run.is_open(), has_failed(run), run.run.attempt))?;
         let mut explained = match last.run.state {
             RunState::Open | RunState::Queued => self.open(last),
             RunState::Ended(ending) if ending.end.may_have_started() => {
-                Explained::new("ran", self.ended(&runs, last, &ending))
+                self.ended(&runs, last, &ending)
             }
             RunState::Ended(ending) => {
                 let why = reason::of_run(self.job, group, &ending, Some(&[]));
@@ -100,7 +111,7 @@ impl WhyQuestion<'_> {
         Explained::new("waiting", format!("It was claimed and waits: {why}."))
     }
 
-    fn ended(&self, runs: &[Execution], last: &Execution, ending: &Ending) -> String {
+    fn ended(&self, runs: &[Execution], last: &Execution, ending: &Ending) -> Explained {
         let node = node_name(self.view.state, last.id());
         let took = duration::format(Duration::from_millis(ending.duration_ms));
         let started = self.show(ending.started.second());
@@ -108,14 +119,20 @@ impl WhyQuestion<'_> {
             1 => String::new(),
             attempt => format!(" at try {attempt}"),
         };
-        let nodes = runs.iter().filter(|run| run.run.attempt == last.run.attempt).count();
-        let others = if nodes > 1 { format!(" and {} other nodes", nodes - 1) } else { "".into() };
-        let why = match reason::of_run(self.job, last.group, ending, Some(&[])) {
-            why if why.is_empty() => why,
-            why => format!(": {why}"),
+        let is_alike = |run: &&Execution| {
+            run.run.attempt == last.run.attempt
+                && matches!(run.run.state, RunState::Ended(other) if other.end == ending.end)
         };
+        let nodes = runs.iter().filter(is_alike).count();
+        let others = if nodes > 1 { format!(" and {} other nodes", nodes - 1) } else { "".into() };
         let state = state_text(ending.end);
-        format!("It ran at {started} on {node}{others} and {state}{tries} after {took}{why}.")
+        let text = format!("It ran at {started} on {node}{others} and {state}{tries} after {took}");
+        let cause = Cause::new(self.job, last.group, *ending);
+        if cause.needs_output() && last.may_have_output() {
+            Explained { pending: Some((cause, last.run.record)), ..Explained::new("ran", text) }
+        } else {
+            Explained::new("ran", with_cause(&text, &cause, Some(&[])))
+        }
     }
 
     /// The due time was skipped.

@@ -120,7 +120,7 @@ fn note(state: &State, job: &Job, run: RunId, ending: &Ending, tail: &[u8]) -> O
         FinalState::Skipped => (Level::Info, "run skipped"),
     };
     let reason = api::why_ended(job, run.group, ending, Some(tail));
-    let last = last_line(tail).filter(|line| !reason.contains(line.as_str()));
+    let last = last_line(tail).filter(|line| !reason.contains(line.trim_end_matches('…')));
     let mut fields = vec![
         ("job", job.name.to_string()),
         ("run", execution_id(state, run)),
@@ -224,7 +224,7 @@ mod tests {
                 Some("WARN run failed: ?, reason=it exited with status 1, output=L…"),
             ),
             (
-                decided(FinalState::Failed, Reason::StartFailed(1, 2)),
+                decided(FinalState::Failed, Reason::StartFailed(1, 0)),
                 "there is no program x",
                 Some("WARN run failed: ?, reason=there is no program x"),
             ),
