@@ -90,20 +90,19 @@ fn status_and_api_ask_the_agent_and_exit_as_it_answers() {
 #[test]
 fn a_wrong_command_line_exits_with_2_and_names_the_error_and_the_help() {
     for (line, err) in [
-        (&[][..], "bellwether: a verb is missing, such as agent or jobs\nSee: bellwether help\n"),
         (
-            &["api", "v1/jobs"],
-            "bellwether: \"v1/jobs\" is not a path of the API, as /v1/jobs is\n\
-             See: bellwether help api\n",
+            &[][..],
+            "bellwether: a command is missing, such as agent or jobs\nSee: bellwether help\n",
         ),
+        (&["api", "v1/jobs"], "bellwether: \"v1/jobs\" is not a path of the API, as /v1/jobs is\n"),
         (
             &["status", "all"],
-            "bellwether: \"all\" is one word too many\n\
+            "bellwether: unexpected argument \"all\"; for one job: bellwether job show all\n\
              See: bellwether help status\n",
         ),
         (
             &["agnet"],
-            "bellwether: \"agnet\" is not a verb; did you mean agent?\nSee: bellwether help\n",
+            "bellwether: \"agnet\" is not a command; did you mean agent?\nSee: bellwether help\n",
         ),
         (
             &["agent", "--max-running", "x"],
@@ -132,7 +131,7 @@ fn a_wrong_command_line_exits_with_2_and_names_the_error_and_the_help() {
         (&["launcher"], "bellwether: --data-dir: must be given\nSee: bellwether help launcher\n"),
         (
             &["version", "2"],
-            "bellwether: nothing may follow version, but \"2\" does\nSee: bellwether help\n",
+            "bellwether: unexpected argument \"2\"\nSee: bellwether help version\n",
         ),
     ] {
         check(&mut program(line), 2, "", err);
@@ -153,9 +152,9 @@ fn version_and_help_are_on_standard_output() {
         check(&mut program(line), 0, VERSION, "");
     }
     for (line, start) in [
-        (&["help"][..], "Usage: bellwether VERB"),
-        (&["--help"], "Usage: bellwether VERB"),
-        (&["-h"], "Usage: bellwether VERB"),
+        (&["help"][..], "Usage: bellwether COMMAND"),
+        (&["--help"], "Usage: bellwether COMMAND"),
+        (&["-h"], "Usage: bellwether COMMAND"),
         (&["help", "agent"], "Usage: bellwether agent"),
         (&["agent", "--help"], "Usage: bellwether agent"),
         (&["launcher", "-h"], "Usage: bellwether launcher"),
@@ -182,8 +181,8 @@ fn check_config_prints_ok_or_all_errors() {
 
     let odd = file(home.path(), "odd", "ui = true\nhttp-addr = :80\n");
     let err = format!(
-        "WARN  [bellwether] {odd}:1:6: ui: has no effect: the dashboard is always there\n\
-         WARN  [bellwether] {odd}:2:13: http-addr: listens on 127.0.0.1:80 only, because \
+        "bellwether: warning: {odd}:1:6: ui: has no effect: the dashboard is always there\n\
+         bellwether: warning: {odd}:2:13: http-addr: listens on 127.0.0.1:80 only, because \
          neither token-file nor anonymous is set; write 127.0.0.1:80 to say so\n"
     );
     check(&mut program(&["check-config", &odd]), 0, &format!("{odd}: OK\n"), &err);
@@ -244,7 +243,7 @@ fn a_closed_output_causes_no_panic() {
 #[test]
 fn a_full_disk_is_reported_on_standard_error() {
     let full = || File::options().write(true).open("/dev/full").expect("Linux has /dev/full");
-    let err = "ERROR [bellwether] cannot write to standard output: No space left on device \
+    let err = "bellwether: cannot write to standard output: No space left on device \
                (os error 28)\n";
     check(program(&["version"]).stdout(full()), 1, "", err);
     let status = program(&["agnet"]).stderr(full()).status();
@@ -270,11 +269,14 @@ fn bash_completes_verbs_options_and_values() {
         (&["agent", "--anonymous", "r"], "read\nrun\n"),
         (&["launcher", "--i"], "--idle-exit\n"),
         (&["help", "nex"], "next\n"),
+        (&["job", "--addr", "x", "delete", "--d"], "--dry-run\n"),
+        (&["help", "job", "del"], "delete\n"),
+        (&["ls", "-o", "w"], "wide\n"),
         (&["version", ""], "\n"),
     ] {
         let mut bash = Command::new("bash");
         bash.args(["--norc", "-c", script, env!("CARGO_BIN_EXE_bellwether")]).args(words);
-        check(&mut bash, 0, completed, "");
+        check(bash.env("BELLWETHER_ADDR", "/nowhere/api.sock"), 0, completed, "");
     }
 }
 
@@ -301,11 +303,19 @@ fn fish_completes_verbs_options_and_values() {
         ("bellwether launcher --i", "--idle-exit\n"),
         ("bellwether help nex", "next\n"),
         ("bellwether journal ver", "verify\n"),
+        ("bellwether job --addr x delete --d", "--dry-run\n"),
+        ("bellwether help job del", "delete\n"),
+        ("bellwether ls -o w", "wide\n"),
         ("bellwether version ", ""),
     ] {
         let mut fish = Command::new("fish");
         fish.args(["--no-config", "-c", script, env!("CARGO_BIN_EXE_bellwether"), line]);
-        check(fish.env("HOME", home.path()), 0, completed, "");
+        check(
+            fish.env("HOME", home.path()).env("BELLWETHER_ADDR", home.path().join("none")),
+            0,
+            completed,
+            "",
+        );
     }
 }
 
@@ -351,11 +361,16 @@ fn zsh_completes_verbs_options_and_values() {
         ("bellwether launcher --i", "--idle-exit\n"),
         ("bellwether help nex", "next\n"),
         ("bellwether journal ver", "verify\n"),
+        ("bellwether job --addr x delete --d", "--dry-run\n"),
+        ("bellwether help job del", "delete\n"),
+        ("bellwether ls -o w", "wide\n"),
     ] {
         let mut zsh = Command::new("zsh");
         zsh.args(["-f", "-c", script, "zsh", "", &inner, line]);
         check(
-            zsh.env("HOME", home.path()).env("PROGRAM", env!("CARGO_BIN_EXE_bellwether")),
+            zsh.env("HOME", home.path())
+                .env("BELLWETHER_ADDR", home.path().join("none"))
+                .env("PROGRAM", env!("CARGO_BIN_EXE_bellwether")),
             0,
             completed,
             "",

@@ -584,7 +584,12 @@ fn the_next_recovery_completes_an_interrupted_one() {
         assert_eq!(refused.wait().code(), Some(1));
         assert!(refused.whole_log().contains("a recovery of it is unfinished"), "{out}, {inside}");
         check(&["journal", "verify"], &stopped.dir, 1, &["a recovery was cut short"]);
-        check(&["journal", "recover"], &stopped.dir, 2, &["add --accept-loss to finish it"]);
+        check(
+            &["journal", "recover"],
+            &stopped.dir,
+            2,
+            &["would finish it; nothing was changed; add --accept-loss"],
+        );
         check(&["journal", "recover", "--accept-loss"], &stopped.dir, 0, &["is finished"]);
         assert!(!built.exists() && !stopped.path("recovery").exists());
         for name in all {
@@ -626,11 +631,11 @@ fn a_reset_moves_all_files_aside_and_the_next_start_creates_new_ones() {
 fn a_wrong_command_line_gets_the_valid_values() {
     let here = Path::new("/nowhere");
     for (line, part) in [
-        (&["journal"][..], "is none of verify, dump, stats, recover"),
+        (&["journal"][..], "which has: verify, dump, stats, recover"),
         (&["journal", "dump", "--from", "0"], "--from: \"0\" is not a number from 1"),
         (&["journal", "dump", "--count=x"], "--count: \"x\" is not a number from 1"),
         (&["journal", "verify", "--fix"], "fix"),
-        (&["journal", "verify", "a"], "one data directory is expected after verify, found 2"),
+        (&["journal", "verify", "a"], "unexpected argument \"/nowhere\""),
         (&["reset", "--force"], "force"),
     ] {
         check(line, here, 2, &[part, "See: bellwether help"]);

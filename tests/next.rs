@@ -6,7 +6,7 @@
 //! files and review the differences: `BELLWETHER_REWRITE=1 cargo test --test next`.
 #![allow(clippy::expect_used, clippy::unwrap_used, reason = "what fails here fails the test")]
 
-use bellwether::cli::next::run;
+use bellwether::cli::{self, World};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -17,10 +17,16 @@ struct Answer {
     code: ExitCode,
 }
 
+fn run(args: &[&str], out: &mut dyn Write, err: &mut dyn Write) -> ExitCode {
+    match cli::try_parse_from(["next"].iter().chain(args).map(Into::into)) {
+        Ok(invocation) => cli::run(invocation, &World::real(), out, err),
+        Err(error) => error.report(err),
+    }
+}
+
 fn next(args: &[&str]) -> Answer {
-    let args: Vec<String> = args.iter().map(ToString::to_string).collect();
     let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = run(&args, &mut out, &mut err);
+    let code = run(args, &mut out, &mut err);
     let [out, err] = [out, err].map(|bytes| String::from_utf8(bytes).unwrap());
     Answer { out, err, code }
 }
@@ -86,6 +92,7 @@ fn each_line_contains_a_due_time_with_its_offset() {
             [UTC, FROM, "--count=2", "0 12 * * *"],
             "2026-01-01T12:00:00+00:00\n2026-01-02T12:00:00+00:00\n",
         ),
+        ([paris, "--from=2026-03-28 2:30", "--count=2", "0 3 * * *"], late),
         ([paris, "--from=2026-03-27T12:00:00Z", "--count=2", "0 3 * * *"], late),
         (
             ["--from=2026-03-27T12:00:00Z", "--count=2", "--explain", "@manually"],
@@ -110,7 +117,7 @@ fn the_job_name_determines_random_fields_and_a_missing_name_causes_a_note() {
     assert_eq!(of("--name=a"), of("--name=a"));
     assert_ne!(of("--name=a"), of("--name=b"));
     let answer = next(&[UTC, FROM, "~ ~ * * *"]);
-    assert_eq!(answer.err, "bellwether next: ~ depends on the job's name; give --name\n");
+    assert_eq!(answer.err, "bellwether: warning: ~ depends on the job's name; give --name\n");
     assert_eq!((answer.out.lines().count(), answer.code), (5, ExitCode::SUCCESS));
 }
 
@@ -140,7 +147,7 @@ fn an_error_in_a_schedule_is_shown_with_its_position() {
              TZ=Mars/Base * * * * *\n   ^~~~~~~~~\n",
         ),
     ] {
-        check(&[schedule], "", &format!("bellwether next: {message}"), 2);
+        check(&[schedule], "", &format!("bellwether: {message}"), 2);
     }
     let long = "*".repeat(2_000);
     let answer = next(&[&long]);
@@ -150,18 +157,15 @@ fn an_error_in_a_schedule_is_shown_with_its_position() {
 #[test]
 fn wrong_options_get_a_sentence() {
     for (args, sentence) in [
-        (&[][..], "a schedule is missing"),
-        (&["*", "*", "*", "*", "*"], "one schedule in quotes is expected, found 5 arguments"),
-        (&["--bogus", "@daily"], "Unrecognized option: 'bogus'"),
-        (&["--bo\x1bgus", "@daily"], "Unrecognized option: 'bo\\x1bgus'"),
+        (&[][..], "next needs SCHEDULE"),
+        (&["*", "*", "*", "*", "*"], "unexpected argument \"*\"; a schedule needs quotes"),
+        (&["--bogus", "@daily"], "\"--bogus\" is not an option of next"),
+        (&["--bo\x1bgus", "@daily"], "\"--bo\\x1bgus\" is not an option of next"),
         (&["--count=0", "@daily"], "--count: \"0\" is not a number from 1 to 100000"),
         (&["--count=100001", "@daily"], "--count: \"100001\" is not a number from 1 to 100000"),
         (&["--count=x\x1b", "@daily"], "--count: \"x\\x1b\" is not a number from 1 to 100000"),
-        (&["--count=1", "--count=2", "@daily"], "Option 'count' given more than once"),
-        (
-            &["--from=today", "@daily"],
-            "--from: \"today\" is not an RFC 3339 time, 2026-01-02T03:04:05Z",
-        ),
+        (&["--count=1", "--count=2", "@daily"], "--count: is given more than once"),
+        (&["--from=soon", "@daily"], &format!("--from {}", bellwether::cron::moment::MomentError)),
         (&["--timezone=Mars/Base", "@daily"], "--timezone: unknown time zone \"Mars/Base\""),
         (
             &["--timezone=../etc", "@daily"],
@@ -174,7 +178,7 @@ fn wrong_options_get_a_sentence() {
              \"Asia/Tokyo\", with which the schedule begins; give one of them",
         ),
     ] {
-        let err = format!("bellwether next: {sentence}; see bellwether next --help\n");
+        let err = format!("bellwether: {sentence}\nSee: bellwether help next\n");
         check(args, "", &err, 2);
     }
 }
@@ -207,11 +211,10 @@ fn a_closed_pipe_is_no_failure_but_a_full_disk_is() {
     for (kind, code, said) in
         [(io::ErrorKind::BrokenPipe, 0, false), (io::ErrorKind::StorageFull, 1, true)]
     {
-        for args in [&["--explain", "@daily"][..], &["--help"]] {
+        for args in [&["--explain", "@daily"][..], &["@daily"]] {
             for room in [0, 10, 60] {
-                let args: Vec<String> = args.iter().map(ToString::to_string).collect();
                 let mut err = Vec::new();
-                let answer = run(&args, &mut Closing(room, kind), &mut err);
+                let answer = run(args, &mut Closing(room, kind), &mut err);
                 assert_eq!(answer, ExitCode::from(code), "{args:?} {room} {kind}");
                 assert_eq!(!err.is_empty(), said, "{args:?} {room} {kind}");
             }

@@ -2,8 +2,12 @@
 #![allow(clippy::expect_used, reason = "what fails here fails the test")]
 
 mod common;
+#[path = "verbs/dry_run.rs"]
+mod dry_run;
 #[path = "verbs/examples.rs"]
 mod examples;
+#[path = "verbs/mistakes.rs"]
+mod mistakes;
 
 use common::{Agent, DEADLINE, Net, make_key, wait_until};
 use serde_json::json;
@@ -94,7 +98,7 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
         &agent,
         &["job", "show", "hello"],
         0,
-        &["note = why\n", "# next run: disabled\n# last run: 20"],
+        &["disabled_reason = why\n", "# next run: disabled\n# last run: 20"],
         &[],
     );
     let exported = ["[hello]\n", "command = echo hi; exit 3\nshell = true\n", "disabled = true\n"];
@@ -114,7 +118,7 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
     check(&agent, &["job", "disable", "--set", "shop"], 0, &["hello is disabled", "new is"], &[]);
     check(&agent, &["job", "export", "--set", "shop"], 0, &["[hello]\n", "[new]\n"], &[]);
     check(&agent, &["job", "enable", "--set", "x"], 1, &[], &["no job belongs to the set \"x\""]);
-    check(&agent, &[&apply[..], &["--prune"]].concat(), 2, &[], &["name it with --set"]);
+    check(&agent, &[&apply[..], &["--prune"]].concat(), 2, &[], &["only be used with --set"]);
     std::fs::write(&file, "[new]\nschedule = @hourly\ncommand = true\n").expect("room");
     let moved = ["~ new  ", "    schedule: @daily -> @hourly\n", "    next run: "];
     check(&agent, &dry, 1, &moved, &[]);
@@ -127,9 +131,9 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
         &["job", "exprot", "hello"],
         2,
         &[],
-        &["\"exprot\" is not an action; did you mean export?"],
+        &["\"exprot\" is not an action of job; did you mean job export?"],
     );
-    check(&agent, &["job", "x", "hello"], 2, &[], &["\"x\" is none of show, edit, export"]);
+    check(&agent, &["job", "x", "hello"], 2, &[], &["which has: show, edit, export"]);
     check(&agent, &["kill", "hello"], 1, &[], &["hello has no open run"]);
     check(&agent, &["job", "delete", "hello"], 0, &["hello was deleted"], &[]);
     check(&agent, &["nodes"], 0, &["leader", "alive"], &[]);
@@ -150,7 +154,7 @@ fn following_a_run_exits_as_the_job_did() {
         ("own", r#""command":"exit 125","shell":true"#, 125, "it exited with status 125"),
         ("signal", r#""command":"kill -TERM $$","shell":true"#, 143, "signal 15"),
         ("slow", r#""command":"sleep 60","timeout":"100ms""#, 124, "longer than its timeout"),
-        ("none", r#""command":"/no/such/program""#, 127, "no such file"),
+        ("none", r#""command":"/no/such/program""#, 127, "there is no file"),
         (
             "retry",
             &format!(r#""command":"{second}","shell":true,"retries":1,"retry_backoff":"100ms""#),
@@ -219,7 +223,7 @@ fn a_job_is_edited_as_text_and_a_refused_text_is_kept() {
     );
     assert_eq!(agent.get("/v1/jobs/a").json()["run_on"], "all");
     check_edit(&agent, "s/@hourly/0 25 * * */", 1, &[], &["25 is out of range", "apply -f /"]);
-    check_edit(&agent, "s/schedule/shedule/", 2, &[], &["mean schedule?", "Your text is kept"]);
+    check_edit(&agent, "s/schedule/shedule/", 2, &[], &["mean schedule?", "your text is kept"]);
     check_edit(&agent, "s/^.a.$/[b]/", 2, &[], &["a job keeps its name"]);
     check_edit(&agent, "bad{", 1, &[], &["failed (exit status: 4); nothing was changed"]);
     let kept = std::fs::read_dir(agent.home()).expect("a directory").filter_map(|entry| {
@@ -274,10 +278,11 @@ fn the_voters_of_a_node_alone_cannot_be_removed() {
     let agent = Agent::builder().flag("--node-name", "n1").start();
     check(&agent, &["voters"], 0, &["n1    yes    leader  alive\n"], &["nothing is started"]);
     check(&agent, &["voters", "remove", "n1"], 1, &[], &["the last voter can't be removed"]);
+    check(&agent, &["node", "remove", "n1"], 1, &[], &["bellwether voters remove n1"]);
     check(&agent, &["voters", "add", "n2"], 1, &[], &["there is no node named"]);
     check(&agent, &["voters", "transfer"], 1, &[], &["there is no other voter"]);
-    check(&agent, &["voters", "replace", "n1"], 2, &[], &["replace OLD NEW"]);
-    check(&agent, &["voters", "sack", "n1"], 2, &[], &["is none of add, remove"]);
+    check(&agent, &["voters", "replace", "n1"], 2, &[], &["replace needs OLD NEW"]);
+    check(&agent, &["voters", "sack", "n1"], 2, &[], &["which has: add, remove"]);
 }
 
 /// The names come from the agent. Without one, the completion adds nothing and says nothing.

@@ -5,7 +5,10 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::process::ExitCode;
 
+use super::USAGE;
+use super::command::CommandLine;
 use crate::agent::LOCK;
 use crate::sys::file::{self, Access, Dir};
 use crate::sys::{clock, user};
@@ -14,6 +17,52 @@ use crate::sys::{clock, user};
 const OURS: [&str; 8] =
     ["hard", "hard.tmp", "runs", "runs.tmp", "snapshot", "snapshot.tmp", "torn.tmp", "journal"];
 
+/// Whether a command may change a data directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Consent {
+    /// It may.
+    Given,
+    /// The option that confirms the change is missing.
+    Missing,
+    /// It may not, whatever the other options say.
+    DryRun,
+}
+
+impl Consent {
+    pub(super) fn of(line: &CommandLine, is_confirmed: bool) -> Self {
+        match (line.is_dry_run(), is_confirmed) {
+            (true, _) => Self::DryRun,
+            (false, true) => Self::Given,
+            (false, false) => Self::Missing,
+        }
+    }
+
+    /// Unless the change may be made, prints its `plan`, and returns the exit code of the command.
+    /// `option` confirms the change.
+    ///
+    /// # Errors
+    /// In a dry run, when the change would fail because `path` belongs to another user.
+    pub(super) fn withheld(
+        self,
+        path: &Path,
+        plan: &str,
+        option: &str,
+    ) -> Result<Option<ExitCode>, String> {
+        match self {
+            Self::Given => Ok(None),
+            Self::Missing => {
+                log::warn!("{plan}; nothing was changed; add {option} to do it");
+                Ok(Some(ExitCode::from(USAGE)))
+            }
+            Self::DryRun => {
+                check_owner(path)?;
+                log::info!("{plan}; nothing was changed");
+                Ok(Some(ExitCode::SUCCESS))
+            }
+        }
+    }
+}
+
 /// Locks the directory as an agent does, for as long as the returned file is open.
 ///
 /// # Errors
@@ -21,15 +70,20 @@ const OURS: [&str; 8] =
 /// use the files that this process would create there.
 pub(super) fn lock(path: &Path, dir: &Dir) -> Result<File, String> {
     let failed = |error: io::Error| format!("cannot lock it: {error}");
-    let owner = std::fs::metadata(path).map_err(failed)?.uid();
+    check_owner(path)?;
+    let lock = dir.file(LOCK, Access::Create).map_err(failed)?;
+    if file::lock_exclusive(&lock).map_err(failed)? { Ok(lock) } else { Err(IN_USE.to_owned()) }
+}
+
+fn check_owner(path: &Path) -> Result<(), String> {
+    let owner = std::fs::metadata(path).map_err(|error| error.to_string())?.uid();
     if owner != user::uid() {
         return Err(format!(
             "it belongs to the user with the id {owner}; do this as that user, as in: sudo -u \
              '#{owner}' bellwether …"
         ));
     }
-    let lock = dir.file(LOCK, Access::Create).map_err(failed)?;
-    if file::lock_exclusive(&lock).map_err(failed)? { Ok(lock) } else { Err(IN_USE.to_owned()) }
+    Ok(())
 }
 
 /// The refusal while an agent uses the directory.

@@ -1,6 +1,7 @@
 //! A client of the API for the verbs that ask an agent. It finds the agent of this host by itself.
 
 use std::fmt;
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
@@ -38,6 +39,8 @@ pub(super) const UNKNOWN: u8 = 4;
 /// An agent that has accepted a connection.
 pub(super) struct Client {
     stream: Stream,
+    /// The socket or the `HOST:PORT`.
+    address: String,
     /// The value of the `Host` header.
     host: String,
     /// The token to send, which the sockets of an agent do not need.
@@ -111,15 +114,26 @@ impl Client {
     fn at(place: &str) -> io::Result<Self> {
         if place.contains('/') && !place.starts_with("http://") {
             let stream = Stream::Unix(UnixStream::connect(place)?);
-            return Ok(Self::of(stream, "localhost"));
+            return Ok(Self::of(stream, place, "localhost"));
         }
         let host = place.trim_start_matches("http://").trim_end_matches('/');
         let stream = Stream::Tcp(TcpStream::connect(host)?);
-        Ok(Self::of(stream, host))
+        Ok(Self::of(stream, place, host))
     }
 
-    fn of(stream: Stream, host: &str) -> Self {
-        Self { stream, host: host.into(), token: None, fields: String::new() }
+    fn of(stream: Stream, address: &str, host: &str) -> Self {
+        Self {
+            stream,
+            address: address.into(),
+            host: host.into(),
+            token: None,
+            fields: String::new(),
+        }
+    }
+
+    /// The address at which the agent was found.
+    pub(super) fn address(&self) -> &str {
+        &self.address
     }
 
     /// Adds header fields to the request.
@@ -143,16 +157,6 @@ impl Client {
             Stream::Unix(_) => None,
         };
         Ok(Self { token, ..self })
-    }
-
-    /// Lets the agent refuse a change if the job has another version than `version`.
-    pub(super) fn expecting(self, version: u64) -> Self {
-        self.with_fields([("If-Match", &*format!("\"{version}\""))].into_iter())
-    }
-
-    /// Lets the change take effect once, however often it is requested with this key.
-    pub(super) fn once(self, key: u64) -> Self {
-        self.with_fields([("Idempotency-Key", &*format!("{key:016x}"))].into_iter())
     }
 
     /// Limits how long the agent may say nothing.
@@ -199,6 +203,25 @@ impl Client {
         // An agent may refuse a long body before it has read it, and its answer says why.
         ClientAnswer::read(self.stream, method != "HEAD")
             .map_err(|error| NoAnswer::of(&written.err().unwrap_or(error), is_change(method)))
+    }
+}
+
+impl RequestBody {
+    /// The content of the file at `path`, or standard input for `-`.
+    pub(super) fn open(path: &str) -> io::Result<Self> {
+        match path {
+            "-" => Ok(Self::Stream(Box::new(io::stdin()))),
+            path => Self::of_file(File::open(path)?),
+        }
+    }
+
+    /// The content of `file`, whose position must be at its start.
+    pub(super) fn of_file(file: File) -> io::Result<Self> {
+        match file.metadata()? {
+            found if found.is_dir() => Err(ErrorKind::IsADirectory.into()),
+            found if found.is_file() => Ok(Self::Sized(Box::new(file), found.len())),
+            _ => Ok(Self::Stream(Box::new(file))),
+        }
     }
 }
 

@@ -1,11 +1,12 @@
-//! The completions for bash, zsh and fish: made from the table of settings, the overview of the
-//! verbs, and the templates in the folder `help`.
+//! The completions for bash, zsh and fish: made from the tables of commands and settings, and the
+//! templates in the directory `help`.
 
 use std::fmt::Write;
 
-use super::help::{self, names, works};
+use super::command::{Command, Kind, Opt};
+use super::parser::{action_list, actions};
 use super::setting::{Setting, ValueKind};
-use super::{VERBS, flags, verbs};
+use super::{commands, flags, help, table};
 
 /// A shell with a completion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,46 +19,23 @@ pub enum InteractiveShell {
     Fish,
 }
 
-/// The word with which the completions call the program for the names of jobs.
-pub(super) const JOB_NAMES: &str = "--job-names";
-
-/// What a word can be, apart from the words that are listed.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Paths {
-    None,
-    Files,
-    Folders,
-    /// Names of jobs, for which the program asks an agent.
-    Jobs,
+/// What can follow the name of the program, of a family or of a command.
+struct Scope {
+    /// The name and its aliases, each in double quotes and beginning with the program.
+    names: Vec<String>,
+    /// The words that continue the name, with their summaries.
+    subcommands: Vec<(&'static str, String)>,
+    options: Vec<Opt>,
+    args: Candidates,
 }
 
-/// The words after each verb that has no table of settings.
-const WORDS: [(&str, Paths, &str); 8] = [
-    ("api", Paths::Files, "--addr --data /v1/jobs"),
-    ("import", Paths::Files, "crontab --user --system --disabled --all --dialect"),
-    ("next", Paths::None, "--timezone --from --count --name --explain"),
-    ("check-config", Paths::Files, "--example"),
-    (
-        "journal",
-        Paths::Folders,
-        "verify dump stats recover --from --count --runs --secrets --accept-loss",
-    ),
-    ("reset", Paths::Folders, "--yes --genesis --rejoin"),
-    ("keygen", Paths::Files, "token read run write admin --worker --server-key"),
-    ("completion", Paths::None, "bash zsh fish"),
-];
-
-/// The words after each verb, except those that start a daemon.
-fn all_words() -> impl Iterator<Item = (&'static str, Paths, String)> {
-    let asking = verbs::VERBS.iter().map(|verb| {
-        let paths = match verb.args {
-            args if args.contains("JOB") => Paths::Jobs,
-            args if args.contains("FILE") => Paths::Files,
-            _ => Paths::None,
-        };
-        (verb.name, paths, verbs::words(verb))
-    });
-    WORDS.into_iter().map(|(verb, paths, words)| (verb, paths, words.to_owned())).chain(asking)
+/// What a shell proposes for a value.
+#[derive(Clone, Copy)]
+enum Candidates {
+    Words(&'static [&'static str]),
+    Files,
+    Directories,
+    Jobs,
 }
 
 impl InteractiveShell {
@@ -74,162 +52,179 @@ impl InteractiveShell {
 
 /// The completion for `shell`.
 pub(super) fn text(shell: InteractiveShell) -> String {
-    match shell {
-        InteractiveShell::Bash => bash(),
-        InteractiveShell::Zsh => zsh(),
-        InteractiveShell::Fish => fish(),
+    let (template, separator, write): (_, _, fn(&Scope) -> String) = match shell {
+        InteractiveShell::Bash => (include_str!("help/completion.bash"), " | ", bash),
+        InteractiveShell::Zsh => (include_str!("help/completion.zsh"), " | ", zsh),
+        InteractiveShell::Fish => (include_str!("help/completion.fish"), " ", fish),
+    };
+    let scopes = scopes();
+    let names: Vec<_> = scopes.iter().map(|scope| scope.names.join(separator)).collect();
+    template
+        .replace("{names}", &names.join(&format!("{separator}\\\n            ")))
+        .replace("{commands}\n", &scopes.iter().map(write).collect::<String>())
+}
+
+fn scopes() -> Vec<Scope> {
+    let menu = |name: &str, subcommands| Scope {
+        names: vec![full_name(name)],
+        subcommands,
+        options: Vec::new(),
+        args: Candidates::Words(&[]),
+    };
+    let mut scopes = vec![menu("", first_words())];
+    for (family, _) in first_words().into_iter().filter(|(word, _)| actions(word).count() > 0) {
+        scopes.push(menu(&format!("help {family}"), action_words(family)));
+        if table::find(family).is_none() {
+            scopes.push(menu(family, action_words(family)));
+        }
+    }
+    scopes.extend(commands().map(scope));
+    scopes
+}
+
+fn scope(command: &Command) -> Scope {
+    let mut kinds = command.args.iter().map(|arg| arg.kind);
+    let kind = kinds.find(|kind| *kind != Kind::Text).unwrap_or(Kind::Text);
+    let names = [&command.name].into_iter().chain(command.aliases);
+    Scope {
+        names: names.map(|name| full_name(name)).collect(),
+        subcommands: if kind == Kind::Command { first_words() } else { action_words(command.name) },
+        options: match command.name {
+            "agent" => help::works().map(option_of).collect(),
+            "launcher" => flags::LAUNCHER.iter().map(option_of).collect(),
+            _ => command.options().copied().collect(),
+        },
+        args: candidates(kind),
     }
 }
 
-fn bash() -> String {
-    let generator = |paths, words: &str| match paths {
-        Paths::None => format!("-W \"{words}\""),
-        Paths::Files => format!("-f -W \"{words}\""),
-        Paths::Folders => format!("-d -W \"{words}\""),
-        Paths::Jobs => format!("-W \"{words} $(_bellwether_jobs)\""),
-    };
-    let (mut verbs, mut first) = (String::new(), String::new());
-    for (verb, paths, words) in all_words() {
-        let _ = writeln!(verbs, "        {verb}) words=({}) ;;", generator(paths, &words));
-    }
-    for (verb, words) in actions() {
-        let _ = writeln!(first, "        2-{verb}) words=(-W \"{words}\") ;;");
-    }
-    let mut values = String::new();
-    for setting in works() {
-        let (paths, words) = choices(setting);
-        if paths != Paths::None || !words.is_empty() {
-            let generator = generator(paths, &words);
-            let _ = writeln!(values, "        --{}) words=({generator}) ;;", setting.name);
-        }
-    }
-    include_str!("help/completion.bash")
-        .replace("{agent}", &names(works()))
-        .replace("{launcher}", &names(flags::LAUNCHER.iter()))
-        .replace("{names}", &VERBS.join(" "))
-        .replace("{verbs}\n", &verbs)
-        .replace("{actions}\n", &first)
-        .replace("{values}\n", &values)
+fn full_name(name: &str) -> String {
+    format!("\"{}\"", format!("bellwether {name}").trim_end())
 }
 
-/// The verbs after which an action comes, and the actions.
-fn actions() -> impl Iterator<Item = (&'static str, String)> {
-    let with_actions = verbs::VERBS.iter().filter(|verb| !verb.actions.is_empty());
-    with_actions.map(|verb| (verb.name, verb.actions.join(" ")))
+fn first_words() -> Vec<(&'static str, String)> {
+    let mut words: Vec<_> = commands().map(Command::family).collect();
+    words.sort_unstable();
+    words.dedup();
+    let summary = |word| {
+        table::find(word).map_or_else(|| action_list(word), |row| row.command.summary.to_owned())
+    };
+    words.into_iter().map(|word| (word, summary(word))).collect()
 }
 
-fn zsh() -> String {
-    let mut verbs = String::new();
-    for (verb, what) in help::verbs() {
-        let _ = writeln!(verbs, "        {}", quoted(&format!("{verb}:{what}")));
-    }
-    let action = |paths, words: &str| match paths {
-        Paths::None if words.is_empty() => " ".to_owned(),
-        Paths::None => format!("({words})"),
-        Paths::Files => "_files".into(),
-        Paths::Folders => "_files -/".into(),
-        Paths::Jobs => "_bellwether_jobs".into(),
-    };
-    let options = |table: &mut dyn Iterator<Item = &'static Setting>| {
-        let mut text = String::new();
-        for setting in table {
-            let Setting { name, value, kind, .. } = setting;
-            let (paths, words) = choices(setting);
-            let action = action(paths, &words);
-            let many = if setting.values_max > 1 { "*" } else { "" };
-            let about = about(setting).replace('[', "\\[").replace(']', "\\]");
-            // A flag takes its value only after `=`, and needs none.
-            let (equals, colon) = if *kind == ValueKind::Flag { ("=-", "::") } else { ("=", ":") };
-            let value = value.replace(':', "\\:");
-            let spec = format!("{many}--{name}{equals}[{about}]{colon}{value}:{action}");
-            let _ = write!(text, " \\\n                {}", quoted(&spec));
-        }
-        text
-    };
-    let mut first = String::new();
-    for (verb, words) in actions() {
-        let _ = writeln!(first, "        2-{verb}) compadd -- {words}; return ;;");
-    }
-    let mut others = String::new();
-    for (verb, paths, words) in all_words() {
-        let _ = write!(others, "        {verb})\n            compadd -- {words}\n");
-        if paths != Paths::None {
-            let _ = writeln!(others, "            {}", action(paths, ""));
-        }
-        others.push_str("            ;;\n");
-    }
-    include_str!("help/completion.zsh")
-        .replace("{verbs}\n", &verbs)
-        .replace("{agent}", &options(&mut works()))
-        .replace("{launcher}", &options(&mut flags::LAUNCHER.iter()))
-        .replace("{actions}\n", &first)
-        .replace("{others}\n", &others)
+fn action_words(family: &str) -> Vec<(&'static str, String)> {
+    actions(family)
+        .filter_map(|command| Some((command.action()?, command.summary.into())))
+        .collect()
 }
 
-fn fish() -> String {
-    let mut text = include_str!("help/completion.fish").replace("{names}", &VERBS.join(" "));
-    for (verb, what) in help::verbs() {
-        let _ = writeln!(text, "complete -c bellwether -n __bellwether_verb -a {verb} -d '{what}'");
-    }
-    let folders = "'(__fish_complete_directories)'";
-    let mut options = |verb, table: &mut dyn Iterator<Item = &'static Setting>| {
-        for setting in table {
-            let value = match (&setting.kind, choices(setting)) {
-                (ValueKind::Flag, _) => String::new(),
-                (_, (Paths::Files, _)) => " -r -F".into(),
-                (_, (Paths::Folders, _)) => format!(" -x -a {folders}"),
-                (_, (Paths::None | Paths::Jobs, words)) if words.is_empty() => " -x".into(),
-                (_, (Paths::None | Paths::Jobs, words)) => format!(" -x -a '{words}'"),
-            };
-            let (name, about) = (setting.name, quoted_in_fish(&about(setting)));
-            let _ = writeln!(
-                text,
-                "complete -c bellwether -n '__bellwether_verb {verb}' -l {name}{value} -d {about}"
-            );
-        }
+fn option_of(setting: &'static Setting) -> Opt {
+    let with_value = Opt::value(setting.name, setting.value);
+    let option = match &setting.kind {
+        ValueKind::Flag => Opt::flag(setting.name).kind(Kind::Choice(&["true", "false"])),
+        ValueKind::Word(words, _) => with_value.kind(Kind::Choice(words)),
+        ValueKind::Path if setting.value == "DIR" => with_value.kind(Kind::Directory),
+        ValueKind::Path => with_value.kind(Kind::File),
+        _ => with_value,
     };
-    options("agent", &mut works());
-    options("launcher", &mut flags::LAUNCHER.iter());
-    for (verb, words) in actions() {
-        let start = format!("complete -c bellwether -n '__bellwether_action {verb}'");
-        let _ = writeln!(text, "{start} -a '{words}'");
-    }
-    for (verb, paths, words) in all_words() {
-        let start = format!("complete -c bellwether -n '__bellwether_verb {verb}'");
-        let _ = writeln!(text, "{start} -a '{words}'");
-        match paths {
-            Paths::None => {}
-            Paths::Files => drop(writeln!(text, "{start} -F")),
-            Paths::Folders => drop(writeln!(text, "{start} -a {folders}")),
-            Paths::Jobs => drop(writeln!(text, "{start} -a '(__bellwether_jobs)'")),
+    Opt { repeats: setting.values_max > 1, ..option.help(setting.help) }
+}
+
+fn candidates(kind: Kind) -> Candidates {
+    match kind {
+        Kind::Choice(words) | Kind::Format(words) => Candidates::Words(words),
+        Kind::File => Candidates::Files,
+        Kind::Directory => Candidates::Directories,
+        Kind::Job => Candidates::Jobs,
+        Kind::Text | Kind::Name | Kind::Schedule | Kind::Part | Kind::Program | Kind::Command => {
+            Candidates::Words(&[])
         }
+    }
+}
+
+fn bash(scope: &Scope) -> String {
+    let list = |words: &[&str]| format!("-W \"{}\"", words.join(" "));
+    let generator = |candidates| match candidates {
+        Candidates::Words(words) => list(words),
+        Candidates::Files => "-f".into(),
+        Candidates::Directories => "-d".into(),
+        Candidates::Jobs => list(&["$(_bellwether_jobs)"]),
+    };
+    let options: Vec<_> = scope.options.iter().map(|option| format!("--{}", option.name)).collect();
+    let mut text = format!("        {})\n", scope.names.join(" | "));
+    let _ = writeln!(text, "            options=\"{}\"", options.join(" "));
+    text.push_str("            case $before in\n");
+    for option in scope.options.iter().filter(|option| option.value.is_some()) {
+        let short = option.short.map_or(String::new(), |letter| format!("-{letter} | "));
+        let words = generator(candidates(option.kind));
+        let _ = writeln!(text, "                {short}--{}) words=({words}) ;;", option.name);
+    }
+    let subcommands: Vec<_> = scope.subcommands.iter().map(|(word, _)| *word).collect();
+    let words = if subcommands.is_empty() { generator(scope.args) } else { list(&subcommands) };
+    text + &format!("                *) words=({words}) ;;\n            esac ;;\n")
+}
+
+fn zsh(scope: &Scope) -> String {
+    let action = |candidates| match candidates {
+        Candidates::Words([]) => " ".to_owned(),
+        Candidates::Words(words) => format!("({})", words.join(" ")),
+        Candidates::Files => "_files".into(),
+        Candidates::Directories => "_files -/".into(),
+        Candidates::Jobs => "_bellwether_jobs".into(),
+    };
+    let quoted = |text: String| format!("'{}'", text.replace('\'', "'\\''"));
+    let mut text = format!("        {})\n", scope.names.join(" | "));
+    for (word, summary) in &scope.subcommands {
+        let _ =
+            writeln!(text, "            subcommands+=({})", quoted(format!("{word}:{summary}")));
+    }
+    let mut specs = Vec::new();
+    for option in &scope.options {
+        let many = if option.repeats { "*" } else { "" };
+        let about = about(option).replace('[', "\\[").replace(']', "\\]");
+        let action = action(candidates(option.kind));
+        let (equals, value) = match (option.value, option.kind) {
+            (Some(value), _) => ("=", format!(":{}:{action}", value.replace(':', "\\:"))),
+            // A boolean setting takes its value only after `=`, and needs none.
+            (None, Kind::Choice(_)) => ("=-", format!("::BOOL:{action}")),
+            (None, _) => ("", String::new()),
+        };
+        specs.push(format!("{many}--{}{equals}[{about}]{value}", option.name));
+        specs.extend(option.short.map(|letter| format!("-{letter}[{about}]{value}")));
+    }
+    let is_menu = !scope.subcommands.is_empty();
+    let args = if is_menu { "_bellwether_commands".into() } else { action(scope.args) };
+    specs.push(format!("*: :{args}"));
+    text.push_str("            _arguments :");
+    for spec in specs {
+        let _ = write!(text, " \\\n                {}", quoted(spec));
+    }
+    text + " ;;\n"
+}
+
+fn fish(scope: &Scope) -> String {
+    let values = |candidates| match candidates {
+        Candidates::Words(words) => format!("-f -a '{}'", words.join(" ")),
+        Candidates::Files => "-F".into(),
+        Candidates::Directories => "-f -a '(__fish_complete_directories)'".into(),
+        Candidates::Jobs => "-f -a '(__bellwether_jobs)'".into(),
+    };
+    let quoted = |text: &str| format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"));
+    let start = format!("complete -c bellwether -n '__bellwether_is {}'", scope.names.join(" "));
+    let mut text = format!("{start} {}\n", values(scope.args));
+    for (word, summary) in &scope.subcommands {
+        let _ = writeln!(text, "{start} -a {word} -d {}", quoted(summary));
+    }
+    for option in &scope.options {
+        let short = option.short.map_or(String::new(), |letter| format!(" -s {letter}"));
+        let value = option.value.map(|_| format!(" -r {}", values(candidates(option.kind))));
+        let (name, value, about) = (option.name, value.unwrap_or_default(), quoted(about(option)));
+        let _ = writeln!(text, "{start}{short} -l {name}{value} -d {about}");
     }
     text
 }
 
-/// The values of `setting` that can be proposed.
-fn choices(setting: &Setting) -> (Paths, String) {
-    match &setting.kind {
-        ValueKind::Word(words, _) => (Paths::None, words.join(" ")),
-        ValueKind::Flag => (Paths::None, "true false".into()),
-        ValueKind::Path if setting.value == "DIR" => (Paths::Folders, String::new()),
-        ValueKind::Path => (Paths::Files, String::new()),
-        _ => (Paths::None, String::new()),
-    }
-}
-
-/// The first sentence about `setting`, without its full stop.
-fn about(setting: &Setting) -> String {
-    let sentence = setting.help.split(". ").next().unwrap_or_default();
-    sentence.trim_end_matches('.').to_owned()
-}
-
-/// `text` as one word of zsh.
-fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "'\\''"))
-}
-
-/// `text` as one word of fish.
-fn quoted_in_fish(text: &str) -> String {
-    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"))
+/// The first sentence about `option`, without its full stop.
+fn about(option: &Opt) -> &'static str {
+    option.help.split(". ").next().unwrap_or_default().trim_end_matches('.')
 }

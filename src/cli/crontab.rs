@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
+use super::command::CommandLine;
 use super::quoted;
 use crate::job::file::entry;
 use crate::job::notify::addresses;
 use crate::job::words::command_words;
 use crate::text::{self, escape_control};
-use getopts::Options;
 use line::{CronLine, Variable};
 
 /// Largest crontab that is read, in bytes.
@@ -84,31 +84,22 @@ impl JobNames {
     }
 }
 
-/// Parses the arguments after `bellwether import`.
+/// Interprets the command line of `import crontab`.
 ///
 /// # Errors
 /// A clause that describes what is wrong with the arguments.
-pub(super) fn parse(words: &[String]) -> Result<ImportCommand, String> {
-    let mut options = Options::new();
-    options.optopt("u", "user", "", "").optflag("", "system", "").optflag("", "disabled", "");
-    options.optflag("", "all", "").optopt("", "dialect", "", "");
-    let found = options.parse(words).map_err(|fail| escape_control(&fail.to_string()))?;
-    let files = match found.free.as_slice() {
-        [what, files @ ..] if what == "crontab" => files,
-        _ => return Err("what to import is missing; write: bellwether import crontab FILE".into()),
-    };
-    let is_cronie = match found.opt_str("dialect").as_deref() {
-        Some("cronie") => true,
-        Some("debian") => false,
+pub(super) fn parse(line: &CommandLine) -> Result<ImportCommand, String> {
+    let files = &line.args;
+    let is_cronie = match line.option("dialect") {
+        Some(dialect) => dialect == "cronie",
         None => !std::path::Path::new("/etc/debian_version").exists(),
-        Some(other) => return Err(format!("--dialect: {} is not debian or cronie", quoted(other))),
     };
     let rules = ImportRules {
-        is_system: found.opt_present("system"),
-        user: found.opt_str("user").unwrap_or_default(),
+        is_system: line.has("system"),
+        user: line.option("user").unwrap_or_default().to_owned(),
         is_cronie,
-        takes_disabled: found.opt_present("disabled"),
-        takes_all: found.opt_present("all"),
+        takes_disabled: line.has("disabled"),
+        takes_all: line.has("all"),
     };
     let files = match (files.is_empty(), rules.is_system) {
         (false, _) => files.iter().map(PathBuf::from).collect(),
@@ -389,13 +380,13 @@ impl Import<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::tests::command_line;
 
     /// Imports a crontab, and compares the file of jobs without its comments, and the remarks.
     #[track_caller]
     fn check(words: &[&str], crontab: &str, wanted: &str, remarks: &[&str]) {
-        let words: Vec<String> =
-            ["crontab", "f"].iter().chain(words).map(|word| (*word).to_owned()).collect();
-        let command = parse(&words).expect("valid");
+        let command =
+            parse(&command_line(&format!("import crontab f {}", words.join(" ")))).expect("valid");
         let mut found = Imported::default();
         command.import("f", crontab.as_bytes(), &mut found);
         let lines = found.text.lines().filter(|line| !line.starts_with("# f:"));
@@ -491,9 +482,9 @@ mod tests {
     }
 
     fn import(crontab: &str) -> Imported {
-        let words = ["crontab", "f"].map(str::to_owned);
+        let line = command_line("import crontab f");
         let mut found = Imported::default();
-        parse(&words).expect("valid").import("f", crontab.as_bytes(), &mut found);
+        parse(&line).expect("valid").import("f", crontab.as_bytes(), &mut found);
         found
     }
 

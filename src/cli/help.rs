@@ -1,67 +1,32 @@
-//! Help, the example of a configuration file, and the lists of options in the man pages: all made
-//! from the table of settings, and from the texts in the folder `help`.
+//! The help of the daemons, the example of a configuration file, and the lists of options in the
+//! man pages: all made from the table of settings, and from the texts in the folder `help`.
 
 use std::fmt::Write;
 use std::time::Duration;
 
 use super::flags;
 use super::setting::{Fallback, Setting, Support, ValueKind};
-use super::verbs::{self, AskingVerb, VerbOption};
 
 /// Longest line of help, in characters.
 const COLUMNS: usize = 80;
 
-const OVERVIEW: &str = include_str!("help/overview.txt");
-
 /// Settings that a configuration file can't have, and a key that everybody would know.
 const NOT_IN_EXAMPLE: [&str; 2] = ["config", "encrypt"];
 
-/// The help of `verb`, or the overview.
-pub(super) fn text(verb: Option<&str>) -> String {
+/// The help of `bellwether agent`.
+pub(super) fn agent() -> String {
     let others = |wanted: fn(&Support) -> bool| {
         wrapped(&names(flags::all().filter(move |setting| wanted(&setting.status))), "  ")
     };
-    match verb {
-        Some("agent") => include_str!("help/agent.txt")
-            .replace("{options}\n", &options(works()))
-            .replace("{ignored}\n", &others(|status| matches!(status, Support::Ignored(_))))
-            .replace("{refused}\n", &others(|status| matches!(status, Support::Refused(_)))),
-        Some("launcher") => include_str!("help/launcher.txt")
-            .replace("{options}\n", &options(flags::LAUNCHER.iter())),
-        Some("api") => include_str!("help/api.txt").into(),
-        Some("import") => include_str!("help/import.txt").into(),
-        Some("check-config") => include_str!("help/check-config.txt").into(),
-        Some("journal") => include_str!("help/journal.txt").into(),
-        Some("reset") => include_str!("help/reset.txt").into(),
-        Some("keygen") => include_str!("help/keygen.txt").into(),
-        Some("completion") => include_str!("help/completion.txt").into(),
-        Some(verb) => verbs::find(verb).map_or_else(overview, asking),
-        None => overview(),
-    }
+    include_str!("help/agent.txt")
+        .replace("{options}\n", &options(works()))
+        .replace("{ignored}\n", &others(|status| matches!(status, Support::Ignored(_))))
+        .replace("{refused}\n", &others(|status| matches!(status, Support::Refused(_))))
 }
 
-/// The help of a verb.
-fn asking(verb: &AskingVerb) -> String {
-    let mut text = format!("Usage: bellwether {} [OPTION]...", verb.name);
-    if !verb.args.is_empty() {
-        let _ = write!(text, " {}", verb.args);
-    }
-    let _ = write!(text, "\n\n{}\n", verb.more.trim_end());
-    for VerbOption { short, name, value, help } in verb.options.iter().chain(&verbs::COMMON) {
-        let short = if short.is_empty() { String::new() } else { format!("-{short}, ") };
-        let value = if value.is_empty() { String::new() } else { format!(" {value}") };
-        let _ = write!(text, "\n  {short}--{name}{value}\n");
-        text.push_str(wrapped(help, "      ").trim_end());
-    }
-    text + "\n\nThe exit code is 0 if the agent did what was asked, 1 if it refused, 3 if no\n\
-            agent answers or the cluster has no leader, and 4 if nobody knows whether a\n\
-            change was made.\n"
-}
-
-/// The list of all verbs.
-fn overview() -> String {
-    let asking = verbs::VERBS.iter().map(|verb| format!("  {:<21} {}\n", verb.name, verb.about));
-    OVERVIEW.replace("{asking}\n", &asking.collect::<String>())
+/// The help of `bellwether launcher`.
+pub(super) fn launcher() -> String {
+    include_str!("help/launcher.txt").replace("{options}\n", &options(flags::LAUNCHER.iter()))
 }
 
 /// The settings that have an effect.
@@ -120,17 +85,6 @@ fn sentences(setting: &Setting) -> Vec<String> {
     all
 }
 
-/// The verbs with what they do, as the overview lists them.
-pub(super) fn verbs() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let (_, list) = OVERVIEW.split_once("Verbs:\n").unwrap_or_default();
-    let lines = list.lines().take_while(|line| !line.is_empty());
-    let listed = lines.filter_map(|line| {
-        Some((line.split_whitespace().next()?, line.split("  ").last()?.trim()))
-    });
-    let asking = verbs::VERBS.iter().map(|verb| (verb.name, verb.about));
-    listed.filter(|(verb, _)| !verb.starts_with('{')).chain(asking)
-}
-
 /// A configuration file that sets nothing: each setting is a comment with its default, or with an
 /// example if the default is not one fixed value.
 pub(super) fn example_config() -> String {
@@ -174,7 +128,7 @@ fn example(setting: &Setting) -> &'static str {
 }
 
 /// `text` in lines of at most [`COLUMNS`] characters, each of which begins with `indent`.
-fn wrapped(text: &str, indent: &str) -> String {
+pub(super) fn wrapped(text: &str, indent: &str) -> String {
     let mut out = String::new();
     let mut width = 0;
     for word in text.split_whitespace() {
@@ -196,7 +150,7 @@ fn wrapped(text: &str, indent: &str) -> String {
 }
 
 /// The options themselves, with blanks between.
-pub(super) fn names(table: impl Iterator<Item = &'static Setting>) -> String {
+fn names(table: impl Iterator<Item = &'static Setting>) -> String {
     table.map(|setting| format!("--{}", setting.name)).collect::<Vec<_>>().join(" ")
 }
 
@@ -280,7 +234,7 @@ fn man_list(
 /// Puts each sentence on its own line, as mdoc(7) requires, and escapes everything that mdoc(7)
 /// would read as a macro.
 #[cfg(test)]
-fn man_text(text: &str) -> String {
+pub(super) fn man_text(text: &str) -> String {
     let mut out = String::new();
     for sentence in text.replace(". ", ".\n").lines() {
         let escaped = sentence.replace('\\', "\\e").replace('-', "\\-").replace('\'', "\\(aq");
@@ -290,46 +244,4 @@ fn man_text(text: &str) -> String {
         }
     }
     out
-}
-
-/// The verbs as a list of mdoc(7), for bellwether(1).
-#[cfg(test)]
-pub(super) fn man_verbs() -> String {
-    let mut text = String::from(".Bl -tag -width Ds\n");
-    for verb in &verbs::VERBS {
-        let args = match verb.args {
-            "" => String::new(),
-            args => format!(" Ar {}", args.replace('|', " | ")),
-        };
-        let _ = writeln!(text, ".It Cm {}{args}", verb.name);
-        let mut is_example = false;
-        for line in verb.more.lines() {
-            match (line.starts_with("  "), is_example) {
-                (true, false) => text.push_str(".Bd -literal -offset indent\n"),
-                (false, true) => text.push_str(".Ed\n"),
-                (true, true) | (false, false) => {}
-            }
-            is_example = line.starts_with("  ");
-            match line {
-                "" => text.push_str(".Pp\n"),
-                line if is_example => {
-                    let line = line.trim_start().replace('\'', "\\(aq").replace('-', "\\-");
-                    let _ = writeln!(text, "{line}");
-                }
-                line => text.push_str(&man_text(line)),
-            }
-        }
-        text.push_str(if is_example { ".Ed\n" } else { "" });
-        if verb.options.is_empty() {
-            continue;
-        }
-        text.push_str(".Bl -tag -width Ds\n");
-        for VerbOption { short, name, value, help } in verb.options {
-            let short = if short.is_empty() { "" } else { &format!("Fl {short} , ") };
-            let value = if value.is_empty() { "" } else { &format!(" Ar {value}") };
-            let _ = write!(text, ".It {short}Fl -{name}{value}\n{}", man_text(help));
-        }
-        text.push_str(".El\n");
-    }
-    text + ".El\n"
 }

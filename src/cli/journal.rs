@@ -7,11 +7,12 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use getopts::Options;
 use serde_json::{Value, json};
 
+use super::aside::Consent;
+use super::command::CommandLine;
 use super::survey::{self, Survey, log_verdict, open, shown};
-use super::{dump, print, quoted, recover};
+use super::{dump, print, recover};
 use crate::cron::civil;
 use crate::journal::{FileSummary, OpenError, Storage, StorageError};
 use crate::text::escape_json;
@@ -25,58 +26,27 @@ pub enum JournalCommand {
     Dump(PathBuf, dump::DumpOptions),
     /// Prints statistics.
     Stats(PathBuf),
-    /// Recovers a damaged directory, if the flag says that losses are accepted.
-    Recover(PathBuf, bool),
+    /// Recovers a damaged directory.
+    Recover(PathBuf, Consent),
 }
 
-const VERBS: &str = "verify, dump, stats, recover";
-
-/// Parses the arguments after the verb.
+/// Interprets the command line of `journal dump`.
 ///
 /// # Errors
-/// A clause that describes what is wrong with the arguments.
-pub(super) fn parse(words: &[String]) -> Result<JournalCommand, String> {
-    let Some((verb, rest)) = words.split_first() else {
-        return Err(format!("what to do is missing; it is one of {VERBS}"));
+/// A message about an option that is not a number.
+pub(super) fn parse_dump(line: &CommandLine) -> Result<JournalCommand, String> {
+    let options = dump::DumpOptions {
+        from: line.number("from", u64::MAX)?.unwrap_or(1),
+        count: line.number("count", u64::MAX)?,
+        runs: line.has("runs"),
+        secrets: line.has("secrets"),
     };
-    let mut options = Options::new();
-    match verb.as_str() {
-        "verify" | "stats" => {}
-        "dump" => {
-            options.optopt("", "from", "", "").optopt("", "count", "", "");
-            options.optflag("", "runs", "").optflag("", "secrets", "");
-        }
-        "recover" => {
-            options.optflag("", "accept-loss", "");
-        }
-        _ => return Err(format!("{} is none of {VERBS}", quoted(verb))),
-    }
-    let found =
-        options.parse(rest).map_err(|fail| crate::text::escape_control(&fail.to_string()))?;
-    let [dir] = found.free.as_slice() else {
-        return Err(format!(
-            "one data directory is expected after {verb}, found {}",
-            found.free.len()
-        ));
-    };
-    let number = |name: &str| match found.opt_str(name) {
-        None => Ok(None),
-        Some(text) => match text.parse::<u64>() {
-            Ok(number) if number > 0 => Ok(Some(number)),
-            Ok(_) | Err(_) => Err(format!("--{name}: {} is not a number from 1", quoted(&text))),
-        },
-    };
-    let dir = PathBuf::from(dir);
-    Ok(match verb.as_str() {
-        "verify" => JournalCommand::Verify(dir),
-        "stats" => JournalCommand::Stats(dir),
-        "dump" => {
-            let (runs, secrets) = (found.opt_present("runs"), found.opt_present("secrets"));
-            let (from, count) = (number("from")?.unwrap_or(1), number("count")?);
-            JournalCommand::Dump(dir, dump::DumpOptions { from, count, runs, secrets })
-        }
-        _ => JournalCommand::Recover(dir, found.opt_present("accept-loss")),
-    })
+    Ok(JournalCommand::Dump(line.arg(0).into(), options))
+}
+
+/// Interprets the command line of `journal recover`.
+pub(super) fn parse_recover(line: &CommandLine) -> JournalCommand {
+    JournalCommand::Recover(line.arg(0).into(), Consent::of(line, line.has("accept-loss")))
 }
 
 /// Carries out the command. The exit code is 0 if the directory is undamaged, 1 if it is damaged,
@@ -89,7 +59,7 @@ pub(super) fn run(command: &JournalCommand, out: &mut dyn Write) -> Result<ExitC
         JournalCommand::Verify(dir) => (dir, verify(dir, out)),
         JournalCommand::Dump(dir, choice) => (dir, dump::run(dir, *choice, out)),
         JournalCommand::Stats(dir) => (dir, stats(dir, out)),
-        JournalCommand::Recover(dir, accept_loss) => (dir, recover::run(dir, *accept_loss)),
+        JournalCommand::Recover(dir, consent) => (dir, recover::run(dir, *consent)),
     };
     done.map_err(|why| format!("{}: {why}", shown(dir)))
 }

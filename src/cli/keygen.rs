@@ -4,15 +4,13 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use getopts::Options;
-
-use super::{Invocation, print, quoted};
+use super::command::CommandLine;
+use super::{print, quoted};
 use crate::agent::keys;
 use crate::api::{self, Role};
 use crate::ident;
 use crate::mesh::seal::{KeyPurpose, generate};
 use crate::sys::random;
-use crate::text::escape_control;
 
 /// The worker for which a key is derived, and the file with the server-key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -33,49 +31,29 @@ const TOKEN_NAME: &str = "client";
 /// The number of random bytes in a token.
 const TOKEN_BYTES: usize = 20;
 
-/// Parses the arguments after the verb.
+/// Interprets the command line of `keygen token`.
 ///
 /// # Errors
-/// A clause that describes what is wrong with the arguments.
-pub(super) fn parse(words: &[String]) -> Result<Invocation, String> {
-    match words.split_first() {
-        Some((first, rest)) if first == "token" => parse_token(rest).map(Invocation::MakeToken),
-        _ => parse_key(words).map(Invocation::Keygen),
-    }
-}
-
-fn parse_token(words: &[String]) -> Result<TokenCommand, String> {
-    let (name, role) = match words {
-        [] => (TOKEN_NAME, "read"),
-        [name] => (name.as_str(), "read"),
-        [name, role] => (name.as_str(), role.as_str()),
-        [_, _, more, ..] => return Err(format!("{} is one word too many", quoted(more))),
-    };
-    let role = Role::from_name(role)
-        .ok_or_else(|| format!("{} is none of read, run, write, admin", quoted(role)))?;
+/// A message about an invalid name or role.
+pub(super) fn parse_token(line: &CommandLine) -> Result<TokenCommand, String> {
+    let name = line.args.first().map_or(TOKEN_NAME, String::as_str);
+    let role = line.args.get(1).map_or("read", String::as_str);
+    let role = Role::from_name(role).ok_or_else(|| format!("{} is not a role", quoted(role)))?;
     // The token does not matter here.
     api::token_line(name, role, "").map_err(|why| format!("the name {} {why}", quoted(name)))?;
     Ok(TokenCommand { name: name.to_owned(), role })
 }
 
-fn parse_key(words: &[String]) -> Result<Option<WorkerKey>, String> {
-    let mut options = Options::new();
-    options.optopt("", "worker", "", "").optopt("", "server-key", "", "");
-    let found = options.parse(words).map_err(|fail| escape_control(&fail.to_string()))?;
-    if let Some(word) = found.free.first() {
-        return Err(format!("{} is not an option", quoted(word)));
-    }
-    match (found.opt_str("worker"), found.opt_str("server-key")) {
-        (None, None) => Ok(None),
-        (Some(name), Some(file)) => {
-            ident::check_name(&name).map_err(|why| format!("--worker: {} {why}", quoted(&name)))?;
-            Ok(Some(WorkerKey { name, server_key: file.into() }))
-        }
-        (Some(_), None) => {
-            Err("--worker also needs --server-key FILE, from which the key is derived".into())
-        }
-        (None, Some(_)) => Err("--server-key can only be used with --worker NAME".into()),
-    }
+/// Interprets the command line of `keygen`.
+///
+/// # Errors
+/// A message about an invalid name of a worker.
+pub(super) fn parse_key(line: &CommandLine) -> Result<Option<WorkerKey>, String> {
+    let Some((name, file)) = line.option("worker").zip(line.option("server-key")) else {
+        return Ok(None);
+    };
+    ident::check_name(name).map_err(|why| format!("--worker: {} {why}", quoted(name)))?;
+    Ok(Some(WorkerKey { name: name.into(), server_key: file.into() }))
 }
 
 /// Returns a new key, or the key of `worker` if one is given.

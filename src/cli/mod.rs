@@ -2,16 +2,15 @@
 //!
 //! [`try_parse_from`] turns the arguments into an [`Invocation`] and has no side effects. [`run`]
 //! carries out the invocation. It gets its environment as a [`World`], so that tests need no
-//! separate process. [`flags`] is the one table of settings, from which flags, variables, the
-//! configuration file, help, man pages and completion are made.
+//! separate process. `table` has a row for each command and [`flags`] one for each setting; the
+//! parsers, help, man pages and completions are made from them.
 //!
-//! Results go to standard output. Errors in the command line or the settings are printed to
-//! standard error as plain text. All other messages go to standard error through the crate `log`.
+//! Results go to standard output, and messages to standard error as `bellwether: MESSAGE`.
 
 mod args;
 mod aside;
-pub mod ask;
 mod client;
+pub mod command;
 mod completion;
 pub mod crontab;
 mod dkron;
@@ -22,9 +21,10 @@ mod help;
 pub mod journal;
 pub mod keygen;
 mod listen;
-pub mod next;
+mod next;
 mod notice_value;
 mod notices;
+mod parser;
 mod pass_env;
 mod peers;
 mod policy;
@@ -33,8 +33,10 @@ pub mod reset;
 pub mod setting;
 pub mod settings;
 mod survey;
+mod table;
 #[cfg(test)]
 pub(crate) mod tests;
+mod usage;
 mod value;
 mod verbs;
 
@@ -42,21 +44,21 @@ use std::ffi::{CString, OsString};
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use log::{LevelFilter, Log, Metadata, Record, error, warn};
-use simple_logger::SimpleLogger;
+use log::{Level, LevelFilter, Log, Metadata, Record, error, warn};
 
 use crate::agent::FileZones;
 use crate::cron::Zones;
-use crate::sys::file::is_closed;
 use crate::sys::user;
-use crate::text::{escape_control, nearest};
+use crate::text::escape_control;
 use crate::{agent, launcher};
+use command::{Command, CommandLine};
 pub use completion::InteractiveShell;
+use parser::Named;
 use setting::GivenSetting;
+use table::Action;
 pub use value::Account;
 
 /// The exit code for a wrong command line or wrong settings: nothing was started.
@@ -64,39 +66,6 @@ pub const USAGE: u8 = 2;
 
 /// Maximum number of errors that are printed at once.
 const COMPLAINTS_MAX: usize = 20;
-
-const VERBS: [&str; 30] = [
-    "agent",
-    "launcher",
-    "status",
-    "jobs",
-    "runs",
-    "run",
-    "output",
-    "kill",
-    "why",
-    "upcoming",
-    "add",
-    "job",
-    "pause",
-    "unpause",
-    "nodes",
-    "node",
-    "voters",
-    "backup",
-    "restore",
-    "ui",
-    "api",
-    "import",
-    "next",
-    "check-config",
-    "journal",
-    "reset",
-    "keygen",
-    "completion",
-    "version",
-    "help",
-];
 
 /// The action that a command line requests.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -106,14 +75,12 @@ pub enum Invocation {
     Agent(Vec<GivenSetting>),
     /// Run a launcher, perhaps with a policy file.
     Launcher(launcher::LauncherSettings, Option<PathBuf>),
-    /// Send a request to a running agent.
-    Ask(ask::AskCommand),
-    /// Ask a running agent, with one of the verbs of daily use.
-    Verb(verbs::VerbLine),
+    /// Run a command that sends requests to an agent.
+    Remote(CommandLine),
     /// Print a crontab as a file of jobs.
     Import(crontab::ImportCommand),
-    /// Show due times. Contains the arguments after the verb.
-    Next(Vec<String>),
+    /// Show due times.
+    Next(CommandLine),
     /// Check a configuration file.
     CheckConfig(PathBuf),
     /// Inspect or recover a data directory.
@@ -129,11 +96,11 @@ pub enum Invocation {
     ExampleConfig,
     /// Print the completion for a shell.
     Completion(InteractiveShell),
-    /// Print the names of the jobs that begin so, for the completion.
-    JobNames(String),
+    /// Print the names of jobs, for the completion.
+    JobNames(CommandLine),
     /// Print the version.
     Version,
-    /// Print the help of a verb; the overview when `None`.
+    /// Print the help of a command or a family; the overview when `None`.
     Help(Option<&'static str>),
 }
 
@@ -142,7 +109,7 @@ pub enum Invocation {
 pub struct UsageError {
     /// The errors, one clause each. Never empty.
     pub complaints: Vec<String>,
-    /// The verb whose help explains more; `None` for the overview.
+    /// The command whose help explains more; `None` for the overview.
     pub see: Option<&'static str>,
 }
 
@@ -182,32 +149,32 @@ pub fn try_parse_from(args: impl IntoIterator<Item = OsString>) -> Result<Invoca
             UsageError::of(None, format!("\"{shown}\" is not UTF-8"))
         })?);
     }
-    let Some((verb, rest)) = words.split_first() else {
-        return Err(UsageError::of(None, "a verb is missing, such as agent or jobs"));
+    let Some((first, rest)) = words.split_first() else {
+        return Err(UsageError::of(None, "a command is missing, such as agent or jobs"));
     };
-    let asks_help = rest.iter().any(|word| word == "--help" || word == "-h");
-    let known = VERBS.into_iter().find(|known| known == verb);
-    let asking = verbs::find(verb);
-    let (see, parsed) = match verb.as_str() {
-        "agent" => (known, agent_action(rest)),
-        "launcher" => (known, launcher_action(rest)),
-        "next" => (known, Ok(Invocation::Next(rest.to_vec()))),
-        "version" | "--version" | "-V" => (None, alone(verb, rest, Invocation::Version)),
-        "help" | "--help" | "-h" => (None, help_action(rest)),
-        _ if known.is_some() && asks_help => (known, Ok(Invocation::Help(known))),
-        "api" => (known, ask::parse_api(rest).map(Invocation::Ask)),
-        "import" => (known, crontab::parse(rest).map(Invocation::Import)),
-        "check-config" => (known, check_config_action(rest)),
-        "journal" => (known, journal::parse(rest).map(Invocation::Journal)),
-        "reset" => (known, reset::parse(rest).map(Invocation::Reset)),
-        "keygen" => (known, keygen::parse(rest)),
-        "completion" => (known, completion_action(rest)),
-        _ => match asking {
-            Some(verb) => (known, verbs::parse(verb, rest).map(Invocation::Verb)),
-            None => (None, Err(unknown_verb(verb))),
-        },
+    let (row, words) = match parser::find(first, rest)? {
+        Named::Command(row, words) => (row, words),
+        Named::Family { name, wants_help: true } => return Ok(Invocation::Help(Some(name))),
+        Named::Family { name, .. } => {
+            let message = format!("{name} needs an action: {}", parser::action_list(name));
+            return Err(UsageError::of(Some(name), message));
+        }
     };
-    parsed.map_err(|complaint| UsageError::of(see, complaint))
+    let name = Some(row.command.name);
+    let with_line = |interpret: fn(&CommandLine) -> Result<Invocation, String>| {
+        parser::parse(&row.command, &words)?.as_ref().map_or(Ok(Invocation::Help(name)), interpret)
+    };
+    let invocation = match row.action {
+        Action::Daemon(parse) => parse(&words),
+        Action::Local(interpret) => with_line(interpret),
+        Action::Remote(_) => with_line(|line| Ok(Invocation::Remote(line.clone()))),
+    };
+    invocation.map_err(|message| UsageError::of(name.filter(|name| *name != "help"), message))
+}
+
+/// All commands, in the order of the help.
+pub fn commands() -> impl Iterator<Item = &'static Command> + Clone {
+    table::rows().map(|row| &row.command)
 }
 
 /// Starts the log that `action` writes to standard error. An agent starts its own log, according to
@@ -218,25 +185,24 @@ pub fn start_log(action: &Invocation) {
         Invocation::Launcher(..) => agent::log::start(LevelFilter::Info, false),
         _ => {
             log::set_max_level(LevelFilter::Info);
-            let _ = log::set_boxed_logger(Box::new(VerbLog(SimpleLogger::new())));
+            let _ = log::set_logger(&Messages);
         }
     }
 }
 
-/// The log of all verbs except the daemons.
-struct VerbLog(SimpleLogger);
+/// The log of all commands except the daemons.
+struct Messages;
 
-impl Log for VerbLog {
+impl Log for Messages {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        self.0.enabled(metadata)
+        metadata.level() <= Level::Info
     }
 
     fn log(&self, record: &Record<'_>) {
-        // A `SimpleLogger` panics if standard error is a closed pipe.
-        if !is_closed(io::stderr().as_fd()) {
-            let (level, args) = (record.level(), *record.args());
-            self.0.log(&Record::builder().level(level).target("bellwether").args(args).build());
-        }
+        let label = if record.level() == Level::Warn { "warning: " } else { "" };
+        let line = format!("bellwether: {label}{}\n", record.args());
+        // There is no other place to report that standard error is closed or full.
+        let _ = io::stderr().write_all(line.as_bytes());
     }
 
     fn flush(&self) {}
@@ -259,10 +225,12 @@ pub fn run(
             let policy = policy.map(|path| launcher::PolicyFile { path, read: policy::read });
             Ok(launcher::run(&settings, policy))
         }
-        Invocation::Ask(command) => ask::run(&command, world, out),
-        Invocation::Verb(line) => Ok(verbs::run(&line, world, out)),
+        Invocation::Remote(line) => match table::find(line.command.name).map(|row| row.action) {
+            Some(Action::Remote(handler)) => Ok(verbs::run(handler, &line, world, out)),
+            _ => Err(format!("{} sends no request to an agent", line.command.name)),
+        },
         Invocation::Import(command) => import(&command, world, out),
-        Invocation::Next(args) => Ok(next::run(&args, out, err)),
+        Invocation::Next(line) => Ok(next::run(&line, out, err)),
         Invocation::CheckConfig(file) => match settings::check_file(&file, world) {
             Ok(warnings) => {
                 warnings.iter().for_each(|warning| warn!("{warning}"));
@@ -278,11 +246,11 @@ pub fn run(
         Invocation::MakeToken(command) => keygen::make_token(&command, out, err),
         Invocation::ExampleConfig => Ok(print(&help::example_config(), out)),
         Invocation::Completion(shell) => Ok(print(&completion::text(shell), out)),
-        Invocation::JobNames(start) => Ok(verbs::print_names(&start, world, out)),
+        Invocation::JobNames(line) => Ok(verbs::print_names(line, world, out)),
         Invocation::Version => {
             Ok(print(concat!("bellwether ", env!("CARGO_PKG_VERSION"), "\n"), out))
         }
-        Invocation::Help(verb) => Ok(print(&help::text(verb), out)),
+        Invocation::Help(name) => Ok(print(&usage::text(name), out)),
     };
     done.unwrap_or_else(|why| {
         error!("{why}");
@@ -402,55 +370,32 @@ fn launcher_action(words: &[String]) -> Result<Invocation, String> {
     }
 }
 
-fn check_config_action(words: &[String]) -> Result<Invocation, String> {
-    match words {
-        [] => Ok(Invocation::CheckConfig(flags::CONFIG_FILE.into())),
-        [option] if option == "--example" => Ok(Invocation::ExampleConfig),
-        [file] if !file.starts_with('-') => Ok(Invocation::CheckConfig(file.into())),
-        [file] => Err(format!("{} is not an option of check-config", quoted(file))),
-        [_, more, ..] => Err(format!("{} is one word too many; one file is checked", quoted(more))),
-    }
-}
-
-fn completion_action(words: &[String]) -> Result<Invocation, String> {
-    let shell = match words {
-        [word, start] if word == completion::JOB_NAMES => {
-            return Ok(Invocation::JobNames(start.clone()));
+fn check_config_action(line: &CommandLine) -> Result<Invocation, String> {
+    match (line.args.first(), line.has("example")) {
+        (Some(_), true) => Err("FILE cannot be used with --example".into()),
+        (None, true) => Ok(Invocation::ExampleConfig),
+        (file, false) => {
+            Ok(Invocation::CheckConfig(file.map_or(flags::CONFIG_FILE, |file| file).into()))
         }
-        [name] => InteractiveShell::from_name(name),
-        _ => None,
-    };
-    shell.map(Invocation::Completion).ok_or_else(|| "the shell must be bash, zsh or fish".into())
-}
-
-fn help_action(words: &[String]) -> Result<Invocation, String> {
-    let Some((word, rest)) = words.split_first() else { return Ok(Invocation::Help(None)) };
-    match VERBS.into_iter().find(|verb| verb == word) {
-        // The verb `next` prints the help for its own options.
-        Some("next") => alone(word, rest, Invocation::Next(vec!["--help".into()])),
-        Some(verb) => alone(word, rest, Invocation::Help(Some(verb))),
-        None => Err(unknown_verb(word)),
     }
 }
 
-fn alone(word: &str, rest: &[String], action: Invocation) -> Result<Invocation, String> {
-    match rest.first() {
-        None => Ok(action),
-        Some(more) => Err(format!("nothing may follow {word}, but {} does", quoted(more))),
+fn completion_action(line: &CommandLine) -> Result<Invocation, String> {
+    match (InteractiveShell::from_name(line.arg(0)), line.has("job-names")) {
+        (Some(shell), false) => Ok(Invocation::Completion(shell)),
+        (None, true) => Ok(Invocation::JobNames(line.clone())),
+        (Some(_), true) => Err("SHELL cannot be used with --job-names".into()),
+        (None, false) => Err("the shell must be bash, zsh or fish".into()),
     }
 }
 
-fn unknown_verb(word: &str) -> String {
-    let shown = quoted(word);
-    match word {
-        "raft" => "raft is not a verb; the voters are shown and changed with voters".into(),
-        "leave" => "leave is not a verb; to let a node leave: bellwether api POST /v1/leave".into(),
-        _ if word.starts_with('-') => {
-            format!("{shown} is not an option here; a verb comes first, as in: bellwether agent")
-        }
-        _ => match nearest(word, VERBS) {
-            Some(verb) => format!("{shown} is not a verb; did you mean {verb}?"),
-            None => format!("{shown} is not a verb"),
+fn help_action(line: &CommandLine) -> Result<Invocation, String> {
+    let Some((first, rest)) = line.args.split_first() else { return Ok(Invocation::Help(None)) };
+    match parser::find(first, rest).map_err(|error| error.complaints.concat())? {
+        Named::Family { name, .. } => Ok(Invocation::Help(Some(name))),
+        Named::Command(row, words) => match words.first() {
+            None => Ok(Invocation::Help(Some(row.command.name))),
+            Some(word) => Err(format!("unexpected argument {}", quoted(word))),
         },
     }
 }

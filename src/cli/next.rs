@@ -6,65 +6,39 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use getopts::{Matches, Options};
-
+use super::USAGE;
+use super::command::CommandLine;
 use crate::agent::{FileZones, system_zone};
+use crate::cron::moment::{self, Direction};
 use crate::cron::{
     Explanation, Expression, JobTraits, SCHEDULE_MAX_BYTES, Zone, Zones, check_zone_name, civil,
     explain, parse,
 };
+use crate::ident::check_job_name;
 use crate::sys::clock;
 use crate::text::{Diagnostic, escape_control};
 use crate::time::Second;
 
 /// How many due times are printed without `--count`.
-const COUNT_DEFAULT: u32 = 5;
+const COUNT_DEFAULT: u64 = 5;
 
 /// Largest `--count`.
-const COUNT_MAX: u32 = 100_000;
+const COUNT_MAX: u64 = 100_000;
 
-const USAGE: &str = "\
-Usage: bellwether next [options] 'SCHEDULE'
-
-Prints when the schedule is due, one RFC 3339 time a line, and nothing if it never is.
-SCHEDULE is one argument, so it needs quotes: '*/15 9-17 * * MON-FRI', '@daily',
-'CRON_TZ=Europe/Paris 0 4 L * *'. Intervals of @every start at --from.";
-
-/// Runs the verb with the arguments after its name. The exit code is 0 also if the schedule is
-/// never due or `out` is closed, 2 if the options or the schedule are wrong, 1 if `out` cannot be
-/// written.
-pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> ExitCode {
-    let options = options();
-    let answered = match options.parse(args) {
-        Ok(matches) if matches.opt_present("help") => {
-            Ok(writeln!(out, "{}", options.usage(USAGE).trim_end()))
-        }
-        Ok(matches) => answer(&matches, &FileZones::system(), out, err),
-        Err(wrong) => Err(QuestionError::Usage(escape_control(&wrong.to_string()))),
-    };
-    match answered {
+/// Runs the command. The exit code is 0 also if the schedule is never due or `out` is closed, 2 if
+/// the options or the schedule are wrong, 1 if `out` cannot be written.
+pub(super) fn run(line: &CommandLine, out: &mut dyn Write, err: &mut dyn Write) -> ExitCode {
+    match answer(line, &FileZones::system(), out, err) {
         Ok(Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
-            let _ = writeln!(err, "bellwether next: cannot write: {error}");
+            let _ = writeln!(err, "bellwether: cannot write: {error}");
             ExitCode::FAILURE
         }
         Ok(Ok(()) | Err(_)) => ExitCode::SUCCESS,
         Err(wrong) => {
-            let _ = write!(err, "bellwether next: {}", wrong.message());
-            ExitCode::from(2)
+            let _ = write!(err, "bellwether: {}", wrong.message());
+            ExitCode::from(USAGE)
         }
     }
-}
-
-fn options() -> Options {
-    let mut options = Options::new();
-    options
-        .optopt("", "timezone", "read the fields in this zone (default: the system's)", "ZONE")
-        .optopt("", "from", "print times later than this one (default: now)", "RFC3339")
-        .optopt("", "count", "print so many times (default: 5)", "N")
-        .optopt("", "name", "the job's name, which decides the values of ~ and H", "NAME")
-        .optflag("", "explain", "say first what the schedule means, and warn of traps")
-        .optflag("h", "help", "print this and exit");
-    options
 }
 
 /// Why the due times cannot be shown.
@@ -79,7 +53,7 @@ impl QuestionError {
     /// The complete error message. If the schedule is wrong, the message marks the wrong part.
     fn message(&self) -> String {
         match self {
-            Self::Usage(sentence) => format!("{sentence}; see bellwether next --help\n"),
+            Self::Usage(sentence) => format!("{sentence}\nSee: bellwether help next\n"),
             Self::Schedule(text, diagnostic) if text.len() > SCHEDULE_MAX_BYTES => {
                 format!("{diagnostic}\n")
             }
@@ -98,41 +72,35 @@ impl QuestionError {
 
 /// Checks the options and the schedule, and prints when the schedule is due.
 fn answer(
-    matches: &Matches,
+    line: &CommandLine,
     zones: &FileZones,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<io::Result<()>, QuestionError> {
-    let [text] = matches.free.as_slice() else {
-        return Err(QuestionError::Usage(match matches.free.len() {
-            0 => "a schedule is missing".into(),
-            found => format!("one schedule in quotes is expected, found {found} arguments"),
-        }));
-    };
-    let from = match matches.opt_str("from") {
-        None => clock::now().wall.second(),
-        Some(given) => match civil::parse_rfc3339(&given) {
-            Some(wall) => wall.second(),
-            None => return Err(unfit("from", &given, "an RFC 3339 time, 2026-01-02T03:04:05Z")),
-        },
-    };
-    let count = match matches.opt_str("count") {
-        None => COUNT_DEFAULT,
-        Some(given) => match given.parse::<u32>() {
-            Ok(count) if (1..=COUNT_MAX).contains(&count) => count,
-            Ok(_) | Err(_) => {
-                return Err(unfit("count", &given, &format!("a number from 1 to {COUNT_MAX}")));
-            }
-        },
-    };
-    let expression = parse(text).map_err(|wrong| QuestionError::Schedule(text.clone(), wrong))?;
-    let zone = zone(matches.opt_str("timezone"), &expression, text, zones)?;
-    let name = matches.opt_str("name");
+    let text = line.arg(0);
+    let count = line.number("count", COUNT_MAX).map_err(QuestionError::Usage)?;
+    let count = count.unwrap_or(COUNT_DEFAULT);
+    let expression = parse(text).map_err(|wrong| {
+        let is_word = text.starts_with(char::is_alphabetic) && check_job_name(text).is_ok();
+        if !is_word || parse(&format!("@{text}")).is_ok() {
+            return QuestionError::Schedule(text.into(), wrong);
+        }
+        QuestionError::Usage(format!(
+            "\"{text}\" is not a schedule; for the next run of a job: bellwether job show {text}"
+        ))
+    })?;
+    let zone = zone(line.option("timezone").map(str::to_owned), &expression, text, zones)?;
+    let from = line.option("from").unwrap_or("now");
+    let from = moment::parse(from, clock::now().wall, &zone, Direction::Future)
+        .map_err(|error| QuestionError::Usage(format!("--from {error}")))?
+        .at
+        .second();
+    let name = line.option("name");
     if expression.schedule.is_spread() && name.is_none() {
-        let _ = writeln!(err, "bellwether next: ~ depends on the job's name; give --name");
+        let _ = writeln!(err, "bellwether: warning: ~ depends on the job's name; give --name");
     }
-    let explained = matches.opt_present("explain").then(|| explain(&expression, &zone, from));
-    let traits = JobTraits { zone: &zone, name: &name.unwrap_or_default(), anchor: from };
+    let explained = line.has("explain").then(|| explain(&expression, &zone, from));
+    let traits = JobTraits { zone: &zone, name: name.unwrap_or_default(), anchor: from };
     let due = std::iter::successors(expression.schedule.next_after(from, &traits), |&last| {
         expression.schedule.next_after(last, &traits)
     });
@@ -191,8 +159,4 @@ fn zone(
     };
     let unknown = || QuestionError::Usage(format!("--timezone: unknown time zone \"{name}\""));
     zones.zone(&name).ok_or_else(unknown)
-}
-
-fn unfit(option: &str, given: &str, wanted: &str) -> QuestionError {
-    QuestionError::Usage(format!("--{option}: \"{}\" is not {wanted}", escape_control(given)))
 }

@@ -13,8 +13,8 @@ use std::process::ExitCode;
 
 use log::{info, warn};
 
+use super::aside::{self, Consent};
 use super::survey::{Survey, clause, is_in_use, open, shown, survey};
-use super::{USAGE, aside};
 use crate::agent::{FileStorage, FileZones, UNFINISHED, journal_settings};
 use crate::ident::{ClusterId, Index, Lineage, NodeId, StoreId};
 use crate::journal::{
@@ -34,18 +34,18 @@ const MARK_MAX_BYTES: u64 = 64;
 /// The name of the actor in the records that a recovery adds.
 const ACTOR: &str = "recovery";
 
-/// Logs what would be lost, and with `accept_loss` recovers the directory. The exit code is 0, or 2
-/// without `accept_loss`.
-pub(super) fn run(path: &Path, accept_loss: bool) -> Result<ExitCode, String> {
+/// Logs what would be lost, and with `consent` recovers the directory. The exit code is 0, or 2
+/// if the consent is missing.
+pub(super) fn run(path: &Path, consent: Consent) -> Result<ExitCode, String> {
     let dir = open(path)?;
     if is_in_use(&dir) {
         return Err(aside::IN_USE.to_owned());
     }
     let name = shown(path);
     if dir.metadata(UNFINISHED).map_err(|error| error.to_string())?.is_some() {
-        if !accept_loss {
-            warn!("{name}: a recovery was interrupted; add --accept-loss to finish it");
-            return Ok(ExitCode::from(USAGE));
+        let plan = format!("{name}: a recovery was interrupted; this would finish it");
+        if let Some(code) = consent.withheld(path, &plan, "--accept-loss")? {
+            return Ok(code);
         }
         let _lock = aside::lock(path, &dir)?;
         let folder = put_in_place(&dir)?;
@@ -61,11 +61,9 @@ pub(super) fn run(path: &Path, accept_loss: bool) -> Result<ExitCode, String> {
     for sentence in losses(&found) {
         warn!("{name}: {sentence}");
     }
-    if !accept_loss {
-        warn!(
-            "{name}: nothing was changed; add --accept-loss to keep what is left, and lose the rest"
-        );
-        return Ok(ExitCode::from(USAGE));
+    let plan = format!("{name}: this would keep what is left, and lose the rest");
+    if let Some(code) = consent.withheld(path, &plan, "--accept-loss")? {
+        return Ok(code);
     }
     let _lock = aside::lock(path, &dir)?;
     // Inspect the directory again now that it is locked, because the files may have changed in the

@@ -5,11 +5,12 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use getopts::Options;
-use log::{info, warn};
+use log::info;
 
+use super::aside::{self, Consent};
+use super::command::CommandLine;
+use super::recover;
 use super::survey::{is_in_use, open, shown, survey};
-use super::{USAGE, aside, recover};
 use crate::agent::{AGREED, GENESIS, UNFINISHED};
 use crate::ident::{ClusterId, Index};
 use crate::sys::file::Dir;
@@ -19,7 +20,7 @@ use crate::sys::file::Dir;
 pub struct ResetCommand {
     dir: PathBuf,
     what: ResetScope,
-    yes: bool,
+    consent: Consent,
 }
 
 /// Which files are moved into another folder.
@@ -32,25 +33,15 @@ enum ResetScope {
     Agreement,
 }
 
-/// Parses the arguments after the verb.
-///
-/// # Errors
-/// A clause that describes what is wrong with the arguments.
-pub(super) fn parse(words: &[String]) -> Result<ResetCommand, String> {
-    let mut options = Options::new();
-    options.optflag("", "yes", "").optflag("", "genesis", "").optflag("", "rejoin", "");
-    let found =
-        options.parse(words).map_err(|fail| crate::text::escape_control(&fail.to_string()))?;
-    let what = match (found.opt_present("genesis"), found.opt_present("rejoin")) {
-        (false, false) => ResetScope::All,
+/// Interprets the command line.
+pub(super) fn parse(line: &CommandLine) -> ResetCommand {
+    let what = match (line.has("genesis"), line.has("rejoin")) {
+        (true, _) => ResetScope::Agreement,
         (false, true) => ResetScope::ToRejoin,
-        (true, false) => ResetScope::Agreement,
-        (true, true) => return Err("--rejoin includes --genesis; use one of them".into()),
+        (false, false) => ResetScope::All,
     };
-    match found.free.as_slice() {
-        [dir] => Ok(ResetCommand { dir: dir.into(), what, yes: found.opt_present("yes") }),
-        words => Err(format!("one data directory is expected, found {}", words.len())),
-    }
+    let consent = Consent::of(line, line.has("yes") || what == ResetScope::Agreement);
+    ResetCommand { dir: line.arg(0).into(), what, consent }
 }
 
 /// Carries out the command. The exit code is 0, or 2 without `--yes`.
@@ -60,33 +51,30 @@ pub(super) fn parse(words: &[String]) -> Result<ResetCommand, String> {
 pub(super) fn run(command: &ResetCommand) -> Result<ExitCode, String> {
     let path = &command.dir;
     let done = match command.what {
-        ResetScope::All => reset(path, command.yes, "the next start begins afresh"),
+        ResetScope::All => reset(path, command.consent, "the next start begins afresh"),
         ResetScope::ToRejoin => {
             let next = "the next start creates a new node, which needs join to find its cluster";
-            reset(path, command.yes, next)
+            reset(path, command.consent, next)
         }
-        ResetScope::Agreement => disagree(path),
+        ResetScope::Agreement => disagree(path, command.consent),
     };
     done.map_err(|why| format!("{}: {why}", shown(path)))
 }
 
-fn reset(path: &Path, yes: bool, next: &str) -> Result<ExitCode, String> {
+fn reset(path: &Path, consent: Consent, next: &str) -> Result<ExitCode, String> {
     let dir = open(path)?;
     let names = to_move(&dir)?;
     if names.is_empty() {
         return Err("it holds no data of an agent".to_owned());
     }
     let shown = shown(path);
-    if !yes {
-        if is_in_use(&dir) {
-            return Err(aside::IN_USE.to_owned());
-        }
-        let list = names.join(", ");
-        warn!(
-            "{shown}: this would move aside {list}, with all jobs and their history; nothing was \
-             changed; add --yes to do it"
-        );
-        return Ok(ExitCode::from(USAGE));
+    if is_in_use(&dir) {
+        return Err(aside::IN_USE.to_owned());
+    }
+    let list = names.join(", ");
+    let plan = format!("{shown}: this would move aside {list}, with all jobs and their history");
+    if let Some(code) = consent.withheld(path, &plan, "--yes")? {
+        return Ok(code);
     }
     let _lock = aside::lock(path, &dir)?;
     // List the files again now that the directory is locked, because an agent may have changed them
@@ -99,9 +87,13 @@ fn reset(path: &Path, yes: bool, next: &str) -> Result<ExitCode, String> {
 }
 
 /// Moves only the agreement into another folder. The node must not belong to a cluster yet.
-fn disagree(path: &Path) -> Result<ExitCode, String> {
+fn disagree(path: &Path, consent: Consent) -> Result<ExitCode, String> {
     let dir = open(path)?;
-    let _lock = aside::lock(path, &dir)?;
+    if is_in_use(&dir) {
+        return Err(aside::IN_USE.to_owned());
+    }
+    // Locking may create a file.
+    let _lock = (consent == Consent::Given).then(|| aside::lock(path, &dir)).transpose()?;
     let found = survey(&dir)?;
     let is_member = found.hard.is_none_or(|hard| hard.cluster != ClusterId(0));
     if is_member || found.kept.index > Index(0) {
@@ -110,9 +102,13 @@ fn disagree(path: &Path) -> Result<ExitCode, String> {
     if dir.metadata(AGREED).map_err(|error| error.to_string())?.is_none() {
         return Err("it has not agreed to create a cluster, so there is nothing to undo".to_owned());
     }
+    let shown = shown(path);
+    let plan = format!("{shown}: this would move its agreement aside");
+    if let Some(code) = consent.withheld(path, &plan, "--yes")? {
+        return Ok(code);
+    }
     let folder = aside::folder_name(&dir, "reset").map_err(|error| error.to_string())?;
     aside::move_into(&dir, &folder, &[AGREED.to_owned()])?;
-    let shown = shown(path);
     info!("{shown}: its agreement was moved into {folder}; it may create another cluster");
     Ok(ExitCode::SUCCESS)
 }

@@ -1,5 +1,6 @@
 //! Command lines, files and environments, and what becomes of them.
 
+mod commands;
 mod files;
 mod layers;
 mod lines;
@@ -76,6 +77,16 @@ fn world(variables: &[(&str, &str)]) -> World {
 
 fn parse(line: &[&str]) -> Result<Invocation, UsageError> {
     try_parse_from(line.iter().map(OsString::from))
+}
+
+/// Parses a valid command line whose words have no spaces.
+#[track_caller]
+pub(super) fn command_line(line: &str) -> CommandLine {
+    let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+    let Ok(Named::Command(row, rest)) = parser::find(&words[0], &words[1..]) else {
+        panic!("{line} is no command");
+    };
+    parser::parse(&row.command, &rest).expect(line).expect(line)
 }
 
 /// The settings of `bellwether agent FLAGS` with these variables.

@@ -24,7 +24,7 @@ pub(crate) use keeper::Keeper;
 pub(crate) use moment::{Seed, pass, wait_for_a_file_beside};
 pub(crate) use net::{Net, make_key};
 pub(crate) use process::{Pid, alive, leftovers, raise_descriptors, send};
-pub(crate) use terminal::at_terminal;
+pub(crate) use terminal::{at_terminal, typing_at_terminal};
 pub(crate) use user::{NOBODY, as_user, is_root};
 
 use std::io::Write;

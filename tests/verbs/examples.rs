@@ -33,9 +33,16 @@ enum Reader {
     Pipe,
 }
 
-/// The lines of the examples that call the program.
+/// The lines of the examples of the commands that send requests to an agent.
 fn examples() -> Vec<String> {
-    let blocks = PAGE.split(".Bd -literal").skip(1).filter_map(|rest| rest.split(".Ed").next());
+    let is_remote = |item: &&str| {
+        let mut remote = bellwether::cli::commands().filter(|command| command.is_remote);
+        remote.any(|command| item.starts_with(command.name))
+    };
+    let items = PAGE.split(".It Cm ").filter(is_remote);
+    let blocks = items
+        .flat_map(|item| item.split(".Bd -literal").skip(1))
+        .filter_map(|rest| rest.split(".Ed").next());
     let lines = blocks.flat_map(str::lines).filter(|line| line.starts_with("bellwether "));
     lines.map(|line| line.replace("\\-", "-").replace("\\(aq", "'")).collect()
 }
@@ -153,6 +160,23 @@ fn check(name: &str, reader: Reader) {
 #[test]
 fn the_examples_of_the_manual_do_what_it_says_at_a_terminal() {
     check("terminal.txt", Reader::Person);
+}
+
+#[test]
+fn the_first_steps_of_the_readme_succeed() {
+    let readme = include_str!("../../README.md");
+    let (start, steps) = readme.split_once("## First steps\n\n```sh\n").expect("the section");
+    let start = start.lines().filter_map(|line| line.strip_prefix("sudo "));
+    let start = start.filter(|line| line.starts_with("bellwether "));
+    let lines: Vec<_> = start.chain(steps.lines().take_while(|line| *line != "```")).collect();
+    assert!(lines.len() >= 10, "{lines:?}");
+    for reader in [Reader::Person, Reader::Pipe] {
+        let stage = Stage::new();
+        for line in &lines {
+            let text = stage.run(line, reader);
+            assert!(text.ends_with("[0]\n\n") && !text.contains("bellwether: warning"), "{text}");
+        }
+    }
 }
 
 #[test]

@@ -1,22 +1,23 @@
 # Completion for fish; made by: bellwether completion fish
 
-# Whether the verb is $argv, or whether there is none yet.
-function __bellwether_verb
+# Whether the words before the cursor name one of the commands in $argv.
+function __bellwether_is
     set -l words (commandline -opc)
-    test "$words[2]" = "$argv"
-end
-
-# Whether the next word is the action of the verb $argv.
-function __bellwether_action
-    set -l words (commandline -opc)
-    test (count $words) -eq 2; and test "$words[2]" = "$argv"
+    set -e words[1]
+    set -l name bellwether
+    for word in $words
+        if contains -- "$name $word" {names}
+            set name "$name $word"
+        end
+    end
+    contains -- $name $argv
 end
 
 function __bellwether_jobs
     set -l words (commandline -opc)
-    $words[1] completion --job-names (commandline -ct) 2>/dev/null
+    set -l start (commandline -ct)
+    type -q -- $words[1]; and $words[1] completion --job-names "$start" 2>/dev/null
 end
 
 complete -c bellwether -f
-complete -c bellwether -n '__bellwether_verb job' -s f -r -F
-complete -c bellwether -n '__bellwether_verb help' -a '{names}'
+{commands}

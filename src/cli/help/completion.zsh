@@ -4,34 +4,19 @@ _bellwether_jobs() {
     local -a names=(${(f)"$($program completion --job-names "$PREFIX" 2>/dev/null)"})
     compadd -a names
 }
+_bellwether_commands() {
+    _describe command subcommands
+}
 _bellwether() {
-    local program=$words[1]
-    local -a verbs=(
-{verbs}
-    )
-    if (( CURRENT == 2 )); then
-        _describe verb verbs
-        return
-    fi
-    shift words
-    (( CURRENT-- ))
-    case $CURRENT-$words[1] in
-{actions}
-        *-job)
-            [[ $words[CURRENT-1] != -f ]] || { _files; return }
-            ;;
-    esac
-    case $words[1] in
-        agent)
-            _arguments{agent}
-            ;;
-        launcher)
-            _arguments{launcher}
-            ;;
-        help)
-            _describe verb verbs
-            ;;
-{others}
+    local program=$words[1] command=bellwether word
+    local -a subcommands
+    for word in "${(@)words[2,CURRENT-1]}"; do
+        case "$command $word" in
+            {names}) command+=" $word" ;;
+        esac
+    done
+    case $command in
+{commands}
     esac
 }
 if [ "$funcstack[1]" = _bellwether ]; then

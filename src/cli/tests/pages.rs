@@ -11,8 +11,10 @@ const REWRITE: &str = "BELLWETHER_TEST_REWRITE";
 
 #[test]
 fn help_fits_eighty_columns() {
-    for verb in VERBS.into_iter().map(Some).chain([None]) {
-        let text = help::text(verb);
+    for name in
+        commands().flat_map(|command| [command.name, command.family()]).map(Some).chain([None])
+    {
+        let text = usage::text(name);
         assert!(text.starts_with("Usage: bellwether ") && text.ends_with('\n'));
         for line in text.lines() {
             assert!(line.chars().count() <= 80 && !line.ends_with(' '), "{line}");
@@ -22,7 +24,7 @@ fn help_fits_eighty_columns() {
 
 #[test]
 fn help_and_completions_name_every_setting_and_verb() {
-    let help = help::text(Some("agent"));
+    let help = usage::text(Some("agent"));
     let shells = [InteractiveShell::Bash, InteractiveShell::Zsh, InteractiveShell::Fish]
         .map(completion::text);
     let has = |text: &str, word: &str| {
@@ -36,9 +38,15 @@ fn help_and_completions_name_every_setting_and_verb() {
             assert_eq!(has(&text, &flag), setting.status == setting::Support::Works, "{flag}");
         }
     }
-    assert!(help::verbs().map(|(verb, _)| verb).collect::<BTreeSet<_>>() == VERBS.into());
-    for text in &shells {
-        assert!(VERBS.iter().all(|verb| has(text, verb)), "{text}");
+    for text in shells.iter().chain([&usage::text(None)]) {
+        assert!(commands().all(|command| text.contains(command.name)), "{text}");
+    }
+    for command in commands().filter(|command| command.effect != command::Effect::Serves) {
+        let help = usage::text(Some(command.name));
+        assert!(
+            command.options().all(|option| help.contains(&format!("--{}", option.name))),
+            "{help}"
+        );
     }
 }
 
@@ -83,7 +91,7 @@ fn man_pages_are_in_step_with_the_tables() {
         ("bellwether.8", "settings: options of Dkron", help::man_dkron()),
         ("bellwether.conf.5", "settings: keys", help::man_keys()),
         ("bellwether-job.5", "job fields", help::man_job_keys()),
-        ("bellwether.1", "verbs", help::man_verbs()),
+        ("bellwether.1", "commands", usage::man_commands()),
     ] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("man").join(page);
         let text = std::fs::read_to_string(&path).unwrap();

@@ -8,95 +8,101 @@ use std::process::ExitCode;
 
 use serde_json::Value;
 
-use super::super::{USAGE, quoted};
-use super::asker::{in_path, text};
-use super::report::Report;
+use super::super::quoted;
+use super::api_client::{Request, text};
+use super::report::{Report, confirm_removals};
 use super::rows::each;
-use super::{Asked, Refusal};
+use super::{Context, Failure};
+use crate::api::ApiError;
 use crate::job::file::{FILE_MAX_BYTES, FileJob, FileMistake, parse};
 use crate::text::escape_control;
 
 /// The name of a file for standard input.
 const STDIN: &str = "-";
 
+/// Jobs by name, each with the name of its file.
+type Jobs = BTreeMap<String, (String, FileJob)>;
+
 /// Stores the jobs of the files that `--file` names.
-pub(super) fn apply(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let wrong = |sentence: String| Refusal::new(USAGE, sentence);
-    let path = asked
-        .option("file")
-        .ok_or_else(|| wrong("name a file or a folder: bellwether job apply -f PATH".to_owned()))?;
-    let mut jobs = BTreeMap::<String, (String, FileJob)>::new();
-    let mut complaints = Vec::new();
-    for file in files(Path::new(path)).map_err(wrong)? {
-        let name = escape_control(&file.to_string_lossy());
-        let bytes = read(&file).map_err(|error| wrong(format!("{name}: {error}")))?;
-        match parse(&bytes) {
-            Err(more) => complaints.extend(in_file(&name, more)),
-            Ok(found) => {
-                for job in found {
-                    let key = text(&Value::from(job.keys.clone()), "name");
-                    let line = job.line;
-                    if let Some((first, _)) = jobs.insert(key.clone(), (name.clone(), job)) {
-                        complaints.push(format!("{name}:{line}: {key} is in {first}, too"));
-                    }
-                }
-            }
+pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let path = cx.line.option("file").ok_or_else(|| Failure::usage("job apply needs -f PATH"))?;
+    let jobs = load(path).map_err(Failure::usage)?;
+    let keys = |(_, job): &(String, FileJob)| {
+        let mut keys = job.keys.clone();
+        if cx.line.has("disabled") {
+            keys.insert("disabled".into(), true.into());
+        }
+        keys
+    };
+    let body: Value = jobs.values().map(keys).collect();
+    let locate = |error: &ApiError| {
+        let (file, job) = jobs.get(error.job.as_ref()?)?;
+        Some(place(file, job, error))
+    };
+    let located = |failure: Failure| failure.located(cx.line, &locate);
+    if cx.line.has("set") {
+        cx.client.require_support("--set")?;
+    }
+    let mut target = cx.with_options("/v1/restore");
+    if cx.line.has("prune") && cx.must_confirm() {
+        let confirmed =
+            confirm_removals(cx, Request::post(&target).json(&body)).map_err(located)?;
+        // The set may have grown while the question was open.
+        if let Some(count) = confirmed.filter(|_| !cx.line.has("delete-up-to")) {
+            target += &format!("&delete-up-to={count}");
         }
     }
-    if !complaints.is_empty() {
-        return Err(wrong(complaints.join("\n")));
-    }
-    if jobs.is_empty() {
-        return Err(wrong(format!("{} has no job", quoted(path))));
-    }
-    let is_disabled = asked.has("disabled");
-    let body: Vec<Value> = jobs
-        .values()
-        .map(|(_, job)| {
-            let mut keys = job.keys.clone();
-            if is_disabled {
-                keys.insert("disabled".into(), true.into());
-            }
-            keys.into()
-        })
-        .collect();
-    let body = Value::from(body).to_string().into_bytes();
-    let answer = asked.asker.ask("POST", &format!("/v1/restore{}", query(asked)?), Some(body));
-    let answer = answer.map_err(|refusal| with_places(refusal, &jobs))?;
-    let mut report = Report::new(asked);
-    each(answer, &mut |result| {
+    let response = cx.client.send(Request::post(&target).json(&body)).map_err(located)?;
+    let mut report = Report::new(cx);
+    each(response, &mut |result| {
         let place = jobs.get(&text(result, "name"));
         let place = place.map(|(file, job)| format!("{file}:{}", job.line));
         report.add(result, place.as_deref())
     })?;
     let is_changed = report.finish()?;
-    let says_so = asked.has("exit-code") && asked.has("dry-run") && is_changed;
-    Ok(if says_so { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(if is_changed && cx.line.has("exit-code") { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// The mistakes in the file `name` as lines for the terminal.
-pub(super) fn in_file(name: &str, mistakes: Vec<FileMistake>) -> Vec<String> {
-    mistakes.into_iter().map(|(line, what)| format!("{name}:{line}: {what}")).collect()
-}
-
-/// The options as parameters of a restore.
-fn query(asked: &Asked<'_>) -> Result<String, Refusal> {
-    let mut query = String::new();
-    if let Some(set) = asked.option("set") {
-        query += &format!("&set={}", in_path(set));
-    } else if asked.has("prune") || asked.has("adopt") {
-        let sentence = "--prune and --adopt are about the jobs of a set; name it with --set";
-        return Err(Refusal::new(USAGE, sentence));
-    }
-    for flag in ["prune", "adopt", "dry-run"] {
-        if asked.has(flag) {
-            query += &format!("&{flag}");
+/// Reads the jobs at `path`.
+///
+/// # Errors
+/// A line for each error in any of the files, or that there is no job.
+fn load(path: &str) -> Result<Jobs, String> {
+    let (mut jobs, mut errors) = (Jobs::new(), Vec::new());
+    for file in files(Path::new(path))? {
+        let shown = escape_control(&file.to_string_lossy());
+        let bytes = read(&file).map_err(|error| format!("{shown}: {error}"))?;
+        let found = parse_file(&shown, &bytes).map_err(|lines| errors.push(lines));
+        for job in found.unwrap_or_default() {
+            let name = job.keys.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
+            let line = job.line;
+            if let Some((first, _)) = jobs.insert(name.clone(), (shown.clone(), job)) {
+                errors
+                    .push(format!("{shown}:{line}: {} is in {first}, too", escape_control(&name)));
+            }
         }
     }
-    if let Some(count) = asked.option("delete-up-to") {
-        query += &format!("&delete-up-to={}", in_path(count));
+    if errors.is_empty() && jobs.is_empty() {
+        errors.push(format!("{} has no job", quoted(path)));
     }
-    Ok(query.replacen('&', "?", 1))
+    if errors.is_empty() { Ok(jobs) } else { Err(errors.join("\n")) }
+}
+
+/// Parses the content of `file`, and prints its warnings.
+///
+/// # Errors
+/// A line for each error.
+pub(super) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob>, String> {
+    let located = |(line, message): &FileMistake| format!("{file}:{line}: {message}");
+    let jobs =
+        parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))?;
+    Ok(jobs)
+}
+
+/// The `FILE:LINE` of the key that `error` is about, or else of the job.
+pub(super) fn place(file: &str, job: &FileJob, error: &ApiError) -> String {
+    let line = error.field.as_deref().and_then(|field| job.line_of(field));
+    format!("{file}:{}", line.unwrap_or(job.line))
 }
 
 /// The files that a path means: itself, or those in a folder that end with `.conf`.
@@ -125,43 +131,4 @@ fn read(path: &Path) -> std::io::Result<Vec<u8>> {
         fs::File::open(path)?.take(limit).read_to_end(&mut bytes)?
     };
     Ok(bytes)
-}
-
-/// Adds file and line to what the agent says about a job, as in `job "a": schedule: …`.
-fn with_places(refusal: Refusal, jobs: &BTreeMap<String, (String, FileJob)>) -> Refusal {
-    let place = |sentence: &str| {
-        let (name, rest) = sentence.split_once("job \"")?.1.split_once("\": ")?;
-        let (file, job) = jobs.get(name)?;
-        // The agent counts the lines of the JSON that it got.
-        let own = |rest: &str| rest.starts_with("job ") && rest.contains(" (line ");
-        let rest = rest.split_once("): ").filter(|_| own(rest)).map_or(rest, |(_, rest)| rest);
-        Some(format!("{file}:{}", job.line_of(rest).unwrap_or(job.line)))
-    };
-    match place(&refusal.sentence) {
-        Some(place) => Refusal::new(refusal.code, format!("{place}: {}", refusal.sentence)),
-        None => refusal,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_refusal_names_the_line_of_the_key() {
-        let jobs = parse(b"[a]\nnote = x\nschedule = 0 25 * * *\n").expect("valid");
-        let jobs = jobs.into_iter().map(|job| ("a".to_owned(), ("f".to_owned(), job))).collect();
-        for (sentence, wanted) in [
-            ("job \"a\": schedule: 25 is too much", "f:3: job \"a\": schedule: 25 is too much"),
-            (
-                "job \"a\": job 1 (line 1): note: is long",
-                "f:2: job \"a\": job 1 (line 1): note: is long",
-            ),
-            ("job \"a\": command: is empty", "f:1: job \"a\": command: is empty"),
-            ("job \"b\": note: x", "job \"b\": note: x"),
-            ("the disk is full", "the disk is full"),
-        ] {
-            assert_eq!(with_places(Refusal::new(1, sentence), &jobs).sentence, wanted);
-        }
-    }
 }

@@ -1,33 +1,39 @@
 //! `bellwether backup` and `bellwether restore`: all jobs in one file.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use tempfile::NamedTempFile;
 
-use super::super::client::{ClientAnswer, REFUSED, RequestBody};
-use super::super::{USAGE, quoted};
-use super::report::Report;
+use super::super::client::{ClientAnswer, RequestBody};
+use super::super::quoted;
+use super::api_client::Request;
+use super::report::{Report, confirm_removals};
 use super::rows::{copy, each};
-use super::{Asked, Refusal};
+use super::{Context, Failure, count_of_jobs};
+use crate::api::ApiError;
 
 /// The name of a file for standard input or output.
 const STANDARD: &str = "-";
 
 /// Writes all jobs into a file, or to standard output.
-pub(super) fn backup(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let path = Some(asked.word(0)).filter(|path| !path.is_empty() && *path != STANDARD);
-    let Some(path) = path else {
-        copy(asked, asked.asker.ask("GET", "/v1/backup", None)?)?;
-        return Ok(ExitCode::SUCCESS);
+pub(in crate::cli) fn backup(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let path = Some(cx.line.arg(0)).filter(|path| !path.is_empty() && *path != STANDARD);
+    let shown = path.map_or("standard output".into(), quoted);
+    let refuse = |error: io::Error| Failure::refused(format!("{shown}: {error}"));
+    let place = path.map(Path::new).map(place_of).transpose().map_err(refuse)?;
+    let response = cx.client.open("/v1/backup")?;
+    let count = match place {
+        _ if cx.line.is_dry_run() => write_jobs(response, &mut io::sink()),
+        Some(place) => save(response, &place),
+        None => return copy(cx, response).map(|()| ExitCode::SUCCESS),
     };
-    let refuse = |error: io::Error| Refusal::new(REFUSED, format!("{}: {error}", quoted(path)));
-    let place = place_of(Path::new(path)).map_err(refuse)?;
-    let answer = asked.asker.ask("GET", "/v1/backup", None)?;
-    let jobs = save(answer, &place).map_err(refuse)?;
-    asked.print(format!("{jobs} jobs are in {}; keep it secret\n", quoted(path)).as_bytes())?;
+    let count = count.map_err(refuse)?;
+    let (jobs, are) = (count_of_jobs(count), if count == 1 { "is" } else { "are" });
+    let done = format!("{jobs} {are} in {shown}; keep it secret");
+    cx.report(&done, &format!("write {jobs} to {shown}"))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -50,12 +56,20 @@ fn folder_of(path: &Path) -> &Path {
 }
 
 /// Writes a backup to `place` when it is complete. Returns the number of its jobs.
-fn save(mut answer: ClientAnswer, place: &Path) -> io::Result<usize> {
+fn save(response: ClientAnswer, place: &Path) -> io::Result<usize> {
     // Nobody else can read a temporary file.
     let mut file = NamedTempFile::new_in(folder_of(place))?;
+    let count = write_jobs(response, &mut file)?;
+    file.as_file().sync_all()?;
+    file.persist(place)?;
+    Ok(count)
+}
+
+/// Copies a backup to `file`. Returns the number of its jobs.
+fn write_jobs(mut response: ClientAnswer, file: &mut impl Write) -> io::Result<usize> {
     let (mut buffer, mut lines) = (vec![0; 64 * 1024], 0);
     loop {
-        match answer.read_some(&mut buffer).map_err(io::Error::other)? {
+        match response.read_some(&mut buffer).map_err(io::Error::other)? {
             [] => break,
             piece => {
                 lines += piece.iter().filter(|byte| **byte == b'\n').count();
@@ -63,33 +77,43 @@ fn save(mut answer: ClientAnswer, place: &Path) -> io::Result<usize> {
             }
         }
     }
-    file.as_file().sync_all()?;
-    file.persist(place)?;
     // The first and the last line are about the backup.
     Ok(lines.saturating_sub(2))
 }
 
 /// Stores the jobs of a backup.
-pub(super) fn restore(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let path = asked.word(0);
-    let body = match path {
-        STANDARD => RequestBody::Stream(Box::new(io::stdin())),
-        path => {
-            let opened = File::open(path).and_then(|file| Ok((file.metadata()?, file)));
-            let refuse = |error| Refusal::new(USAGE, format!("{}: {error}", quoted(path)));
-            let (found, file) = opened.map_err(refuse)?;
-            if found.is_file() {
-                RequestBody::Sized(Box::new(file), found.len())
-            } else {
-                RequestBody::Stream(Box::new(file.take(u64::MAX)))
-            }
-        }
+pub(in crate::cli) fn restore(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let path = cx.line.arg(0);
+    let unreadable = |error| Failure::usage(format!("{}: {error}", quoted(path)));
+    let locate = |error: &ApiError| match error.line {
+        Some(line) => Some(format!("{path}:{line}")),
+        None => error.job.as_ref().map(|_| path.to_owned()),
     };
-    let flags = ["dry-run", "replace", "partial"].into_iter().filter(|flag| asked.has(flag));
-    let query = flags.map(|flag| format!("&{flag}")).collect::<String>().replacen('&', "?", 1);
-    let answer = asked.asker.upload(&format!("/v1/restore{query}"), body)?;
-    let mut report = Report::new(asked);
-    each(answer, &mut |job| report.add(job, None))?;
+    let located = |failure: Failure| failure.located(cx.line, &locate);
+    let request =
+        |body| Request::post(&cx.with_options("/v1/restore")).body(body).without_timeout();
+    let mut body = RequestBody::open(path).map_err(unreadable)?;
+    if cx.line.has("replace") && cx.must_confirm() {
+        // What is restored must be what was confirmed, and a pipe can be read only once.
+        let copy = temporary_copy(body).map_err(unreadable)?;
+        confirm_removals(cx, request(from_start(&copy).map_err(unreadable)?)).map_err(located)?;
+        body = from_start(&copy).map_err(unreadable)?;
+    }
+    let mut report = Report::new(cx);
+    each(cx.client.send(request(body)).map_err(located)?, &mut |job| report.add(job, None))?;
     report.finish()?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn temporary_copy(body: RequestBody) -> io::Result<File> {
+    let mut file = tempfile::tempfile()?;
+    if let RequestBody::Sized(mut reader, _) | RequestBody::Stream(mut reader) = body {
+        io::copy(&mut reader, &mut file)?;
+    }
+    Ok(file)
+}
+
+fn from_start(mut file: &File) -> io::Result<RequestBody> {
+    file.rewind()?;
+    RequestBody::of_file(file.try_clone()?)
 }

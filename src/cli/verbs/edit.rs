@@ -3,19 +3,20 @@
 use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, ExitCode};
 
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::super::client::REFUSED;
-use super::super::{USAGE, World};
-use super::apply::in_file;
-use super::asker::{in_path, value_of};
+use super::super::World;
+use super::api_client::{Request, job_path};
+use super::apply::{parse_file, place};
 use super::report::Report;
-use super::{Asked, Refusal};
+use super::{Context, Failure, selection};
 use crate::agent::FileZones;
-use crate::job::{Context, FIELDS, RunOn, file};
+use crate::api::{ApiError, ErrorCode};
+use crate::job::{self, FIELDS, RunOn, file};
+use crate::text::escape_control;
 
 /// The variables that name an editor, and the editor of a user without them.
 const VARIABLES: [&str; 2] = ["VISUAL", "EDITOR"];
@@ -23,48 +24,75 @@ const EDITOR: &str = "vi";
 /// Lets a shell split the words of the variable, such as `code --wait`. `$1` is the file.
 const SCRIPT: &str = "\"$1\"";
 
+pub(in crate::cli) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    selection::to_change(cx)?.iter().try_for_each(|job| edit_job(cx, &job.name))?;
+    Ok(ExitCode::SUCCESS)
+}
+
 /// Opens the job `name` in an editor, and stores what the user has made of it.
-pub(super) fn edit(asked: &Asked<'_>, name: &str) -> Result<(), Refusal> {
-    let path = format!("/v1/jobs/{}", in_path(name));
-    let job = asked.asker.get(&path).map_err(|refusal| asked.asker.or_unknown(name, refusal))?;
-    let before = as_file(asked, &job);
-    let refuse = |error| Refusal::new(REFUSED, format!("there is no file for the editor: {error}"));
+fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
+    let job = cx.client.job(name)?;
+    let before = as_file(cx, &job);
+    let refuse = |error| Failure::refused(format!("there is no file for the editor: {error}"));
     let file = tempfile::Builder::new().prefix(&format!("{name}-")).suffix(".conf").tempfile();
     let mut file = file.map_err(refuse)?;
     file.write_all(before.as_bytes()).map_err(refuse)?;
-    run_editor(asked.asker.world, file.path())?;
+    run_editor(cx.world, file.path())?;
     let after = std::fs::read(file.path()).map_err(refuse)?;
     if after == before.as_bytes() {
-        return asked.print(format!("{name} was not changed\n").as_bytes());
+        return cx.report(&format!("{name} was not changed"), &format!("not change {name}"));
     }
-    let stored = keys(&after, name).and_then(|keys| {
-        let version = job["version"].as_u64().unwrap_or(0);
-        asked.asker.replace(&path, version, keys.to_string().into_bytes()).and_then(value_of)
-    });
-    let stored = stored.map_err(|refusal| kept(file, name, refusal))?;
-    let result = if stored["version"] == job["version"] { "unchanged" } else { "replaced" };
+    let path = escape_control(&file.path().to_string_lossy());
+    let edited = only_job(&path, &after, name).map_err(Failure::usage);
+    let stored = match edited.and_then(|edited| store(cx, &job, &edited, &path)) {
+        Ok(stored) => stored,
+        Err(Failure { code, message, .. }) => {
+            return Err(Failure::new(code, format!("{message}\n{}", keep(file, &path))));
+        }
+    };
+    let changes = changes(&job, &stored);
+    if changes.is_empty() && stored["version"] == job["version"] {
+        return cx.report(&format!("{name} was not changed"), &format!("not change {name}"));
+    }
     let shown = json!({
-        "name": name, "result": result, "next": stored["next"], "warnings": stored["warnings"],
-        "changes": changes(&job, &stored),
+        "name": name, "result": "replaced", "next": stored["next"], "warnings": stored["warnings"],
+        "changes": changes,
     });
-    Report::new(asked).add(&shown, None)
+    Report::new(cx).add(&shown, None)?;
+    if cx.line.is_dry_run() {
+        log::info!("would change {name}; {}", keep(file, &path));
+    }
+    Ok(())
+}
+
+/// Replaces the job `old` by the one from the file at `path`, unless it has changed since.
+fn store(cx: &Context<'_>, old: &Value, new: &file::FileJob, path: &str) -> Result<Value, Failure> {
+    let name = old["name"].as_str().unwrap_or_default();
+    let request = Request::change("PUT", &job_path(name)).json(&new.keys.clone().into());
+    let locate = |error: &ApiError| error.field.as_ref().map(|_| place(path, new, error));
+    match cx.client.value(request.header("If-Match", format!("\"{}\"", old["version"]))) {
+        Err(failure) if failure.is(ErrorCode::VersionMismatch) => Err(Failure::refused(format!(
+            "somebody has changed {name} in the meantime; see: bellwether job show {name}"
+        ))),
+        result => result.map_err(|failure| failure.located(cx.line, &locate)),
+    }
 }
 
 /// The job as a part of a file of jobs.
-pub(super) fn as_file(asked: &Asked<'_>, job: &Value) -> String {
+pub(super) fn as_file(cx: &Context<'_>, job: &Value) -> String {
     let zones = FileZones::system();
-    let context = Context {
+    let context = job::Context {
         zones: &zones,
         default_zone: "UTC",
         default_run_on: RunOn::All,
-        now: asked.now.second(),
+        now: cx.now.second(),
         nodes: 0,
     };
     file::write(job, &context)
 }
 
 /// Runs the editor of the user, and waits for its end.
-fn run_editor(world: &World, file: &Path) -> Result<(), Refusal> {
+fn run_editor(world: &World, file: &Path) -> Result<(), Failure> {
     let given = VARIABLES.iter().find_map(|name| world.variable(name).filter(|v| !v.is_empty()));
     let editor = given.unwrap_or_else(|| EDITOR.to_owned());
     let script: OsString = format!("{editor} {SCRIPT}").into();
@@ -74,44 +102,34 @@ fn run_editor(world: &World, file: &Path) -> Result<(), Refusal> {
         Ok(status) => {
             let sentence =
                 format!("the editor \"{editor}\" failed ({status}); nothing was changed");
-            Err(Refusal::new(REFUSED, sentence))
+            Err(Failure::refused(sentence))
         }
-        Err(error) => Err(Refusal::new(REFUSED, format!("cannot run /bin/sh: {error}"))),
+        Err(error) => Err(Failure::refused(format!("cannot run /bin/sh: {error}"))),
     }
 }
 
 /// The job in the text, which must still be the only one and have its name.
-fn keys(bytes: &[u8], name: &str) -> Result<Value, Refusal> {
-    let wrong = |sentence: String| Refusal::new(USAGE, sentence);
-    let mut jobs = file::parse(bytes).map_err(|all| wrong(in_file(name, all).join("\n")))?;
+fn only_job(path: &str, bytes: &[u8], name: &str) -> Result<file::FileJob, String> {
+    let mut jobs = parse_file(path, bytes)?;
     match (jobs.pop(), jobs.is_empty()) {
         (Some(mut job), true) if job.keys.get("name").is_some_and(|own| own == name) => {
             // The agent may have another default for new jobs than the text, which leaves this out.
             job.keys.entry("run_on").or_insert_with(|| "all".into());
-            Ok(job.keys.into())
+            Ok(job)
         }
-        (Some(_), true) => Err(wrong(format!(
-            "a job keeps its name: write [{name}], or store the text as a new job"
-        ))),
-        _ => Err(wrong(format!("the text must have one job, [{name}]"))),
+        (Some(_), true) => {
+            Err(format!("a job keeps its name: write [{name}], or store the text as a new job"))
+        }
+        _ => Err(format!("the text must have one job, [{name}]")),
     }
 }
 
-/// Keeps the text of the user after an error, and says where.
-fn kept(file: NamedTempFile, name: &str, refusal: Refusal) -> Refusal {
-    let why = if refusal.sentence.contains("which If-Match does not name") {
-        format!("somebody has changed {name} in the meantime; see: bellwether job show {name}")
-    } else {
-        refusal.sentence
-    };
-    let sentence = match file.keep() {
-        Ok((_, path)) => {
-            let path = crate::text::escape_control(&path.to_string_lossy());
-            format!("{why}\nYour text is kept. When it is right: bellwether job apply -f {path}")
-        }
-        Err(error) => format!("{why}\nYour text is lost: {error}"),
-    };
-    Refusal::new(refusal.code, sentence)
+/// Keeps a text that was not stored. Returns a message that says where.
+fn keep(file: NamedTempFile, path: &str) -> String {
+    match file.keep() {
+        Ok(_) => format!("your text is kept; to store it: bellwether job apply -f {path}"),
+        Err(error) => format!("your text is lost: {error}"),
+    }
 }
 
 /// The keys of a definition that differ, with their values. `executor_config` repeats others.

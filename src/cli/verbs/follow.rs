@@ -1,5 +1,7 @@
 //! The verbs that start, follow and end runs: `run`, `output` and `kill`.
 
+use std::collections::{BTreeSet, VecDeque};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::os::fd::AsFd;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
@@ -8,13 +10,14 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::super::client::{ClientAnswer, NO_ANSWER, REFUSED, UNKNOWN};
-use super::asker::{in_path, text, value_of};
+use super::super::client::{ClientAnswer, NO_ANSWER, UNKNOWN};
+use super::api_client::{Request, in_path, items, job_path, text};
 use super::rows::copy;
-use super::{Asked, Refusal};
+use super::{Context, Failure, selection};
 use crate::sys::file::wait_readable;
 use crate::sys::random;
 use crate::sys::signal::{Signal, SignalPipe};
+use crate::text::escape_control;
 
 /// The pause between two questions whether a run has ended.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
@@ -24,6 +27,8 @@ const RETRY_WITHIN: u32 = 50;
 const TRIES: u32 = 25;
 /// Most runs that one start can have: one on each node.
 const RUNS_MAX: usize = 1_100;
+/// Largest `--tail`.
+const TAIL_MAX: u64 = 1_000_000;
 
 /// The exit code when nobody knows how a run has ended, or it never started.
 const NOBODY_KNOWS: u8 = 125;
@@ -36,20 +41,23 @@ fn pause() {
 }
 
 /// Starts a job, and perhaps follows it to its end.
-pub(super) fn run(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
+pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let request = |name: &str| Request::post(&cx.with_options(&(job_path(name) + "/run")));
+    if cx.line.args.len() > 1 {
+        // Not a dry run: a job that cannot start now must not keep those before it from running.
+        selection::to_change(cx)?;
+    }
     let mut code = 0;
-    for name in &asked.line.words {
-        let path = format!("/v1/jobs/{}", in_path(name));
-        let started = start(asked, &format!("{path}/run"));
-        let answer = started.map_err(|refusal| asked.asker.or_unknown(name, refusal))?;
-        let group = answer.group.unwrap_or(0);
-        if !asked.has("follow") {
-            asked.print(
-                format!("{name} runs; follow it: bellwether output {name} -f\n").as_bytes(),
-            )?;
+    for name in &cx.line.args {
+        let started = start(cx, || request(name));
+        let response =
+            started.map_err(|failure| cx.client.or_unknown(name, failure).about(name))?;
+        if !cx.line.has("follow") || cx.line.is_dry_run() {
+            let done = format!("{name} runs; follow it: bellwether output {name} -f");
+            cx.report(&done, &format!("run {name}"))?;
             continue;
         }
-        let last = follow_group(asked, &path, group)?;
+        let last = follow_group(cx, &job_path(name), response.group.unwrap_or(0))?;
         code = if code == 0 { last } else { code };
     }
     Ok(ExitCode::from(code))
@@ -57,30 +65,30 @@ pub(super) fn run(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
 
 /// Requests a run. If nobody knows whether it was started, the same request is sent again, so that
 /// the job runs once.
-fn start(asked: &Asked<'_>, path: &str) -> Result<ClientAnswer, Refusal> {
-    let key = random::u64().map_err(|error| Refusal::new(REFUSED, error.to_string()))?;
+fn start(cx: &Context<'_>, request: impl Fn() -> Request) -> Result<ClientAnswer, Failure> {
+    let key = random::u64().map_err(|error| Failure::refused(error.to_string()))?;
     let mut unknown = None;
     for _ in 0..TRIES {
-        match asked.asker.post_once(path, key) {
-            Err(refusal) if refusal.code == UNKNOWN => unknown = Some(refusal),
+        match cx.client.send(request().header("Idempotency-Key", format!("{key:016x}"))) {
+            Err(failure) if failure.code == UNKNOWN => unknown = Some(failure),
             // The agent that got the first request may be starting again.
-            Err(refusal) if refusal.code == NO_ANSWER && unknown.is_some() => {}
+            Err(failure) if failure.code == NO_ANSWER && unknown.is_some() => {}
             other => return other,
         }
         pause();
     }
-    Err(unknown.unwrap_or_else(|| Refusal::new(UNKNOWN, "the outcome is not known")))
+    Err(unknown.unwrap_or_else(|| Failure::new(UNKNOWN, "the outcome is not known")))
 }
 
 /// Shows the output of all runs that one start has caused, one after the other, and their retries.
 /// Returns the exit code of the first node on which the job did not succeed.
-fn follow_group(asked: &Asked<'_>, path: &str, group: u64) -> Result<u8, Refusal> {
-    let job = asked.asker.get(path)?;
+fn follow_group(cx: &Context<'_>, path: &str, group: u64) -> Result<u8, Failure> {
+    let job = cx.client.get(path)?;
     let detach = Detach::new();
     let mut shown: Vec<String> = Vec::new();
     let mut patience = RETRY_WITHIN;
     loop {
-        let runs = runs_of(asked, path, group)?;
+        let runs = runs_of(cx, path, group)?;
         let new = runs.iter().find(|run| !shown.contains(&text(run, "id")));
         if let Some(run) = new {
             let id = text(run, "id");
@@ -88,7 +96,8 @@ fn follow_group(asked: &Asked<'_>, path: &str, group: u64) -> Result<u8, Refusal
             detach.is_at(&id);
             shown.push(id.clone());
             patience = RETRY_WITHIN;
-            let run = follow_run(asked, path, &id)?;
+            let run = follow_run(cx, path, &id, 0)?;
+            cx.end_line();
             let next = if may_be_retried(&run, &job) { "; it is tried again" } else { "" };
             log::info!("{}{next}", outcome(&run));
             continue;
@@ -206,27 +215,36 @@ impl Detach {
 }
 
 /// The runs that the start with the number `group` has caused.
-fn runs_of(asked: &Asked<'_>, path: &str, group: u64) -> Result<Vec<Value>, Refusal> {
+fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Value>, Failure> {
     let query = format!("{path}/executions?state=all&output_size_limit=0&_end={RUNS_MAX}");
-    let all = asked.asker.get(&query)?;
+    let all = cx.client.get(&query)?;
     let all = all.as_array().into_iter().flatten();
     let mut runs: Vec<Value> = all.filter(|run| run["group"] == group).cloned().collect();
     runs.sort_by_key(|run| run["attempt"].as_u64());
     Ok(runs)
 }
 
-/// Shows the output of a run until it ends, and returns the run.
-fn follow_run(asked: &Asked<'_>, path: &str, id: &str) -> Result<Value, Refusal> {
+/// Shows the output of a run from the byte `offset` until it ends, and returns the run.
+fn follow_run(cx: &Context<'_>, path: &str, id: &str, offset: u64) -> Result<Value, Failure> {
     let run = format!("{path}/executions/{}", in_path(id));
+    let show = || {
+        let request = Request::get(&format!("{run}/output?follow")).without_timeout();
+        copy_from(cx, cx.client.send(request)?, offset)
+    };
+    let needs_outcome = cx.line.command.name == "run" || cx.line.has("exit-code");
+    let mut is_read = true;
     loop {
-        let output = asked.asker.follow(&format!("{run}/output?follow"));
-        match output.and_then(|answer| copy(asked, answer)) {
+        match if is_read { show() } else { Ok(()) } {
             Ok(()) => {}
-            // The reader has gone.
-            Err(refusal) if refusal.code == 0 => return Err(refusal),
-            Err(refusal) => log::warn!("{}; the run goes on", refusal.sentence),
+            // The reader has gone, but the exit code must still be that of the run.
+            Err(failure) if failure.code == 0 && needs_outcome => is_read = false,
+            Err(failure) if failure.code == 0 => return Err(failure),
+            Err(failure) => {
+                cx.end_line();
+                log::warn!("{}; the run goes on", failure.message);
+            }
         }
-        let state = asked.asker.get(&format!("{run}?output_size_limit=0"))?;
+        let state = cx.client.get(&format!("{run}?output_size_limit=0"))?;
         if !is_open(&state) {
             return Ok(state);
         }
@@ -256,13 +274,15 @@ fn outcome(run: &Value) -> String {
 fn exit_code(run: &Value) -> u8 {
     let own = run["exit_code"].as_u64().and_then(|code| u8::try_from(code).ok());
     let signal = run["signal"].as_u64().and_then(|signal| u8::try_from(signal).ok());
+    let errno = run["errno"].as_i64().and_then(|errno| i32::try_from(errno).ok());
+    let error = errno.map(io::Error::from_raw_os_error);
     match run["state"].as_str() {
         Some("succeeded") => 0,
         Some("timed_out") => TIMED_OUT,
         Some("failed" | "killed") => match (own, signal) {
             (Some(0) | None, None) if run["state"] == "killed" => NOBODY_KNOWS,
             // The command could not be started, as a shell says it.
-            (None, None) if text(run, "reason").contains("no such file") => 127,
+            (None, None) if error.is_some_and(|error| error.kind() == ErrorKind::NotFound) => 127,
             (None, None) => 126,
             (Some(code), _) => code,
             (None, Some(signal)) => signal.saturating_add(128),
@@ -272,85 +292,120 @@ fn exit_code(run: &Value) -> u8 {
 }
 
 /// Shows what a run has printed.
-pub(super) fn output(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let (path, id) = run_named(asked, asked.word(0))?;
+pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let tail = cx.line.number("tail", TAIL_MAX).map_err(Failure::usage)?;
+    let (path, id) = run_named(cx, cx.line.arg(0))?;
     let run = format!("{path}/executions/{}", in_path(&id));
-    if asked.has("follow") {
+    let open = || cx.client.open(&format!("{run}/output"));
+    let offset = match tail {
+        Some(lines) => tail_offset(open()?.body, lines).map_err(incomplete)?,
+        None => 0,
+    };
+    if cx.line.has("follow") {
         Detach::new().is_at(&id);
-        let ended = follow_run(asked, &path, &id)?;
-        let code = if asked.has("exit-code") { exit_code(&ended) } else { 0 };
+        let ended = follow_run(cx, &path, &id, offset)?;
+        let code = if cx.line.has("exit-code") { exit_code(&ended) } else { 0 };
         return Ok(ExitCode::from(code));
     }
-    copy(asked, asked.asker.ask("GET", &format!("{run}/output"), None)?)?;
-    let code = if asked.has("exit-code") {
-        exit_code(&asked.asker.get(&format!("{run}?output_size_limit=0"))?)
+    copy_from(cx, open()?, offset)?;
+    let code = if cx.line.has("exit-code") {
+        exit_code(&cx.client.get(&format!("{run}?output_size_limit=0"))?)
     } else {
         0
     };
     Ok(ExitCode::from(code))
 }
 
-/// Ends a run, or all open runs of a job.
-pub(super) fn kill(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    for word in &asked.line.words {
-        let runs: Vec<Value> = if is_run(word) {
-            vec![run_with_id(asked, word)?]
-        } else {
-            let all = asked.asker.get("/v1/busy?output_size_limit=0")?;
-            let all = all.as_array().into_iter().flatten();
-            all.filter(|run| run["job_name"] == **word).cloned().collect()
-        };
-        if runs.is_empty() {
-            let none = format!("{word} has no open run");
-            return Err(asked
-                .asker
-                .job(word)
-                .map_or_else(|refusal| refusal, |_| Refusal::new(REFUSED, none)));
+/// Where the last `lines` lines of `output` begin. Only offsets are kept, as a line can be huge.
+fn tail_offset(output: impl Read, lines: u64) -> io::Result<u64> {
+    let (mut output, mut starts, mut offset) = (BufReader::new(output), VecDeque::new(), 0);
+    while let length @ 1.. = output.skip_until(b'\n')? {
+        if starts.len() as u64 == lines {
+            starts.pop_front();
         }
-        for run in runs {
-            let (job, id) = (text(&run, "job_name"), text(&run, "id"));
-            let action = if asked.has("forget") { "forget" } else { "kill" };
-            let path = format!("/v1/jobs/{}/executions/{}/{action}", in_path(&job), in_path(&id));
-            let state = value_of(asked.asker.ask("POST", &path, None)?)?;
-            asked.print(format!("{id} of {job}: {}\n", text(&state, "state")).as_bytes())?;
-        }
+        starts.push_back(offset);
+        offset += length as u64;
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(starts.front().copied().unwrap_or(0))
 }
 
-/// Whether a word is the id of a run, such as `8123-db1-2`, and not the name of a job.
+fn copy_from(cx: &Context<'_>, mut response: ClientAnswer, offset: u64) -> Result<(), Failure> {
+    io::copy(&mut response.body.by_ref().take(offset), &mut io::sink()).map_err(incomplete)?;
+    copy(cx, response)
+}
+
+fn incomplete(error: io::Error) -> Failure {
+    Failure::new(NO_ANSWER, format!("the output is incomplete: {error}"))
+}
+
+/// Ends runs, or all open runs of jobs.
+pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let action = if cx.line.has("forget") { "forget" } else { "kill" };
+    let busy = cx.client.get("/v1/busy?output_size_limit=0")?;
+    let (mut runs, mut idle) = (Vec::new(), Vec::new());
+    for word in &cx.line.args {
+        let before = runs.len();
+        let is_meant = |run: &&Value| run["job_name"] == **word || run["id"] == **word;
+        runs.extend(items(&busy).filter(is_meant).cloned());
+        if runs.len() == before {
+            match run_with_id(cx, word)? {
+                Some(run) => runs.push(run),
+                None => idle.push(text(&cx.client.job(word)?, "name") + " has no open run"),
+            }
+        }
+    }
+    let mut seen = BTreeSet::new();
+    for run in runs.iter().filter(|run| seen.insert(text(run, "id"))) {
+        let (job, id) = (text(run, "job_name"), text(run, "id"));
+        let request =
+            Request::post(&format!("{}/executions/{}/{action}", job_path(&job), in_path(&id)));
+        let after = cx.client.value(request).map_err(|failure| failure.about(&id))?;
+        let planned = if is_open(run) { action } else { "stop no process for the ended run" };
+        let done = format!("{id} of {job}: {}", text(&after, "state"));
+        cx.report(&done, &format!("{planned} {id} of {job}"))?;
+    }
+    // A run that has just ended by itself is no reason to let the others continue.
+    if idle.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Failure::refused(idle.join("\n"))) }
+}
+
+/// Whether a word has the form of the id of a run, such as `8123-db1-2` or `8123-skip`.
 fn is_run(word: &str) -> bool {
     let mut parts = word.split('-');
     let is_number = |part: Option<&str>| {
         part.is_some_and(|part| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit()))
     };
-    is_number(parts.next()) && is_number(parts.next_back()) && parts.next().is_some()
+    let is_skip = parts.clone().skip(1).eq(["skip"]);
+    is_number(parts.next()) && (is_skip || is_number(parts.next_back()) && parts.next().is_some())
 }
 
-/// The run with this id, whichever job it belongs to.
-fn run_with_id(asked: &Asked<'_>, id: &str) -> Result<Value, Refusal> {
+/// The run with this id, whichever job it belongs to; `None` if `id` stands for a job instead.
+pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Value>, Failure> {
+    if !is_run(id) {
+        return Ok(None);
+    }
     let group = id.split('-').next().and_then(|group| group.parse::<u64>().ok()).unwrap_or(0);
     let before = group.saturating_add(1);
     let query =
         format!("/v1/executions?state=all&output_size_limit=0&before={before}&_end={RUNS_MAX}");
-    let all = asked.asker.get(&query)?;
-    let found = all.as_array().into_iter().flatten().find(|run| run["id"] == id);
-    found
-        .cloned()
-        .ok_or_else(|| Refusal::new(REFUSED, format!("no run {id} is kept; see: bellwether runs")))
+    let all = cx.client.get(&query)?;
+    let found = items(&all).find(|run| run["id"] == id).cloned();
+    if found.is_none() && !cx.client.has_job(id)? {
+        let id = escape_control(id);
+        return Err(Failure::refused(format!("no run {id} is kept; see: bellwether runs")));
+    }
+    Ok(found)
 }
 
 /// The path of the job and the id of the run that a word means: a run, or the newest of a job.
-fn run_named(asked: &Asked<'_>, word: &str) -> Result<(String, String), Refusal> {
-    if is_run(word) {
-        let run = run_with_id(asked, word)?;
-        return Ok((format!("/v1/jobs/{}", in_path(&text(&run, "job_name"))), word.to_owned()));
+fn run_named(cx: &Context<'_>, word: &str) -> Result<(String, String), Failure> {
+    if let Some(run) = run_with_id(cx, word)? {
+        return Ok((job_path(&text(&run, "job_name")), word.to_owned()));
     }
-    let path = asked.asker.job(word)?;
-    let newest = asked.asker.get(&format!("{path}/executions?output_size_limit=0&_end=1"))?;
+    let path = job_path(&cx.client.full_name(word)?);
+    let newest = cx.client.get(&format!("{path}/executions?output_size_limit=0&_end=1"))?;
     match newest.get(0) {
         Some(run) => Ok((path, text(run, "id"))),
-        None => Err(Refusal::new(REFUSED, format!("{word} has not run yet"))),
+        None => Err(Failure::refused(format!("{word} has not run yet"))),
     }
 }
 
@@ -361,20 +416,20 @@ mod tests {
 
     #[test]
     fn the_exit_code_says_what_became_of_a_run() {
-        for (state, code, signal, reason, wanted) in [
-            ("succeeded", json!(0), json!(null), "", 0),
-            ("failed", json!(3), json!(null), "", 3),
-            ("failed", json!(125), json!(null), "", 125),
-            ("failed", json!(null), json!(15), "", 143),
-            ("failed", json!(null), json!(null), "x: no such file or directory", 127),
-            ("failed", json!(null), json!(null), "x: permission denied", 126),
-            ("timed_out", json!(null), json!(9), "", 124),
-            ("killed", json!(null), json!(15), "", 143),
-            ("killed", json!(null), json!(null), "", 125),
-            ("lost", json!(null), json!(null), "", 125),
-            ("skipped", json!(null), json!(null), "", 125),
+        for (state, code, signal, errno, wanted) in [
+            ("succeeded", json!(0), json!(null), None, 0),
+            ("failed", json!(3), json!(null), None, 3),
+            ("failed", json!(125), json!(null), None, 125),
+            ("failed", json!(null), json!(15), None, 143),
+            ("failed", json!(null), json!(null), Some(2), 127),
+            ("failed", json!(null), json!(null), Some(13), 126),
+            ("timed_out", json!(null), json!(9), None, 124),
+            ("killed", json!(null), json!(15), None, 143),
+            ("killed", json!(null), json!(null), None, 125),
+            ("lost", json!(null), json!(null), None, 125),
+            ("skipped", json!(null), json!(null), None, 125),
         ] {
-            let run = json!({"state":state,"exit_code":code,"signal":signal,"reason":reason});
+            let run = json!({"state":state,"exit_code":code,"signal":signal,"errno":errno});
             assert_eq!(exit_code(&run), wanted, "{run}");
         }
     }
@@ -403,6 +458,15 @@ mod tests {
     }
 
     #[test]
+    fn a_tail_begins_at_the_start_of_a_line() {
+        for (output, lines, wanted) in
+            [("", 1, 0), ("a\nb\n", 1, 2), ("a\nb", 1, 2), ("a\n\n\n", 2, 2), ("a\nb\n", 3, 0)]
+        {
+            assert_eq!(tail_offset(output.as_bytes(), lines).unwrap(), wanted, "{output:?}");
+        }
+    }
+
+    #[test]
     fn a_run_is_told_from_a_job() {
         for (word, wanted) in [
             ("8123-db1-2", true),
@@ -410,6 +474,7 @@ mod tests {
             ("backup", false),
             ("2-day-report", false),
             ("7-1", false),
+            ("7-skip", true),
         ] {
             assert_eq!(is_run(word), wanted, "{word}");
         }

@@ -4,15 +4,20 @@ use std::process::ExitCode;
 
 use serde_json::Value;
 
-use super::super::client::REFUSED;
-use super::asker::{in_path, text};
-use super::rows::{Rows, copy, each, names, took};
-use super::{Asked, Refusal};
+use super::api_client::{in_path, job_path, text, value_of};
+use super::follow::run_with_id;
+use super::rows::{Format, Rows, copy, each, names, took};
+use super::{Context, Failure};
+use crate::api::ErrorCode;
+use crate::cli::client::ClientAnswer;
+use crate::cli::{commands, quoted};
 use crate::cron;
 
 /// The keys of a job that the list needs.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
-                          failures_in_a_row,timezone,command";
+                          failures_in_a_row,timezone,command,run_as_user";
+/// For how many failing jobs of a list the cause is shown, which takes a request each.
+const CAUSES_MAX: usize = 50;
 /// Jobs that are due more often come last in the list of what is next. Otherwise, nobody would see
 /// the others.
 const OFTEN: u64 = 24;
@@ -22,75 +27,140 @@ const WORDS_MAX_CHARS: usize = 32;
 const RUNS: &str = "50";
 
 /// Shows the jobs.
-pub(super) fn jobs(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let mut query = String::new();
-    for word in &asked.line.words {
-        query += &match word.split_once('=') {
-            Some((key, value)) => format!("&metadata[{}]={}", in_path(key), in_path(value)),
-            None => format!("&q={}", in_path(word)),
-        };
-    }
-    if asked.has("failing") {
-        query += "&status=failed&disabled=false";
-    }
-    let format = Format::of(asked)?;
-    let fields = match format {
-        Format::Json => String::new(),
-        Format::Name => "&fields=name".to_owned(),
-        Format::Columns | Format::Wide => format!("&fields={JOB_FIELDS}"),
+pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    check_words(cx)?;
+    let filter = |word: &String| match word.split_once('=') {
+        Some((key, value)) => format!("metadata[{}]={}&", in_path(key), in_path(value)),
+        None => format!("q={}&", in_path(word)),
     };
-    let answer = asked.asker.ask(
-        "GET",
-        &format!("/v1/jobs?{}", (query + &fields).trim_start_matches('&')),
-        None,
-    )?;
-    match format {
-        Format::Json => copy(asked, answer)?,
-        Format::Name => names(asked, answer, "name")?,
+    let filters: String = cx.line.args.iter().map(filter).collect();
+    let failing = if cx.line.has("failing") { "status=failed&disabled=false&" } else { "" };
+    let open = |fields: &str| {
+        cx.client.open(format!("/v1/jobs?{filters}{failing}{fields}").trim_end_matches('&'))
+    };
+    match Format::of(cx) {
+        Format::Json => copy(cx, open("")?)?,
+        Format::Name => names(cx, open("fields=name")?, "name")?,
         Format::Columns | Format::Wide => {
-            let is_wide = format == Format::Wide;
-            let more = if is_wide { &["TIMEZONE", "COMMAND"][..] } else { &[] };
-            let head = [&["NAME", "SCHEDULE", "NEXT", "LAST", "RESULT"], more].concat();
-            let empty = if asked.line.words.is_empty() && !asked.has("failing") {
-                "there is no job yet; see: bellwether help add"
-            } else {
-                "there is no such job"
+            let response = match open(&format!("fields={JOB_FIELDS},disabled_reason")) {
+                // An older agent refuses a key that it does not have.
+                Err(failure) if failure.is(ErrorCode::BadQuery) => {
+                    open(&format!("fields={JOB_FIELDS}"))
+                }
+                response => response,
             };
-            let mut rows = Rows::new(asked, &head, empty);
-            let (mut all, mut failing) = (0, 0);
-            each(answer, &mut |job| {
-                all += 1;
-                let has_failed =
-                    matches!(job["status"].as_str(), Some("failed" | "partially_failed"));
-                failing += usize::from(has_failed && job["disabled"] != true);
-                let more = is_wide.then(|| ["timezone", "command"].map(|key| text(job, key)));
-                rows.push(job_row(asked, job).into_iter().chain(more.into_iter().flatten()))
-            })?;
-            rows.finish()?;
-            if asked.is_terminal && all > 1 {
-                asked.print(format!("{all} jobs, {failing} failing\n").as_bytes())?;
-            }
+            job_table(cx, response?)?;
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
+/// Refuses `jobs delete backup`, which would succeed as a search for "delete". On its own, such a
+/// word remains a filter if a job matches it.
+fn check_words(cx: &Context<'_>) -> Result<(), Failure> {
+    let words: Vec<&String> = cx.line.args.iter().filter(|word| !word.contains('=')).collect();
+    let Some((first, others)) = words.split_first() else { return Ok(()) };
+    let as_action = format!("job {first}");
+    let meant = commands()
+        .find(|command| command.is_named(&as_action) || command.guesses.contains(&&*as_action));
+    if let Some(meant) = meant {
+        let message =
+            format!("jobs takes \"{first}\" as a filter; did you mean: bellwether {}", meant.name);
+        let search = format!("/v1/jobs?q={first}&fields=name&_end=1");
+        if !others.is_empty() || cx.client.get(&search)?.get(0).is_none() {
+            return Err(Failure::usage(message));
+        }
+        if meant == cx.line.command {
+            log::warn!("{message}");
+        }
+    }
+    for word in others {
+        log::warn!("{} has no effect: jobs searches for one word only", quoted(word));
+    }
+    Ok(())
+}
+
+fn job_table(cx: &Context<'_>, response: ClientAnswer) -> Result<(), Failure> {
+    let (zone, user, command) =
+        (("TIMEZONE", "timezone"), ("USER", "run_as_user"), ("COMMAND", "command"));
+    let more: &[_] = match Format::of(cx) {
+        Format::Wide if cx.is_terminal => &[zone, user, command],
+        // Programs count columns, so a new one comes last.
+        Format::Wide => &[zone, command, user],
+        _ => &[],
+    };
+    let mut head = vec!["NAME", "SCHEDULE", "NEXT", "LAST", "RESULT"];
+    head.extend(more.iter().map(|(name, _)| name));
+    let empty = if cx.line.args.is_empty() && !cx.line.has("failing") {
+        "there is no job yet; see: bellwether help add"
+    } else {
+        "there is no such job"
+    };
+    let mut rows = Rows::new(cx, &head, empty);
+    let (mut all, mut failing) = (0, 0);
+    each(response, &mut |job| {
+        let is_failing = has_failed(job) && job["disabled"] != true;
+        all += 1;
+        failing += usize::from(is_failing);
+        let mut row = job_row(cx, job);
+        let [.., result] = &mut row;
+        if is_failing && failing <= CAUSES_MAX {
+            result.push_str(&cause(cx, job));
+        }
+        let reason = text(job, "disabled_reason");
+        if !reason.is_empty() {
+            result.extend([if result.is_empty() { "" } else { "; " }, "disabled: ", &reason]);
+        }
+        rows.push(row.into_iter().chain(more.iter().map(|(_, key)| text(job, key))))
+    })?;
+    rows.finish()?;
+    if cx.is_terminal && all > 1 {
+        cx.print(format!("{all} jobs, {failing} failing\n").as_bytes())?;
+    }
+    Ok(())
+}
+
+fn has_failed(job: &Value) -> bool {
+    matches!(job["status"].as_str(), Some("failed" | "partially_failed"))
+}
+
+/// A colon and why the last run of `job` has failed; empty if it has not, or if that is not known.
+pub(super) fn cause(cx: &Context<'_>, job: &Value) -> String {
+    let run = has_failed(job).then(|| last_failure(cx, &text(job, "name"))).flatten();
+    run.map_or(String::new(), |run| format!(": {}", text(&run, "reason")))
+}
+
+/// The newest failed run of a job, with the end of its output. `None` also if the request fails:
+/// a list is still useful without this detail.
+pub(super) fn last_failure(cx: &Context<'_>, job: &str) -> Option<Value> {
+    let query = "state=failed,timed_out,killed,lost&output_size_limit=400&_end=1\
+                 &fields=reason,output";
+    cx.client.get(&format!("{}/executions?{query}", job_path(job))).ok()?.get(0).cloned()
+}
+
+/// `target` with the options, and with the zone in which the agent is to read their times.
+fn with_times(cx: &Context<'_>, target: &str) -> String {
+    let has_time = ["since", "until", "for"].into_iter().any(|option| cx.line.has(option));
+    let zone = has_time.then(|| format!("&timezone={}", in_path(cx.zone().name())));
+    cx.with_options(target) + &zone.unwrap_or_default()
+}
+
 /// A schedule in words for people, if they are short; programs get it as it is.
-fn readable(asked: &Asked<'_>, schedule: String) -> String {
-    let expression = asked.is_terminal.then(|| cron::parse(&schedule).ok()).flatten();
+fn readable(cx: &Context<'_>, schedule: String) -> String {
+    let expression = cx.is_terminal.then(|| cron::parse(&schedule).ok()).flatten();
     let words = expression.as_ref().and_then(cron::in_few_words);
     words.filter(|words| words.chars().count() <= WORDS_MAX_CHARS).unwrap_or(schedule)
 }
 
 /// The name of a job, its schedule, the next run, and when and how the last one ended.
-pub(super) fn job_row(asked: &Asked<'_>, job: &Value) -> [String; 5] {
+pub(super) fn job_row(cx: &Context<'_>, job: &Value) -> [String; 5] {
     let parent = text(job, "parent_job");
     let schedule = if parent.is_empty() {
-        readable(asked, text(job, "schedule"))
+        readable(cx, text(job, "schedule"))
     } else {
         format!("after {parent}")
     };
-    let next = match asked.time(job, "next") {
+    let next = match cx.time(job, "next") {
         next if !next.is_empty() => next,
         _ if job["disabled"] == true => "disabled".into(),
         _ if !parent.is_empty() => schedule.clone(),
@@ -98,7 +168,7 @@ pub(super) fn job_row(asked: &Asked<'_>, job: &Value) -> [String; 5] {
         _ => "never".into(),
     };
     let last = ["last_success", "last_error"].into_iter().max_by_key(|key| job[*key].as_str());
-    let last = last.map_or(String::new(), |key| asked.time(job, key));
+    let last = last.map_or(String::new(), |key| cx.time(job, key));
     let result = match (job["status"].as_str(), job["failures_in_a_row"].as_u64()) {
         (Some("success"), _) => "succeeded".into(),
         (Some("partially_failed"), _) => "failed on some nodes".into(),
@@ -106,33 +176,32 @@ pub(super) fn job_row(asked: &Asked<'_>, job: &Value) -> [String; 5] {
         (Some(status), _) => status.to_owned(),
         (None, _) => String::new(),
     };
-    [text(job, "name"), schedule, next, last, asked.marked(&result)]
+    [text(job, "name"), schedule, next, last, cx.marked(&result)]
 }
 
 /// Shows the runs of a job, or of all jobs.
-pub(super) fn runs(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let count = asked.option("count").unwrap_or(RUNS);
-    let state = asked.option("state").unwrap_or("all");
-    let mut query = format!("output_size_limit=0&state={}&_end={}", in_path(state), in_path(count));
-    if let Some(name) = asked.line.words.first() {
-        query += &format!("&job={}", in_path(&asked.asker.full_name(name)?));
+pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let mut target = with_times(cx, "/v1/executions?output_size_limit=0");
+    if !cx.line.has("state") {
+        target += "&state=all";
     }
-    for key in ["since", "until", "node"] {
-        if let Some(value) = asked.option(key) {
-            query += &format!("&{key}={}", in_path(value));
-        }
+    if !cx.line.has("count") {
+        target += &format!("&_end={RUNS}");
     }
-    let answer = asked.asker.ask("GET", &format!("/v1/executions?{query}"), None);
-    let answer = answer.map_err(|refusal| refusal.about("_end", "--count"))?;
-    let format = Format::of(asked)?;
+    if let Some(name) = cx.line.args.first() {
+        target += &format!("&job={}", in_path(&cx.client.full_name(name)?));
+    }
+    let answer = cx.client.open(&target)?;
+    let format = Format::of(cx);
     match format {
-        Format::Json => copy(asked, answer)?,
-        Format::Name => names(asked, answer, "id")?,
+        Format::Json => copy(cx, answer)?,
+        Format::Name => names(cx, answer, "id")?,
         Format::Columns | Format::Wide => {
             let is_wide = format == Format::Wide;
-            let more = if is_wide { &["TRIGGER"][..] } else { &[] };
+            let more = if is_wide { &["TRIGGER", "EXIT"][..] } else { &[] };
             let head = [&["ID", "JOB", "DUE", "STARTED", "TOOK", "NODE", "RESULT"], more].concat();
-            let mut rows = Rows::new(asked, &head, "there is no such run");
+            let mut rows =
+                Rows::new(cx, &head, "there is no such run").optional(&["NODE", "STARTED"]);
             each(answer, &mut |run| {
                 let state = text(run, "state");
                 let result = match text(run, "reason") {
@@ -142,13 +211,14 @@ pub(super) fn runs(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
                 let row = [
                     text(run, "id"),
                     text(run, "job_name"),
-                    asked.time(run, "scheduled_for"),
-                    asked.start(run),
+                    cx.time(run, "scheduled_for"),
+                    cx.start(run),
                     took(run, "duration_ms"),
                     text(run, "node_name"),
-                    asked.marked(&result),
+                    cx.marked(&result),
                 ];
-                rows.push(row.into_iter().chain(is_wide.then(|| text(run, "trigger"))))
+                let more = is_wide.then(|| ["trigger", "exit_code"].map(|key| text(run, key)));
+                rows.push(row.into_iter().chain(more.into_iter().flatten()))
             })?;
             rows.finish()?;
         }
@@ -157,18 +227,17 @@ pub(super) fn runs(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
 }
 
 /// Shows when the jobs are due next.
-pub(super) fn upcoming(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let until = asked.option("for").unwrap_or("24h");
-    let answer = asked.asker.ask("GET", &format!("/v1/upcoming?until={}", in_path(until)), None);
-    let answer = answer.map_err(|refusal| refusal.about("until", "--for"))?;
-    if Format::of(asked)? == Format::Json {
-        copy(asked, answer)?;
-        return Ok(ExitCode::SUCCESS);
+pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let answer = cx.client.open(&with_times(cx, "/v1/upcoming"))?;
+    match Format::of(cx) {
+        Format::Json => return copy(cx, answer).map(|()| ExitCode::SUCCESS),
+        Format::Name => return names(cx, answer, "job_name").map(|()| ExitCode::SUCCESS),
+        Format::Columns | Format::Wide => {}
     }
-    let mut rows = Rows::new(asked, &["NEXT", "JOB", "TIMES"], "no job is due until then");
+    let mut rows = Rows::new(cx, &["NEXT", "JOB", "TIMES"], "no job is due until then");
     let mut frequent = Vec::new();
     each(answer, &mut |job| {
-        let row = [asked.time(job, "next"), text(job, "job_name"), text(job, "count")];
+        let row = [cx.time(job, "next"), text(job, "job_name"), text(job, "count")];
         if job["count"].as_u64() > Some(OFTEN) {
             frequent.push(row);
         } else {
@@ -182,17 +251,17 @@ pub(super) fn upcoming(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
 }
 
 /// Shows the nodes of the cluster.
-pub(super) fn nodes(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let answer = asked.asker.ask("GET", "/v1/members", None)?;
-    let format = Format::of(asked)?;
+pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let answer = cx.client.open("/v1/members")?;
+    let format = Format::of(cx);
     match format {
-        Format::Json => copy(asked, answer)?,
-        Format::Name => names(asked, answer, "Name")?,
+        Format::Json => copy(cx, answer)?,
+        Format::Name => names(cx, answer, "Name")?,
         Format::Columns | Format::Wide => {
             let is_wide = format == Format::Wide;
             let more = if is_wide { &["VERSION", "TAGS"][..] } else { &[] };
             let head = [&["NAME", "ROLE", "STATUS", "ADDRESS"], more].concat();
-            let mut rows = Rows::new(asked, &head, "there is no node");
+            let mut rows = Rows::new(cx, &head, "there is no node");
             each(answer, &mut |node| {
                 let address = match text(node, "Addr") {
                     address if address.is_empty() => address,
@@ -217,58 +286,35 @@ pub(super) fn nodes(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
 }
 
 /// Says why a job did or did not run.
-pub(super) fn why(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let name = asked.word(0);
-    let time = asked.line.words[1..].join(" ");
-    let query = if time.is_empty() { time } else { format!("?at={}", in_path(&time)) };
-    let ask = |job: &str| asked.asker.ask("GET", &format!("{job}/why{query}"), None);
+pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let (subject, time) = (cx.line.arg(0), cx.line.args[1..].join(" "));
+    let (name, at) = match run_with_id(cx, subject)? {
+        Some(_) if !time.is_empty() => return Err(Failure::usage("TIME cannot be used with RUN")),
+        Some(run) => (text(&run, "job_name"), subject.to_owned()),
+        None => (subject.to_owned(), time),
+    };
+    let query = if at.is_empty() { at } else { format!("?at={}", in_path(&at)) };
+    let open = |job: &str| cx.client.open(&format!("{}/why{query}", job_path(job)));
     // A deleted job is known only under its whole name.
-    let answer =
-        ask(&format!("/v1/jobs/{}", in_path(name))).or_else(|refusal| match refusal.code {
-            REFUSED if refusal.sentence.contains("there is no job") => {
-                asked.asker.job(name).and_then(|job| ask(&job))
-            }
-            _ => Err(refusal),
-        })?;
-    if Format::of(asked)? == Format::Json {
-        copy(asked, answer)?;
+    let answer = match open(&name) {
+        Err(failure) if failure.is(ErrorCode::NotFound) => open(&cx.client.full_name(&name)?)?,
+        response => response?,
+    };
+    if Format::of(cx) == Format::Json {
+        copy(cx, answer)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let reply = super::asker::value_of(answer)?;
-    let mut lines = format!("{}: {}\n", text(&reply, "job_name"), text(&reply, "text"));
+    let reply = value_of(answer)?;
+    let mut lines = cx.wrap(format!("{}: {}", text(&reply, "job_name"), text(&reply, "text")));
     for (label, key) in [("Hint", "advice"), ("Schedule", "schedule"), ("Next run", "next")] {
-        let value = if key == "next" { asked.time(&reply, key) } else { text(&reply, key) };
+        let value = if key == "next" { cx.time(&reply, key) } else { text(&reply, key) };
         if !value.is_empty() {
-            lines += &format!("  {label}: {value}\n");
+            lines += &cx.wrap(format!("  {label}: {value}"));
         }
     }
     for run in reply["executions"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         lines += &format!("  Output: bellwether output {run}\n");
     }
-    asked.print(lines.as_bytes())?;
+    cx.print(lines.as_bytes())?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// How a list is printed.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
-    Columns,
-    Wide,
-    /// The answer of the API, byte for byte.
-    Json,
-    Name,
-}
-
-impl Format {
-    pub(super) fn of(asked: &Asked<'_>) -> Result<Self, Refusal> {
-        match asked.option("output") {
-            None => Ok(Self::Columns),
-            Some("wide") => Ok(Self::Wide),
-            Some("json") => Ok(Self::Json),
-            Some("name") => Ok(Self::Name),
-            Some(_) => {
-                Err(Refusal::new(super::super::USAGE, "--output must be wide, json or name"))
-            }
-        }
-    }
 }

@@ -2,7 +2,7 @@
 //! the same. Both appear only on a terminal.
 
 use super::super::World;
-use super::Asked;
+use super::Context;
 
 const RED: &str = "31";
 const GREEN: &str = "32";
@@ -26,7 +26,7 @@ pub(super) fn wants_colours(world: &World) -> bool {
     !is_set && world.variable("TERM").is_some_and(|terminal| terminal != "dumb")
 }
 
-impl Asked<'_> {
+impl Context<'_> {
     /// `text`, which begins with a state, with the mark of this state if a person reads it.
     pub(super) fn marked(&self, text: &str) -> String {
         if !self.is_terminal || text.is_empty() {

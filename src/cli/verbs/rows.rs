@@ -6,8 +6,8 @@ use serde::de::{Deserializer as _, SeqAccess, Visitor};
 use serde_json::Value;
 
 use super::super::client::{ClientAnswer, NO_ANSWER};
-use super::asker::text;
-use super::{Asked, Refusal};
+use super::api_client::text;
+use super::{Context, Failure};
 use crate::cron::{civil, duration};
 use crate::sys::terminal_columns;
 use crate::time::Wall;
@@ -19,13 +19,41 @@ const SAMPLE: usize = 200;
 const LINES_BYTES: usize = 32 * 1024;
 /// The columns of a terminal that does not say how many it has.
 const WIDTH: usize = 80;
+/// The width of the last column for which optional columns give way: a state and an exit status.
+const RESULT_WIDTH: usize = 35;
+/// What a line begins with that continues the one before it.
+const INDENT: &str = "    ";
+
+/// How a list is printed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    Columns,
+    Wide,
+    /// The answer of the API, byte for byte.
+    Json,
+    Name,
+}
+
+impl Format {
+    pub(super) fn of(cx: &Context<'_>) -> Self {
+        match cx.line.option("output") {
+            Some("wide") => Self::Wide,
+            Some("json") => Self::Json,
+            Some("name") => Self::Name,
+            _ => Self::Columns,
+        }
+    }
+}
 
 /// A table whose first rows are kept until the widths of its columns are known.
 pub(super) struct Rows<'a, 'b> {
-    asked: &'a Asked<'b>,
+    cx: &'a Context<'b>,
     head: Vec<&'static str>,
     first: Vec<Vec<String>>,
+    /// The width of each column; 0 if it is left out.
     widths: Option<Vec<usize>>,
+    /// The columns that a narrow terminal does without, the least important first.
+    optional: &'static [&'static str],
     /// The column with the states of runs.
     result: Option<usize>,
     /// What a person reads in the place of an empty table.
@@ -40,47 +68,52 @@ pub(super) struct Lines(String);
 
 impl Lines {
     /// Adds a line, which must have its end.
-    pub(super) fn push(&mut self, asked: &Asked<'_>, line: &str) -> Result<(), Refusal> {
+    pub(super) fn push(&mut self, cx: &Context<'_>, line: &str) -> Result<(), Failure> {
         self.0.push_str(line);
-        if self.0.len() < LINES_BYTES { Ok(()) } else { self.finish(asked) }
+        if self.0.len() < LINES_BYTES { Ok(()) } else { self.finish(cx) }
     }
 
     /// Prints what is left.
-    pub(super) fn finish(&mut self, asked: &Asked<'_>) -> Result<(), Refusal> {
-        asked.print(std::mem::take(&mut self.0).as_bytes())
+    pub(super) fn finish(&mut self, cx: &Context<'_>) -> Result<(), Failure> {
+        cx.print(std::mem::take(&mut self.0).as_bytes())
     }
 }
 
 /// Prints the texts under `key` of all objects in a list, a line each.
-pub(super) fn names(asked: &Asked<'_>, answer: ClientAnswer, key: &str) -> Result<(), Refusal> {
+pub(super) fn names(cx: &Context<'_>, answer: ClientAnswer, key: &str) -> Result<(), Failure> {
     let mut lines = Lines::default();
-    each(answer, &mut |object| lines.push(asked, &(text(object, key) + "\n")))?;
-    lines.finish(asked)
+    each(answer, &mut |object| lines.push(cx, &(text(object, key) + "\n")))?;
+    lines.finish(cx)
 }
 
 impl<'a, 'b> Rows<'a, 'b> {
-    pub(super) fn new(asked: &'a Asked<'b>, head: &[&'static str], empty: &'static str) -> Self {
+    pub(super) fn new(cx: &'a Context<'b>, head: &[&'static str], empty: &'static str) -> Self {
         let result = head.iter().position(|name| *name == "RESULT");
-        let head = if asked.has("no-header") { Vec::new() } else { head.to_vec() };
+        let head = head.to_vec();
         Self {
-            asked,
+            cx,
             head,
             first: Vec::new(),
             widths: None,
+            optional: &[],
             result,
             empty,
             lines: Lines::default(),
         }
     }
 
+    pub(super) fn optional(self, optional: &'static [&'static str]) -> Self {
+        Self { optional, ..self }
+    }
+
     /// Adds a row. An empty text is shown as `-`.
-    pub(super) fn push(&mut self, row: impl IntoIterator<Item = String>) -> Result<(), Refusal> {
+    pub(super) fn push(&mut self, row: impl IntoIterator<Item = String>) -> Result<(), Failure> {
         let or_dash = |text: String| if text.is_empty() { "-".to_owned() } else { text };
         let row: Vec<String> = row.into_iter().map(or_dash).collect();
         match &self.widths {
             Some(widths) => {
                 let line = self.line(&row, widths);
-                self.lines.push(self.asked, &line)
+                self.lines.push(self.cx, &line)
             }
             None => {
                 self.first.push(row);
@@ -90,19 +123,19 @@ impl<'a, 'b> Rows<'a, 'b> {
     }
 
     /// Prints what is left. A table without rows has no head.
-    pub(super) fn finish(mut self) -> Result<(), Refusal> {
-        self.lines.finish(self.asked)?;
+    pub(super) fn finish(mut self) -> Result<(), Failure> {
+        self.lines.finish(self.cx)?;
         match (&self.widths, self.first.is_empty()) {
             (None, false) => return self.begin(),
-            (None, true) if self.asked.is_terminal => log::info!("{}", self.empty),
+            (None, true) if self.cx.is_terminal => log::info!("{}", self.empty),
             _ => {}
         }
         Ok(())
     }
 
-    fn begin(&mut self) -> Result<(), Refusal> {
+    fn begin(&mut self) -> Result<(), Failure> {
         let mut rows = std::mem::take(&mut self.first);
-        if !self.head.is_empty() {
+        if !self.cx.line.has("no-header") {
             rows.insert(0, self.head.iter().map(|name| (*name).to_owned()).collect());
         }
         let mut widths = vec![0; rows.first().map_or(0, Vec::len)];
@@ -111,34 +144,64 @@ impl<'a, 'b> Rows<'a, 'b> {
                 *width = text.chars().count().max(*width);
             }
         }
+        for name in self.optional {
+            let (last, others) = widths.split_last().unwrap_or((&0, &[]));
+            let needed = offset_after(others) + RESULT_WIDTH.min(*last);
+            let column = self.head.iter().position(|known| known == name);
+            if let Some(column) = column.filter(|_| needed > self.cx.columns()) {
+                widths[column] = 0;
+            }
+        }
         let text: String = rows.iter().map(|row| self.line(row, &widths)).collect();
         self.widths = Some(widths);
-        self.asked.print(text.as_bytes())
+        self.cx.print(text.as_bytes())
     }
 
-    /// One line. On a terminal, it is not longer than a line there.
+    /// One row. If a terminal is too narrow for a result, its cause follows on lines of its own.
     fn line(&self, row: &[String], widths: &[usize]) -> String {
         let mut line = String::new();
-        for (text, width) in row.iter().zip(widths) {
-            line.push_str(&format!("{text:width$}  "));
+        for (text, width) in row.iter().zip(widths).filter(|(_, width)| **width > 0) {
+            line.push_str(text);
+            line.extend(std::iter::repeat_n(' ', width.saturating_sub(text.chars().count()) + 2));
         }
-        let line = self.asked.cut(line.trim_end().to_owned());
-        match self.result {
-            Some(column) => {
-                let at = widths[..column].iter().map(|width| width + 2).sum();
-                self.asked.painted(line, at) + "\n"
-            }
-            None => line + "\n",
-        }
+        line.truncate(line.trim_end().len());
+        let Some(column) = self.result else { return self.cx.cut(line) + "\n" };
+        let is_long = line.chars().count() > self.cx.columns();
+        let cause = row[column].trim_end().split_once(": ").filter(|_| is_long);
+        let below = cause.map_or(String::new(), |(_, cause)| {
+            line.truncate(line.len() - cause.len() - 1);
+            self.cx.wrap(format!("{INDENT}{cause}"))
+        });
+        self.cx.painted(self.cx.cut(line), offset_after(&widths[..column])) + "\n" + &below
     }
+}
+
+/// Where the column after those of these `widths` begins.
+fn offset_after(widths: &[usize]) -> usize {
+    widths.iter().filter(|width| **width > 0).map(|width| width + 2).sum()
+}
+
+/// `line` broken at spaces into lines of at most `columns` characters, as far as its words allow.
+fn wrap(line: &str, columns: usize) -> String {
+    let (mut lines, mut width) = (String::new(), 0);
+    for word in line.split_inclusive(' ') {
+        if width > INDENT.len() && width + word.trim_end().chars().count() > columns {
+            lines.truncate(lines.trim_end().len());
+            lines.extend(["\n", INDENT]);
+            width = INDENT.len();
+        }
+        lines.push_str(word);
+        width += word.chars().count();
+    }
+    lines + "\n"
 }
 
 /// Calls `take` with each value of a list, as soon as it has arrived.
 pub(super) fn each(
     answer: ClientAnswer,
-    take: &mut dyn FnMut(&Value) -> Result<(), Refusal>,
-) -> Result<(), Refusal> {
-    struct Each<'a>(&'a mut dyn FnMut(&Value) -> Result<(), Refusal>, &'a mut Option<Refusal>);
+    take: &mut dyn FnMut(&Value) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    struct Each<'a>(&'a mut dyn FnMut(&Value) -> Result<(), Failure>, &'a mut Option<Failure>);
 
     impl<'de> Visitor<'de> for Each<'_> {
         type Value = ();
@@ -149,8 +212,8 @@ pub(super) fn each(
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
             while let Some(value) = items.next_element::<Value>()? {
-                if let Err(refusal) = (self.0)(&value) {
-                    *self.1 = Some(refusal);
+                if let Err(failure) = (self.0)(&value) {
+                    *self.1 = Some(failure);
                     return Err(serde::de::Error::custom("it is not needed any more"));
                 }
             }
@@ -158,37 +221,46 @@ pub(super) fn each(
         }
     }
 
-    let mut refusal = None;
+    let mut failure = None;
     let body = std::io::BufReader::new(answer.body);
     let read =
-        serde_json::Deserializer::from_reader(body).deserialize_seq(Each(take, &mut refusal));
-    match (refusal, read) {
-        (Some(refusal), _) => Err(refusal),
+        serde_json::Deserializer::from_reader(body).deserialize_seq(Each(take, &mut failure));
+    match (failure, read) {
+        (Some(failure), _) => Err(failure),
         (None, Ok(())) => Ok(()),
         (None, Err(error)) => {
-            Err(Refusal::new(NO_ANSWER, format!("the answer is not complete: {error}")))
+            Err(Failure::new(NO_ANSWER, format!("the answer is not complete: {error}")))
         }
     }
 }
 
 /// Copies the body of an answer to the output, as it arrives.
-pub(super) fn copy(asked: &Asked<'_>, mut answer: ClientAnswer) -> Result<(), Refusal> {
+pub(super) fn copy(cx: &Context<'_>, mut answer: ClientAnswer) -> Result<(), Failure> {
     let mut buffer = vec![0; 64 * 1024];
     loop {
         let read = answer.read_some(&mut buffer);
-        match read.map_err(|sentence| Refusal::new(NO_ANSWER, sentence))? {
+        match read.map_err(|sentence| Failure::new(NO_ANSWER, sentence))? {
             [] => return Ok(()),
-            piece => asked.print(piece)?,
+            piece => cx.print(piece)?,
         }
     }
 }
 
-impl Asked<'_> {
+impl Context<'_> {
+    /// Most characters in a line. There is no limit in a pipe, or with `-o wide`.
+    fn columns(&self) -> usize {
+        let is_limited = self.is_terminal && Format::of(self) != Format::Wide;
+        if is_limited { terminal_columns().unwrap_or(WIDTH) } else { usize::MAX }
+    }
+
+    /// `line` with a newline, and on a terminal broken to its width.
+    pub(super) fn wrap(&self, line: String) -> String {
+        wrap(&line, self.columns())
+    }
+
     /// `line`, on a terminal not longer than a line there.
     pub(super) fn cut(&self, mut line: String) -> String {
-        let columns = || terminal_columns().unwrap_or(WIDTH);
-        let end = self.is_terminal.then(|| line.char_indices().nth(columns())).flatten();
-        if let Some((end, _)) = end {
+        if let Some((end, _)) = line.char_indices().nth(self.columns()) {
             let start = line[..end].char_indices().next_back().map_or(0, |(at, _)| at);
             line.truncate(start);
             line.push('…');
@@ -218,13 +290,16 @@ impl Asked<'_> {
         }
     }
 
-    /// The time under `key`: on a terminal how far away it is, such as `in 4m` or `9h ago`,
-    /// elsewhere as it is.
+    /// The time under `key`: on a terminal how far away it is, such as `in 4m` or `9h ago`, or with
+    /// `-o wide` the local time; elsewhere as it is.
     pub(super) fn time(&self, value: &Value, key: &str) -> String {
         let Some(text) = value[key].as_str().filter(|text| !text.starts_with("0001-")) else {
             return String::new();
         };
         match civil::parse_rfc3339(text).filter(|_| self.is_terminal) {
+            Some(at) if Format::of(self) == Format::Wide => {
+                civil::format_in(at.second(), self.zone())
+            }
             Some(at) => distance(at, self.now),
             None => text.to_owned(),
         }

@@ -7,10 +7,10 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::super::client::REFUSED;
-use super::asker::{in_path, text, value_of};
-use super::lists::Format;
-use super::rows::{copy, length};
-use super::{Asked, Refusal};
+use super::api_client::{Request, items, strings, text, value_of};
+use super::lists::last_failure;
+use super::rows::{Format, copy, length};
+use super::{Context, Failure};
 use crate::text::escape_control;
 
 /// How long the agent may say nothing: less than a health check may take.
@@ -21,8 +21,8 @@ const RUNS_SHOWN: usize = 3;
 /// Most characters of the last line of an output.
 const LINE_MAX: usize = 60;
 
-/// What the reasons of `/ready` mean.
-const REASONS: [(&str, &str); 9] = [
+/// What the codes of `/ready` mean that come without a message.
+const REASONS: [(&str, &str); 11] = [
     ("starting", "it is still reading its journal"),
     ("no_leader", "the cluster has no leader"),
     ("not_registered", "the leader does not know it yet"),
@@ -32,57 +32,71 @@ const REASONS: [(&str, &str); 9] = [
     ("overdue", "jobs are more than five seconds late"),
     ("disk_full", "the disk of the data directory is full"),
     ("leaving", "the agent is stopping"),
+    ("clock_set_back", "the clock was set back; jobs at fixed times wait until it has caught up"),
+    ("anonymous", "callers without a token have a role; see the setting anonymous"),
 ];
 
-/// Shows the state of the jobs and the cluster. The exit code is 1 if the node is not ready.
-pub(super) fn status(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    asked.asker.patience.set(PATIENCE);
-    let ready = value_of(asked.asker.send("GET", "/ready", None)?)?;
+/// Shows the state of the jobs and the cluster. The exit code is 1 if the node is not ready, or
+/// could not load one of its files.
+pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    cx.client.timeout.set(PATIENCE);
+    let ready = value_of(cx.client.exchange(Request::get("/ready"))?)?;
     let is_ready = ready["ready"] == true;
-    let code = if is_ready { ExitCode::SUCCESS } else { ExitCode::from(REFUSED) };
-    if is_ready && asked.has("quiet") {
+    let is_healthy =
+        is_ready && !strings(&ready["warnings"]).any(|code| code.ends_with("_invalid"));
+    let code = if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(REFUSED) };
+    if is_healthy && cx.line.has("quiet") {
         return Ok(code);
     }
-    if Format::of(asked)? == Format::Json {
-        copy(asked, asked.asker.ask("GET", "/v1/summary", None)?)?;
+    if Format::of(cx) == Format::Json {
+        copy(cx, cx.client.open("/v1/summary")?)?;
         return Ok(code);
     }
     if !is_ready {
-        asked.print(readiness(&ready).as_bytes())?;
+        let reasons = problems(&ready, "reasons").join("; ");
+        cx.print(cx.wrap(format!("This node is not ready: {reasons}")).as_bytes())?;
     }
-    if asked.has("quiet") {
+    for warning in problems(&ready, "warnings") {
+        cx.print(cx.wrap(format!("Warning: {warning}")).as_bytes())?;
+    }
+    if cx.line.has("quiet") {
         return Ok(code);
     }
     for part in [needs, running, next, cluster] {
-        match part(asked) {
-            Ok(text) => asked.print(text.as_bytes())?,
+        match part(cx) {
+            Ok(text) => cx.print(text.as_bytes())?,
             // The rest would fail for the same reason.
-            Err(refusal) if refusal.code == REFUSED || !is_ready => {
-                log::warn!("{}", refusal.sentence);
+            Err(failure) if failure.code == REFUSED || !is_ready => {
+                log::warn!("{}", failure.message);
                 break;
             }
-            Err(refusal) => return Err(refusal),
+            Err(failure) => return Err(failure),
         }
     }
     Ok(code)
 }
 
-/// Why the node is not ready.
-fn readiness(ready: &Value) -> String {
-    let codes = ready["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let reasons = codes.map(|code| {
-        let known = REASONS.iter().find(|row| row.0 == code);
-        known.map_or_else(|| escape_control(code), |row| row.1.to_owned())
-    });
-    format!("This node is not ready: {}\n", reasons.collect::<Vec<_>>().join("; "))
+/// The messages for the codes under `key` in the response of `/ready`. A pause has its own line.
+fn problems(ready: &Value, key: &str) -> Vec<String> {
+    let mut messages = Vec::new();
+    for code in strings(&ready[key]).filter(|code| code != "paused") {
+        let before = messages.len();
+        let sent = items(&ready["problems"]).filter(|problem| problem["code"] == code);
+        messages.extend(sent.map(|problem| text(problem, "message")));
+        if messages.len() == before {
+            let known = REASONS.iter().find(|(known, _)| *known == code);
+            messages.push(known.map_or(code, |(_, message)| (*message).to_owned()));
+        }
+    }
+    messages
 }
 
 /// The jobs that need someone, and why.
-fn needs(asked: &Asked<'_>) -> Result<String, Refusal> {
+fn needs(cx: &Context<'_>) -> Result<String, Failure> {
     let mut names = Vec::new();
     // Clauses that begin with a state, the worst first.
     let mut jobs = BTreeMap::<String, Vec<String>>::new();
-    let list = asked.asker.get("/v1/attention")?;
+    let list = cx.client.get("/v1/attention")?;
     for job in items(&list) {
         let name = text(job, "job_name");
         let needs = jobs.entry(name.clone()).or_default();
@@ -92,22 +106,21 @@ fn needs(asked: &Asked<'_>) -> Result<String, Refusal> {
                 Some(count) => format!(" {count} times"),
                 None => " again and again".into(),
             };
-            let since = asked.since(job, "failing_since");
+            let since = cx.since(job, "failing_since");
             // Only the jobs that are shown are asked about.
-            let why =
-                if names.len() < JOBS_SHOWN { last_words(asked, &name)? } else { String::new() };
+            let why = if names.len() < JOBS_SHOWN { last_words(cx, &name) } else { String::new() };
             needs.push(format!("failed{times} {since}{why}"));
         }
         if !job["long_since"].is_null() {
-            let since = asked.since(job, "long_since");
+            let since = cx.since(job, "long_since");
             needs.push(format!("running longer than usual {since}"));
         }
         if !job["late_since"].is_null() && needs.is_empty() {
-            needs.push(format!("late {}", asked.since(job, "late_since")));
+            needs.push(format!("late {}", cx.since(job, "late_since")));
         }
         names.push(name);
     }
-    for (name, about) in unaccounted(asked)? {
+    for (name, about) in unaccounted(cx)? {
         let needs = jobs.entry(name.clone()).or_insert_with(|| {
             names.push(name);
             Vec::new()
@@ -125,9 +138,8 @@ fn needs(asked: &Asked<'_>) -> Result<String, Refusal> {
     };
     for name in names.iter().take(JOBS_SHOWN) {
         let about = jobs.get(name).map_or(String::new(), |needs| needs.join("; "));
-        let line = asked.cut(format!("  {name:width$}  {}", asked.marked(&about)));
-        lines += &asked.painted(line, width + 4);
-        lines.push('\n');
+        let line = cx.wrap(format!("  {name:width$}  {}", cx.marked(&about)));
+        lines += &cx.painted(line, width + 4);
     }
     if let Some(more) = names.len().checked_sub(JOBS_SHOWN).filter(|more| *more > 0) {
         lines += &format!("  and {more} more\n");
@@ -136,10 +148,10 @@ fn needs(asked: &Asked<'_>) -> Result<String, Refusal> {
 }
 
 /// The runs of the last 24 hours that were missed or lost, by job, in one clause each.
-fn unaccounted(asked: &Asked<'_>) -> Result<Vec<(String, String)>, Refusal> {
+fn unaccounted(cx: &Context<'_>) -> Result<Vec<(String, String)>, Failure> {
     let query = "state=missed,lost&since=24h&output_size_limit=0\
                  &fields=job_name,state,scheduled_for,reason,skipped_count";
-    let list = asked.asker.get(&format!("/v1/executions?{query}"))?;
+    let list = cx.client.get(&format!("/v1/executions?{query}"))?;
     let mut jobs = BTreeMap::<(String, String), (u64, &Value)>::new();
     for run in items(&list) {
         let count = run["skipped_count"].as_u64().unwrap_or(1);
@@ -147,42 +159,40 @@ fn unaccounted(asked: &Asked<'_>) -> Result<Vec<(String, String)>, Refusal> {
         jobs.entry(key).or_insert((0, run)).0 += count;
     }
     let clause = |((name, state), (count, newest)): ((String, String), (u64, &Value))| {
-        let due = asked.time(newest, "scheduled_for");
+        let due = cx.time(newest, "scheduled_for");
         let times = if count == 1 { String::new() } else { format!(" {count} times, last") };
-        let due = if asked.is_terminal { due } else { format!("at {due}") };
+        let due = if cx.is_terminal { due } else { format!("at {due}") };
         (name, format!("{state}{times} {due}: {}", text(newest, "reason")))
     };
     Ok(jobs.into_iter().map(clause).collect())
 }
 
 /// Why the last run of a job has failed, and the last line that it has printed.
-fn last_words(asked: &Asked<'_>, job: &str) -> Result<String, Refusal> {
-    let query = "state=failed,timed_out,killed,lost&output_size_limit=400&_end=1\
-                 &fields=reason,output";
-    let runs = asked.asker.get(&format!("/v1/jobs/{}/executions?{query}", in_path(job)))?;
-    let Some(run) = runs.get(0) else { return Ok(String::new()) };
-    let reason = text(run, "reason");
-    let output = run["output"].as_str().unwrap_or_default();
-    let line = output.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    let line: String = escape_control(line.trim()).chars().take(LINE_MAX).collect();
-    Ok(if line.is_empty() || line == reason {
-        format!(": {reason}")
-    } else {
-        format!(": {reason}: \"{line}\"")
-    })
+fn last_words(cx: &Context<'_>, job: &str) -> String {
+    let Some(run) = last_failure(cx, job) else { return String::new() };
+    let reason = text(&run, "reason");
+    let mut lines = run["output"].as_str().unwrap_or_default().lines().map(str::trim);
+    let line = escape_control(lines.rfind(|line| !line.is_empty()).unwrap_or_default());
+    if reason.contains(&line) {
+        return format!(": {reason}");
+    }
+    match line.char_indices().nth(LINE_MAX) {
+        Some((end, _)) => format!(": {reason}: \"{}…\"", &line[..end]),
+        None => format!(": {reason}: \"{line}\""),
+    }
 }
 
 /// The open runs, with the time that each usually takes.
-fn running(asked: &Asked<'_>) -> Result<String, Refusal> {
+fn running(cx: &Context<'_>) -> Result<String, Failure> {
     // An agent of an older version would refuse `fields` with a key that it does not know.
     let path = format!("/v1/busy?_end={RUNS_SHOWN}&output_size_limit=0");
-    let answer = asked.asker.ask("GET", &path, None)?;
+    let answer = cx.client.open(&path)?;
     let count = answer.total.unwrap_or(0);
     let mut runs = Vec::new();
     for run in items(&value_of(answer)?) {
         let (job, state) = (text(run, "job_name"), text(run, "state"));
         let state = if state == "running" { String::new() } else { format!(" ({state})") };
-        let (node, since) = (text(run, "node_name"), asked.since(run, "started_at"));
+        let (node, since) = (text(run, "node_name"), cx.since(run, "started_at"));
         runs.push(format!("{job} on {node} {since}{state}{}", usual(run)));
     }
     let more = match count.saturating_sub(RUNS_SHOWN as u64) {
@@ -194,7 +204,7 @@ fn running(asked: &Asked<'_>) -> Result<String, Refusal> {
     } else {
         format!("Running: {}{more}", runs.join(", "))
     };
-    Ok(asked.cut(line) + "\n")
+    Ok(cx.cut(line) + "\n")
 }
 
 /// How long the job of a run usually takes, if enough of its runs have succeeded.
@@ -207,29 +217,29 @@ fn usual(run: &Value) -> String {
 }
 
 /// The next due time, or why there is none.
-fn next(asked: &Asked<'_>) -> Result<String, Refusal> {
-    let pause = asked.asker.get("/v1/pause")?;
+fn next(cx: &Context<'_>) -> Result<String, Failure> {
+    let pause = cx.client.get("/v1/pause")?;
     if pause["paused"] == true {
-        let (since, note) = (asked.since(&pause, "since"), text(&pause, "note"));
+        let (since, note) = (cx.since(&pause, "since"), text(&pause, "note"));
         let note = if note.is_empty() { note } else { format!(": {note}") };
         let line = format!("Next:    nothing; the schedules have been paused {since}{note}");
-        return Ok(asked.cut(line) + "\n         To go on: bellwether unpause\n");
+        return Ok(cx.cut(line) + "\n         To go on: bellwether unpause\n");
     }
-    let answer = asked.asker.ask("GET", "/v1/upcoming?_end=1", None)?;
+    let answer = cx.client.open("/v1/upcoming?_end=1")?;
     let count = answer.total.unwrap_or(0);
     let jobs = value_of(answer)?;
     let Some(job) = jobs.get(0) else {
         return Ok("Next:    nothing in the next 24 hours\n".into());
     };
     let more = if count == 1 { "1 job".into() } else { format!("{count} jobs") };
-    let (name, at) = (text(job, "job_name"), asked.time(job, "next"));
-    let at = if asked.is_terminal { at } else { format!("at {at}") };
-    Ok(asked.cut(format!("Next:    {name} {at}; {more} in the next 24 hours")) + "\n")
+    let (name, at) = (text(job, "job_name"), cx.time(job, "next"));
+    let at = if cx.is_terminal { at } else { format!("at {at}") };
+    Ok(cx.cut(format!("Next:    {name} {at}; {more} in the next 24 hours")) + "\n")
 }
 
 /// The servers and workers, and which of them do not answer.
-fn cluster(asked: &Asked<'_>) -> Result<String, Refusal> {
-    let members = asked.asker.get("/v1/members")?;
+fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
+    let members = cx.client.get("/v1/members")?;
     let with = |key: &'static str, value: &'static str| {
         items(&members).filter(move |node| node[key] == value)
     };
@@ -259,9 +269,5 @@ fn cluster(asked: &Asked<'_>) -> Result<String, Refusal> {
         [name] => format!("; {name} does not answer"),
         names => format!("; {} do not answer", names.join(", ")),
     };
-    Ok(asked.cut(format!("Cluster: {servers}, {leader}{workers}{silent}")) + "\n")
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
+    Ok(cx.cut(format!("Cluster: {servers}, {leader}{workers}{silent}")) + "\n")
 }

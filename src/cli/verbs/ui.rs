@@ -14,10 +14,10 @@ use std::thread;
 use std::time::Duration;
 
 use super::super::World;
-use super::super::client::{Client, ClientAnswer, REFUSED, RequestBody};
+use super::super::client::{Client, ClientAnswer, RequestBody};
 use super::super::keygen::new_token;
-use super::asker::in_path;
-use super::{Asked, Refusal};
+use super::api_client::in_path;
+use super::{Context, Failure};
 use crate::api::{ANSWER_FIELDS, HostRule, Role, SENT_FIELDS, TokenCheck};
 use crate::api::{check_origin, dashboard_page, read_tokens, token_line};
 use crate::http::{Body, Connection, ListenerSettings, Request, Response};
@@ -47,17 +47,17 @@ struct Gate<'a> {
 }
 
 /// Prints the address of the dashboard, and serves it until the program is ended.
-pub(super) fn ui(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let refuse = |why: String| Refusal::new(REFUSED, why);
-    let (address, world) = (asked.asker.address, asked.asker.world);
+pub(in crate::cli) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let refuse = |why: String| Failure::refused(why);
+    let (address, world) = (cx.line.option("addr"), cx.world);
     // Without an agent, this verb ends as the others do.
-    asked.asker.connect()?;
+    Client::connect(address, world)?;
     let cannot_listen = |error: io::Error| refuse(format!("cannot listen on 127.0.0.1: {error}"));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(cannot_listen)?;
     let port = listener.local_addr().map_err(cannot_listen)?.port();
     let secret = new_token().map_err(refuse)?;
-    let gate = Gate::new((address, world), &secret).map_err(refuse)?;
-    asked.print(format!("http://127.0.0.1:{port}/ui/#t={secret}\n").as_bytes())?;
+    let gate = Gate::new(address, world, &secret).map_err(refuse)?;
+    cx.print(format!("http://127.0.0.1:{port}/ui/#t={secret}\n").as_bytes())?;
     log::info!("open this address in a browser on this host; Ctrl-C ends it");
     thread::scope(|scope| {
         // A client that has gone before it was accepted is an error here.
@@ -81,7 +81,7 @@ pub(super) fn ui(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
 
 impl<'a> Gate<'a> {
     /// Lets only those in who know `secret`.
-    fn new((address, world): (Option<&'a str>, &'a World), secret: &str) -> Result<Self, String> {
+    fn new(address: Option<&'a str>, world: &'a World, secret: &str) -> Result<Self, String> {
         let mut tokens = TokenCheck::default();
         let line = token_line("ui", Role::Admin, secret)?;
         tokens.accept_only(read_tokens(&line).map_err(|error| error.to_string())?);

@@ -4,58 +4,53 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
-use super::super::USAGE;
-use super::asker::{text, value_of};
-use super::lists::Format;
-use super::rows::{Rows, copy};
-use super::{Asked, Refusal};
+use super::api_client::{Request, strings, text, value_of};
+use super::rows::{Format, Rows, copy};
+use super::{Context, Failure};
 
-/// Shows or changes the voters.
-pub(super) fn voters(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let nodes = asked.line.words.get(1..).unwrap_or_default();
-    let wrong = |sentence: &str| Err(Refusal::new(USAGE, sentence));
-    let (path, body) = match (asked.word(0), nodes) {
-        ("", _) => return list(asked),
-        ("add", []) => return wrong("name a server: bellwether voters add NODE"),
-        ("remove", []) => return wrong("name a voter: bellwether voters remove NODE"),
-        ("add", nodes) => ("/v1/voters", json!({ "add": nodes })),
-        ("remove", nodes) => ("/v1/voters", json!({ "remove": nodes })),
-        ("replace", [old, new]) => ("/v1/voters/replace", json!({ "old": old, "new": new })),
-        ("replace", _) => {
-            return wrong("name two servers: bellwether voters replace OLD NEW");
-        }
-        ("transfer", []) => ("/v1/voters/transfer", json!({})),
-        ("transfer", [to]) => ("/v1/voters/transfer", json!({ "to": to })),
-        _ => return wrong("leadership goes to one voter: bellwether voters transfer NODE"),
-    };
-    let answer = asked.asker.ask("POST", path, Some(body.to_string().into_bytes()))?;
-    let reply = value_of(answer)?;
-    let line = match reply.get("wanted") {
-        None => format!("{} leads now\n", text(&reply, "Name")),
-        Some(_) => {
-            warn(&reply);
-            let wanted = words(&reply, "wanted").join(", ");
-            let is_done = reply["under_way"] != true;
-            let end = if is_done { "" } else { "; this takes a moment, see: bellwether voters" };
-            format!("The voters are {wanted}{end}\n")
-        }
-    };
-    asked.print(line.as_bytes())?;
+pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    change(cx, "/v1/voters", &json!({ "add": cx.line.args }))
+}
+
+pub(in crate::cli) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    change(cx, "/v1/voters", &json!({ "remove": cx.line.args }))
+}
+
+pub(in crate::cli) fn replace(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    change(cx, "/v1/voters/replace", &json!({ "old": cx.line.arg(0), "new": cx.line.arg(1) }))
+}
+
+pub(in crate::cli) fn transfer(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let to = cx.line.args.first();
+    let body = to.map_or(json!({}), |to| json!({ "to": to }));
+    let leader = text(&cx.client.value(Request::post("/v1/voters/transfer").json(&body))?, "Name");
+    let planned = if to.is_some() { &leader } else { "another voter" };
+    cx.report(&format!("{leader} leads now"), &format!("let {planned} lead"))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn change(cx: &Context<'_>, path: &str, body: &Value) -> Result<ExitCode, Failure> {
+    let voters = cx.client.value(Request::post(path).json(body))?;
+    warn(&voters);
+    let wanted = words(&voters, "wanted").join(", ");
+    let is_done = voters["under_way"] != true;
+    let end = if is_done { "" } else { "; this takes a moment, see: bellwether voters" };
+    cx.report(&format!("The voters are {wanted}{end}"), &format!("let {wanted} vote"))?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// Lists the voters, and the servers that will vote.
-fn list(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
-    let answer = asked.asker.ask("GET", "/v1/voters", None)?;
-    let format = Format::of(asked)?;
+pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let answer = cx.client.open("/v1/voters")?;
+    let format = Format::of(cx);
     if format == Format::Json {
-        copy(asked, answer)?;
+        copy(cx, answer)?;
         return Ok(ExitCode::SUCCESS);
     }
     let reply = value_of(answer)?;
     let wanted = words(&reply, "wanted");
     let of = |key: &str| reply[key].as_array().into_iter().flatten();
-    let mut rows = Rows::new(asked, &["NAME", "VOTES", "ROLE", "STATUS"], "nobody votes");
+    let mut rows = Rows::new(cx, &["NAME", "VOTES", "ROLE", "STATUS"], "nobody votes");
     let mut nodes: Vec<(&Value, bool)> = of("voters").map(|node| (node, true)).collect();
     nodes.extend(of("learners").map(|node| (node, false)));
     nodes.sort_by_key(|(node, _)| node["Name"].as_str());
@@ -65,7 +60,7 @@ fn list(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
             name => name,
         };
         if format == Format::Name {
-            asked.print(format!("{name}\n").as_bytes())?;
+            cx.print(format!("{name}\n").as_bytes())?;
             continue;
         }
         let votes = match (votes, wanted.contains(&name)) {
@@ -75,8 +70,8 @@ fn list(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
         };
         rows.push([name, votes.into(), text(node, "role"), text(node, "statusText")])?;
     }
-    rows.finish()?;
     if format != Format::Name {
+        rows.finish()?;
         warn(&reply);
         match reply["tolerates"].as_u64() {
             Some(0) | None => log::info!("if one of them fails, nothing is started"),
@@ -88,8 +83,7 @@ fn list(asked: &Asked<'_>) -> Result<ExitCode, Refusal> {
 }
 
 fn words(reply: &Value, key: &str) -> Vec<String> {
-    let all = reply[key].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let mut all: Vec<String> = all.map(crate::text::escape_control).collect();
+    let mut all: Vec<String> = strings(&reply[key]).collect();
     all.sort_unstable();
     all
 }

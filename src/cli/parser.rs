@@ -1,0 +1,344 @@
+//! Finds the command that a command line names, and checks the rest against its description.
+//!
+//! Options may stand anywhere after the first word, also before the action of a family. `--` ends
+//! them. Long options are never abbreviated, so that a new option cannot change an old script.
+
+use super::command::{Command, CommandLine, FORMATS, HELP, Kind, Opt};
+use super::table::{self, Row};
+use super::{UsageError, commands, quoted};
+use crate::text::{escape_control, nearest};
+
+/// What the words of a command line name.
+pub(super) enum Named {
+    /// A command, and the words that are not a part of its name.
+    Command(&'static Row, Vec<String>),
+    /// A family, such as `job`, without an action.
+    Family { name: &'static str, wants_help: bool },
+}
+
+enum Token<'a> {
+    /// An option and its value.
+    Option(&'static Opt, String),
+    /// An argument and its index among the words.
+    Arg(usize, &'a str),
+    /// An option that is not known, with its dashes.
+    Unknown(String),
+    /// A known option that is written wrongly: the message.
+    Malformed(String),
+}
+
+/// Finds the command whose name begins with `first`.
+///
+/// # Errors
+/// When there is none. The message names the commands that may be meant.
+pub(super) fn find(first: &str, rest: &[String]) -> Result<Named, UsageError> {
+    let is_related = |command: &&Command| {
+        let mut names = command.aliases.iter().chain([&command.name]);
+        names.any(|name| name.split(' ').next() == Some(first))
+    };
+    // The family's own actions come first: in `job -f x apply`, -f is not that of `job run`.
+    let related = actions(first).chain(commands().filter(is_related));
+    let options = related.flat_map(Command::options).collect();
+    let tokens = Lexer::split(rest, options);
+    let action = tokens.iter().find_map(|token| match token {
+        Token::Arg(index, word) => Some((*index, *word)),
+        _ => None,
+    });
+    let named = action.and_then(|(at, word)| Some((at, table::find(&format!("{first} {word}"))?)));
+    if let Some((at, row)) = named {
+        return Ok(Named::Command(row, [&rest[..at], &rest[at + 1..]].concat()));
+    }
+    let family = actions(first).next().map(Command::family);
+    match (table::find(first), family, action) {
+        (_, Some(family), Some((_, word))) => {
+            // The word may be the value of a misspelt option.
+            let message = match tokens.first() {
+                Some(Token::Unknown(option)) => not_an_option(option, family),
+                _ => unknown_action(family, word),
+            };
+            Err(UsageError::of(Some(family), message))
+        }
+        (Some(row), ..) => Ok(Named::Command(row, rest.to_vec())),
+        (None, Some(name), None) => {
+            Ok(Named::Family { name, wants_help: tokens.iter().any(is_help) })
+        }
+        (None, None, _) => Err(UsageError::of(None, unknown_command(first))),
+    }
+}
+
+/// Parses the words after the name of `command`. Returns `None` if they ask for its help.
+///
+/// # Errors
+/// A message about the first word that does not fit, or about what is missing.
+pub(super) fn parse(
+    command: &'static Command,
+    words: &[String],
+) -> Result<Option<CommandLine>, String> {
+    let tokens = Lexer::split(words, command.options().chain(command.ignored).collect());
+    if let Some(at) = tokens.iter().position(is_help) {
+        // `add x @daily df -h` must not exit with 0 without adding the job.
+        let args = tokens[..at].iter().filter(|token| matches!(token, Token::Arg(..))).count();
+        if command.args.iter().take(args).any(|arg| arg.kind == Kind::Program) {
+            return Err(ambiguous_program(command));
+        }
+        return Ok(None);
+    }
+    let mut line =
+        CommandLine { command, options: Vec::new(), args: Vec::new(), warnings: Vec::new() };
+    let mut previous = 0;
+    for token in tokens {
+        match token {
+            Token::Option(option, value) => add_option(&mut line, option, value)?,
+            Token::Arg(index, word) => {
+                add_arg(&mut line, word, index == previous + 1)?;
+                previous = index;
+            }
+            Token::Unknown(option) => return Err(unknown_option(command, &option)),
+            Token::Malformed(message) => return Err(message),
+        }
+    }
+    if line.args.len() < command.args.iter().filter(|arg| arg.is_required).count() {
+        return Err(format!("{} needs{}", command.name, command.synopsis()));
+    }
+    for (Opt { name, requires, excludes, .. }, _) in &line.options {
+        if let Some(other) = requires.filter(|other| !line.has(other)) {
+            return Err(format!("--{name} can only be used with --{other}"));
+        }
+        if let Some(other) = excludes.filter(|other| line.has(other)) {
+            return Err(format!("--{name} cannot be used with --{other}"));
+        }
+    }
+    Ok(Some(line))
+}
+
+/// The commands of a family that have an action word.
+pub(super) fn actions(family: &str) -> impl Iterator<Item = &'static Command> {
+    commands().filter(move |command| command.family() == family && command.action().is_some())
+}
+
+/// The action words of a family, separated by commas.
+pub(super) fn action_list(family: &str) -> String {
+    actions(family).filter_map(Command::action).collect::<Vec<_>>().join(", ")
+}
+
+fn is_help(token: &Token<'_>) -> bool {
+    matches!(token, Token::Option(option, _) if **option == HELP)
+}
+
+fn add_option(line: &mut CommandLine, option: &'static Opt, value: String) -> Result<(), String> {
+    let (name, command) = (option.name, line.command.name);
+    let is_other_format = matches!(option.kind, Kind::Format(own) if !own.contains(&&*value));
+    if !line.command.options().any(|own| own == option) {
+        line.warnings.push(format!("--{name} has no effect on {command}"));
+    } else if is_other_format && FORMATS.contains(&&*value) {
+        line.warnings.push(format!("--{name} {value} has no effect on {command}"));
+    } else if line.has(name) && !option.repeats {
+        return Err(format!("--{name}: is given more than once"));
+    } else {
+        check_value(option.kind, &value).map_err(|why| format!("--{name}: {why}"))?;
+        line.options.push((option, value));
+    }
+    Ok(())
+}
+
+/// Adds an argument. `is_adjacent` is whether it directly follows the previous one.
+fn add_arg(line: &mut CommandLine, word: &str, is_adjacent: bool) -> Result<(), String> {
+    let args = line.command.args;
+    let arg = match (args.get(line.args.len()), args.last()) {
+        (Some(arg), _) => arg,
+        // In `rsync --timeout 5 a b`, the option is not meant for this program.
+        (None, Some(last)) if last.kind == Kind::Program && !is_adjacent => {
+            return Err(ambiguous_program(line.command));
+        }
+        (None, Some(last)) if last.repeats => last,
+        (None, _) => return Err(unexpected_arg(line.command, word)),
+    };
+    check_value(arg.kind, word).map_err(|why| format!("{}: {why}", arg.name))?;
+    line.args.push(word.to_owned());
+    Ok(())
+}
+
+fn check_value(kind: Kind, value: &str) -> Result<(), String> {
+    match kind {
+        Kind::Name | Kind::Job if value.is_empty() => Err("must not be empty".into()),
+        Kind::Choice(words) | Kind::Format(words) if !words.contains(&value) => Err(match words {
+            [only] => format!("{} is not {only}", quoted(value)),
+            _ => format!("{} is none of {}", quoted(value), words.join(", ")),
+        }),
+        _ => Ok(()),
+    }
+}
+
+/// Splits words into options and arguments. Unlike getopts, it continues after an error: the action
+/// of a family and a request for help must be found in a wrong line, too.
+struct Lexer<'a> {
+    words: std::iter::Enumerate<std::slice::Iter<'a, String>>,
+    options: Vec<&'static Opt>,
+}
+
+impl<'a> Lexer<'a> {
+    fn split(words: &'a [String], options: Vec<&'static Opt>) -> Vec<Token<'a>> {
+        let mut lexer = Self { words: words.iter().enumerate(), options };
+        let mut tokens = Vec::new();
+        while let Some((index, word)) = lexer.words.next() {
+            match (word.strip_prefix("--"), word.strip_prefix('-')) {
+                (Some(""), _) => break,
+                (Some(long), _) => tokens.push(lexer.long(long)),
+                (None, None | Some("")) => tokens.push(Token::Arg(index, word)),
+                (None, Some(letters)) => lexer.short(letters, &mut tokens),
+            }
+        }
+        tokens.extend(lexer.words.map(|(index, word)| Token::Arg(index, word)));
+        tokens
+    }
+
+    fn named(&self, name: &str) -> Option<&'static Opt> {
+        self.options.iter().copied().find(|option| option.is_named(name))
+    }
+
+    /// Reads `NAME` or `NAME=VALUE`. `--env.A b`, as in a file of jobs, is `--env A=b`.
+    fn long(&mut self, text: &str) -> Token<'a> {
+        let (name, value) = text.split_once('=').map_or((text, None), |(n, v)| (n, Some(v)));
+        let (key, part) = name.split_once('.').map_or((name, None), |(k, p)| (k, Some(p)));
+        let known = self.named(key).filter(|option| part.is_none() || option.kind == Kind::Part);
+        let Some(option) = known else { return Token::Unknown(format!("--{name}")) };
+        match (self.with_value(option, value), part) {
+            (Token::Option(_, value), Some(part)) => {
+                Token::Option(option, format!("{part}={value}"))
+            }
+            (token, _) => token,
+        }
+    }
+
+    /// Reads one-letter options. The rest of the word is the value of the first that takes one.
+    fn short(&mut self, letters: &str, tokens: &mut Vec<Token<'a>>) {
+        // `-dry-run` must not be read as `-d ry-run`.
+        if self.named(letters).is_some_and(|option| *option != HELP) {
+            return tokens.push(Token::Unknown(format!("-{letters}")));
+        }
+        let mut rest = letters.chars();
+        while let Some(letter) = rest.next() {
+            let known = self.options.iter().copied().find(|option| option.short == Some(letter));
+            let Some(option) = known else {
+                return tokens.push(Token::Unknown(format!("-{letters}")));
+            };
+            if option.value.is_some() {
+                let attached = Some(rest.as_str()).filter(|value| !value.is_empty());
+                return tokens.push(self.with_value(option, attached));
+            }
+            tokens.push(Token::Option(option, String::new()));
+        }
+    }
+
+    fn with_value(&mut self, option: &'static Opt, attached: Option<&str>) -> Token<'a> {
+        let name = option.name;
+        let placeholder = match (option.value, attached) {
+            (None, None) => return Token::Option(option, String::new()),
+            (None, Some(_)) => return Token::Malformed(format!("--{name}: takes no value")),
+            (Some(_), Some(value)) => return Token::Option(option, value.to_owned()),
+            (Some(placeholder), None) => placeholder,
+        };
+        // With an empty variable, `--reason $WHY --dry-run` must not become a real change.
+        let is_option = |long: &str| long.is_empty() || self.named(long).is_some();
+        match self.words.clone().next() {
+            Some((_, value)) if !value.strip_prefix("--").is_some_and(is_option) => {
+                self.words.next();
+                Token::Option(option, value.clone())
+            }
+            _ => Token::Malformed(format!("--{name}: has no value; write --{name} {placeholder}")),
+        }
+    }
+}
+
+fn ambiguous_program(command: &Command) -> String {
+    format!(
+        "it is not clear which words belong to COMMAND; write {}{}, and quote an argument that has \
+         spaces",
+        command.name,
+        command.synopsis()
+    )
+}
+
+fn not_an_option(option: &str, command: &str) -> String {
+    format!("{} is not an option of {command}", quoted(option))
+}
+
+fn unknown_option(command: &Command, option: &str) -> String {
+    let name = option.trim_start_matches('-');
+    let names = command.options().flat_map(|option| option.alias.into_iter().chain([option.name]));
+    let near = names.clone().find(|known| *known == name).or_else(|| nearest(name, names));
+    let program = command.args.last().filter(|arg| arg.kind == Kind::Program);
+    let hint = match (near, program) {
+        (Some(near), _) => format!("; did you mean --{near}?"),
+        (None, Some(arg)) => format!("; if it is a part of {}, write -- before that", arg.name),
+        (None, None) => String::new(),
+    };
+    not_an_option(option, command.name) + &hint
+}
+
+fn unexpected_arg(command: &Command, word: &str) -> String {
+    let singular = command.name.strip_suffix('s');
+    let action = singular.and_then(|family| table::find(&format!("{family} {word}")));
+    let hint = match (action, command.for_one_job) {
+        (Some(row), _) => did_you_mean(&[row.command.name]),
+        (None, Some(other)) => {
+            format!("; for one job: bellwether {other} {}", escape_control(word))
+        }
+        (None, None) if command.args.iter().any(|arg| arg.kind == Kind::Schedule) => {
+            "; a schedule needs quotes".into()
+        }
+        (None, None) => String::new(),
+    };
+    format!("unexpected argument {}{hint}", quoted(word))
+}
+
+fn unknown_action(family: &str, word: &str) -> String {
+    match meant(&format!("{family} {word}")).as_slice() {
+        [] => format!(
+            "{} is not an action of {family}, which has: {}",
+            quoted(word),
+            action_list(family)
+        ),
+        names => format!("{} is not an action of {family}{}", quoted(word), did_you_mean(names)),
+    }
+}
+
+fn unknown_command(word: &str) -> String {
+    let shown = quoted(word);
+    if word.starts_with('-') {
+        return format!("{shown} is not an option here; options follow the command");
+    }
+    let hint = match word {
+        "leave" => "; to let a node leave: bellwether api POST /v1/leave".into(),
+        _ => did_you_mean(&meant(word)),
+    };
+    format!("{shown} is not a command{hint}")
+}
+
+/// The commands that an unknown name may stand for: those that list it as a guess or have it as
+/// their action, or else one that is a typing error away.
+fn meant(name: &str) -> Vec<&'static str> {
+    let is_meant =
+        |command: &&Command| command.guesses.contains(&name) || command.action() == Some(name);
+    let guessed: Vec<_> = commands().filter(is_meant).map(|command| command.name).collect();
+    if !guessed.is_empty() {
+        return guessed;
+    }
+    let names = commands().flat_map(|command| [command.name, command.family()]);
+    let by_alias = || {
+        let is_near = |command: &&Command| {
+            let others = command.aliases.iter().copied().chain(command.action());
+            nearest(name, others).is_some()
+        };
+        commands().find(is_near).map(|command| command.name)
+    };
+    nearest(name, names).or_else(by_alias).into_iter().collect()
+}
+
+fn did_you_mean(names: &[&str]) -> String {
+    match names {
+        [] => String::new(),
+        [only] => format!("; did you mean {only}?"),
+        [others @ .., last] => format!("; did you mean {} or {last}?", others.join(", ")),
+    }
+}

@@ -1,0 +1,286 @@
+//! The rows of the commands about the cluster, its data, and the program itself.
+
+use super::{NO_HEADER, OUTPUT, OUTPUT_NARROW, Row, YES, changes, reads, serves};
+use crate::cli::command::{Arg, Kind, Opt};
+use crate::cli::journal::{self, JournalCommand};
+use crate::cli::verbs::{api, backup, cluster, lists, voters};
+use crate::cli::{self, Invocation, keygen, reset};
+
+const NODE: Arg = Arg::new("NODE", Kind::Name);
+const FILE: Arg = Arg::new("FILE", Kind::File);
+const DIR: &[Arg] = &[Arg::new("DIR", Kind::Directory)];
+
+pub(super) const CLUSTER: &[Row] = &[
+    reads("nodes", "list the nodes of the cluster")
+        .takes(&[OUTPUT, NO_HEADER])
+        .aliases(&["members", "node list", "node ls"])
+        .guesses(&["cluster", "node show", "node status"])
+        .help(
+            "Lists the nodes of the cluster, and whether they respond:
+  bellwether nodes",
+        )
+        .remote(lists::nodes),
+    changes("node drain", "keep new runs from a node")
+        .args(&[NODE])
+        .guesses(&["cordon", "node cordon", "node disable"])
+        .help(
+            "Starts no new runs on a node. Its open runs continue:
+  bellwether node drain db1",
+        )
+        .remote(cluster::drain),
+    changes("node undrain", "allow new runs on a node again")
+        .args(&[NODE])
+        .guesses(&["uncordon", "node uncordon", "node enable"])
+        .help(
+            "Allows new runs on a drained node again:
+  bellwether node undrain db1",
+        )
+        .remote(cluster::undrain),
+    changes("node remove", "remove a node that is gone for good")
+        .args(&[NODE])
+        .guesses(&["node rm", "node delete"])
+        .help(
+            "Removes a node from the cluster. It must be unreachable, and must not be a voter:
+  bellwether node remove web1",
+        )
+        .remote(cluster::remove),
+    reads("voters", "list the servers that elect the leader")
+        .takes(&[OUTPUT_NARROW, NO_HEADER])
+        .aliases(&["voters list", "voters ls"])
+        .guesses(&["raft", "leader"])
+        .help(
+            "Lists the voters, and says how many of them may fail:
+  bellwether voters",
+        )
+        .remote(voters::list),
+    changes("voters add", "let servers vote")
+        .args(&[NODE.repeated()])
+        .help(
+            "Makes servers voters as soon as they have the journal:
+  bellwether voters add n4",
+        )
+        .remote(voters::add),
+    changes("voters remove", "take the vote from servers")
+        .args(&[NODE.repeated()])
+        .guesses(&["voters rm", "voters delete"])
+        .help(
+            "Takes the vote from servers, which remain nodes of the cluster:
+  bellwether voters remove n2",
+        )
+        .remote(voters::remove),
+    changes("voters replace", "replace a voter by another server")
+        .args(&[Arg::new("OLD", Kind::Name), Arg::new("NEW", Kind::Name)])
+        .help(
+            "Lets the server NEW vote instead of OLD:
+  bellwether voters replace n2 n4",
+        )
+        .remote(voters::replace),
+    changes("voters transfer", "let another voter lead")
+        .args(&[NODE.optional()])
+        .help(
+            "Transfers the leadership to NODE, or to any other voter:
+  bellwether voters transfer n3",
+        )
+        .remote(voters::transfer),
+];
+
+pub(super) const DATA: &[Row] = &[
+    changes("backup", "write all jobs into a file")
+        .args(&[FILE.optional()])
+        .help(
+            "Writes the definitions and counts of all jobs into FILE, or to standard output. Only
+you can read FILE. If the backup fails, FILE stays as it was:
+  bellwether backup jobs.backup",
+        )
+        .remote(backup::backup),
+    changes("restore", "store the jobs of a backup")
+        .args(&[FILE])
+        .takes(&[
+            Opt::flag("replace").sent().help("Also deletes the jobs that the file does not have."),
+            Opt::flag("partial")
+                .sent()
+                .excludes("replace")
+                .help("Leaves out invalid jobs, instead of refusing all."),
+            YES,
+        ])
+        .help(
+            "Stores all jobs of a backup or none, and says what has changed. Jobs of the same name
+are replaced, and keep their history:
+  bellwether restore jobs.backup --dry-run
+  bellwether restore jobs.backup
+
+At a terminal, --replace asks before it deletes a job.",
+        )
+        .remote(backup::restore),
+    reads("journal verify", "check a data directory")
+        .args(DIR)
+        .guesses(&["fsck", "journal check"])
+        .help(
+            "Checks every byte of every file in the data directory DIR, also while an agent uses
+it. Prints one JSON object per file on standard output, and the result on standard error.
+
+The exit code is 0 if the directory is sound, else 1. An incomplete last group, which a crash can
+leave behind, does not count as damage.",
+        )
+        .local(|line| Ok(Invocation::Journal(JournalCommand::Verify(line.arg(0).into())))),
+    reads("journal dump", "print the records of a data directory")
+        .args(DIR)
+        .takes(&[
+            Opt::value("from", "INDEX").help("Begins with this record. Default: 1"),
+            Opt::value("count", "N").help("Prints at most N records."),
+            Opt::flag("runs").help("Prints the runs log instead of the journal."),
+            Opt::flag("secrets").help("Also prints the values of env."),
+        ])
+        .help(
+            "Prints each record in the data directory DIR as a JSON object, also while an agent
+uses it. The output of a run is cut to its last 4 KiB.",
+        )
+        .local(|line| journal::parse_dump(line).map(Invocation::Journal)),
+    reads("journal stats", "print the size of a data directory")
+        .args(DIR)
+        .help(
+            "Prints one JSON object with the identity of the node in the data directory DIR, and
+the number and size of its data, also while an agent uses it.",
+        )
+        .local(|line| Ok(Invocation::Journal(JournalCommand::Stats(line.arg(0).into())))),
+    changes("journal recover", "save what is left of a damaged data directory")
+        .args(DIR)
+        .takes(&[Opt::flag("accept-loss").help(
+            "Recovers the directory. Without this or --dry-run, the command only shows what would \
+             be lost, and exits with 2.",
+        )])
+        .guesses(&["repair", "journal repair"])
+        .help(
+            "Saves everything before the first damage in the data directory DIR, as a new cluster.
+No agent may be running there. Open runs end as lost, and jobs that were due after the last saved
+record do not run. The damaged files are moved into the directory damaged-TIME; no file is
+deleted.",
+        )
+        .local(|line| Ok(Invocation::Journal(journal::parse_recover(line)))),
+    changes("reset", "set the data of a stopped agent aside")
+        .args(DIR)
+        .takes(&[
+            Opt::flag("yes").short('y').help(
+                "Moves the data. Without this or --dry-run, the command only shows what it would \
+                 move, and exits with 2.",
+            ),
+            Opt::flag("rejoin").excludes("genesis").help(
+                "For a server whose data is damaged or lost. Start the agent with join \
+                 afterwards. It returns to its cluster as a new node and receives all jobs.",
+            ),
+            Opt::flag("genesis").help(
+                "Moves only the agreement of new servers to create a cluster, and needs no --yes. \
+                 If one of them failed for good before the cluster began, run this on each of the \
+                 others.",
+            ),
+        ])
+        .help(
+            "Moves the jobs, their history and the identity of the agent in DIR into the directory
+reset-TIME in DIR, so that the next start there begins afresh. The agent must be stopped. Processes
+of running jobs continue, but the new agent does not know them.",
+        )
+        .local(|line| Ok(Invocation::Reset(reset::parse(line)))),
+];
+
+pub(super) const AGENT: &[Row] = &[
+    serves("agent", "run an agent in the foreground")
+        .guesses(&["start", "serve", "server", "daemon"])
+        .help("Runs an agent in the foreground. See bellwether(8).")
+        .daemon(cli::agent_action),
+    serves("launcher", "run the processes of an agent, which starts it itself")
+        .help("Runs the processes of an agent. See bellwether(8).")
+        .daemon(cli::launcher_action),
+    reads("check-config", "check a configuration file")
+        .args(&[FILE.optional()])
+        .takes(&[Opt::flag("example")
+            .help("Prints a configuration file with all settings as comments instead.")])
+        .guesses(&["check", "config", "validate"])
+        .help(
+            "Checks the configuration file FILE, or /etc/bellwether/bellwether.conf, and prints OK
+or every error in it. Environment variables are ignored. The key files that it names are read, too,
+so run this as the user of the agent. The exit code is 0 or 2.",
+        )
+        .local(cli::check_config_action),
+    reads("keygen", "print a new key for the nodes of a cluster")
+        .takes(&[
+            Opt::value("worker", "NAME").requires("server-key").help(
+                "Prints the worker-key of the worker whose node-name is NAME. The servers need no \
+                 change.",
+            ),
+            Opt::value("server-key", "FILE")
+                .kind(Kind::File)
+                .requires("worker")
+                .help("The file from whose first key the worker-key is derived."),
+        ])
+        .help(
+            "Prints a new key for encrypt-file or server-key. These files contain one key per
+line. Use the same file on each node, and let only the agent read it:
+  (umask 077; bellwether keygen > /etc/bellwether/encrypt.key)
+
+To replace a key while the cluster runs, do each of these steps on all nodes and send SIGHUP to
+their agents before you begin the next step:
+  1. add the new key as the last line: all nodes accept it
+  2. move it to the first line: all nodes use it
+  3. remove the old key
+
+To replace a server-key, give the workers their new keys between steps 2 and 3.",
+        )
+        .local(|line| keygen::parse_key(line).map(Invocation::Keygen)),
+    reads("keygen token", "print a new token for a client")
+        .args(&[
+            Arg::new("NAME", Kind::Text).optional(),
+            Arg::new("ROLE", Kind::Choice(&["read", "run", "write", "admin"])).optional(),
+        ])
+        .help(
+            "Makes a token, with which a client may call the API over TCP. It shows the token for
+the client, and prints the line for the token-file of the agents, which does not contain the token:
+  bellwether keygen token ann read >> /etc/bellwether/tokens
+
+Then send SIGHUP to the agents. ROLE is read, run, write or admin. Without it, the client may only
+read.
+
+Clients send the token as \"Authorization: Bearer TOKEN\". This program reads it from
+$BELLWETHER_TOKEN_FILE or ~/.config/bellwether/token, which nobody else may read.",
+        )
+        .local(|line| keygen::parse_token(line).map(Invocation::MakeToken)),
+];
+
+pub(super) const OTHER: &[Row] = &[
+    changes("api", "send a request to the API of an agent")
+        .args(&[Arg::new("METHOD", Kind::Text).optional(), Arg::new("PATH", Kind::Text)])
+        .takes(&[Opt::value("data", "DATA").short('d').help(
+            "Sends DATA, the content of a file as @FILE, or standard input as @-. The default \
+             METHOD is then POST instead of GET.",
+        )])
+        .guesses(&["curl"])
+        .help(
+            "Sends a request to the API of the agent, and prints the response, which is indented
+on a terminal:
+  bellwether api '/v1/jobs?fields=name&q=backup'
+  bellwether api PATCH '/v1/jobs/backup?fields=retries' -d '{\"retries\": 3}'",
+        )
+        .remote(api::api),
+    reads("completion", "print the completion for bash, zsh or fish")
+        .args(&[Arg::new("SHELL", Kind::Choice(&["bash", "zsh", "fish"])).optional()])
+        .takes(&[Opt::value("job-names", "PREFIX")
+            .help("Prints the names of the jobs that begin with PREFIX, for the completions.")])
+        .help(
+            "Prints the completion for bash, zsh or fish. To use it in the current shell:
+  source <(bellwether completion bash)
+  source <(bellwether completion zsh)
+  bellwether completion fish | source
+
+It also proposes the names of jobs, if an agent responds within 200 ms.",
+        )
+        .local(cli::completion_action),
+    reads("version", "print the version")
+        .aliases(&["--version", "-V"])
+        .help("Prints the version of this program.")
+        .local(|_| Ok(Invocation::Version)),
+    reads("help", "print this overview, or the help of a command")
+        .args(&[Arg::new("COMMAND", Kind::Command).optional().repeated()])
+        .aliases(&["--help", "-h"])
+        .guesses(&["man", "usage"])
+        .help("Lists all commands, or prints the help of one.")
+        .local(cli::help_action),
+];

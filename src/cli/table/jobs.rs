@@ -1,0 +1,401 @@
+//! The rows of the commands about jobs and their runs.
+
+use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
+use crate::cli::command::{Arg, DRY_RUN, Kind, Opt};
+use crate::cli::verbs::{apply, cluster, edit, follow, jobs, lists, status, ui};
+use crate::cli::{Invocation, crontab};
+
+const JOB: Arg = Arg::new("JOB", Kind::Job);
+const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::Job);
+/// Jobs that [`SET`] can select instead.
+const JOBS: &[Arg] = &[JOB.optional().repeated()];
+const SET: Opt =
+    Opt::value("set", "NAME").kind(Kind::Name).help("Selects all jobs of this set instead of JOB.");
+const FILE: Opt = Opt::value("file", "PATH").short('f').kind(Kind::File);
+const FOLLOW: Opt = Opt::flag("follow").short('f');
+
+/// The options that released versions accept with every action of `job`.
+const RELEASED_JOB_OPTIONS: &[Opt] = &[
+    FILE,
+    DRY_RUN,
+    Opt::flag("exit-code"),
+    Opt::flag("prune"),
+    Opt::value("delete-up-to", "N"),
+    Opt::flag("adopt"),
+    Opt::flag("disabled"),
+    Opt::value("note", "TEXT"),
+    Opt::flag("kill"),
+    OUTPUT,
+];
+
+pub(super) const INSPECT: &[Row] = &[
+    reads("status", "show what needs you, what runs, and what is next")
+        .takes(&[
+            Opt::flag("quiet")
+                .short('q')
+                .help("Prints nothing if the exit code is 0. For health checks."),
+            OUTPUT_JSON.help("json for the response to GET /v1/summary."),
+        ])
+        .guesses(&["ps", "top", "health", "info"])
+        .for_one_job("job show")
+        .help(
+            "Shows the problems of this node; the jobs that fail, are late, hang, or have missed
+a run within 24 hours; what runs; what is due next; and the nodes of the cluster:
+  bellwether status
+  watch -n 5 bellwether status
+
+The exit code is 1 if this node is not ready, or if it has found an error in its configuration,
+policy, token or key file.",
+        )
+        .remote(status::status),
+    reads("jobs", "list the jobs with their next run and last result")
+        .args(&[Arg::new("WORD|KEY=VALUE", Kind::Text).optional().repeated()])
+        .takes(&[
+            Opt::flag("failing").help("Only enabled jobs whose last run has failed."),
+            OUTPUT,
+            NO_HEADER,
+        ])
+        .aliases(&["ls", "list", "job list", "job ls"])
+        .guesses(&["get"])
+        .help(
+            "Lists the jobs. A WORD selects those with this text in their names, and KEY=VALUE
+those with this label in their metadata:
+  bellwether jobs
+  bellwether jobs backup team=shop
+  bellwether jobs --failing -o name | xargs -r bellwether run",
+        )
+        .remote(lists::jobs),
+    reads("runs", "list the runs of a job, or of all jobs")
+        .args(&[JOB.optional()])
+        .takes(&[
+            Opt::value("state", "STATE")
+                .sent()
+                .help("Only these states, such as failed,lost. Default: all"),
+            Opt::value("since", "TIME").sent().help("Only runs after this time."),
+            Opt::value("until", "TIME").sent().help("Only runs before this time."),
+            Opt::value("node", "NODE").sent().help("Only runs on this node."),
+            Opt::value("count", "N")
+                .short('n')
+                .sent_as("_end")
+                .help("How many runs to list. Default: 50"),
+            OUTPUT,
+            NO_HEADER,
+        ])
+        .aliases(&["history", "job runs"])
+        .guesses(&["ps", "executions", "job history"])
+        .help(
+            "Lists the runs, newest first:
+  bellwether runs backup --since 2d
+  bellwether runs --state failed,missed,lost
+
+A TIME such as 02:00, yesterday or '2026-12-17 02:00' is in the time zone of this host. See TIMES
+in bellwether(1).",
+        )
+        .remote(lists::runs),
+    reads("output", "show what a run has printed")
+        .args(&[JOB_OR_RUN])
+        .takes(&[
+            FOLLOW.help("Shows what is still to come, until the run ends."),
+            Opt::value("tail", "N").short('n').help("Begins with the last N lines."),
+            Opt::flag("exit-code").help("Exits as the run did, as bellwether run -f does."),
+        ])
+        .aliases(&["logs", "log", "job logs", "job output"])
+        .guesses(&["tail"])
+        .help(
+            "Shows what a run has printed. RUN is its id, and JOB means its newest run:
+  bellwether output backup --tail 5
+  bellwether output 8123-db1-1 -f",
+        )
+        .remote(follow::output),
+    reads("why", "say why a job did or did not run")
+        .args(&[JOB_OR_RUN, Arg::new("TIME", Kind::Text).optional().repeated()])
+        .takes(&[OUTPUT_JSON])
+        .aliases(&["job why"])
+        .guesses(&["explain"])
+        .help(
+            "Says what happened at the newest due time without a success, at TIME, or to the run
+with the id RUN. It also knows jobs that were deleted recently:
+  bellwether why invoices
+  bellwether why invoices '2026-12-17 02:00'
+  bellwether why 8123-db1-1
+
+TIME and the times in the explanation are in the time zone of the job. See TIMES in
+bellwether(1).",
+        )
+        .remote(lists::why),
+    reads("upcoming", "list what is due next")
+        .takes(&[
+            Opt::value("for", "TIME")
+                .alias("until")
+                .sent_as("until")
+                .help("How far to look. See TIMES in bellwether(1). Default: 24h"),
+            OUTPUT,
+            NO_HEADER,
+        ])
+        .for_one_job("job show")
+        .help(
+            "Lists all jobs that are due soon, the next one first. Jobs that are due more than 24
+times come last:
+  bellwether upcoming
+  bellwether upcoming --for 2h",
+        )
+        .remote(lists::upcoming),
+    serves("ui", "show the dashboard in a browser on this host")
+        .guesses(&["dashboard", "web"])
+        .help(
+            "Prints an address for a browser on this host, and serves the dashboard there until
+Ctrl-C. Whoever has the address may do what you may do.
+
+For a browser elsewhere, forward the port that the address has:
+  ssh -L 41327:127.0.0.1:41327 web1",
+        )
+        .remote(ui::ui),
+];
+
+pub(super) const CONTROL: &[Row] = &[
+    changes("run", "run a job now")
+        .args(&[JOB.repeated()])
+        .takes(&[
+            FOLLOW.help(
+                "Shows the output, waits for the end with all retries, and exits as the job did.",
+            ),
+            Opt::flag("force").sent().help("Runs the job even while the cluster is paused."),
+        ])
+        .aliases(&["job run"])
+        .guesses(&["start", "trigger", "exec", "job start", "job trigger"])
+        .help(
+            "Runs a job now, also a disabled one:
+  bellwether run backup
+  bellwether run migrate -f && deploy
+
+With -f, the exit code is that of the job; 128 and the number of the signal that ended it; 124
+after its timeout; 126 or 127 if it could not be started; and 125 if it never started or its
+outcome is unknown. A job may also exit with 125 itself: the last line on standard error tells the
+difference. If the job runs on several nodes, the first code that is not 0 counts. Ctrl-C ends only
+the command, not the run.",
+        )
+        .remote(follow::run),
+    changes("kill", "end a run, or all runs of a job")
+        .args(&[JOB_OR_RUN.repeated()])
+        .takes(&[Opt::flag("forget")
+            .help("Gives up a run on a node that will not return, instead of ending it.")])
+        .aliases(&["job kill"])
+        .guesses(&["stop", "cancel", "job stop"])
+        .help(
+            "Ends runs with SIGTERM, and after the job's kill_grace with SIGKILL:
+  bellwether kill 8123-db1-1
+  bellwether kill backup",
+        )
+        .remote(follow::kill),
+    changes("pause", "suspend the schedules of all jobs")
+        .args(&[Arg::new("NOTE", Kind::Text).optional().repeated()])
+        .takes(&[Opt::value("note", "TEXT")
+            .alias("reason")
+            .help("The note, which may then be the name of a job.")])
+        .guesses(&["stop", "suspend"])
+        .help(
+            "Pauses the cluster: no job is due until bellwether unpause. Open runs continue. Due
+times during the pause are not caught up:
+  bellwether pause 'until the migration is done'
+
+The name of a job is refused as the first argument. To suspend single jobs, use job disable.",
+        )
+        .remote(cluster::pause),
+    changes("unpause", "end a pause")
+        .guesses(&["resume", "continue"])
+        .for_one_job("job enable")
+        .help(
+            "Ends a pause, so that jobs are started by their schedules again:
+  bellwether unpause",
+        )
+        .remote(cluster::unpause),
+];
+
+pub(super) const DEFINE: &[Row] = &[
+    changes("add", "create a job in one line")
+        .args(&[
+            Arg::new("NAME", Kind::Name),
+            Arg::new("SCHEDULE", Kind::Schedule),
+            Arg::new("COMMAND", Kind::Program).repeated(),
+        ])
+        .takes_job_keys()
+        .aliases(&["job add", "job create"])
+        .guesses(&["create", "new", "schedule", "job new"])
+        .help(
+            "Creates a job whose command a shell runs. It never replaces a job. A single word
+after -- is a shell script; several words are a program and its arguments:
+  bellwether add backup '0 3 * * *' -- 'pg_dump shop | gzip > /srv/shop.gz'
+  bellwether add space @monthly --timeout 5m --env LANG=C -- df -h",
+        )
+        .remote(jobs::add),
+    reads("job show", "show the definition and the state of a job")
+        .args(JOBS)
+        .takes(&[SET, OUTPUT_JSON])
+        .ignores(RELEASED_JOB_OPTIONS)
+        .aliases(&["show", "describe", "job get", "job describe", "job status"])
+        .guesses(&["get", "inspect", "cat", "info"])
+        .help(
+            "Shows a job as a file of jobs has it, with its state in comments:
+  bellwether job show backup",
+        )
+        .remote(jobs::show),
+    changes("job edit", "change a job in an editor")
+        .args(JOBS)
+        .takes(&[SET])
+        .aliases(&["edit"])
+        .guesses(&["update", "set", "job update", "job set"])
+        .help(
+            "Opens a job in $VISUAL or $EDITOR, and stores the result. A text that is not stored
+is kept in a file:
+  bellwether job edit backup",
+        )
+        .remote(edit::edit),
+    reads("job export", "print jobs as a file of jobs")
+        .args(JOBS)
+        .takes(&[SET])
+        .ignores(RELEASED_JOB_OPTIONS)
+        .aliases(&["export"])
+        .help(
+            "Prints the named jobs, or all jobs, in the form that job apply reads:
+  bellwether job export > jobs.conf",
+        )
+        .remote(jobs::export),
+    changes("job apply", "create and replace jobs from files")
+        .takes(&[
+            FILE.help(
+                "The file, a directory with files *.conf, or - for standard input. Required.",
+            ),
+            SET.sent().help("The jobs belong to this set, and to no other."),
+            Opt::flag("prune")
+                .sent()
+                .requires("set")
+                .help("Also deletes the jobs of the set that no file has."),
+            Opt::value("delete-up-to", "N")
+                .sent()
+                .requires("prune")
+                .help("How many jobs may be deleted, even if they are most of the set."),
+            Opt::flag("adopt")
+                .sent()
+                .requires("set")
+                .help("Takes over existing jobs that do not belong to the set."),
+            Opt::flag("disabled").help("Stores the jobs disabled."),
+            Opt::flag("exit-code")
+                .requires("dry-run")
+                .help("Exits with 1 if something would change."),
+            YES,
+        ])
+        .aliases(&["apply"])
+        .guesses(&["job import"])
+        .help(
+            "Stores all jobs of the files or none, and shows the keys that change:
+  bellwether job apply -f jobs.conf --dry-run
+  bellwether job apply -f jobs/ --set shop --prune
+
+A file of jobs has a section [NAME] for each job, with lines key = value. Values have no quotes or
+escapes. At a terminal, --prune asks before it deletes a job.",
+        )
+        .remote(apply::apply),
+    changes("job disable", "suspend the schedule of a job")
+        .args(JOBS)
+        .takes(&[
+            SET,
+            Opt::value("reason", "TEXT")
+                .alias("note")
+                .help("Says why, until the job is enabled. The note of the job is kept."),
+        ])
+        .aliases(&["disable"])
+        .guesses(&["stop", "suspend", "job stop", "job pause", "job suspend"])
+        .help(
+            "Disables jobs, so that only bellwether run starts them. Open runs continue:
+  bellwether job disable backup --reason 'until the disk is replaced'",
+        )
+        .remote(jobs::disable),
+    changes("job enable", "resume the schedule of a job")
+        .args(JOBS)
+        .takes(&[SET, Opt::value("note", "TEXT").help("Also replaces the note of the job.")])
+        .aliases(&["enable"])
+        .guesses(&["start", "resume", "job start", "job resume", "job unpause"])
+        .help(
+            "Enables jobs. Due times that passed while they were disabled are not caught up:
+  bellwether job enable --set shop",
+        )
+        .remote(jobs::enable),
+    changes("job delete", "delete jobs and their history")
+        .args(JOBS)
+        .takes(&[SET, Opt::flag("kill").sent().help("Also ends the open runs."), YES])
+        .aliases(&["job rm", "job remove"])
+        .guesses(&["rm", "del", "remove", "job del"])
+        .help(
+            "Deletes jobs. A parent job can only be deleted together with its child jobs. At a
+terminal, it asks before it deletes several jobs or a set:
+  bellwether job delete --set shop --dry-run
+  bellwether job delete old-report",
+        )
+        .remote(jobs::delete),
+    changes("job notify-test", "send a test notification")
+        .args(JOBS)
+        .takes(&[SET])
+        .help(
+            "Sends a test to each recipient of the job's notifications:
+  bellwether job notify-test backup
+
+The exit code is 1 if there is no recipient, or if a test was not delivered.",
+        )
+        .remote(jobs::notify_test),
+    reads("import crontab", "print a crontab as a file of jobs")
+        .args(&[Arg::new("FILE", Kind::File).optional().repeated()])
+        .takes(&[
+            Opt::value("user", "USER").short('u').help(
+                "The jobs run as this user. That needs the role admin, and a policy file of the \
+                 launcher that names the user.",
+            ),
+            Opt::flag("system").help(
+                "The lines name a user after the schedule, as in /etc/crontab, which is then the \
+                 default FILE.",
+            ),
+            Opt::flag("disabled").help("Also takes lines in comments, as disabled jobs."),
+            Opt::flag("all").help("Also takes what belongs to the system, such as run-parts."),
+            Opt::value("dialect", "CRON").kind(Kind::Choice(&["debian", "cronie"])).help(
+                "debian or cronie. Only cronie knows CRON_TZ and RANDOM_DELAY. Default: debian on \
+                 Debian and its descendants, otherwise cronie.",
+            ),
+        ])
+        .help(
+            "Prints the lines of a crontab as a file of jobs, and changes nothing. Warnings name
+what cron did otherwise, with file and line:
+  crontab -l | bellwether import crontab - > jobs.conf
+  bellwether import crontab --system /etc/crontab /etc/cron.d/backup
+
+MAILTO becomes notify.mail: these people get a mail when the job fails and one when it works
+again, with the end of its output, but none for other runs. MAILTO=\"\" becomes notify = none.
+Without MAILTO, the settings of the agent decide who is notified.
+
+Cron continues to run its lines. To move without a double run:
+  bellwether job apply -f jobs.conf --set cron --disabled &&
+      crontab -r && bellwether job enable --set cron",
+        )
+        .local(|line| crontab::parse(line).map(Invocation::Import)),
+    reads("next", "show when a schedule is due")
+        .args(&[Arg::new("SCHEDULE", Kind::Schedule)])
+        .takes(&[
+            Opt::value("timezone", "ZONE").help(
+                "The time zone of the schedule and of all times. Default: that of this host.",
+            ),
+            Opt::value("from", "TIME").help(
+                "Prints times after this one, at which the intervals of @every start. See TIMES \
+                 in bellwether(1). Default: now",
+            ),
+            Opt::value("count", "N").short('n').help("How many times to print. Default: 5"),
+            Opt::value("name", "NAME")
+                .help("The name of the job, which determines the values of ~ and H."),
+            Opt::flag("explain")
+                .help("First says what the schedule means, and warns of common mistakes."),
+        ])
+        .help(
+            "Prints when a schedule is due, one RFC 3339 time a line, and nothing if it never is.
+It needs no agent. SCHEDULE is one argument, so it needs quotes:
+  bellwether next --explain '*/15 9-17 * * MON-FRI'
+  bellwether next 'CRON_TZ=Europe/Paris 0 4 L * *'",
+        )
+        .local(|line| Ok(Invocation::Next(line.clone()))),
+];

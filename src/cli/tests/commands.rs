@@ -1,0 +1,183 @@
+//! What holds for every row of the table of commands.
+
+use std::collections::BTreeSet;
+
+use super::*;
+use crate::cli::command::{Effect, Kind, Opt};
+use crate::cli::table;
+
+/// The words of `name`, then `options`, then the required arguments of `command`.
+fn words<'a>(command: &Command, name: &'a str, options: &[&'a str]) -> Vec<&'a str> {
+    let args = command.args.iter().filter(|arg| arg.is_required).map(|_| "x");
+    name.split(' ').chain(options.iter().copied()).chain(args).collect()
+}
+
+fn value_for(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Choice(words) | Kind::Format(words) => words[0],
+        _ => "1",
+    }
+}
+
+#[track_caller]
+fn error(line: &[&str]) -> String {
+    parse(line).expect_err(&line.join(" ")).complaints.concat()
+}
+
+/// The commands whose options are in their rows.
+fn described() -> impl Iterator<Item = &'static Command> {
+    table::rows().filter(|row| !matches!(row.action, Action::Daemon(_))).map(|row| &row.command)
+}
+
+#[test]
+fn names_are_unambiguous_and_everything_has_help() {
+    let mut names = BTreeSet::new();
+    for command in commands() {
+        let name = command.name;
+        assert!(command.aliases.iter().chain([&name]).all(|name| names.insert(*name)), "{name}");
+        assert!(!command.description.is_empty(), "{name}");
+        assert!(command.for_one_job.is_none_or(|other| table::find(other).is_some()), "{name}");
+        for option in command.options() {
+            let is_same = |other: &&Opt| {
+                other.is_named(option.name) || other.short.is_some() && other.short == option.short
+            };
+            assert_eq!(command.options().filter(is_same).count(), 1, "{name} {option:?}");
+            assert!(!option.help.is_empty(), "{name} {option:?}");
+            for other in option.requires.iter().chain(&option.excludes) {
+                assert!(command.options().any(|own| own.name == *other), "{name} {option:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_option_of_another_command_is_an_error_or_a_declared_warning() {
+    for command in described() {
+        let is_foreign = |option: &&Opt| !command.options().any(|own| own.is_named(option.name));
+        for option in commands().flat_map(Command::options).filter(is_foreign) {
+            let long = format!("--{}", option.name);
+            let given: Vec<_> = [&*long].into_iter().chain(option.value.map(|_| "1")).collect();
+            let line = words(command, command.name, &given);
+            if command.ignored.iter().any(|ignored| ignored.name == option.name) {
+                let parsed = command_line(&line.join(" "));
+                assert_eq!(parsed.warnings, [format!("{long} has no effect on {}", command.name)]);
+                assert!(parsed.options.is_empty() && command.effect == Effect::Reads, "{line:?}");
+            } else {
+                let wanted = format!("\"{long}\" is not an option of {}", command.name);
+                assert!(error(&line).starts_with(&wanted), "{line:?}: {}", error(&line));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_surplus_argument_is_an_error() {
+    for command in commands().filter(|command| !command.args.iter().any(|arg| arg.repeats)) {
+        let args = command.args.iter().map(|arg| value_for(arg.kind));
+        let line: Vec<_> = command.name.split(' ').chain(args).chain(["surplus"]).collect();
+        assert!(error(&line).contains("\"surplus\""), "{line:?}: {}", error(&line));
+    }
+}
+
+#[test]
+fn options_mean_the_same_before_the_action() {
+    for command in described().filter(|command| command.action().is_some()) {
+        for option in command.options() {
+            let short = option.short.map(|letter| format!("-{letter}"));
+            for name in short.into_iter().chain([format!("--{}", option.name)]) {
+                let value = option.value.map(|_| value_for(option.kind));
+                let given: Vec<_> = [&*name].into_iter().chain(value).collect();
+                let after = words(command, command.name, &given);
+                let mut before = after.clone();
+                before[1..2 + given.len()].rotate_left(1);
+                assert_eq!(parse(&before), parse(&after), "{before:?}");
+            }
+        }
+    }
+    assert_eq!(command_line("job --set delete show").command.name, "job show");
+}
+
+#[test]
+fn each_name_of_a_command_leads_to_its_help() {
+    for command in commands() {
+        for name in command.aliases.iter().chain([&command.name]) {
+            for line in [format!("help -- {name}"), format!("{name} --help"), format!("{name} -h")]
+            {
+                let words: Vec<_> = line.split(' ').collect();
+                assert_eq!(parse(&words), Ok(Invocation::Help(Some(command.name))), "{line}");
+            }
+            let own = parse(&words(command, command.name, &[]));
+            assert_eq!(parse(&words(command, name, &[])), own, "{name}");
+        }
+    }
+}
+
+#[test]
+fn each_guess_names_its_command() {
+    for command in commands() {
+        let action = command.action().filter(|action| table::find(action).is_none());
+        for guess in command.guesses.iter().copied().chain(action) {
+            let error = error(&guess.split(' ').collect::<Vec<_>>());
+            let (_, meant) = error.split_once("did you mean ").expect(&error);
+            assert!(meant.contains(command.name), "{guess}: {error}");
+        }
+    }
+}
+
+#[test]
+fn the_names_that_people_try_work_or_name_the_right_command() {
+    for (line, name) in [
+        ("logs a", "output"),
+        ("ls", "jobs"),
+        ("list", "jobs"),
+        ("ps", "status"),
+        ("get a", "job show"),
+        ("describe a", "job show"),
+        ("show a", "job show"),
+        ("edit a", "job edit"),
+        ("enable a", "job enable"),
+        ("disable a", "job disable"),
+        ("disabel a", "job disable"),
+        ("start a", "run"),
+        ("stop a", "kill"),
+        ("rm a", "job delete"),
+        ("delete a", "job delete"),
+        ("apply -f a", "job apply"),
+        ("history", "runs"),
+        ("resume", "unpause"),
+        ("job list", "jobs"),
+        ("job run -f a", "run"),
+        ("status a", "job show a"),
+        ("unpause a", "job enable a"),
+        ("nodes drain a", "node drain"),
+    ] {
+        match parse(&line.split(' ').collect::<Vec<_>>()) {
+            Ok(_) => assert_eq!(command_line(line).command.name, name),
+            Err(error) => assert!(error.complaints[0].contains(name), "{line}: {error}"),
+        }
+    }
+}
+
+#[test]
+fn dry_run_is_never_taken_as_the_value_of_another_option() {
+    for command in commands().filter(|command| command.effect == Effect::Changes) {
+        for option in command.options().filter(|option| option.value.is_some()) {
+            let long = format!("--{}", option.name);
+            let line = words(command, command.name, &[&long, "--dry-run"]);
+            assert!(error(&line).contains("has no value"), "{line:?}");
+        }
+        let line = words(command, command.name, &["-dry-run"]);
+        assert!(error(&line).ends_with("did you mean --dry-run?"), "{line:?}");
+    }
+}
+
+#[test]
+fn options_are_spelt_as_for_getopt_and_end_at_two_dashes() {
+    let wanted = command_line("output a --follow --tail 5");
+    for line in ["output -fn5 a", "output -f a -n 5", "output -f --tail=5 -- a"] {
+        assert_eq!(command_line(line), wanted, "{line}");
+    }
+    let line = command_line("add x @daily -- df -h -- --help --dry-run");
+    assert_eq!(line.args[2..], ["df", "-h", "--", "--help", "--dry-run"]);
+    assert_eq!(line.options, []);
+}
