@@ -4,6 +4,8 @@
 # and old.deb with a lower version.
 set -euo pipefail
 conf=/etc/bellwether/bellwether.conf
+policy=/etc/bellwether/launcher.conf
+tokens=/etc/bellwether/tokens
 
 step() { echo "vm-test: $*"; }
 
@@ -39,6 +41,96 @@ refused() {
     # shellcheck disable=SC2016 # the other bash expands it
     check "$1: the status says why" bash -c 'systemctl status bellwether | grep -F "$0"' "$2"
     systemctl reset-failed bellwether
+}
+
+fails() { ! "$@"; }
+
+# prints TEXT COMMAND...: whatever its exit code is.
+prints() { { "${@:2}" 2>&1 || :; } | tee /dev/stderr | grep -F -- "$1"; }
+
+ready() { curl -s --unix-socket /run/bellwether/api.sock localhost/ready; }
+run_as() { timeout 30 bellwether run -f "as-$1"; }
+call_as() { curl -fs -H "Authorization: Bearer $(grep -o -m1 'bw_[^ "]*' "/tmp/$1")" 127.0.0.1:4445/v1/jobs; }
+
+# notifies NAME: a new job of this name fails, and its notification goes out.
+notifies() {
+    job "$1" "\"schedule\": \"@manually\", \"command\": \"false\",
+        \"notify\": {\"command\": \"touch /tmp/notified-$1\"}"
+    check "run" bellwether api POST "/v1/jobs/$1/run"
+    until_true 40 "the notification goes out" test -e "/tmp/notified-$1"
+    check "delete" bellwether api DELETE "/v1/jobs/$1"
+}
+
+policy_faults() {
+    step "a deleted user fails only its own jobs, also after a restart"
+    local user action
+    useradd leaver
+    cp $policy /tmp/policy
+    echo 'users = leaver, member, daemon' >>$policy
+    for user in '' leaver member daemon stranger; do
+        job "as-$user" "\"schedule\": \"@manually\", \"command\": \"id\", \"run_as_user\": \"$user\""
+    done
+    check "all files are valid" prints "$policy: OK" bellwether check-config
+    check "its job runs" run_as leaver
+    userdel leaver
+    for action in is-active reload restart; do
+        check "$action" systemctl $action bellwether-launcher
+        until_true 10 "/ready warns" prints user_unavailable ready
+        check "the run says why" prints "$policy: there is no user" run_as leaver
+        check "another user" run_as member
+        check "the default user" run_as ''
+    done
+    notifies deleted
+
+    step "a broken policy revokes but grants nothing, and fails the reload"
+    printf 'users = member, stranger\nany-writr = member\n' | cat /tmp/policy - >$policy
+    check "the reload fails" fails systemctl reload bellwether-launcher
+    check "check-config says why" prints 'did you mean any-writer?' bellwether check-config
+    for action in is-active restart; do
+        check "$action" systemctl $action bellwether-launcher
+        until_true 10 "status says why" prints 'did you mean any-writer?' bellwether status
+        check "status fails" fails bellwether status --quiet
+        check "an unchanged user" run_as member
+        check "the default user" run_as ''
+        check "a removed user" prints 'is not allowed' run_as daemon
+        check "an added user" prints 'is not allowed' run_as stranger
+    done
+    notifies broken
+    cp /tmp/policy $policy
+    check "reload" systemctl reload bellwether-launcher
+    until_true 10 "the agent is ready" bellwether status --quiet
+}
+
+token_faults() {
+    step "a reload names the settings that need a restart"
+    local name
+    install -m 640 -g bellwether /dev/null $tokens
+    for name in kept removed; do bellwether keygen token $name read >>$tokens 2>/tmp/$name; done
+    printf '%s\n' "token-file = $tokens" 'http-addr = 127.0.0.1:4445' \
+        'socket-role = group:domain admins write' >>$conf
+    check "reload" systemctl reload bellwether
+    until_true 5 "the log" prints 'http-addr, socket-role, token-file' journalctl -u bellwether
+    check "it starts with an unknown group" systemctl restart bellwether
+    check "/ready warns" prints socket_role_unresolved ready
+    until_true 10 "a token" call_as removed
+
+    step "a broken token file revokes but grants nothing, and fails the reload"
+    sed -i 's/^removed .*/typo/' $tokens
+    bellwether keygen token added read >>$tokens 2>/tmp/added
+    check "the reload fails" fails systemctl reload bellwether
+    check "an unchanged token" call_as kept
+    check "a removed token" fails call_as removed
+    check "an added token" fails call_as added
+    check "check-config says why" prints "$tokens:2:" bellwether check-config
+    check "restart" systemctl restart bellwether
+    until_true 10 "status says why" prints "$tokens:2:" bellwether status
+    check "jobs run" run_as ''
+    check "an added token after the restart" fails call_as added
+    sed -i /^typo/d $tokens
+    check "reload" systemctl reload bellwether
+    check "the added token" call_as added
+    cp /tmp/conf $conf
+    check "restart" systemctl restart bellwether
 }
 
 first_boot() {
@@ -93,6 +185,9 @@ first_boot() {
     chown bellwether /var/lib/bellwether/hard
     check "start" systemctl start bellwether
     until_true 10 "the agent is ready" bellwether status --quiet
+
+    policy_faults
+    token_faults
 
     step "reboot, while a job runs and another one is due each minute"
     trap='trap \"echo cleaned up; exit 3\" TERM'

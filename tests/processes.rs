@@ -7,6 +7,8 @@ mod common;
 mod crashes;
 #[path = "processes/demands.rs"]
 mod demands;
+#[path = "processes/faults.rs"]
+mod faults;
 #[path = "processes/leftovers.rs"]
 mod leftovers;
 #[path = "processes/requests.rs"]

@@ -8,8 +8,9 @@ use mio::event::Event;
 use mio::{Interest, Registry, Token};
 
 use super::conn::{Conn, ConnRequest};
-use super::socket::{AcceptedSocket, ApiAccess, Listener};
-use crate::api::{self, ApiToken};
+use super::keys::TokenFile;
+use super::socket::{AcceptedSocket, ApiAccess, Listener, SocketUser};
+use crate::api::{self, Role};
 use crate::http::{Body, Connection, Limits, ListenerSettings, Response};
 use crate::ident::RequestId;
 use crate::time::{Mono, Now};
@@ -70,12 +71,21 @@ impl Conns {
         }
     }
 
-    /// Accepts only these tokens from now on, also on open connections. Does nothing if clients
-    /// need none.
-    pub(super) fn accept_tokens(&mut self, tokens: Vec<ApiToken>) {
-        if let Some(check) = &mut self.access.tokens {
-            check.accept_only(tokens);
+    /// Applies a token file, also to open connections, and returns how many tokens are valid. From
+    /// then on, clients over TCP need a token.
+    pub(super) fn load_tokens(&mut self, file: &TokenFile) -> usize {
+        let check = self.access.tokens.get_or_insert_default();
+        if file.errors.is_empty() {
+            check.accept_only(file.tokens.clone());
+        } else {
+            check.narrow_to(&file.tokens);
         }
+        check.count()
+    }
+
+    /// Replaces the roles that new clients of the Unix sockets get.
+    pub(super) fn set_socket_roles(&mut self, roles: Vec<(SocketUser, Role)>) {
+        self.access.guests.of_socket = roles;
     }
 
     /// Accepts connections that wait at `listener`, and returns whether more may wait: the runs

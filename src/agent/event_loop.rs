@@ -4,6 +4,7 @@
 //! its effects, and then moves the bytes of connections. No other step of a turn waits.
 
 mod meet;
+mod reload;
 mod signals;
 mod start;
 
@@ -20,6 +21,8 @@ use log::{error, warn};
 use mio::event::Event;
 use mio::{Events, Poll, Token};
 
+use super::ChangedSettings;
+use super::accounts::SocketAccounts;
 use super::conn::ConnRequest;
 use super::conns::{self, Conns};
 use super::disk::{Disk, DiskTask};
@@ -68,7 +71,7 @@ pub(super) enum AgentExit {
 }
 
 /// A running agent.
-pub(super) struct Agent {
+pub(super) struct Agent<'a> {
     poll: Poll,
     signals: SignalPipe,
     alarm: WallTimer,
@@ -91,6 +94,8 @@ pub(super) struct Agent {
     node: Node,
     /// The connections to other nodes; `None` for a cluster of one node.
     peers: Option<PeerSockets>,
+    accounts: SocketAccounts,
+    changed_settings: ChangedSettings<'a>,
     /// The file with the tokens of the API, which is read again on SIGHUP.
     token_file: Option<PathBuf>,
     /// The file with the password of the mail server, which is read again on SIGHUP.
@@ -109,13 +114,15 @@ pub(super) struct Agent {
     lock: File,
 }
 
-impl Agent {
+impl Agent<'_> {
     /// Runs until the node has ended.
     pub(super) fn run(mut self) -> AgentExit {
         let mut events = Events::with_capacity(EVENTS_MAX);
         // The program that this process was before may have left children.
         self.reap();
         self.effects();
+        self.read_tokens("the tokens were read");
+        self.apply_socket_roles();
         self.watch_clock();
         while !self.is_over() {
             let timeout = self.timeout();
@@ -177,6 +184,9 @@ impl Agent {
         }
         self.take_disk();
         self.take_measures();
+        if self.accounts.poll() {
+            self.apply_socket_roles();
+        }
         self.tend_launcher();
         while let Some(run) = self.watches.take_late(self.poll.registry(), self.now.mono) {
             self.process_gone(run, None);
@@ -378,6 +388,9 @@ impl Agent {
                     self.watches.forget(runs, self.poll.registry());
                 }
                 self.input(Input::Launcher(event));
+            }
+            if let Some(status) = self.link.take_policy() {
+                self.input(Input::Policy(Box::new(status)));
             }
         }
     }

@@ -10,7 +10,7 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::api::{self, ApiToken};
+use crate::api::ApiToken;
 use crate::mesh::seal::{KeyPurpose, Keyring, Keys};
 use crate::sys::user;
 use crate::text::escape_control;
@@ -81,13 +81,21 @@ pub(crate) fn read_file(path: &Path, purpose: KeyPurpose) -> Result<Keys, String
     Keys::parse(&text, purpose).map_err(|error| format!("{}: {error}", shown(path)))
 }
 
+/// The content of a token file.
+#[derive(Debug)]
+pub(crate) struct TokenFile {
+    /// The valid lines. If there are errors, they must grant nothing new.
+    pub(crate) tokens: Vec<ApiToken>,
+    /// What is wrong with the file, in which line, and how to correct it.
+    pub(crate) errors: Vec<String>,
+}
+
 /// Reads the tokens in one file, which must be private.
-///
-/// # Errors
-/// A message that describes what is wrong with the file, in which line, and how to correct it.
-pub(crate) fn read_token_file(path: &Path) -> Result<Vec<ApiToken>, String> {
-    let text = read_private(path)?;
-    api::read_tokens(&text).map_err(|error| format!("{}:{error}", shown(path)))
+pub(crate) fn read_token_file(path: &Path) -> TokenFile {
+    let (bytes, error) = read_bytes(path).unwrap_or_else(|error| (Vec::new(), Some(error)));
+    let (tokens, in_lines) = ApiToken::parse_file(&String::from_utf8_lossy(&bytes));
+    let in_lines = in_lines.iter().map(|error| format!("{}:{error}", shown(path)));
+    TokenFile { tokens, errors: error.into_iter().chain(in_lines).collect() }
 }
 
 /// Reads the password in one file, which must be private.
@@ -107,6 +115,16 @@ fn shown(path: &Path) -> String {
 /// # Errors
 /// A message that describes what is wrong with the file and how to correct it.
 pub(crate) fn read_private(path: &Path) -> Result<String, String> {
+    match read_bytes(path)? {
+        (_, Some(exposure)) => Err(exposure),
+        (bytes, None) => {
+            String::from_utf8(bytes).map_err(|_| format!("{}: is not UTF-8", shown(path)))
+        }
+    }
+}
+
+/// The content of a file, and an error message if other users can read or change it.
+fn read_bytes(path: &Path) -> Result<(Vec<u8>, Option<String>), String> {
     let name = shown(path);
     let failed = |error: std::io::Error| format!("{name}: cannot be read: {error}");
     // Check the file type before opening the file: opening a FIFO would block forever.
@@ -116,15 +134,12 @@ pub(crate) fn read_private(path: &Path) -> Result<String, String> {
     let file = File::open(path).map_err(failed)?;
     let found = file.metadata().map_err(failed)?;
     let (owner, me) = ((found.uid(), found.gid()), (user::uid(), user::gid()));
-    if let Some(why) = exposure(owner, found.mode(), me) {
-        return Err(format!("{name}: {why} '{name}'"));
-    }
-    let mut text = String::new();
-    file.take(FILE_MAX_BYTES + 1).read_to_string(&mut text).map_err(failed)?;
-    if text.len() as u64 > FILE_MAX_BYTES {
+    let mut bytes = Vec::new();
+    file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
+    if bytes.len() as u64 > FILE_MAX_BYTES {
         return Err(format!("{name}: is larger than {FILE_MAX_BYTES} bytes"));
     }
-    Ok(text)
+    Ok((bytes, exposure(owner, found.mode(), me).map(|why| format!("{name}: {why} '{name}'"))))
 }
 
 /// If other users than `me` can read or change a file with this `owner` and `mode`, returns the

@@ -13,6 +13,7 @@ use crate::buffer::Buffer;
 use crate::launcher::protocol::{self, EventReader};
 use crate::launcher::{self, SpoolLimits};
 use crate::run::order::{LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage};
+use crate::run::policy::PolicyStatus;
 use crate::sys::file::{Access, Dir};
 use crate::sys::process::{self, Pid, PidFd, ProcessEnd};
 use crate::sys::signal::FatalSignal;
@@ -234,6 +235,11 @@ impl LauncherLink {
         self.connection.is_some()
     }
 
+    /// The state of the policy, if [`LauncherLink::read`] has read one since the last call.
+    pub(super) fn take_policy(&mut self) -> Option<PolicyStatus> {
+        self.connection.as_mut()?.reader.take_policy()
+    }
+
     /// Reaps the child `pid` if it is a launcher that was started here and has ended. If it has
     /// failed, logs why. Returns whether it is a launcher.
     pub(super) fn child_ended(&mut self, pid: Pid) -> bool {
@@ -287,7 +293,8 @@ impl LauncherLink {
                 // The node has not seen any launcher yet, so it gives no order that could be lost.
                 let is_first = !std::mem::replace(&mut self.has_met, true);
                 let may_replace = self.has_own_launcher && is_first;
-                if *version < protocol::VERSION && table.is_empty() && may_replace {
+                // Later versions upgrade themselves.
+                if *version < protocol::STOP_VERSION && table.is_empty() && may_replace {
                     // The node must see that this launcher has not started the runs that an earlier
                     // agent had accepted. The next launcher can't know it, and they would be lost.
                     events.push(event);
@@ -431,6 +438,7 @@ mod tests {
         for (version, meetings, wanted) in [
             (protocol::VERSION_MIN, 1, true),
             (protocol::VERSION_MIN, 2, false),
+            (protocol::STOP_VERSION, 1, false),
             (protocol::VERSION, 1, false),
         ] {
             let (mut link, dir, _temp) = link();

@@ -4,6 +4,7 @@
 //! of the node, and carries out the effects that the node returns. The node alone makes all
 //! decisions about the cluster, schedules and runs. The event loop never waits for a disk.
 
+mod accounts;
 mod boot;
 mod conn;
 mod conns;
@@ -27,9 +28,11 @@ mod system_zone;
 mod watch;
 mod zones;
 
+pub use accounts::Account;
 pub(crate) use boot::{AGREED, GENESIS, LOCK, UNFINISHED, journal_settings};
 pub use keys::{KeyFiles, KeySource, Secret};
 pub use names::NodeAddress;
+pub(crate) use open::API_SOCKET;
 pub use socket::{Guests, SocketUser};
 pub(crate) use storage::{FileStorage, ReadStorage};
 pub use system_zone::system_zone;
@@ -52,6 +55,13 @@ use crate::notice::NoticeSettings;
 use crate::sys::{process, service};
 use event_loop::AgentExit;
 
+/// The socket in the data directory to which the agent sends the result of a reload.
+pub(crate) const RELOAD_SOCKET: &str = "agent.reload";
+
+/// Reads the configuration again. Returns the names of the settings that differ from those at the
+/// start, or all errors.
+pub type ChangedSettings<'a> = &'a dyn Fn() -> Result<Vec<&'static str>, Vec<String>>;
+
 /// The settings of an agent. The command line creates and checks them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AgentSettings {
@@ -64,7 +74,7 @@ pub struct AgentSettings {
     /// A Unix socket on which every user can call the API, in addition to `api.sock`.
     pub socket: Option<PathBuf>,
     /// Who may call the API besides root and the user of the agent.
-    pub guests: Guests,
+    pub guests: Guests<Account>,
     /// The file with the tokens that clients over TCP must send. If `None`, they need none.
     pub token_file: Option<PathBuf>,
     /// The node's name.
@@ -163,19 +173,21 @@ impl AgentSettings {
 
 /// Runs an agent until it receives a request to stop, and returns the exit code of the process. If
 /// the agent cannot start or continue, logs the reason. The process must have only one thread.
-pub fn run(settings: &AgentSettings) -> ExitCode {
+pub fn run(settings: &AgentSettings, changed: ChangedSettings<'_>) -> ExitCode {
     // Best effort: on older kernels jobs start later while the machine is busy.
     let _ = process::ask_for_short_slices();
     log::start(settings.log_level.to_level_filter(), settings.log_json);
     for warning in &settings.warnings {
         warn!(warning; "setting");
     }
-    run_until_the_end(settings.clone()).unwrap_or_else(|StartupError { why, is_lasting }| {
-        error!(why; "cannot start");
-        // Best effort: the log has the same text.
-        let _ = service::notify(&format!("STATUS=cannot start: {why}"));
-        service::start_failure(is_lasting)
-    })
+    run_until_the_end(settings.clone(), changed).unwrap_or_else(
+        |StartupError { why, is_lasting }| {
+            error!(why; "cannot start");
+            // Best effort: the log has the same text.
+            let _ = service::notify(&format!("STATUS=cannot start: {why}"));
+            service::start_failure(is_lasting)
+        },
+    )
 }
 
 /// Why an agent cannot start.
@@ -201,10 +213,13 @@ impl StartupError {
 
 /// Runs an agent. When its node has joined or created a cluster, replaces the agent by a new one
 /// that runs as a member of that cluster.
-fn run_until_the_end(mut settings: AgentSettings) -> Result<ExitCode, StartupError> {
+fn run_until_the_end(
+    mut settings: AgentSettings,
+    changed: ChangedSettings<'_>,
+) -> Result<ExitCode, StartupError> {
     let mut opened = None;
     loop {
-        match event_loop::Agent::start(&mut settings, opened)?.run() {
+        match event_loop::Agent::start(&mut settings, opened, changed)?.run() {
             AgentExit::Exit(code) => return Ok(code),
             AgentExit::Begin(dir, lock, beginning) => {
                 let (what, cluster) = match &beginning {

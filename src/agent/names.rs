@@ -16,7 +16,7 @@ use mio::Waker;
 /// How often each name is looked up.
 const LOOKUP_EVERY: Duration = Duration::from_secs(15);
 /// Stack size of the thread, in bytes. Some name services of the system need much of it.
-const STACK_BYTES: usize = 512 * 1024;
+pub(super) const STACK_BYTES: usize = 512 * 1024;
 
 /// A node to join, as the settings name it.
 #[derive(Clone, PartialEq, Eq, Debug)]

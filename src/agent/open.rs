@@ -24,7 +24,7 @@ use crate::sys::{random, tcp, unix_socket};
 use crate::time::Now;
 
 /// The API's Unix socket, in the data directory.
-const API_SOCKET: &str = "api.sock";
+pub(crate) const API_SOCKET: &str = "api.sock";
 /// How many connections may wait at each listener until they are accepted.
 const WAITING_MAX: i32 = 4_096;
 /// The first token of a listener.

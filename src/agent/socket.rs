@@ -17,13 +17,20 @@ use crate::time::Mono;
 /// How long a client may be unreachable before its connection is closed.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Who may call the API besides root and the user of the agent.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Guests {
+/// Who may call the API besides root and the user of the agent. The settings name each account as
+/// an [`Account`](super::Account), which a lookup turns into a [`SocketUser`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Guests<A = SocketUser> {
     /// The role of everyone who reaches a TCP address.
     pub anonymous: Option<Role>,
     /// The roles of users and groups of this host at the Unix sockets.
-    pub of_socket: Vec<(SocketUser, Role)>,
+    pub of_socket: Vec<(A, Role)>,
+}
+
+impl<A> Default for Guests<A> {
+    fn default() -> Self {
+        Self { anonymous: None, of_socket: Vec::new() }
+    }
 }
 
 /// A user or the members of a group, by number.

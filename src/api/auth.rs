@@ -20,6 +20,8 @@ use crate::time::Mono;
 
 /// Maximum number of tokens in a file.
 const TOKENS_MAX: usize = 1_000;
+/// Maximum number of errors in a file that are reported.
+const ERRORS_MAX: usize = 10;
 /// Longest name of a token, in bytes. The name and an address must fit into the journal.
 const TOKEN_NAME_MAX_BYTES: usize = 100;
 /// How many wrong tokens an address may send in each [`WINDOW`]. Further ones get 429.
@@ -62,24 +64,41 @@ impl fmt::Display for TokenFileError {
 /// # Errors
 /// The first mistake.
 pub fn read_tokens(text: &str) -> Result<Vec<ApiToken>, TokenFileError> {
-    let mut lines = BTreeMap::new();
-    let mut tokens = Vec::new();
-    for (index, line) in text.lines().enumerate() {
-        let wrong = |what| TokenFileError { line: index + 1, what };
-        let line = line.split('#').next().unwrap_or_default();
-        if line.trim().is_empty() {
-            continue;
+    let (tokens, errors) = ApiToken::parse_file(text);
+    errors.into_iter().next().map_or(Ok(tokens), Err)
+}
+
+impl ApiToken {
+    /// The valid lines of a token file, and its first errors. A token that is in two lines is valid
+    /// in neither.
+    pub fn parse_file(text: &str) -> (Vec<Self>, Vec<TokenFileError>) {
+        let mut lines = BTreeMap::new();
+        let (mut tokens, mut errors) = (Vec::<Self>::new(), Vec::new());
+        for (line, text) in (1..).zip(text.lines()) {
+            let text = text.split('#').next().unwrap_or_default();
+            if text.trim().is_empty() {
+                continue;
+            }
+            let token = read_token(text).and_then(|token| {
+                if let Some(first) = lines.insert(token.hash, line) {
+                    tokens.retain(|other| other.hash != token.hash);
+                    return Err(format!("this token is already in line {first}"));
+                }
+                if tokens.len() == TOKENS_MAX {
+                    return Err(format!("this is one more token than the {TOKENS_MAX} allowed"));
+                }
+                Ok(token)
+            });
+            match token {
+                Ok(token) => tokens.push(token),
+                Err(what) if errors.len() < ERRORS_MAX => {
+                    errors.push(TokenFileError { line, what });
+                }
+                Err(_) => {}
+            }
         }
-        let token = read_token(line).map_err(wrong)?;
-        if let Some(first) = lines.insert(token.hash, index + 1) {
-            return Err(wrong(format!("this token is already in line {first}")));
-        }
-        if tokens.len() == TOKENS_MAX {
-            return Err(wrong(format!("this is one more token than the {TOKENS_MAX} allowed")));
-        }
-        tokens.push(token);
+        (tokens, errors)
     }
-    Ok(tokens)
 }
 
 fn read_token(line: &str) -> Result<ApiToken, String> {
@@ -146,6 +165,22 @@ impl TokenCheck {
     /// Accepts only these tokens from now on.
     pub fn accept_only(&mut self, tokens: Vec<ApiToken>) {
         self.tokens = tokens;
+    }
+
+    /// Applies the valid lines of a file that has an error. They can revoke a token or lower its
+    /// role, but grant nothing.
+    pub fn narrow_to(&mut self, listed: &[ApiToken]) {
+        let roles: BTreeMap<_, _> = listed.iter().map(|token| (token.hash, token.role)).collect();
+        self.tokens.retain_mut(|token| {
+            let Some(&role) = roles.get(&token.hash) else { return false };
+            token.role = token.role.min(role);
+            true
+        });
+    }
+
+    /// How many tokens are accepted.
+    pub fn count(&self) -> usize {
+        self.tokens.len()
     }
 
     /// Finds out who sends `request` from the address `from`.

@@ -5,6 +5,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::error::{ApiError, ErrorCode};
+use super::guard::CallerOrigin;
+use super::host::DEFINITION_UNREADABLE;
 use super::list::Page;
 use super::params::{CLUSTER, MEMBER_SORT};
 use super::shown::contact;
@@ -177,10 +179,11 @@ json_object! {
     status: &str = "healthy";
 }
 
-/// The response has only codes, because this route needs no authorisation. The log has the details,
-/// such as job names and paths.
+/// This route needs no authorisation, so only a caller with a role sees names and paths.
 pub(super) fn ready(call: &Call<'_>) -> Handled {
-    let body = Readiness(call.view).to_json();
+    // `Host` is not checked here, so without a token the caller may be a foreign web page.
+    let role = call.peer.role.filter(|_| call.peer.origin != CallerOrigin::Network);
+    let body = Readiness(call.view, role).to_json();
     Ok(Answer::Now(if call.view.not_ready.is_empty() {
         call.json(200, body)
     } else {
@@ -188,7 +191,7 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
     }))
 }
 
-pub(super) struct Readiness<'a>(&'a ApiView<'a>);
+pub(super) struct Readiness<'a>(&'a ApiView<'a>, Option<Role>);
 
 impl Readiness<'_> {
     fn warnings(&self) -> Vec<&'static str> {
@@ -196,14 +199,48 @@ impl Readiness<'_> {
         let is_set_back = view.scheduler.waits_for_clock(view.now);
         let paused = view.state.paused().map(|_| "paused");
         let all = view.warnings.iter().copied().chain(paused);
-        all.chain(is_set_back.then_some("clock_set_back")).collect()
+        let of_host = view.host.problems().keys().map(|kind| kind.code());
+        let of_host = of_host.filter(|code| !view.not_ready.contains(code));
+        all.chain(is_set_back.then_some("clock_set_back")).chain(of_host).collect()
     }
+
+    fn problems(&self) -> Vec<Problem<'_>> {
+        let mut problems = Vec::new();
+        for (kind, messages) in self.0.host.problems() {
+            let code = kind.code();
+            if self.1.is_some() {
+                problems.extend(messages.iter().map(|message| Problem { code, message }));
+            } else {
+                problems.push(Problem { code, message: kind.summary() });
+            }
+        }
+        if self.0.not_ready.contains(&DEFINITION_UNREADABLE) {
+            let message = "a job does not run, because its definition cannot be read; see the log";
+            problems.push(Problem { code: DEFINITION_UNREADABLE, message });
+        }
+        problems
+    }
+}
+
+struct Problem<'a> {
+    code: &'static str,
+    message: &'a str,
+}
+
+json_object! {
+    problem: Problem<'_>;
+    /// One of the codes in `reasons` or `warnings`.
+    code: &str = problem.code;
+    /// What is wrong. It has names and paths only if the caller has a role.
+    message: &str = problem.message;
 }
 
 json_object! {
     node: Readiness<'_>;
     /// For how many seconds the oldest run has been waiting that this node is to start.
     behind: Maybe<u64> = Maybe(Some(node.0.behind.as_secs()).filter(|&behind| behind > 0));
+    /// What is wrong with the files, users and jobs of this node.
+    problems: Vec<Problem<'_>> = node.problems();
     /// Whether the node does all that it should.
     ready: bool = node.0.not_ready.is_empty();
     /// Codes of the reasons why it does not.

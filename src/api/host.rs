@@ -1,8 +1,134 @@
 //! What the API knows about the host of this node, apart from the replicated state.
 
+use std::collections::BTreeMap;
+
+use crate::run::policy::PolicyStatus;
+
+/// The code in `/ready` of a node that cannot read the stored definition of a job.
+pub const DEFINITION_UNREADABLE: &str = "definition_unreadable";
+
 /// The state of this node's launcher and configuration files.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HostStatus {
     /// The users whose jobs the role `write` may change, from the policy of the launcher.
     pub any_writer: Vec<String>,
+    /// `None` without a launcher, and with one that is too old to report it.
+    policy: Option<PolicyStatus>,
+    /// No list is empty.
+    problems: BTreeMap<ProblemKind, Vec<String>>,
+}
+
+/// A fault that `/ready` reports with a message.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[allow(missing_docs)] // `summary` describes each.
+pub enum ProblemKind {
+    PolicyInvalid,
+    DefaultUserUnavailable,
+    UserUnavailable,
+    NameService,
+    TokenFileInvalid,
+    KeyFileInvalid,
+    MailPasswordInvalid,
+    ConfigInvalid,
+    RestartRequired,
+    SocketRoleUnresolved,
+}
+
+impl HostStatus {
+    /// The warning for storing a job with this `run_as_user`, if the launcher of this node would
+    /// refuse it. `None` for an empty name, and while the policy is not known.
+    pub fn run_as_user_warning(&self, user: &str) -> Option<String> {
+        let refusal = self.policy.as_ref().filter(|_| !user.is_empty())?.refusal(user)?;
+        Some(format!("the job would fail on this node: {refusal}"))
+    }
+
+    /// Replaces the state of the launcher's policy, and the problems that follow from it.
+    pub fn set_policy(&mut self, policy: Option<PolicyStatus>) {
+        let status = policy.clone().unwrap_or_default();
+        let default_user = Vec::from_iter(status.default_user_error());
+        self.set_problems(ProblemKind::DefaultUserUnavailable, default_user);
+        self.set_problems(ProblemKind::UserUnavailable, status.user_errors().collect());
+        self.set_problems(ProblemKind::NameService, status.unconfirmed().collect());
+        self.set_problems(ProblemKind::PolicyInvalid, status.errors);
+        self.policy = policy;
+    }
+
+    /// Replaces the problems of one kind. The role `read` sees the messages.
+    pub fn set_problems(&mut self, kind: ProblemKind, messages: Vec<String>) {
+        if messages.is_empty() {
+            self.problems.remove(&kind);
+        } else {
+            self.problems.insert(kind, messages);
+        }
+    }
+
+    /// The messages of each kind that has some.
+    pub fn problems(&self) -> &BTreeMap<ProblemKind, Vec<String>> {
+        &self.problems
+    }
+}
+
+impl ProblemKind {
+    /// The code in `/ready`.
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::PolicyInvalid => "policy_invalid",
+            Self::DefaultUserUnavailable => "default_user_unavailable",
+            Self::UserUnavailable => "user_unavailable",
+            Self::NameService => "name_service",
+            Self::TokenFileInvalid => "token_file_invalid",
+            Self::KeyFileInvalid => "key_file_invalid",
+            Self::MailPasswordInvalid => "mail_password_invalid",
+            Self::ConfigInvalid => "config_invalid",
+            Self::RestartRequired => "restart_required",
+            Self::SocketRoleUnresolved => "socket_role_unresolved",
+        }
+    }
+
+    /// A message without names and paths, which everyone may see.
+    pub fn summary(self) -> &'static str {
+        match self {
+            Self::PolicyInvalid => "the policy file of the launcher has an error",
+            Self::DefaultUserUnavailable => "no job can run as the default user",
+            Self::UserUnavailable => "no job can run as one of the users in the policy",
+            Self::NameService => "a user in the policy cannot be looked up",
+            Self::TokenFileInvalid => "the token file has an error",
+            Self::KeyFileInvalid => "a key file has an error",
+            Self::MailPasswordInvalid => "the mail password file has an error",
+            Self::ConfigInvalid => "the configuration has an error; see bellwether check-config",
+            Self::RestartRequired => "a changed setting needs a restart",
+            Self::SocketRoleUnresolved => "an account in socket-role was not found",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::policy::UserState;
+
+    #[test]
+    fn a_job_gets_a_warning_only_if_the_launcher_is_known_to_refuse_its_user() {
+        let users = [("a", UserState::Found), ("b", UserState::Unknown), ("c", UserState::Pending)];
+        let users = users.map(|(name, state)| (name.to_owned(), state)).into();
+        let none = PolicyStatus::default();
+        let valid = PolicyStatus { path: Some("/p".into()), users, ..none.clone() };
+        let broken = PolicyStatus { errors: vec!["/p:1:1: wrong".into()], ..valid.clone() };
+        for (policy, user, wanted) in [
+            (None, "a", None),
+            (Some(&none), "", None),
+            (Some(&none), "a", Some("has no policy file")),
+            (Some(&valid), "b", Some("/p: there is no user \"b\"")),
+            (Some(&valid), "c", None),
+            (Some(&valid), "d", Some("does not name \"d\"; add it to users in /p")),
+            (Some(&broken), "a", None),
+            (Some(&broken), "d", Some("/p:1:1: wrong")),
+        ] {
+            let mut host = HostStatus::default();
+            host.set_policy(policy.cloned());
+            let warning = host.run_as_user_warning(user);
+            assert_eq!(warning.is_some(), wanted.is_some(), "{user}: {warning:?}");
+            assert!(warning.unwrap_or_default().contains(wanted.unwrap_or_default()), "{user}");
+        }
+    }
 }

@@ -22,21 +22,19 @@ pub(super) fn parse(
     bytes: &[u8],
     find: FindSetting<'_>,
 ) -> (Vec<GivenSetting>, Vec<Complaint>) {
-    if bytes.len() > FILE_MAX_BYTES {
-        let text = format!("{name}: is larger than {FILE_MAX_BYTES} bytes");
-        return (
-            Vec::new(),
-            vec![Complaint { place: SettingSource::File(name.into(), 0, 0), text }],
-        );
-    }
-    if let Some(other) = text::other_format(bytes) {
-        let (place, text) = (SettingSource::File(name.into(), 0, 0), format!("{name}: {other}"));
+    let content = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
+    let unusable = if bytes.len() > FILE_MAX_BYTES {
+        Some(format!("is larger than {FILE_MAX_BYTES} bytes"))
+    } else {
+        text::other_format(bytes).or_else(|| format_of_dkron(content)).map(str::to_owned)
+    };
+    if let Some(why) = unusable {
+        let (place, text) = (SettingSource::File(name.into(), 0, 0), format!("{name}: {why}"));
         return (Vec::new(), vec![Complaint { place, text }]);
     }
-    let bytes = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
     let mut given: Vec<GivenSetting> = Vec::new();
     let mut complaints = Vec::new();
-    for (index, bytes) in lines(bytes).enumerate() {
+    for (index, bytes) in lines(content).enumerate() {
         let line = index + 1;
         let mut complain = |column: usize, what: String| {
             let text = format!("{name}:{line}:{column}: {what}");
@@ -69,6 +67,27 @@ pub(super) fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     bytes
         .split(|byte| *byte == b'\n')
         .flat_map(|line| line.strip_suffix(b"\r").unwrap_or(line).split(|byte| *byte == b'\r'))
+}
+
+/// The error for a file in YAML or JSON, which Dkron reads. It has no line with `key = value`.
+fn format_of_dkron(bytes: &[u8]) -> Option<&'static str> {
+    let has_key_before = |separator: u8| {
+        lines(bytes).any(|line| {
+            let is_of_key = |byte: &&u8| byte.is_ascii_alphanumeric() || b"-_.".contains(byte);
+            let (key, rest) = line.split_at(line.iter().take_while(is_of_key).count());
+            key.len() > 1 && rest.trim_ascii_start().first() == Some(&separator)
+        })
+    };
+    if has_key_before(b'=') {
+        None
+    } else if bytes.trim_ascii_start().starts_with(b"{") {
+        Some("this is JSON; write one key = value in each line, without quotes and braces")
+    } else {
+        has_key_before(b':').then_some(
+            "this is YAML; write key = value instead of key: value, without quotes. Repeat the key \
+             for each item of a list, and write each tag as tag = KEY=VALUE",
+        )
+    }
 }
 
 struct ConfigEntry<'a> {

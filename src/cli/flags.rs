@@ -106,7 +106,8 @@ const AGENT: &[Setting] = &[
     Setting::new("socket-role", "WHO ROLE", ValueKind::SocketRole).up_to(SOCKET_ROLES_MAX).help(
         "The role of a user or of the members of a group at the Unix sockets, as in \
          \"user:alice write\" or \"group:ops run\". The highest one counts. The roles are those of \
-         anonymous. root and the user of the agent always have the role admin.",
+         anonymous. root and the user of the agent always have the role admin. A name may \
+         contain spaces. Names are looked up every 30 seconds; one that is not found has no role.",
     ),
     Setting::new("http-host", "NAME", ValueKind::Host).up_to(HOSTS_MAX).help(
         "Also answers requests whose Host header is NAME. Addresses, the node's own name, names \

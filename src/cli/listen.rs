@@ -1,13 +1,11 @@
 //! Determines the addresses on which the API listens, and who may call there. An address that other
 //! hosts can reach is refused unless the settings explicitly allow it.
 
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use super::quoted;
 use super::setting::{Findings, GivenSetting};
-use super::value::{Account, Address, Value, Values};
-use crate::agent::{Guests, SocketUser};
+use super::value::{Address, Value, Values};
+use crate::agent::{Account, Guests};
 use crate::api::Role;
 
 /// The default: loopback, and the port of Dkron.
@@ -86,43 +84,13 @@ impl Findings {
     }
 }
 
-impl Findings {
-    /// Who may call the API besides root and the user of the agent. `find` returns the number of a
-    /// user or a group.
-    pub(super) fn guests(
-        &mut self,
-        values: &Values,
-        anonymous: Option<Role>,
-        find: fn(&Account) -> io::Result<Option<u32>>,
-    ) -> Guests {
-        let mut of_socket = Vec::new();
-        for (given, value) in values.all("socket-role") {
-            let Value::SocketRole(account, role) = value else {
-                unreachable!("socket-role is no role: {value:?}")
-            };
-            let (name, kind) = match account {
-                Account::User(name) => (name, "user"),
-                Account::Group(name) => (name, "group"),
-            };
-            match (find(account), account) {
-                (Ok(Some(uid)), Account::User(_)) => {
-                    of_socket.push((SocketUser::User(uid), *role));
-                }
-                (Ok(Some(gid)), Account::Group(_)) => {
-                    of_socket.push((SocketUser::Group(gid), *role));
-                }
-                (Ok(None), _) => {
-                    let what = format!("there is no {kind} {} on this host", quoted(name));
-                    self.complain(given, what);
-                }
-                (Err(error), _) => {
-                    let what = format!("cannot look up the {kind} {}: {error}", quoted(name));
-                    self.complain(given, what);
-                }
-            }
-        }
-        Guests { anonymous, of_socket }
-    }
+/// Who may call the API besides root and the user of the agent.
+pub(super) fn guests(values: &Values, anonymous: Option<Role>) -> Guests<Account> {
+    let of_socket = values.all("socket-role").map(|(_, value)| match value {
+        Value::SocketRole(account, role) => (account.clone(), *role),
+        other => unreachable!("socket-role is no role: {other:?}"),
+    });
+    Guests { anonymous, of_socket: of_socket.collect() }
 }
 
 pub(super) fn is_loopback(address: SocketAddr) -> bool {

@@ -9,6 +9,7 @@
 
 mod args;
 mod aside;
+mod check_config;
 mod client;
 pub mod command;
 mod completion;
@@ -29,6 +30,7 @@ mod pass_env;
 mod peers;
 mod policy;
 mod recover;
+pub mod reload;
 pub mod reset;
 pub mod setting;
 pub mod settings;
@@ -40,7 +42,7 @@ mod usage;
 mod value;
 mod verbs;
 
-use std::ffi::{CString, OsString};
+use std::ffi::OsString;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -49,9 +51,9 @@ use std::process::ExitCode;
 
 use log::{Level, LevelFilter, Log, Metadata, Record, error, warn};
 
+pub use crate::agent::Account;
 use crate::agent::FileZones;
 use crate::cron::Zones;
-use crate::sys::user;
 use crate::text::escape_control;
 use crate::{agent, launcher};
 use command::{Command, CommandLine};
@@ -59,7 +61,6 @@ pub use completion::InteractiveShell;
 use parser::Named;
 use setting::GivenSetting;
 use table::Action;
-pub use value::Account;
 
 /// The exit code for a wrong command line or wrong settings: nothing was started.
 pub const USAGE: u8 = 2;
@@ -81,8 +82,10 @@ pub enum Invocation {
     Import(crontab::ImportCommand),
     /// Show due times.
     Next(CommandLine),
-    /// Check a configuration file.
-    CheckConfig(PathBuf),
+    /// Check a file, or all files of the installation.
+    CheckConfig(Option<PathBuf>),
+    /// Make the agent or the launcher read its files again.
+    Reload(reload::ReloadCommand),
     /// Inspect or recover a data directory.
     Journal(journal::JournalCommand),
     /// Move the data of an agent into another folder.
@@ -217,8 +220,8 @@ pub fn run(
 ) -> ExitCode {
     let refuse = |complaints| UsageError { complaints, see: Some("agent") };
     let done = match action {
-        Invocation::Agent(given) => match settings::load(given, world) {
-            Ok(settings) => Ok(agent::run(&settings)),
+        Invocation::Agent(given) => match settings::run_agent(&given, world) {
+            Ok(code) => Ok(code),
             Err(complaints) => Ok(refuse(complaints).report(err)),
         },
         Invocation::Launcher(settings, policy) => {
@@ -231,13 +234,8 @@ pub fn run(
         },
         Invocation::Import(command) => import(&command, world, out),
         Invocation::Next(line) => Ok(next::run(&line, out, err)),
-        Invocation::CheckConfig(file) => match settings::check_file(&file, world) {
-            Ok(warnings) => {
-                warnings.iter().for_each(|warning| warn!("{warning}"));
-                Ok(print(&format!("{}: OK\n", escape_control(&file.to_string_lossy())), out))
-            }
-            Err(complaints) => Ok(refuse(complaints).report(err)),
-        },
+        Invocation::CheckConfig(file) => Ok(check_config::run(file.as_deref(), world, out, err)),
+        Invocation::Reload(command) => reload::run(&command, out),
         Invocation::Journal(command) => journal::run(&command, out),
         Invocation::Reset(command) => reset::run(&command),
         Invocation::Keygen(worker) => {
@@ -334,20 +332,8 @@ impl World {
                 Ok(bytes)
             },
             knows_zone: |name| FileZones::system().zone(name).is_some(),
-            find_account,
+            find_account: Account::look_up,
         }
-    }
-}
-
-fn find_account(account: &Account) -> io::Result<Option<u32>> {
-    let (Account::User(name) | Account::Group(name)) = account;
-    if let Ok(number) = name.parse() {
-        return Ok(Some(number));
-    }
-    let name = CString::new(name.as_str())?;
-    match account {
-        Account::User(_) => user::look_up_name(&name).map(|found| found.map(|user| user.uid)),
-        Account::Group(_) => user::look_up_group(&name),
     }
 }
 
@@ -374,9 +360,7 @@ fn check_config_action(line: &CommandLine) -> Result<Invocation, String> {
     match (line.args.first(), line.has("example")) {
         (Some(_), true) => Err("FILE cannot be used with --example".into()),
         (None, true) => Ok(Invocation::ExampleConfig),
-        (file, false) => {
-            Ok(Invocation::CheckConfig(file.map_or(flags::CONFIG_FILE, |file| file).into()))
-        }
+        (file, false) => Ok(Invocation::CheckConfig(file.map(PathBuf::from))),
     }
 }
 

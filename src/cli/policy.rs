@@ -1,57 +1,60 @@
 //! Reads the policy file of a launcher. It has the same format as the configuration file.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::setting::Setting;
+use super::setting::{GivenSetting, Setting};
 use super::{file, flags, quoted};
-use crate::launcher::PolicyNames;
+use crate::launcher::{Grants, ParsedPolicy};
 use crate::sys::file::read_of_root;
 use crate::text::escape_control;
 
-/// The names in the policy file.
-///
-/// # Errors
-/// All errors in the file, one clause each.
-pub(super) fn read(path: &Path) -> Result<PolicyNames, Vec<String>> {
+/// Longest name of a user, in bytes: `LOGIN_NAME_MAX` of Linux.
+const NAME_MAX_BYTES: usize = 256;
+
+/// Reads a policy file. One that others than root can write grants nothing.
+pub(super) fn read(path: &Path) -> ParsedPolicy {
     let name = escape_control(&path.to_string_lossy());
-    let bytes = read_of_root(path, file::FILE_MAX_BYTES as u64 + 1);
-    parse(&name, &bytes.map_err(|error| vec![format!("{name}: {error}")])?)
+    match read_of_root(path, file::FILE_MAX_BYTES as u64 + 1) {
+        Ok(bytes) => parse(&name, &bytes),
+        Err(why) => ParsedPolicy { errors: vec![format!("{name}: {why}")], ..Default::default() },
+    }
 }
 
-fn parse(name: &str, bytes: &[u8]) -> Result<PolicyNames, Vec<String>> {
+/// The valid values and the errors in the policy file `name`, which contains `bytes`.
+pub(super) fn parse(name: &str, bytes: &[u8]) -> ParsedPolicy {
     let (given, complaints) = file::parse(name, bytes, &find);
-    let mut complaints: Vec<String> = complaints.into_iter().map(|it| it.text).collect();
-    let values = |key: &str| -> Vec<String> {
-        let texts = given.iter().filter(|given| given.setting.name == key);
-        let names = texts.flat_map(|given| given.text.split(',')).map(str::trim);
-        names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    let mut errors: Vec<String> = complaints.into_iter().map(|it| it.text).collect();
+    let mut users = |key| {
+        users_of(key, &given).unwrap_or_else(|error| {
+            errors.push(format!("{name}: {key}: {error}"));
+            Vec::new()
+        })
     };
-    let mut one = |key: &str| match &values(key)[..] {
-        [user] => user.clone(),
-        [] => {
-            complaints.push(format!("{name}: {key}: is missing; write {key} = USER"));
-            String::new()
-        }
-        _ => {
-            complaints.push(format!("{name}: {key}: must be one user"));
-            String::new()
-        }
-    };
-    let (agent_user, default_user) = (one("agent-user"), one("default-user"));
-    let (users, any_writer) = (values("users"), values("any-writer"));
-    for (key, list) in [("users", &users), ("any-writer", &any_writer)] {
-        let max = find(key).map_or(0, |setting| setting.values_max);
-        if list.len() > max {
-            complaints.push(format!("{name}: {key}: has {} users, at most {max}", list.len()));
-        }
+    let (agent_user, default_user) = (users("agent-user").pop(), users("default-user").pop());
+    let (users, any_writer) = (users("users"), users("any-writer"));
+    let spool_dir = given.iter().find(|given| given.setting.name == "spool-dir");
+    let mut spool_dir = spool_dir.map(|given| given.text.clone());
+    if spool_dir.take_if(|path| !path.starts_with('/')).is_some() {
+        errors.push(format!("{name}: spool-dir: must begin with /"));
     }
-    let folders = given.iter().filter(|given| given.setting.name == "spool-dir");
-    let spool_dir = folders.map(|given| PathBuf::from(&given.text)).next_back();
-    if spool_dir.as_ref().is_some_and(|folder| !folder.is_absolute()) {
-        complaints.push(format!("{name}: spool-dir: must begin with /"));
+    let grants = Grants { default_user, users, any_writer, spool_dir };
+    ParsedPolicy { agent_user, grants, errors }
+}
+
+/// The users in all lines with `key`. A key that takes one user is required.
+fn users_of(key: &str, given: &[GivenSetting]) -> Result<Vec<String>, String> {
+    let lines = given.iter().filter(|given| given.setting.name == key);
+    let names = lines.flat_map(|given| given.text.split(',')).map(str::trim);
+    let names: Vec<String> = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
+    match (names.len(), find(key)?.values_max) {
+        (0, 1) => Err(format!("is missing; write {key} = USER")),
+        (2.., 1) => Err("must be one user".into()),
+        (count, max) if count > max => Err(format!("has {count} users, at most {max}")),
+        _ if names.iter().any(|name| name.len() > NAME_MAX_BYTES) => {
+            Err(format!("a name is longer than {NAME_MAX_BYTES} bytes"))
+        }
+        _ => Ok(names),
     }
-    let names = PolicyNames { agent_user, default_user, users, any_writer, spool_dir };
-    if complaints.is_empty() { Ok(names) } else { Err(complaints) }
 }
 
 fn find(key: &str) -> Result<&'static Setting, String> {
@@ -72,14 +75,14 @@ mod tests {
         let good = "agent-user = bellwether # it\ndefault-user = nobody\nusers = a, b\nusers = c\n\
                     spool-dir = /var/spool/x, y\n";
         let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect();
-        let wanted = PolicyNames {
-            agent_user: "bellwether".into(),
-            default_user: "nobody".into(),
+        let grants = Grants {
+            default_user: Some("nobody".into()),
             users: names(&["a", "b", "c"]),
             any_writer: Vec::new(),
             spool_dir: Some("/var/spool/x, y".into()),
         };
-        assert_eq!(parse("f", good.as_bytes()), Ok(wanted));
+        let wanted = ParsedPolicy { agent_user: Some("bellwether".into()), grants, errors: vec![] };
+        assert_eq!(parse("f", good.as_bytes()), wanted);
         let many = format!("{good}any-writer = {}", "x,".repeat(257));
         for (text, wanted) in [
             ("default-user = a", "f: agent-user: is missing; write agent-user = USER"),
@@ -89,9 +92,13 @@ mod tests {
                 "f:6:1: \"user\" is not a key of a policy file; did you mean users?",
             ),
             ("agent-user = a\ndefault-user = b\nspool-dir = x", "f: spool-dir: must begin with /"),
+            (
+                &format!("{good}users = {}", "x".repeat(257)),
+                "f: users: a name is longer than 256 bytes",
+            ),
             (&many, "f: any-writer: has 257 users, at most 256"),
         ] {
-            assert_eq!(parse("f", text.as_bytes()), Err(vec![wanted.to_owned()]), "{text}");
+            assert_eq!(parse("f", text.as_bytes()).errors, [wanted], "{text}");
         }
     }
 }

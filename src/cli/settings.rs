@@ -5,13 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use std::time::Duration;
 
 use super::setting::{
     Complaint, Findings, GivenSetting, Setting, SettingSource, Support, VARIABLE_PREFIX, ValueKind,
 };
 use super::value::{self, Value, Values};
-use super::{World, file, flags, pass_env, quoted};
+use super::{World, file, flags, listen, pass_env, quoted};
 use crate::agent::{self, AgentSettings};
 use crate::api::{HostRule, Role};
 use crate::job::RunOn;
@@ -46,38 +47,32 @@ const RUN_MARK: &str = "BELLWETHER_EXECUTION_ID";
 /// # Errors
 /// All errors, one clause each.
 pub fn load(given: Vec<GivenSetting>, world: &World) -> Result<AgentSettings, Vec<String>> {
-    let mut sum = Sum { given, ..Sum::default() };
-    sum.add_variables(&world.variables);
-    // Flags come before variables in this list, so the first match has the highest priority.
-    let named = sum.given.iter().find(|given| given.setting.name == "config");
-    match named.map(|given| given.text.clone()).filter(|path| !path.is_empty()) {
-        Some(path) => sum.add_file(Path::new(&path), world, true),
-        None => sum.add_file(Path::new(flags::CONFIG_FILE), world, false),
-    }
-    sum.settle(world)
+    Sum::gather(given, world).settle(world).map(|(settings, _)| settings)
 }
 
-/// Checks the file at `path` as the only source of settings, and the files of keys and tokens that
-/// it names. Returns warnings.
+/// Runs an agent with the flags `given`, and returns its exit code.
 ///
 /// # Errors
-/// All errors, one clause each.
-pub fn check_file(path: &Path, world: &World) -> Result<Vec<String>, Vec<String>> {
-    let settings = load_file(path, world)?;
-    let keys = settings.peers.as_ref().map(|peers| agent::keys::read(&peers.keys));
-    keys.transpose().map_err(|why| vec![why])?;
-    let tokens = settings.token_file.as_deref().map(agent::keys::read_token_file);
-    tokens.transpose().map_err(|why| vec![why])?;
-    let password = settings.mail_password_file.as_deref().map(agent::keys::read_private);
-    password.transpose().map_err(|why| vec![why])?;
-    Ok(settings.warnings)
+/// Those of [`load`].
+pub(super) fn run_agent(given: &[GivenSetting], world: &World) -> Result<ExitCode, Vec<String>> {
+    let sum = Sum::gather(given.to_vec(), world);
+    let file = sum.file.clone();
+    let (settings, at_start) = sum.settle(world)?;
+    Ok(agent::run(&settings, &|| {
+        // A pipe can be read only once, and would block the agent.
+        if file.exists() && !file.is_file() {
+            return Ok(Vec::new());
+        }
+        let (_, values) = Sum::gather(given.to_vec(), world).settle(world)?;
+        Ok(at_start.differences(&values))
+    }))
 }
 
 /// The settings that result from the file at `path` alone.
 pub(super) fn load_file(path: &Path, world: &World) -> Result<AgentSettings, Vec<String>> {
     let mut sum = Sum::default();
     sum.add_file(path, world, true);
-    sum.settle(world)
+    sum.settle(world).map(|(settings, _)| settings)
 }
 
 /// The settings of a launcher with the flags `given`, and the path of its policy file.
@@ -127,14 +122,30 @@ pub fn launcher(
 struct Sum {
     given: Vec<GivenSetting>,
     found: Findings,
+    /// The configuration file, which need not exist.
+    file: PathBuf,
 }
 
 impl Sum {
+    /// The flags `given`, the environment and the configuration file.
+    fn gather(given: Vec<GivenSetting>, world: &World) -> Self {
+        let mut sum = Self { given, ..Self::default() };
+        sum.add_variables(&world.variables);
+        // Flags come before variables in this list, so the first match has the highest priority.
+        let named = sum.given.iter().find(|given| given.setting.name == "config");
+        match named.map(|given| given.text.clone()).filter(|path| !path.is_empty()) {
+            Some(path) => sum.add_file(Path::new(&path), world, true),
+            None => sum.add_file(Path::new(flags::CONFIG_FILE), world, false),
+        }
+        sum
+    }
+
     /// Adds variables of the environment. Empty ones are ignored.
     fn add_variables(&mut self, variables: &[(std::ffi::OsString, std::ffi::OsString)]) {
         let in_a_job = variables.iter().any(|(name, _)| name == RUN_MARK);
         for (name, text) in variables {
             let name = name.to_string_lossy();
+            self.found.warnings.extend(dkron_warning(&name).filter(|_| !text.is_empty()));
             let Some(short) = name.strip_prefix(VARIABLE_PREFIX) else { continue };
             // A run gets the name of its node in a variable. An agent that a job starts must not
             // use this name.
@@ -166,6 +177,7 @@ impl Sum {
 
     /// Adds the settings in a file. It may be missing unless it `must_exist`.
     fn add_file(&mut self, path: &Path, world: &World, must_exist: bool) {
+        self.file = path.into();
         let name = escape_control(&path.to_string_lossy());
         match (world.read_file)(path, file::FILE_MAX_BYTES as u64 + 1) {
             Ok(bytes) => {
@@ -183,19 +195,24 @@ impl Sum {
         }
     }
 
-    fn settle(mut self, world: &World) -> Result<AgentSettings, Vec<String>> {
+    /// The settings, and the values that they are made from.
+    fn settle(mut self, world: &World) -> Result<(AgentSettings, Values), Vec<String>> {
         let values = self.choose(world);
-        let http_addrs = self.found.http_addrs(&values, role(&values));
-        let guests = self.found.guests(&values, role(&values), world.find_account);
+        Ok((self.settings(&values, world)?, values))
+    }
+
+    fn settings(mut self, values: &Values, world: &World) -> Result<AgentSettings, Vec<String>> {
+        let http_addrs = self.found.http_addrs(values, role(values));
+        let guests = listen::guests(values, role(values));
         let timezone = values.text("timezone");
         if let Some(given) = values.given("timezone").filter(|g| !(world.knows_zone)(&g.text)) {
             let what = format!("{} is not a time zone of this system", quoted(&given.text));
             self.found.complain(given, what);
         }
-        let tags = self.tags(&values);
-        let peers = self.found.peers(&values);
-        let notices = self.found.notices(&values, world);
-        let job_env = pass_env::choose(&values, &world.variables, &mut self.found);
+        let tags = self.tags(values);
+        let peers = self.found.peers(values);
+        let notices = self.found.notices(values, world);
+        let job_env = pass_env::choose(values, &world.variables, &mut self.found);
         if let Some(given) = values.given("spool-dir") {
             if values.flag("own-launcher") == Some(false) {
                 let what = "is for an agent with own-launcher; write it into the policy file";
@@ -305,6 +322,20 @@ impl Sum {
         }
         tags.into_iter().collect()
     }
+}
+
+/// The warning for an environment variable that would configure Dkron. It does not show the value,
+/// which may be a secret.
+fn dkron_warning(name: &str) -> Option<String> {
+    let setting = flags::suggest(name.strip_prefix("DKRON_")?, flags::all()).and_then(flags::find);
+    let advice = match setting.map(|setting| (setting, setting.status)) {
+        Some((setting, Support::Works)) => {
+            format!("; set {}, or {} in the configuration file", setting.variable(), setting.name)
+        }
+        Some((_, Support::Ignored(why) | Support::Refused(why))) => format!(": {why}"),
+        None => ": variables of Dkron are not read".to_owned(),
+    };
+    Some(format!("{}: has no effect{advice}", escape_control(name)))
 }
 
 fn sorted(texts: impl Iterator<Item = String>) -> Vec<String> {

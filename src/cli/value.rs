@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::setting::{Fallback, GivenSetting, SettingSource, ValueKind};
 use super::{flags, quoted};
+use crate::agent::Account;
 use crate::api::Role;
 use crate::cron::duration;
 use crate::job::spec;
@@ -31,15 +32,6 @@ pub(super) enum Value {
     Count(u64),
     /// `None` means never.
     Duration(Option<Duration>),
-}
-
-/// A user or a group of this host, by name or number.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Account {
-    /// The user.
-    User(String),
-    /// The group.
-    Group(String),
 }
 
 /// An address to listen on.
@@ -93,6 +85,16 @@ impl Values {
                 Fallback::Nothing | Fallback::Words(_) => None,
             }
         })
+    }
+
+    /// The names of the settings that have another effect in `other`.
+    pub(super) fn differences(&self, other: &Self) -> Vec<&'static str> {
+        let effective = |values: &Self, name| -> Vec<Value> {
+            let further = values.all(name).skip(1).map(|(_, value)| value.clone());
+            values.value(name).into_iter().chain(further).collect()
+        };
+        let names = flags::all().map(|setting| setting.name);
+        names.filter(|name| effective(self, *name) != effective(other, *name)).collect()
     }
 
     /// All texts that were given for a setting.
@@ -386,11 +388,11 @@ fn pair(text: &str) -> Result<(String, String), String> {
 }
 
 fn socket_role(text: &str) -> Result<(Account, Role), String> {
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let [who, role] = words[..] else {
+    // A name may contain spaces, as many do in Active Directory.
+    let Some((who, role)) = text.trim().rsplit_once(char::is_whitespace) else {
         return Err(format!("{} is not WHO ROLE, as in user:alice write", quoted(text)));
     };
-    let account = match who.split_once(':') {
+    let account = match who.split_once(':').map(|(kind, name)| (kind, name.trim())) {
         Some(("user", name)) if !name.is_empty() => Account::User(name.into()),
         Some(("group", name)) if !name.is_empty() => Account::Group(name.into()),
         _ => return Err(format!("{} is neither user:NAME nor group:NAME", quoted(who))),

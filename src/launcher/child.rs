@@ -10,7 +10,8 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
-use super::policy::{JobUser, Policy};
+use super::policy::Policy;
+use super::users::JobUser;
 use crate::codec::fields;
 use crate::ident::{BootId, RunId};
 use crate::job::ProcessLimits;
@@ -102,9 +103,8 @@ impl Surroundings {
         let at = |stage| {
             move |error: io::Error| (stage, error.raw_os_error().unwrap_or(0), String::new())
         };
-        let user = self.policy.user(&order.extras.user);
-        let user = user.map_err(|why| (StartStage::User, 0, why))?;
-        let image = self.image(order, user).map_err(at(StartStage::Refused))?;
+        let user = self.policy.user(order).map_err(|why| (StartStage::User, 0, why))?;
+        let image = self.image(order, &user).map_err(at(StartStage::Refused))?;
         // The process can open its standard descriptors again only if they belong to its user.
         let made = self.policy.rights().as_job(image.user.as_ref(), || {
             let (output, writer) = file::pipe().map_err(at(StartStage::Pipe))?;

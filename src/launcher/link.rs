@@ -10,6 +10,7 @@ use mio::net::UnixStream;
 
 use super::protocol::{self, LauncherReply, LauncherRequest, RequestReader};
 use crate::buffer::Buffer;
+use crate::run::policy::PolicyStatus;
 use crate::time::Mono;
 
 /// While at least this many bytes wait to be written, the launcher creates no further answers.
@@ -28,6 +29,10 @@ pub(super) struct AgentLink {
     pub(super) version: u32,
     /// When the connection was accepted.
     pub(super) since: Mono,
+    /// The last [`LauncherReply::AnyWriter`] on this connection.
+    pub(super) any_writer: Vec<String>,
+    /// The last [`LauncherReply::Policy`] on this connection.
+    pub(super) policy: Option<PolicyStatus>,
     reader: RequestReader,
     readable: bool,
     out: Buffer,
@@ -41,6 +46,8 @@ impl AgentLink {
             greeted: false,
             version: protocol::VERSION,
             since,
+            any_writer: Vec::new(),
+            policy: None,
             reader: RequestReader::default(),
             // Assume that the socket is readable: bytes that arrived before its registration cause
             // no event.

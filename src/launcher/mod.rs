@@ -11,18 +11,24 @@
 mod child;
 mod ends;
 mod explain;
+mod grants;
 mod heritage;
 mod link;
 mod policy;
 pub mod protocol;
+mod reload;
+mod rights;
 mod service;
 mod slot;
 mod spool;
 mod table;
 #[cfg(test)]
 mod testing;
+mod users;
 
-pub use policy::{PolicyFile, PolicyNames};
+pub use grants::Grants;
+pub use policy::{ParsedPolicy, PolicyFile};
+pub use reload::ReloadReport;
 pub use spool::folders::choose_spool;
 pub use spool::reading::{read_output, read_output_end, spool_bytes};
 pub use spool::{SPOOL_MAX_BYTES, SpoolLimits};
@@ -46,6 +52,8 @@ use crate::sys::{self, file, limits, signal, spawn, unix_socket, user};
 
 /// The name of the launcher's socket in the data directory.
 pub const SOCKET: &str = "launcher.sock";
+/// The socket to which the launcher sends a [`ReloadReport`].
+pub const RELOAD_SOCKET: &str = "launcher.reload";
 /// The file that a running launcher keeps locked.
 pub const LOCK: &str = "launcher.lock";
 /// The file with the launcher's process id, for people and scripts.

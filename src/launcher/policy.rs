@@ -1,62 +1,54 @@
-//! The users that jobs may have when the launcher runs as root.
+//! Decides which user a process gets.
 //!
-//! The policy file names them. The launcher reads it, and looks the users up, when it starts and
-//! whenever the file or the user database has changed. While the file has an error, no process
-//! starts.
+//! A launcher that runs as root reads its policy file whenever it has changed. An error in the file
+//! narrows the [`Grants`]. A user that cannot be looked up fails only the jobs of that user.
 
-use std::collections::BTreeMap;
-use std::ffi::{CString, OsStr};
+use std::ffi::CString;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use super::grants::Grants;
+use super::rights::FileRights;
 use super::spool::folders::prepare_of_root;
+use super::users::{JobUser, Lookup, Users};
+use crate::notice::is_delivery;
+use crate::run::order::SpawnOrder;
+use crate::run::policy::{PolicyStatus, UserState};
 use crate::sys::file::{Dir, FileVersion};
-use crate::sys::user::{self, Identity, User};
+use crate::sys::process::Pid;
+use crate::sys::user::{self, Identity};
+use crate::text::escape_control;
+use crate::time::Mono;
 
-/// The files with the users and groups of the system. Whoever keeps these elsewhere must reload the
-/// launcher after a change.
+/// After a change of these files, all users are looked up before their next run.
 const USER_FILES: [&str; 2] = ["/etc/passwd", "/etc/group"];
+/// How often the files and the lookups are checked while no run starts.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of errors in the file that are reported.
+const ERRORS_MAX: usize = 10;
+/// The user and group ID of notifications while there is no default user. Neither Debian nor
+/// systemd assigns it, so unlike `nobody` it owns no file and no process.
+const UNASSIGNED_ID: u32 = 65_530;
 
-/// The names in a policy file.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PolicyNames {
+/// The content of a policy file.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ParsedPolicy {
     /// The user that the agent runs as. No job may have it.
-    pub agent_user: String,
-    /// The user of jobs that name none.
-    pub default_user: String,
-    /// The users that jobs may name.
-    pub users: Vec<String>,
-    /// Those of them that everyone may choose who may change jobs.
-    pub any_writer: Vec<String>,
-    /// The folder for the output of runs; that in the data directory if `None`.
-    pub spool_dir: Option<PathBuf>,
+    pub agent_user: Option<String>,
+    /// What the valid lines grant.
+    pub grants: Grants,
+    /// All errors. Each begins with the path of the file.
+    pub errors: Vec<String>,
 }
 
-/// A policy file, and what reads it. An error lists everything that is wrong.
+/// A policy file, and what reads it.
 #[derive(Clone, Debug)]
 pub struct PolicyFile {
     /// Its path.
     pub path: PathBuf,
     /// Reads and checks the file.
-    pub read: fn(&Path) -> Result<PolicyNames, Vec<String>>,
-}
-
-/// With whose rights this process accesses files. By default, these are the rights of the agent's
-/// user, so that nothing in the data directory can make the launcher touch a file that the agent
-/// could not touch itself.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct FileRights {
-    /// The user and the group of the agent; `None` if this process has no other rights than it.
-    agent: Option<(u32, u32)>,
-}
-
-/// A user of jobs.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct JobUser {
-    pub(super) name: String,
-    pub(super) home: String,
-    /// `None` for the user of the launcher.
-    pub(super) identity: Option<Identity>,
+    pub read: fn(&Path) -> ParsedPolicy,
 }
 
 /// Which user a job gets.
@@ -68,158 +60,146 @@ pub(super) enum Policy {
     File(Box<WatchedPolicy>),
 }
 
-/// A policy file, and what it said when it was read last.
+/// A policy file, and the accounts of its users.
 #[derive(Debug)]
 pub(super) struct WatchedPolicy {
     file: PolicyFile,
+    data_dir: Dir,
     rights: FileRights,
     agent_uid: u32,
-    versions: [Option<FileVersion>; 1 + USER_FILES.len()],
-    users: Result<PolicyUsers, String>,
-}
-
-#[derive(Debug)]
-struct PolicyUsers {
-    default: JobUser,
-    named: BTreeMap<String, JobUser>,
-    any_writer: Vec<String>,
-    spool_dir: Option<PathBuf>,
-}
-
-impl FileRights {
-    /// Runs `what` with the rights of root. The group of new files is that of the agent.
-    pub(super) fn as_root<T>(self, what: impl FnOnce() -> T) -> T {
-        let Some((uid, gid)) = self.agent else { return what() };
-        // If this fails, `what` fails for lack of rights.
-        let _ = user::access_files_as(0, gid);
-        let result = what();
-        give_back(uid, gid);
-        result
-    }
-
-    /// The user and the group of the agent, if there is a policy.
-    pub(super) fn agent(self) -> Option<(u32, u32)> {
-        self.agent
-    }
-
-    /// Whether [`FileRights::as_root`] gives other rights than this process has already.
-    pub(super) fn are_of_root(self) -> bool {
-        self.agent.is_some()
-    }
-
-    /// Makes sure that the agent can read the directory, and only root can write it. A directory of
-    /// a third user is refused.
-    pub(super) fn keep_from_agent(self, dir: &Dir) -> io::Result<()> {
-        let Some((uid, gid)) = self.agent else { return Ok(()) };
-        match dir.owner()? {
-            owner if owner == 0 || owner == uid => dir.give_to_root(gid),
-            _ => Err(wrong("the folder belongs to another user".into())),
-        }
-    }
-
-    /// Runs `what` with the rights of a job.
-    ///
-    /// # Errors
-    /// If this process cannot take them on.
-    pub(super) fn as_job<T>(
-        self,
-        job: Option<&Identity>,
-        what: impl FnOnce() -> T,
-    ) -> io::Result<T> {
-        let (Some((uid, gid)), Some(job)) = (self.agent, job) else { return Ok(what()) };
-        let taken = user::access_files_as(job.uid, job.gid);
-        let result = taken.map(|()| what());
-        give_back(uid, gid);
-        result
-    }
-}
-
-/// Takes on the rights of the agent again. Root can always do this.
-fn give_back(uid: u32, gid: u32) {
-    let taken = user::access_files_as(uid, gid);
-    assert!(taken.is_ok(), "a launcher must not go on with the rights of somebody else");
+    version: Option<FileVersion>,
+    user_versions: [Option<FileVersion>; USER_FILES.len()],
+    check_at: Mono,
+    /// The file as it was read last, with the grants that are in force.
+    current: ParsedPolicy,
+    last_valid: Grants,
+    spool_error: Option<String>,
+    users: Users,
 }
 
 impl Policy {
-    /// Looks up the users of jobs. If there is a policy file, this process accesses files as the
-    /// user of the agent from then on. A launcher that was upgraded knows its `agent` already, and
-    /// goes on with any file.
+    /// Reads the policy file, if there is one. This process then accesses files as the user of the
+    /// agent. A launcher that was upgraded knows its `agent` already.
     ///
     /// # Errors
-    /// If the file or one of its users is not as it should be, or if this process is not root.
-    pub(super) fn open(file: Option<PolicyFile>, agent: Option<(u32, u32)>) -> io::Result<Self> {
+    /// If the user of the agent is not known, or if this process is not root.
+    pub(super) fn open(
+        file: Option<PolicyFile>,
+        agent: Option<(u32, u32)>,
+        data_dir: &Path,
+    ) -> io::Result<Self> {
         let Some(file) = file else { return own_user().map(Self::Own) };
         if user::uid() != 0 {
-            return Err(wrong("only root can start jobs as other users".into()));
+            return Err(invalid("only root can start jobs as other users"));
         }
-        let is_new = agent.is_none();
-        let (uid, gid) = agent.map_or_else(|| agent_of(&file), Ok)?;
-        user::drop_groups()?;
-        user::access_files_as(uid, gid)?;
-        let rights = FileRights { agent: Some((uid, gid)) };
-        let (versions, users) = (Default::default(), Err(String::new()));
-        let mut policy = WatchedPolicy { file, rights, agent_uid: uid, versions, users };
-        policy.refresh();
-        let folder = match &policy.users {
-            Err(why) if is_new => return Err(wrong(why.clone())),
-            Ok(PolicyUsers { spool_dir: Some(folder), .. }) => folder,
-            Err(_) | Ok(_) => return Ok(Self::File(Box::new(policy))),
+        let (uid, gid) = agent.map_or_else(|| file.agent(&(file.read)(&file.path)), Ok)?;
+        let rights = FileRights::of_agent(uid, gid)?;
+        let data_dir = Dir::create(data_dir)?;
+        let mut policy = WatchedPolicy {
+            file,
+            last_valid: Grants::load(&data_dir),
+            data_dir,
+            rights,
+            agent_uid: uid,
+            version: None,
+            user_versions: Default::default(),
+            check_at: Mono(0),
+            current: ParsedPolicy::default(),
+            spool_error: None,
+            users: Users::new(rights),
         };
-        match rights.as_root(|| prepare_of_root(folder, gid)) {
-            Err(error) => Err(wrong(format!("spool-dir: {}: {error}", folder.display()))),
-            Ok(()) => Ok(Self::File(Box::new(policy))),
+        policy.refresh();
+        if let Some(dir) = &policy.current.grants.spool_dir
+            && let Err(error) = rights.as_root(|| prepare_of_root(Path::new(dir), gid))
+        {
+            policy.spool_error = Some(format!("{}: spool-dir: {dir}: {error}", policy.file.name()));
+        }
+        Ok(Self::File(Box::new(policy)))
+    }
+
+    /// Reads the file again if it has changed.
+    pub(super) fn refresh(&mut self) {
+        if let Self::File(policy) = self {
+            policy.refresh();
         }
     }
 
-    /// Reads the file again if it has changed. Returns whether it has.
-    pub(super) fn refresh(&mut self) -> bool {
-        match self {
-            Self::Own(_) => false,
-            Self::File(policy) => policy.refresh(),
+    /// Does what is due. Returns whether [`Policy::status`] may have changed since the last call.
+    pub(super) fn step(&mut self, now: Mono) -> bool {
+        let Self::File(policy) = self else { return false };
+        let is_due = policy.check_at <= now;
+        if is_due {
+            policy.refresh();
+            policy.users.step(now);
+            policy.check_at = now + CHECK_INTERVAL;
+        }
+        is_due
+    }
+
+    /// When [`Policy::step`] must be called at the latest.
+    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+        self.watched().map(|policy| policy.check_at)
+    }
+
+    /// Notes the end of a child that belongs to no run.
+    pub(super) fn child_ended(&mut self, pid: Pid, now: Mono) {
+        if let Self::File(policy) = self
+            && policy.users.child_ended(pid, now)
+        {
+            policy.check_at = now;
         }
     }
 
-    /// The user for a job that wants to run as `name`, which may be empty.
+    /// Kills the lookups in progress, of which the next program in this process would not know.
+    pub(super) fn cancel_lookups(&mut self) {
+        if let Self::File(policy) = self {
+            policy.users.invalidate();
+        }
+    }
+
+    /// Whether `order` must wait for a lookup before [`Policy::user`] can decide.
+    pub(super) fn must_wait(&mut self, order: &SpawnOrder, now: Mono) -> bool {
+        let Self::File(policy) = self else { return false };
+        let WatchedPolicy { current, users, .. } = &mut **policy;
+        let names = [current.name_for(order), current.agent_user.as_ref()];
+        names.map(|name| name.is_some_and(|name| users.must_wait(name, now))).contains(&true)
+    }
+
+    /// Whether all users have been looked up.
+    pub(super) fn is_complete(&self) -> bool {
+        self.watched().is_none_or(|policy| policy.users.is_complete())
+    }
+
+    /// The user for the process of `order`.
     ///
     /// # Errors
-    /// A clause that says what to do.
-    pub(super) fn user(&self, name: &str) -> Result<&JobUser, String> {
-        let users = match self {
-            Self::Own(user) if name.is_empty() => return Ok(user),
-            Self::Own(_) => {
-                return Err("run_as_user: the launcher of this node has no policy file; start it \
-                            as root with --policy, see bellwether(8)"
-                    .into());
-            }
-            Self::File(policy) => policy.users.as_ref().map_err(|why| {
-                format!("nothing starts until the policy file of this node is right: {why}")
-            })?,
+    /// A message that says why it gets none.
+    pub(super) fn user(&self, order: &SpawnOrder) -> Result<JobUser, String> {
+        let name = &order.extras.user;
+        let user = match self {
+            Self::Own(user) => name.is_empty().then(|| user.clone()),
+            Self::File(policy) => policy.user(order),
         };
-        if name.is_empty() {
-            return Ok(&users.default);
-        }
-        users.named.get(name).ok_or_else(|| {
-            format!(
-                "run_as_user: the policy file of this node does not name {name:?}; add it to \
-                 users there"
-            )
+        user.ok_or_else(|| {
+            let refusal = self.status().refusal(name);
+            refusal.unwrap_or_else(|| "the user of the job has not been looked up yet".into())
         })
+    }
+
+    /// What the agent learns about the policy.
+    pub(super) fn status(&self) -> PolicyStatus {
+        self.watched().map(WatchedPolicy::status).unwrap_or_default()
     }
 
     /// With whose rights this process accesses files.
     pub(super) fn rights(&self) -> FileRights {
-        match self {
-            Self::Own(_) => FileRights { agent: None },
-            Self::File(policy) => policy.rights,
-        }
+        self.watched().map_or(FileRights::OWN, |policy| policy.rights)
     }
 
-    /// The folder for the output of runs, if the policy names one.
+    /// The directory for the output of runs, if the policy names a usable one.
     pub(super) fn spool_dir(&self) -> Option<PathBuf> {
-        match self {
-            Self::Own(_) => None,
-            Self::File(policy) => policy.users.as_ref().ok()?.spool_dir.clone(),
-        }
+        let policy = self.watched().filter(|policy| policy.spool_error.is_none())?;
+        policy.current.grants.spool_dir.as_ref().map(PathBuf::from)
     }
 
     /// Whether a process of the user `uid` may give orders.
@@ -232,79 +212,135 @@ impl Policy {
 
     /// Whether a process of the user `uid` may be one of a job.
     pub(super) fn may_be_job(&self, uid: u32) -> bool {
-        match self {
-            // What this process may not do, the kernel refuses.
-            Self::Own(_) => true,
-            Self::File(policy) => policy.users.as_ref().is_ok_and(|users| {
-                let ids = users.named.values().filter_map(|user| user.identity.as_ref());
-                ids.map(|identity| identity.uid).any(|of_job| of_job == uid)
-            }),
-        }
+        // Without a policy, the kernel refuses what this process may not do.
+        self.watched().is_none_or(|policy| {
+            let mut names = policy.current.grants.names().into_iter();
+            names.any(|name| policy.allowed(name).and_then(Lookup::uid) == Some(uid))
+        })
     }
 
     /// The users that everyone may choose who may change jobs.
     pub(super) fn any_writer(&self) -> &[String] {
+        self.watched().map_or(&[], |policy| &policy.current.grants.any_writer)
+    }
+
+    fn watched(&self) -> Option<&WatchedPolicy> {
         match self {
-            Self::Own(_) => &[],
-            Self::File(policy) => policy.users.as_ref().map_or(&[], |users| &users.any_writer),
+            Self::Own(_) => None,
+            Self::File(policy) => Some(policy),
         }
     }
 }
 
 impl WatchedPolicy {
-    fn refresh(&mut self) -> bool {
-        let rights = self.rights;
-        rights.as_root(|| {
-            let paths = [self.file.path.as_path()].into_iter().chain(USER_FILES.map(Path::new));
-            let mut versions = <[Option<FileVersion>; 1 + USER_FILES.len()]>::default();
-            for (version, path) in versions.iter_mut().zip(paths) {
-                *version = FileVersion::of(path).ok();
-            }
-            // A file that changes while it is read has another version the next time.
-            let has_changed = versions != self.versions;
-            self.versions = versions;
-            // A name service that did not answer may do so now.
-            if has_changed || self.users.is_err() {
-                self.users = self.read().map_err(|error| error.to_string());
-            }
-            has_changed
+    fn refresh(&mut self) {
+        let version_of = |path: &Path| FileVersion::of(path).ok();
+        // A file that changes while it is read has another version the next time.
+        let (version, user_versions) = self
+            .rights
+            .as_root(|| (version_of(&self.file.path), USER_FILES.map(Path::new).map(version_of)));
+        if user_versions != self.user_versions {
+            self.user_versions = user_versions;
+            self.users.invalidate();
+            self.check_at = Mono(0);
+        }
+        // Without an agent-user, the file may just not have been readable at that moment.
+        if version != self.version || self.current.agent_user.is_none() {
+            self.version = version;
+            self.read();
+            self.check_at = Mono(0);
+        }
+    }
+
+    fn read(&mut self) {
+        let mut parsed = self.rights.as_root(|| (self.file.read)(&self.file.path));
+        parsed.errors.truncate(ERRORS_MAX);
+        if !parsed.errors.is_empty() {
+            parsed.grants = parsed.grants.within(&self.last_valid);
+        } else if parsed.grants != self.last_valid {
+            parsed.grants.save(&self.data_dir);
+            self.last_valid = parsed.grants.clone();
+        }
+        let mut names = parsed.grants.names();
+        names.extend(&parsed.agent_user);
+        self.users.set_names(&names);
+        self.current = parsed;
+    }
+
+    fn user(&self, order: &SpawnOrder) -> Option<JobUser> {
+        let found = self.current.name_for(order).and_then(|name| self.allowed(name));
+        found.and_then(|found| found.user.clone()).or_else(|| {
+            let id = UNASSIGNED_ID;
+            let identity = Some(Identity { uid: id, gid: id, groups: Vec::new() });
+            let user = JobUser { name: id.to_string(), home: "/".into(), identity };
+            (is_delivery(order.run) && id != self.agent_uid).then_some(user)
         })
     }
 
-    fn read(&self) -> io::Result<PolicyUsers> {
-        let names = (self.file.read)(&self.file.path).map_err(|errors| wrong(errors.join("; ")))?;
-        if look_up(&names.agent_user)?.0.uid != self.agent_uid {
-            return Err(wrong("agent-user has changed: restart the launcher".into()));
+    /// The account of `name`, if jobs may run as this user.
+    fn allowed(&self, name: &str) -> Option<&Lookup> {
+        let is_usable = matches!(self.state(name), UserState::Found | UserState::Unconfirmed);
+        let is_granted = self.current.grants.has(name) && !self.has_other_agent();
+        self.users.get(name).filter(|_| is_usable && is_granted)
+    }
+
+    fn state(&self, name: &str) -> UserState {
+        let Some(found) = self.users.get(name) else { return UserState::Pending };
+        let by_id = found.uid().map(|uid| UserState::of_account(name, uid, Some(self.agent_uid)));
+        by_id.filter(|state| *state != UserState::Found).unwrap_or(found.state)
+    }
+
+    /// Whether the file is for another agent than the one that this launcher serves.
+    fn has_other_agent(&self) -> bool {
+        let found = self.current.agent_user.as_ref().and_then(|name| self.users.get(name));
+        found.and_then(Lookup::uid).is_some_and(|uid| uid != self.agent_uid)
+    }
+
+    fn status(&self) -> PolicyStatus {
+        let ParsedPolicy { agent_user, grants, errors } = &self.current;
+        let (path, mut errors) = (self.file.name(), errors.clone());
+        if self.has_other_agent() {
+            errors.insert(0, format!("{path}: agent-user has changed: restart the launcher"));
+            return PolicyStatus { path: Some(path), errors, ..PolicyStatus::default() };
         }
-        let find = |name: &String| {
-            let (identity, known) = look_up(name)?;
-            if identity.uid == self.agent_uid {
-                let why = "has the user id of the agent, whose keys a job could read";
-                return Err(wrong(format!("{name:?} {why}")));
-            }
-            if identity.uid == 0 && name != "root" {
-                let why = "is root under another name; write root if you mean that";
-                return Err(wrong(format!("{name:?} {why}")));
-            }
-            let home = text(&known.home);
-            Ok(JobUser { name: name.clone(), home, identity: Some(identity) })
-        };
-        let default = find(&names.default_user)?;
-        let all = names.users.iter().chain(&names.any_writer).chain([&names.default_user]);
-        let named = all.map(|name| Ok((name.clone(), find(name)?))).collect::<io::Result<_>>()?;
-        let PolicyNames { any_writer, spool_dir, .. } = names;
-        Ok(PolicyUsers { default, named, any_writer, spool_dir })
+        let unknown = agent_user.as_ref().filter(|name| self.state(name) == UserState::Unknown);
+        errors.extend(unknown.map(|name| self.file.unknown_agent(name)));
+        errors.extend(self.spool_error.clone());
+        let users = grants.names().into_iter().map(|name| (name.clone(), self.state(name)));
+        let default_user = grants.default_user.clone();
+        PolicyStatus { path: Some(path), errors, default_user, users: users.collect() }
     }
 }
 
-/// The user and the group of the agent.
-fn agent_of(file: &PolicyFile) -> io::Result<(u32, u32)> {
-    let names = (file.read)(&file.path).map_err(|errors| wrong(errors.join("; ")))?;
-    match look_up(&names.agent_user)?.0 {
-        Identity { uid: 0, .. } => {
-            Err(wrong("agent-user: an agent that is root needs no policy file".into()))
+impl ParsedPolicy {
+    fn name_for<'a>(&'a self, order: &'a SpawnOrder) -> Option<&'a String> {
+        let name = &order.extras.user;
+        if name.is_empty() { self.grants.default_user.as_ref() } else { Some(name) }
+    }
+}
+
+impl PolicyFile {
+    /// The user and the group of the agent that `parsed` names. This may wait for a name service.
+    ///
+    /// # Errors
+    /// `InvalidInput` if the file must be corrected; `Other` if the user may be found later.
+    pub fn agent(&self, parsed: &ParsedPolicy) -> io::Result<(u32, u32)> {
+        let name = parsed.agent_user.as_ref().ok_or_else(|| invalid(&parsed.errors.join("; ")))?;
+        let key = format!("{}: agent-user", self.name());
+        match user::look_up_name(&CString::new(name.as_str())?) {
+            Ok(Some(found)) if found.uid != 0 => Ok((found.uid, found.gid)),
+            Ok(Some(_)) => Err(invalid(&format!("{key}: an agent that is root needs no policy"))),
+            Ok(None) => Err(io::Error::other(self.unknown_agent(name))),
+            Err(error) => Err(io::Error::other(format!("{key}: cannot be looked up: {error}"))),
         }
-        Identity { uid, gid, .. } => Ok((uid, gid)),
+    }
+
+    fn unknown_agent(&self, name: &str) -> String {
+        format!("{}: agent-user: there is no user {name:?} on this host", self.name())
+    }
+
+    fn name(&self) -> String {
+        escape_control(&self.path.to_string_lossy())
     }
 }
 
@@ -312,24 +348,12 @@ fn agent_of(file: &PolicyFile) -> io::Result<(u32, u32)> {
 fn own_user() -> io::Result<JobUser> {
     let uid = user::uid();
     let (name, home) = match user::look_up(uid)? {
-        Some(known) => (text(&known.name), text(&known.home)),
+        Some(known) => (known.name.to_string_lossy().into(), known.home.to_string_lossy().into()),
         None => (uid.to_string(), "/".to_string()),
     };
     Ok(JobUser { name, home, identity: None })
 }
 
-fn look_up(name: &str) -> io::Result<(Identity, User)> {
-    let unknown = || io::Error::new(io::ErrorKind::NotFound, format!("there is no user {name:?}"));
-    let of_c = CString::new(name)?;
-    let known = user::look_up_name(&of_c)?.ok_or_else(unknown)?;
-    let groups = user::groups(&of_c, known.gid)?;
-    Ok((Identity { uid: known.uid, gid: known.gid, groups }, known))
-}
-
-fn wrong(why: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidInput, why)
-}
-
-fn text(name: &OsStr) -> String {
-    name.to_string_lossy().into_owned()
+fn invalid(message: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, message)
 }

@@ -13,6 +13,7 @@ use crate::buffer::Buffer;
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use crate::ident::{Instance, RunId};
 use crate::run::order::{LauncherCommand, LauncherEvent, ListedRun};
+use crate::run::policy::PolicyStatus;
 
 /// The newest version of this protocol. An agent may connect to a launcher of an older program
 /// version, because the launcher keeps running after the agent that started it has ended. The agent
@@ -22,8 +23,9 @@ use crate::run::order::{LauncherCommand, LauncherEvent, ListedRun};
 /// [`LauncherReply::Resists`]. An agent gives no order with extras, and does not say
 /// [`LauncherRequest::Spool`]. In version 2, a launcher does not say [`LauncherReply::AnyWriter`],
 /// and an agent neither gives an order with a user nor says [`LauncherCommand::EndOrphan`],
-/// [`LauncherRequest::Stop`] or [`LauncherRequest::Program`].
-pub const VERSION: u32 = 3;
+/// [`LauncherRequest::Stop`] or [`LauncherRequest::Program`]. In version 3, a launcher does not say
+/// [`LauncherReply::Policy`].
+pub const VERSION: u32 = 4;
 /// The first version with [`LauncherRequest::Spool`].
 pub const SPOOL_VERSION: u32 = 2;
 /// The first version with [`LauncherRequest::Stop`] and [`LauncherRequest::Program`].
@@ -120,7 +122,7 @@ pub enum LauncherReply {
     ListedAll,
     /// The state of a run has changed, or the agent has ordered the run again.
     Run(RunId, ListedRun),
-    /// The launcher refuses an order, because the order names another instance.
+    /// The launcher has not carried out an order, for instance because it names another instance.
     Refused(RunId),
     /// The versions of both sides, which differ. The launcher sends this instead of a welcome.
     Mismatch {
@@ -134,6 +136,8 @@ pub enum LauncherReply {
     /// Jobs may run as these users even if the caller of the API is no administrator. This may come
     /// at any time, and replaces the users from before.
     AnyWriter(Vec<String>),
+    /// The state of the policy. This may come at any time, and replaces the state from before.
+    Policy(PolicyStatus),
 }
 
 impl LauncherReply {
@@ -147,6 +151,7 @@ impl LauncherReply {
         match self {
             Self::Resists(..) if version == 1 => None,
             Self::AnyWriter(_) if version < 3 => None,
+            Self::Policy(_) if version < 4 => None,
             Self::Listed(run, entry) if version == 1 => Some(Self::Listed(run, plain(entry))),
             Self::Run(run, entry) if version == 1 => Some(Self::Run(run, plain(entry))),
             other => Some(other),
@@ -165,6 +170,7 @@ variants!(LauncherReply "kind" {
     Mismatch = 70 { agent, launcher },
     Resists = 71 (run, errno),
     AnyWriter = 72 (users),
+    Policy = 73 (status),
 });
 
 /// The instance of a launcher, after [`VERSION_MIN`].
@@ -302,6 +308,7 @@ pub struct EventReader {
     bytes: Buffer,
     listing: ListingReader,
     resisting: Vec<(RunId, i32)>,
+    policy: Option<PolicyStatus>,
 }
 
 #[derive(Debug, Default)]
@@ -321,6 +328,11 @@ impl EventReader {
     /// The runs that the launcher may not end, with the errno(3), since the last call.
     pub fn take_resisting(&mut self) -> Vec<(RunId, i32)> {
         std::mem::take(&mut self.resisting)
+    }
+
+    /// The state of the policy, if the launcher has reported one since the last call.
+    pub fn take_policy(&mut self) -> Option<PolicyStatus> {
+        self.policy.take()
     }
 
     /// The next event. Nothing comes before the only welcome, but for [`LauncherEvent::AnyWriter`].
@@ -359,6 +371,7 @@ impl EventReader {
                 (LauncherReply::Resists(run, errno), ListingReader::Done) => {
                     self.resisting.push((run, errno));
                 }
+                (LauncherReply::Policy(status), _) => self.policy = Some(status),
                 (LauncherReply::AnyWriter(users), _) => {
                     return Ok(Some(LauncherEvent::AnyWriter(users)));
                 }

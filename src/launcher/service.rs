@@ -3,12 +3,13 @@
 //! Its one thread waits for all descriptors at once. In each turn it reads a limited amount from
 //! each of them, so that neither a job with much output nor many orders delay the others.
 
+mod admit;
 mod end;
 mod orphans;
 mod renew;
 mod start;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, AsRawFd};
@@ -25,12 +26,13 @@ use super::heritage::Heritage;
 use super::link::AgentLink;
 use super::policy::{Policy, PolicyFile};
 use super::protocol::{self, LauncherReply, LauncherRequest};
+use super::reload::ReloadReport;
 use super::slot::LeaderExit;
 use super::spool::Spool;
 use super::table::{LauncherEffect, Table};
 use super::{IDLE_EXIT, LauncherSettings, PID, SOCKET, ends, take_lock};
 use crate::ident::{BootId, Instance, RunId};
-use crate::run::order::Process;
+use crate::run::order::{Process, SpawnOrder};
 use crate::sys::file::{Access, Dir};
 use crate::sys::process::{self, Pid};
 use crate::sys::signal::{self, FatalSignal, Signal, SignalPipe};
@@ -63,6 +65,14 @@ pub(super) struct Service {
     listener: UnixListener,
     signals: SignalPipe,
     table: Table,
+    /// Orders that wait for the lookup of a user.
+    waiting: BTreeMap<RunId, SpawnOrder>,
+    /// Whether more of them may be ready than the last turn has admitted.
+    admits_more: bool,
+    /// The problems of the policy, as the log has them.
+    logged: ReloadReport,
+    /// When the result of a reload is reported, even if lookups are still in progress.
+    report_by: Option<Mono>,
     children: Children,
     spool: Spool,
     /// Children whose output the last turn has not read completely.
@@ -83,8 +93,8 @@ pub(super) struct Service {
     has_earlier_ends: bool,
     /// The lock is held until the process ends.
     lock: File,
-    /// Processes of earlier launchers that were terminated, and when they are killed.
-    orphans: Vec<(Process, Mono)>,
+    /// Processes of earlier launchers that are being ended, with their next signal and its time.
+    orphans: Vec<(Process, FatalSignal, Mono)>,
     /// The path of this program.
     program: PathBuf,
     successor: Option<Successor>,
@@ -100,7 +110,8 @@ impl Service {
         heritage: Option<Heritage>,
     ) -> io::Result<Option<Self>> {
         // The policy says with whose rights this process accesses files from now on.
-        let policy = Policy::open(policy, heritage.as_ref().and_then(|left| left.agent))?;
+        let agent = heritage.as_ref().and_then(|left| left.agent);
+        let policy = Policy::open(policy, agent, &settings.dir)?;
         let dir = Dir::create(&settings.dir)?;
         signal::ignore_broken_pipes()?;
         let signals = SignalPipe::new()?;
@@ -125,6 +136,10 @@ impl Service {
             listener,
             signals,
             table: Table::new(Instance(random::u64()?)),
+            waiting: BTreeMap::new(),
+            admits_more: false,
+            logged: ReloadReport::default(),
+            report_by: None,
             children: Children::new(descriptors.soft),
             chatty: VecDeque::new(),
             lingering: Vec::new(),
@@ -213,9 +228,11 @@ impl Service {
         if had_signal {
             self.take_signals()?;
         }
+        self.step_policy();
+        self.admit_waiting();
         self.table.handle_timeout(clock::now());
         self.carry_out();
-        self.kill_orphans();
+        self.signal_orphans();
         self.answer();
         self.accept();
         if self.has_earlier_ends && !self.table.has_ended() {
@@ -229,14 +246,19 @@ impl Service {
     /// How long the loop may wait for the descriptors.
     fn wait(&self, now: Mono) -> Option<Duration> {
         let link_waits = self.link.as_ref().is_some_and(AgentLink::may_have_more);
-        if !self.chatty.is_empty() || (link_waits && self.table.takes_commands()) {
+        if !self.chatty.is_empty()
+            || self.admits_more
+            || (link_waits && self.table.takes_commands())
+        {
             return Some(Duration::ZERO);
         }
         let hello = self.link.as_ref().filter(|link| !link.greeted);
         let hello = hello.map(|link| link.since + HELLO_WAIT);
         let idle = self.is_idle().then(|| self.idle_since + self.idle_exit.unwrap_or(IDLE_EXIT));
-        let orphans = self.orphans.iter().map(|(_, at)| *at).min();
-        let deadlines = [self.table.poll_timeout(), hello, idle, self.stop_by, orphans];
+        let orphans = self.orphans.iter().map(|(.., at)| *at).min();
+        let policy = self.surroundings.policy.poll_timeout();
+        let deadlines =
+            [self.table.poll_timeout(), hello, idle, self.stop_by, orphans, policy, self.report_by];
         let deadline = deadlines.into_iter().flatten().min();
         deadline.map(|deadline| deadline.since(now))
     }
@@ -269,6 +291,7 @@ impl Service {
             let Some(found) = process::reap(pid)? else { continue };
             let run = serial.and_then(|serial| self.children.get_mut(serial)).map(|it| it.run);
             let Some(run) = run else {
+                self.surroundings.policy.child_ended(pid, clock::mono());
                 self.stranger_ended(pid, found.ended);
                 continue;
             };
@@ -342,9 +365,7 @@ impl Service {
                 return;
             }
             match link.next(&mut self.buffer) {
-                Ok(Some(LauncherRequest::Command(command))) => {
-                    self.table.command(command, clock::now());
-                }
+                Ok(Some(LauncherRequest::Command(command))) => self.command(command),
                 Ok(Some(LauncherRequest::Hello(version))) => self.greet(version),
                 Ok(Some(LauncherRequest::Spool(limits))) => self.spool.limit(limits),
                 Ok(Some(LauncherRequest::Program(path))) => self.follow(path.into()),
@@ -361,10 +382,7 @@ impl Service {
             link.version = version;
             link.greeted = true;
             self.surroundings.policy.refresh();
-            let any_writer = self.surroundings.policy.any_writer();
-            if !any_writer.is_empty() {
-                link.push(LauncherReply::AnyWriter(any_writer.to_vec()));
-            }
+            self.send_policy();
             self.table.agent_came();
             return;
         }
@@ -377,6 +395,7 @@ impl Service {
     /// Closes the connection, and drops all unread and unwritten data.
     fn drop_link(&mut self, reason: &str) {
         self.link = None;
+        self.waiting.clear();
         self.idle_since = clock::now().mono;
         self.table.agent_went();
         let (_, alive) = self.table.counts();
@@ -488,12 +507,10 @@ fn group_lives(leader: Pid) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
     use crate::launcher::protocol::EventReader;
     use crate::launcher::testing::{order, run};
-    use crate::run::order::{Exit, LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder};
+    use crate::run::order::{Exit, LauncherCommand, LauncherEvent, ListedRun, Program};
     use crate::sys::process::PidFd;
     use crate::sys::spawn::in_fork;
 

@@ -17,7 +17,7 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::policy::FileRights;
+use super::rights::FileRights;
 use crate::ident::RunId;
 use crate::sys::clock;
 use crate::sys::file::{Access, Dir};

@@ -130,6 +130,16 @@ impl Table {
         }
     }
 
+    /// Whether the run is in the table.
+    pub(super) fn has(&self, run: RunId) -> bool {
+        self.slots.contains_key(&run)
+    }
+
+    /// Tells the agent that the order for `run`, which is not in the table, was not carried out.
+    pub(super) fn refuse(&mut self, run: RunId) {
+        self.answers.push_back(LauncherReply::Refused(run));
+    }
+
     /// Notes that the process for [`LauncherEffect::Spawn`] could not be created. The caller
     /// passes a sentence about the reason to [`Table::output`] before.
     pub(super) fn fork_failed(&mut self, run: RunId, stage: StartStage, errno: i32, now: Now) {
@@ -321,7 +331,7 @@ impl Table {
             LauncherReply::Run(run, ListedRun::Failed(failure))
         };
         if order.instance != self.instance {
-            self.answers.push_back(LauncherReply::Refused(run));
+            self.refuse(run);
         } else if self.slots.contains_key(&run) {
             self.announce(run);
         } else if let Some(unwanted) = &mut self.unwanted {

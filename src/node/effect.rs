@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::api::Caller;
+use crate::api::host::ProblemKind;
 use crate::cluster::{Envelope, Promise};
 use crate::http::{BodyPiece, Request, Response};
 use crate::ident::{
@@ -13,6 +14,7 @@ use crate::journal::RawRecord;
 use crate::metrics::SystemMeasures;
 use crate::run::order::{LauncherCommand, LauncherEvent, OrphanEnd, Process};
 use crate::run::output::{LoggedRun, OutputPart, OutputQuestion};
+use crate::run::policy::PolicyStatus;
 use crate::run::runs_log::RunsRecord;
 use crate::run::session;
 use crate::store::{Entry, State};
@@ -65,6 +67,10 @@ pub enum Input {
     ZonesChanged,
     /// The password of the mail server has changed to this one.
     MailPassword(String),
+    /// The launcher has reported the state of its policy.
+    Policy(Box<PolicyStatus>),
+    /// These are now all problems of this kind on the host.
+    Problems(ProblemKind, Vec<String>),
     /// A message from another node. The shell has verified the identity of the sender.
     Peer(NodeId, PeerMessage),
     /// The machine of this node has refused a connection, so its agent does not run. A firewall may

@@ -12,6 +12,7 @@ use super::effect::{DiskSpace, Level};
 use super::leader::Leader;
 use super::{Core, Leaving};
 use crate::api;
+use crate::api::host::{DEFINITION_UNREADABLE, ProblemKind};
 use crate::store::InterruptionCause;
 
 /// `/ready` fails if a job has been due for longer than this without a decision. The log says so if
@@ -31,15 +32,19 @@ impl Core {
     }
 
     /// All codes of [`Self::not_ready`], each with whether it holds.
-    pub(super) fn readiness(&self, leader: Option<&Leader>) -> [(bool, &'static str); 9] {
+    pub(super) fn readiness(&self, leader: Option<&Leader>) -> [(bool, &'static str); 12] {
+        let problem = |kind: ProblemKind| (self.host.problems().contains_key(&kind), kind.code());
         let knows_leader = self.known_leader(leader).is_some();
         [
             (leader.is_none() && self.is_starting(), api::STARTING),
             (!knows_leader, "no_leader"),
             (knows_leader && !self.is_known(), "not_registered"),
             (!self.worker.has_launcher(), "no_launcher"),
+            problem(ProblemKind::PolicyInvalid),
+            problem(ProblemKind::DefaultUserUnavailable),
             (!self.clock.is_trusted(), "clock"),
             (self.scheduler.waiting_for_zone() > 0, "zone_missing"),
+            (self.scheduler.unreadable_jobs() > 0, DEFINITION_UNREADABLE),
             (self.undecided_for(leader) > OVERDUE, "overdue"),
             (self.space != DiskSpace::Enough, api::DISK_FULL),
             (self.leaving != Leaving::No, "leaving"),
@@ -152,6 +157,19 @@ mod tests {
 
     fn fires(node: &Node) -> usize {
         node.state().job_named("a").unwrap().executions().count()
+    }
+
+    #[test]
+    fn an_unreadable_definition_is_not_reported_as_a_missing_time_zone() {
+        let mut records = records_of(&every_second());
+        let Some(Record::JobPut(put)) = records.last_mut() else { panic!("the job comes last") };
+        put.spec = b"{".to_vec();
+        let mut node = node_after(records, 0);
+        sync(&mut node);
+        node.handle(Input::Tick, at(2));
+        let (status, body) = get(&mut node, "/ready");
+        assert_eq!((status, body.matches("definition_unreadable").count()), (503, 2), "{body}");
+        assert!(!body.contains("zone_missing"), "{body}");
     }
 
     #[test]

@@ -348,6 +348,7 @@ impl Node {
             Input::Launcher(event) => {
                 if event == LauncherEvent::Gone {
                     core.host.any_writer.clear();
+                    core.host.set_policy(None);
                 }
                 if let Some(event) = core.take_deliveries(event) {
                     core.worker.launcher(event, now);
@@ -363,6 +364,8 @@ impl Node {
                 }
             }
             Input::MailPassword(password) => core.settings.notices.set_mail_password(password),
+            Input::Policy(status) => core.host.set_policy(Some(*status)),
+            Input::Problems(kind, messages) => core.host.set_problems(kind, messages),
             Input::Peer(from, message) => self.receive(from, message),
             Input::PeerGone(node) => core.peer_gone(node),
             Input::Servers(servers) => core.servers_seen(servers),

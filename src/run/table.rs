@@ -8,7 +8,7 @@
 
 use super::order::{
     EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, OrphanEnd, Process, SpawnOrder,
-    StartFailure,
+    StartFailure, TAIL_MAX_BYTES,
 };
 use super::output::LoggedRun;
 use super::rules;
@@ -182,7 +182,10 @@ fn asked(run: RunId, asked: Instance, event: RunEvent, now: Wall) -> Transition 
         RunEvent::Listed(ListedRun::Failed(failure)) => {
             end(run, ending_of_failure(&failure), Vec::new())
         }
-        RunEvent::Listed(ListedRun::Explained(failure, text)) => {
+        RunEvent::Listed(ListedRun::Explained(failure, mut text)) => {
+            if !text.ends_with(b"\n") && text.len() < TAIL_MAX_BYTES {
+                text.push(b'\n');
+            }
             let output_bytes = text.len() as u64;
             end(run, Ending { output_bytes, ..ending_of_failure(&failure) }, text)
         }

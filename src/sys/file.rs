@@ -363,12 +363,17 @@ pub fn empty() -> io::Result<File> {
 /// # Errors
 /// Those of memfd_create(2), write(2) and open(2).
 pub fn in_memory(bytes: &[u8]) -> io::Result<File> {
+    let mut file = anonymous()?;
+    file.write_all(bytes)?;
+    File::open(format!("/proc/self/fd/{}", file.as_raw_fd()))
+}
+
+/// An empty file in memory, memfd_create(2).
+pub(super) fn anonymous() -> io::Result<File> {
     // Kernels before 6.3 refuse the second flag; later ones may require it.
     let flags = [MemfdFlags::CLOEXEC | MemfdFlags::NOEXEC_SEAL, MemfdFlags::CLOEXEC];
     let make = |flags| rustix::fs::memfd_create(c"input", flags);
-    let mut file = File::from(make(flags[0]).or_else(|_| make(flags[1]))?);
-    file.write_all(bytes)?;
-    File::open(format!("/proc/self/fd/{}", file.as_raw_fd()))
+    Ok(make(flags[0]).or_else(|_| make(flags[1]))?.into())
 }
 
 /// Tells a file from the one that was at the same path before, and from itself before a change.

@@ -13,6 +13,7 @@ pub mod process;
 pub mod service;
 pub mod signal;
 pub mod spawn;
+pub mod task;
 pub mod tcp;
 pub mod unix_socket;
 pub mod user;

@@ -141,6 +141,14 @@ pub fn signal_group(leader: Pid, signal: FatalSignal) -> io::Result<bool> {
         || is_there(calls::kill_process(leader.0, signal.number()))?)
 }
 
+/// Sends SIGHUP to a process.
+///
+/// # Errors
+/// Those of kill(2).
+pub fn hang_up(pid: Pid) -> io::Result<()> {
+    Ok(calls::kill_process(pid.0, calls::Signal::HUP)?)
+}
+
 /// Whether a process received the signal.
 fn is_there(sent: Result<(), Errno>) -> io::Result<bool> {
     match sent {

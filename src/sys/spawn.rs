@@ -360,7 +360,8 @@ fn set_limits(image: &Image) -> Result<(), i32> {
     unsafe { direct::call(libc::SYS_setpriority, args) }.map(drop)
 }
 
-fn close_above(last: RawFd) {
+/// Closes all descriptors above `last`, in a child that no longer uses them.
+pub(super) fn close_above(last: RawFd) {
     let (first, every) = (last + 1, libc::c_uint::MAX as usize);
     // SAFETY: all arguments are numbers; no descriptor above is used any more.
     if unsafe { number_call(libc::SYS_close_range, first, every, 0) }.is_ok() {

@@ -3,9 +3,14 @@
 use std::ffi::{CStr, OsString};
 use std::os::unix::ffi::OsStringExt;
 use std::sync::LazyLock;
+use std::time::Duration;
 use std::{fs, io};
 
 use super::{check, direct};
+
+/// After this time, a user or a group is looked up again. A directory service can change without a
+/// trace in any local file.
+pub const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Longest entry of the user database that is read, in bytes.
 pub const ENTRY_MAX_BYTES: usize = 1024 * 1024;

@@ -8,21 +8,27 @@ use crate::{run_to_end, text};
 use serde_json::{Value, json};
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
+use std::path::Path;
 use tempfile::TempDir;
 
-const POLICY: &str = "agent-user = nobody\ndefault-user = cronjob\nusers = alice, root\n\
-                      any-writer = bob\n";
+pub(crate) const POLICY: &str =
+    "agent-user = nobody\ndefault-user = cronjob\nusers = alice, root\nany-writer = bob\n";
 /// `toor` and `twin` are root and the agent's user under other names.
-const PASSWD: &str = "root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n\
-                      cronjob:x:6001:6001::/no/home:/bin/false\nalice:x:6002:6002::/var:/bin/bash\n\
-                      bob:x:6003:6003::/usr:/bin/sh\ntoor:x:0:0::/:/bin/sh\n\
-                      twin:x:65534:6001::/:/bin/sh\n";
+pub(crate) const PASSWD: &str = "\
+    root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n\
+    cronjob:x:6001:6001::/no/home:/bin/false\nalice:x:6002:6002::/var:/bin/bash\n\
+    bob:x:6003:6003::/usr:/bin/sh\ntoor:x:0:0::/:/bin/sh\ntwin:x:65534:6001::/:/bin/sh\n";
 const GROUP: &str = "root:x:0:\nnogroup:x:65534:\nalice:x:6002:\nbob:x:6003:\ndisk:x:6100:alice\n\
                      tape:x:6101:bob,alice\n";
 
 /// Starts the launcher as root, and then the agent as nobody. The policy and the user database are
 /// files in the returned directory. `None` without root.
-fn start(args: &[&str]) -> Option<(TempDir, Agent)> {
+pub(crate) fn start(args: &[&str]) -> Option<(TempDir, Agent)> {
+    start_with(args, &|_| {})
+}
+
+/// Like [`start`], after `prepare` has changed the files in the directory.
+pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(TempDir, Agent)> {
     if !is_root() {
         say("not run as root: jobs of several users were NOT checked");
         return None;
@@ -34,6 +40,8 @@ fn start(args: &[&str]) -> Option<(TempDir, Agent)> {
     for (name, text) in [("policy", POLICY), ("passwd", PASSWD), ("group", GROUP)] {
         fs::write(at(name), text).expect("written");
     }
+    fs::write(at("nsswitch"), "passwd: files\ngroup: files\n").expect("written");
+    prepare(home.path());
     // The agent has had a launcher of its own before.
     for name in ["data", "data/spool"] {
         fs::create_dir(at(name)).expect("a directory");
@@ -42,6 +50,7 @@ fn start(args: &[&str]) -> Option<(TempDir, Agent)> {
     }
     let through = format!(
         "exec unshare -m sh -c 'cd {} && mount --bind passwd /etc/passwd && \
+         mount --bind nsswitch /etc/nsswitch.conf && export LD_LIBRARY_PATH=$PWD && \
          mount --bind group /etc/group && {{ SECRET=1 \"$1\" launcher --data-dir \"$6\" --policy \
          policy & }} && until [ -S \"$6/launcher.sock\" ]; do sleep 0.01; done && exec setpriv \
          --reuid {NOBODY} --regid {NOBODY} --clear-groups \"$@\"' sh \"$@\"",
@@ -55,7 +64,7 @@ fn start(args: &[&str]) -> Option<(TempDir, Agent)> {
 
 /// Runs a job of `user` with further keys, and returns the run.
 #[track_caller]
-fn run_as(agent: &Agent, user: &str, command: &str, more: &Value) -> Value {
+pub(crate) fn run_as(agent: &Agent, user: &str, command: &str, more: &Value) -> Value {
     let mut keys = json!({"shell": true, "command": command, "run_as_user": user});
     for (key, value) in more.as_object().expect("an object") {
         keys[key] = value.clone();
@@ -64,7 +73,7 @@ fn run_as(agent: &Agent, user: &str, command: &str, more: &Value) -> Value {
 }
 
 #[track_caller]
-fn output_as(agent: &Agent, user: &str, command: &str) -> String {
+pub(crate) fn output_as(agent: &Agent, user: &str, command: &str) -> String {
     let run = run_as(agent, user, command, &json!({}));
     assert_eq!(text(&run, "state"), "succeeded", "{run}");
     text(&run, "output").to_owned()
@@ -229,10 +238,9 @@ fn a_change_of_the_policy_or_of_a_user_counts_from_the_next_start_on() {
         (&"# long\n".repeat(200_000), "is larger than"),
     ] {
         fs::write(&policy, text).expect("written");
-        for user in ["", "alice"] {
-            let (refused, why) = state(user);
-            assert!(refused == "failed" && why.contains(wanted), "{wanted}: {why}");
-        }
+        let (refused, why) = state("");
+        assert!(refused == "failed" && why.contains(wanted), "{wanted}: {why}");
+        assert_eq!(state("alice").0, "failed", "{wanted}");
     }
     fs::remove_file(&policy).expect("it is there");
     assert!(state("").1.contains("No such file"), "no policy is not a policy that allows all");
@@ -350,7 +358,7 @@ fn an_agent_without_a_launcher_of_its_own_waits_for_the_other_one() {
 }
 
 #[test]
-fn a_launcher_refuses_to_start_with_a_policy_that_is_not_safe() {
+fn a_launcher_refuses_to_start_unless_a_safe_file_names_its_agent() {
     if !is_root() {
         return say("not run as root: policies were NOT checked");
     }
@@ -362,33 +370,21 @@ fn a_launcher_refuses_to_start_with_a_policy_that_is_not_safe() {
         (policy, 0o644, 0, &link, "symbolic link"),
         (policy, 0o664, 0, &file, "nobody else may write"),
         (policy, 0o644, 1, &file, "belongs to root"),
-        ("agent-user = nobody\n", 0o600, 0, &file, "default-user: is missing"),
-        ("agent-user = nobody\ndefault-user = nobody", 0o600, 0, &file, "user id of the agent"),
-        ("agent-user = nobody\ndefault-user = x-y", 0o600, 0, &file, "there is no user"),
+        ("default-user = daemon\n", 0o600, 0, &file, "agent-user: is missing"),
+        ("agent-user = x-y\ndefault-user = daemon", 0o600, 0, &file, "there is no user"),
         ("agent-user = root\ndefault-user = daemon", 0o600, 0, &file, "needs no policy"),
-        (
-            &format!("{policy}spool-dir = /proc"),
-            0o600,
-            0,
-            &file,
-            "spool-dir: /proc: it must belong",
-        ),
-        (
-            &format!("{policy}spool-dir = /proc/x/y"),
-            0o600,
-            0,
-            &file,
-            "spool-dir: /proc/x/y: No such",
-        ),
     ] {
         fs::write(&file, policy).expect("written");
         fs::set_permissions(&file, Permissions::from_mode(mode)).expect("it is ours");
         chown(&file, Some(owner), None).expect("root gives it away");
         let mut launcher = std::process::Command::new(env!("CARGO_BIN_EXE_bellwether"));
         launcher.arg("launcher").arg("--data-dir").arg(home.path().join("data"));
+        launcher.env("NOTIFY_SOCKET", home.path().join("notify"));
         let ended = launcher.arg("--policy").arg(path).output().expect("it runs");
         let said = String::from_utf8_lossy(&ended.stderr);
-        assert!(!ended.status.success() && said.contains(wanted), "{wanted}: {said}");
+        // A service manager tries again after 1, but not after 78.
+        let code = if wanted == "there is no user" { 1 } else { 78 };
+        assert!(ended.status.code() == Some(code) && said.contains(wanted), "{wanted}: {said}");
         assert!(!home.path().join("data").exists());
     }
 }

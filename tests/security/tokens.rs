@@ -144,7 +144,7 @@ fn the_journal_says_who_has_changed_something_and_from_where() {
 }
 
 #[test]
-fn tokens_are_read_again_and_a_bad_file_keeps_the_old_ones() {
+fn tokens_are_read_again_and_a_bad_file_adds_none() {
     let (old, new) = (make("old", "read"), make("new", "read"));
     let file = TokenFile::new(&old.line);
     let mut agent = file.agent().start();
@@ -159,14 +159,21 @@ fn tokens_are_read_again_and_a_bad_file_keeps_the_old_ones() {
     open.reply("GET").expect("a reply").expect(200);
     let place = file.path().display().to_string();
     for (lines, mode, why) in [
-        (format!("# {}new read secret\n", old.line), 0o600, format!("{place}:2: the SHA-256")),
-        (new.line.clone(), 0o644, format!("{place}: can be read or written by others")),
+        (
+            format!("{}new read secret\n{}", old.line, new.line),
+            0o600,
+            format!("{place}:2: the SHA-256"),
+        ),
+        (old.line.clone() + &new.line, 0o644, format!("{place}: can be read or written by others")),
     ] {
         file.write(&lines);
         fs::set_permissions(file.path(), fs::Permissions::from_mode(mode)).expect("it is ours");
         agent.signal(libc::SIGHUP);
         let line = agent.wait_for_log(&why);
-        assert!(line.contains("the old tokens stay in use") && !line.contains("secret"), "{line}");
+        assert!(
+            line.contains("only unchanged tokens stay valid") && !line.contains("secret"),
+            "{line}"
+        );
         assert_eq!([&old, &new].map(|made| status(&agent, made)), [200, 401]);
     }
     file.write(&new.line);
@@ -179,17 +186,59 @@ fn tokens_are_read_again_and_a_bad_file_keeps_the_old_ones() {
 }
 
 #[test]
-fn an_agent_does_not_start_with_a_bad_token_file() {
-    let file = TokenFile::new("ann read\n");
+fn a_bad_token_file_revokes_what_it_no_longer_lists_and_fails_the_reload() {
+    let made = make("ann", "write");
+    let file = TokenFile::new(&made.line);
+    let agent = file.agent().start();
+    let reload = || bellwether(&["reload", "--data-dir", &agent.data_dir().to_string_lossy()], &[]);
+    let with_role = |role| made.line.replace("write", role);
+    for (lines, role) in [
+        (Some(with_role("admin") + "typo"), Some("write")),
+        (Some("typo\n".repeat(11) + &with_role("read")), Some("read")),
+        (Some(format!("# {}typo", made.line)), None),
+        (Some(with_role("raed")), None),
+        (Some(with_role("write") + &with_role("read")), None),
+        (None, None),
+    ] {
+        file.write(&made.line);
+        assert!(reload().status.success());
+        assert_eq!(agent.unix().get("/ready").json()["warnings"], json!([]));
+        match &lines {
+            Some(lines) => file.write(lines),
+            None => fs::remove_file(file.path()).expect("it is there"),
+        }
+        let failed = reload();
+        let errors = String::from_utf8_lossy(&failed.stderr).matches("/tokens:").count();
+        assert!(failed.status.code() == Some(1) && (1..=10).contains(&errors), "{failed:?}");
+        let status = ask(&agent.tcp(), &made.token, "GET", "/v1/", None).json();
+        assert_eq!(status["agent"]["role"].as_str(), role, "{lines:?}");
+    }
+}
+
+#[test]
+fn an_agent_that_starts_with_a_bad_token_file_accepts_no_token_and_says_why() {
+    let made = make("bob", "read");
+    let file = TokenFile::new(&format!("ann read\n{}", made.line));
     let place = file.path().display().to_string();
-    let mut agent = file.agent().launch();
-    assert!(!agent.wait().success());
+    let mut agent = file.agent().start();
     agent.wait_for_log(&format!("{place}:1: a line has a name, a role"));
+    ask(&agent.tcp(), &made.token, "GET", "/v1/jobs", None).expect(401);
+    agent.tcp().get("/v1/jobs").expect(401);
+    for (client, has_details) in [(agent.unix(), true), (agent.tcp(), false)] {
+        let ready = client.get("/ready").expect(200);
+        assert_eq!(ready.json()["warnings"], json!(["token_file_invalid"]));
+        assert_eq!(ready.text().contains(&place), has_details);
+    }
     let config = file.dir.path().join("conf");
     fs::write(&config, format!("token-file = {place}\n")).expect("it is ours");
-    let checked = bellwether(&["check-config", config.to_str().expect("a path")], &[]);
-    let said = String::from_utf8_lossy(&checked.stderr).into_owned();
-    assert!(!checked.status.success() && said.contains(&format!("{place}:1: ")), "{said}");
+    for path in [config, file.path()] {
+        let checked = bellwether(&["check-config", path.to_str().expect("a path")], &[]);
+        let said = String::from_utf8_lossy(&checked.stderr).into_owned();
+        assert!(
+            !checked.status.success() && said.contains(&format!("{place}:1: a line")),
+            "{said}"
+        );
+    }
 }
 
 #[test]

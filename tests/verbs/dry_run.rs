@@ -32,6 +32,8 @@ enum Needs {
     Damage,
     /// No jobs: the agent has stopped after it agreed to create a cluster.
     Agreement,
+    /// The configuration file has changed since the agent started.
+    NewSetting,
 }
 
 /// Command lines that change something. `DIR` is the data directory.
@@ -65,6 +67,7 @@ const EXAMPLES: &[(&str, Needs)] = &[
     ("reset DIR --yes", Needs::Damage),
     ("reset DIR --rejoin --yes", Needs::Damage),
     ("reset DIR --genesis", Needs::Agreement),
+    ("reload --data-dir DIR", Needs::NewSetting),
     ("api DELETE /v1/jobs/child?kill", Needs::Nothing),
     ("api /v1/jobs -d @new.json", Needs::Nothing),
     ("api GET /v1/leave", Needs::Nothing),
@@ -82,6 +85,13 @@ impl Stage {
         let agents = match needs {
             Needs::Server | Needs::Voter | Needs::DeadServer => two_servers(files.path()),
             Needs::Agreement => return Self { agents: vec![newcomer(files.path())], files },
+            Needs::NewSetting => {
+                let config = files.path().join("config");
+                fs::write(&config, "").expect("room");
+                let agent = Agent::builder().flag("--config", &config.to_string_lossy()).start();
+                fs::write(&config, "tag = a=b").expect("room");
+                vec![agent]
+            }
             _ => vec![Agent::builder().flag("--node-name", "n1").start()],
         };
         let notify = json!({ "command": format!("/bin/touch {}/sent", files.path().display()) });
@@ -109,7 +119,7 @@ impl Stage {
             wait_until(2 * DEADLINE, what, || is_so().then_some(()));
         };
         match needs {
-            Needs::Nothing | Needs::Voter | Needs::Agreement => {}
+            Needs::Nothing | Needs::Voter | Needs::Agreement | Needs::NewSetting => {}
             Needs::After(line) => self.succeed(line),
             Needs::OpenRun => {
                 self.succeed("run a");
@@ -150,6 +160,11 @@ impl Stage {
         let part = if self.agents[0].is_running() { "journal" } else { "" };
         let mut paths = vec![self.files.path().to_owned(), self.agents[0].data_dir().join(part)];
         let mut contents = BTreeMap::new();
+        if self.files.path().join("config").exists() {
+            // A reload changes no file.
+            let problems = self.agents[0].get("/ready").json()["problems"].to_string();
+            contents.insert("problems".into(), problems.into_bytes());
+        }
         while let Some(path) = paths.pop() {
             paths.extend(fs::read_dir(&path).into_iter().flatten().flatten().map(|e| e.path()));
             contents.insert(path.clone(), fs::read(path).unwrap_or_default());

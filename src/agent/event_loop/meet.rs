@@ -10,7 +10,7 @@ use crate::mesh::seal::NodeIdentity;
 use crate::mesh::{Lane, MeshAction, MeshNotice, ProvenRole};
 use crate::node::{Input, PeerMessage};
 
-impl Agent {
+impl Agent<'_> {
     /// Carries out all pending actions of the mesh.
     pub(super) fn tend_peers(&mut self) {
         while let Some(peers) = &mut self.peers {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use mio::unix::SourceFd;
 use mio::{Interest, Poll, Token, Waker};
 
+use super::super::accounts::SocketAccounts;
 use super::super::boot::OpenDirectory;
 use super::super::conns::Conns;
 use super::super::disk::Disk;
@@ -21,7 +22,7 @@ use super::super::socket::ApiAccess;
 use super::super::space::Room;
 use super::super::watch::Watches;
 use super::super::zones::FileZones;
-use super::super::{AgentSettings, StartupError, keys, open};
+use super::super::{AgentSettings, ChangedSettings, Guests, StartupError, open};
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, log_note};
 use crate::api::TokenCheck;
 use crate::http;
@@ -35,29 +36,26 @@ use crate::sys::{limits, process, random};
 /// Number of descriptors that are reserved for everything except API connections.
 const DESCRIPTORS_KEPT: u64 = 64;
 
-impl Agent {
+impl<'a> Agent<'a> {
     /// Opens everything that an agent needs, including the data directory if it is not `opened`
     /// yet. Writes ports that the system has chosen into `settings`.
     pub(in crate::agent) fn start(
         settings: &mut AgentSettings,
         opened: Option<OpenDirectory>,
+        changed_settings: ChangedSettings<'a>,
     ) -> Result<Self, StartupError> {
-        let failed = |what: &'static str| move |error: io::Error| StartupError::of(what, &error);
-        // Block the signals before the first thread starts, because threads inherit the signal
-        // mask.
-        let signals = SignalPipe::new().map_err(failed("take signals"))?;
-        process::forbid_dumps().map_err(failed("forbid core dumps"))?;
-        let files_max = limits::raise_descriptors().map_err(failed("raise the limit on files"))?;
+        let (signals, files_max) = prepare_process()?;
         let opened = opened.map_or_else(|| open::directory(settings), Ok)?;
         open::spool(settings, &opened.dir)?;
         let poll = Poll::new().map_err(failed("wait for events"))?;
+        let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(failed("make a waker"))?);
+        let accounts = SocketAccounts::start(&settings.guests.of_socket, &waker);
         let listeners = open::listen(settings, &opened.dir, &poll)?;
         let now = clock::now();
         let mut peers = open::peers(settings, &opened, poll.registry(), now)?;
         let alarm = WallTimer::new().map_err(failed("make a timer"))?;
         watch(&poll, SIGNALS, &signals).map_err(failed("wait for signals"))?;
         watch(&poll, ALARM, &alarm).map_err(failed("wait for the clock"))?;
-        let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(failed("make a waker"))?);
         if let (Some(sockets), Some(peers)) = (&mut peers, &settings.peers) {
             let names = NameLookup::start(&peers.join, Arc::clone(&waker));
             sockets.names = names.map_err(failed("start a thread"))?;
@@ -71,7 +69,6 @@ impl Agent {
         let dir = opened.dir;
         let node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
         log_note(&open::listening(&listeners, settings));
-        let conns = connections(settings, files_max.soft)?;
         let link = launcher_link(settings, &dir).map_err(failed("open the data directory"))?;
         Ok(Self {
             poll,
@@ -82,7 +79,7 @@ impl Agent {
             to_accept: BTreeSet::new(),
             listeners,
             accept_again_at: None,
-            conns,
+            conns: connections(settings, files_max),
             dirty: VecDeque::new(),
             waiting: BTreeMap::new(),
             link,
@@ -92,6 +89,8 @@ impl Agent {
             meter: Meter::new(&dir, waker),
             node,
             peers,
+            accounts: accounts.map_err(failed("start a thread"))?,
+            changed_settings,
             token_file: settings.token_file.clone(),
             mail_password_file: settings.mail_password_file.clone(),
             zones,
@@ -106,6 +105,19 @@ impl Agent {
             lock: opened.lock,
         })
     }
+}
+
+/// Sets up this process, and returns its signals and its limit on descriptors. Call it before the
+/// first thread starts, because threads inherit the signal mask.
+fn prepare_process() -> Result<(SignalPipe, u64), StartupError> {
+    let signals = SignalPipe::new().map_err(failed("take signals"))?;
+    process::forbid_dumps().map_err(failed("forbid core dumps"))?;
+    let files_max = limits::raise_descriptors().map_err(failed("raise the limit on files"))?;
+    Ok((signals, files_max.soft))
+}
+
+fn failed(what: &'static str) -> impl Fn(io::Error) -> StartupError {
+    move |error| StartupError::of(what, &error)
 }
 
 /// Makes `poll` report when `source` can be read.
@@ -132,19 +144,15 @@ fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink
 
 /// The connections to the API. Their maximum number is the value in `settings`, but at most half of
 /// the descriptors that are not reserved.
-fn connections(settings: &AgentSettings, descriptors: u64) -> Result<Conns, StartupError> {
+fn connections(settings: &AgentSettings, descriptors: u64) -> Conns {
     let room = usize::try_from(descriptors.saturating_sub(DESCRIPTORS_KEPT) / 2);
     let max = settings.connections_max.min(room.unwrap_or(usize::MAX)).max(1);
     let http = http::ListenerSettings {
         whom: settings.node_name.clone(),
         ..http::ListenerSettings::default()
     };
-    let mut access =
-        ApiAccess { guests: settings.guests.clone(), tokens: None, hosts: settings.hosts.clone() };
-    if let Some(path) = &settings.token_file {
-        let tokens = keys::read_token_file(path);
-        let tokens = tokens.map_err(|why| StartupError { why, is_lasting: true })?;
-        access.tokens.insert(TokenCheck::default()).accept_only(tokens);
-    }
-    Ok(Conns::new(http, max, access))
+    // No token and no account is accepted until the event loop has read them.
+    let guests = Guests { anonymous: settings.guests.anonymous, of_socket: Vec::new() };
+    let tokens = settings.token_file.as_ref().map(|_| TokenCheck::default());
+    Conns::new(http, max, ApiAccess { guests, tokens, hosts: settings.hosts.clone() })
 }

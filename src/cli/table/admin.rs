@@ -4,7 +4,7 @@ use super::{NO_HEADER, OUTPUT, OUTPUT_NARROW, Row, YES, changes, reads, serves};
 use crate::cli::command::{Arg, Kind, Opt};
 use crate::cli::journal::{self, JournalCommand};
 use crate::cli::verbs::{api, backup, cluster, lists, voters};
-use crate::cli::{self, Invocation, keygen, reset};
+use crate::cli::{self, Invocation, keygen, reload, reset};
 
 const NODE: Arg = Arg::new("NODE", Kind::Name);
 const FILE: Arg = Arg::new("FILE", Kind::File);
@@ -190,17 +190,34 @@ pub(super) const AGENT: &[Row] = &[
     serves("launcher", "run the processes of an agent, which starts it itself")
         .help("Runs the processes of an agent. See bellwether(8).")
         .daemon(cli::launcher_action),
-    reads("check-config", "check a configuration file")
+    reads("check-config", "check configuration, policy and token files")
         .args(&[FILE.optional()])
         .takes(&[Opt::flag("example")
             .help("Prints a configuration file with all settings as comments instead.")])
         .guesses(&["check", "config", "validate"])
         .help(
-            "Checks the configuration file FILE, or /etc/bellwether/bellwether.conf, and prints OK
-or every error in it. Environment variables are ignored. The key files that it names are read, too,
-so run this as the user of the agent. The exit code is 0 or 2.",
+            "Checks FILE, which may be a configuration file, a policy file or a token file, and
+prints OK or every error in it. Without FILE, checks bellwether.conf and launcher.conf in
+/etc/bellwether. Environment variables are ignored. The key and token files that the configuration
+names are read, too, so run this as the user of the agent. The exit code is 0 or 2.",
         )
         .local(cli::check_config_action),
+    changes("reload", "make the agent or launcher read its files again")
+        .takes(&[
+            Opt::flag("launcher").help(
+                "Reloads the launcher instead: it executes the installed program and reads its \
+                 policy. Running jobs continue.",
+            ),
+            Opt::value("data-dir", "DIR")
+                .kind(Kind::Directory)
+                .help("The data directory. Default: /var/lib/bellwether"),
+        ])
+        .help(
+            "Makes the agent of this host read its tokens, keys and time zones again, as SIGHUP
+does, and waits for the result. Names each changed setting that needs a restart. The exit code is 1
+if a file has an error.",
+        )
+        .local(|line| Ok(Invocation::Reload(reload::parse(line)))),
     reads("keygen", "print a new key for the nodes of a cluster")
         .takes(&[
             Opt::value("worker", "NAME").requires("server-key").help(

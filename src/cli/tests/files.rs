@@ -56,7 +56,7 @@ fn each_wrong_line_is_named_with_its_place() {
         (b"wings = 2", &["f:1:1: \"wings\" is not a setting"]),
         (b"config = /x", &["f:1:1: config: a file cannot name another one"]),
         (b"= x", &["f:1:1: \"\" is not a setting"]),
-        (b"node-name: a", &["f:1:1: \"node-name: a\" has no \"=\"; write key = value"]),
+        (b"node-name: a\ntag = a=b", &["f:1:1: \"node-name: a\" has no \"=\"; write key = value"]),
         (b" [agent]", &["f:1:2: \"[agent]\" has no \"=\"; write key = value"]),
         (b"node-name =", &["f:1:1: node-name: has no value; write node-name = NAME"]),
         (b"node-name = # a", &["f:1:1: node-name: has no value; write node-name = NAME"]),

@@ -2,7 +2,7 @@
 
 use super::super::setting::{Setting, Support};
 use super::*;
-use crate::agent::{Guests, SocketUser};
+use crate::agent::Guests;
 use crate::api::{HostRule, Role};
 use crate::ident;
 use crate::job::RunOn;
@@ -197,7 +197,19 @@ fn unknown_variables_are_warned_of() {
         ("BELLWETHER_OUTPUT_FILE", None),
         ("BELLWETHER_TRIGGER", None),
         ("bellwether_node_name", None),
-        ("DKRON_NODE_NAME", None),
+        (
+            "DKRON_TAGS",
+            Some("DKRON_TAGS: has no effect; set BELLWETHER_TAG, or tag in the configuration file"),
+        ),
+        (
+            "DKRON_WEBHOOK_ENDPOINT",
+            Some(
+                "DKRON_WEBHOOK_ENDPOINT: has no effect; set BELLWETHER_WEBHOOK_ENDPOINT, or \
+                 webhook-endpoint in the configuration file",
+            ),
+        ),
+        ("DKRON_UI", Some("DKRON_UI: has no effect: the dashboard is always there")),
+        ("DKRON_A\nB", Some("DKRON_A\\nB: has no effect: variables of Dkron are not read")),
         (
             "BELLWETHER_NODENAME",
             Some("BELLWETHER_NODENAME: is not a setting; did you mean BELLWETHER_NODE_NAME?"),
@@ -518,19 +530,21 @@ fn in_a_container_jobs_end_with_the_agent() {
 
 #[test]
 fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
-    let settings =
-        load(&["--socket", "/run/a.sock", "--socket-role", "user:alice write, group:ops run"], &[]);
+    let settings = load(
+        &["--socket", "/run/a.sock", "--socket-role", "user:alice write, group:domain admins  run"],
+        &[],
+    );
     let settings = settings.unwrap();
     assert_eq!(settings.http_addrs, []);
     assert_eq!(settings.socket.as_deref(), Some(Path::new("/run/a.sock")));
-    let roles = [(SocketUser::User(1_000), Role::Write), (SocketUser::Group(7), Role::Run)];
+    let roles = [
+        (Account::User("alice".into()), Role::Write),
+        (Account::Group("domain admins".into()), Role::Run),
+    ];
     assert_eq!(settings.guests.of_socket, roles);
     let both = load(&["--socket", "/run/a.sock", "--http-addr", "127.0.0.1:9"], &[]).unwrap();
     assert_eq!(both.http_addrs.len(), 1);
     for (role, complaint) in [
-        ("user:bob write", "there is no user \"bob\" on this host"),
-        ("group:alice write", "there is no group \"alice\" on this host"),
-        ("group:ldap write", "cannot look up the group \"ldap\": timed out"),
         ("alice write", "\"alice\" is neither user:NAME nor group:NAME"),
         ("user: write", "\"user:\" is neither user:NAME nor group:NAME"),
         ("user:alice", "\"user:alice\" is not WHO ROLE, as in user:alice write"),
@@ -538,5 +552,35 @@ fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
     ] {
         let refused = load(&["--socket-role", role], &[]).unwrap_err();
         assert_eq!(refused, [format!("--socket-role: {complaint}")], "{role}");
+    }
+}
+
+#[test]
+fn an_account_that_is_not_found_fails_the_check_but_not_the_start() {
+    for (role, error) in [
+        ("user:bob write", "there is no user \"bob\" on this host"),
+        ("group:alice write", "there is no group \"alice\" on this host"),
+        ("group:ldap write", "cannot look up the group \"ldap\": timed out"),
+    ] {
+        assert!(load(&["--socket-role", role], &[]).is_ok(), "{role}");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("socket-role = user:5 read, group:ops run, {role}")).unwrap();
+        let check = Invocation::CheckConfig(Some(file.path().into()));
+        let (code, said) = run_verb(check, &world(&[]), &mut Vec::new());
+        assert_eq!((code, said.matches("socket-role").count()), (USAGE.into(), 1), "{said}");
+        assert!(said.contains(error), "{said}");
+    }
+}
+
+#[test]
+fn a_configuration_file_of_dkron_gets_one_error_that_names_its_format() {
+    for (text, error) in [
+        ("---\n# a = b\nserver: true\nencrypt: a2V5==\ntags:\n  dc: a\njoin:\n- x=y\n", "is YAML"),
+        ("\u{feff}mail-payload: |\r\n  a = b\r\n", "is YAML"),
+        ("{\n  \"server\": true\n}\n", "is JSON"),
+        ("tag = a=b\nserver: true\n", ":2:1: \"server: true\" has no \"=\""),
+    ] {
+        let (_, errors) = file::parse("f", text.as_bytes(), &file::setting);
+        assert!(errors.len() == 1 && errors[0].text.contains(error), "{errors:?}");
     }
 }

@@ -198,7 +198,7 @@ fn check_config_reads_the_keys_that_the_file_names() {
     std::fs::write(&config, format!("encrypt-file = {}\n", keys.display())).unwrap();
     let check = || {
         let mut out = Vec::new();
-        let action = Invocation::CheckConfig(config.clone());
+        let action = Invocation::CheckConfig(Some(config.clone()));
         let (_, messages) = run_verb(action, &world(&[]), &mut out);
         String::from_utf8(out).unwrap() + &messages
     };

@@ -6,6 +6,7 @@
 use std::io;
 use std::time::Duration;
 
+use super::super::users::LOOKUP_TIMEOUT;
 use super::Service;
 use crate::run::order::Process;
 use crate::sys::clock;
@@ -20,18 +21,24 @@ const ORPHANS_MAX: usize = 10_000;
 impl Service {
     /// Terminates the process with its group, and later kills it.
     pub(super) fn end_orphan(&mut self, process: Process) {
-        let is_known = self.orphans.iter().any(|(known, _)| *known == process);
+        let is_known = self.orphans.iter().any(|(known, ..)| *known == process);
         if !is_known && self.orphans.len() < ORPHANS_MAX {
-            self.signal_orphan(process, FatalSignal::Terminate);
-            self.orphans.push((process, clock::now().mono + ORPHAN_GRACE));
+            // Whether the process belongs to a user of jobs is known only after the lookups.
+            let is_complete = self.surroundings.policy.is_complete();
+            let delay = if is_complete { Duration::ZERO } else { LOOKUP_TIMEOUT };
+            self.orphans.push((process, FatalSignal::Terminate, clock::mono() + delay));
         }
     }
 
-    /// Kills the processes that were terminated long enough ago.
-    pub(super) fn kill_orphans(&mut self) {
-        let now = clock::now().mono;
-        for (process, _) in self.orphans.extract_if(.., |(_, at)| *at <= now).collect::<Vec<_>>() {
-            self.signal_orphan(process, FatalSignal::Kill);
+    /// Sends the signals that are due.
+    pub(super) fn signal_orphans(&mut self) {
+        let now = clock::mono();
+        let due: Vec<_> = self.orphans.extract_if(.., |(.., at)| *at <= now).collect();
+        for (process, signal, _) in due {
+            self.signal_orphan(process, signal);
+            if signal == FatalSignal::Terminate {
+                self.orphans.push((process, FatalSignal::Kill, now + ORPHAN_GRACE));
+            }
         }
     }
 

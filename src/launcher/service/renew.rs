@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use super::super::heritage::Heritage;
 use super::super::table::Table;
+use super::super::users::LOOKUP_TIMEOUT;
+use super::super::{RELOAD_SOCKET, ReloadReport};
 use super::Service;
 use crate::sys::file::{FileVersion, check_of_root};
 use crate::sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
@@ -47,6 +49,9 @@ impl Service {
     /// Continues what the program before this one has left in this process.
     pub(super) fn resume(&mut self, heritage: Heritage) -> io::Result<()> {
         self.has_earlier_ends = heritage.has_earlier_ends;
+        let is_complete = self.surroundings.policy.is_complete();
+        let delay = if is_complete { Duration::ZERO } else { 2 * LOOKUP_TIMEOUT };
+        self.report_by = Some(clock::mono() + delay);
         self.table = Table::resumed(heritage.instance, heritage.slots);
         self.lingering = self.table.lingering();
         self.spool.resume(heritage.spool, &self.table.open_runs());
@@ -79,7 +84,7 @@ impl Service {
         }
         match self.ask(&program) {
             Ok((pid, report)) => self.successor = Some(Successor { program, asked, pid, report }),
-            Err(why) => log::error!(program:? = program, why:%; "the launcher is not upgraded"),
+            Err(why) => self.report_failure(&program, &why.to_string()),
         }
     }
 
@@ -93,10 +98,10 @@ impl Service {
         successor.report.read();
         match end {
             ProcessEnd::Code(0) => self.heir = Some(successor.program),
-            ProcessEnd::Code(_) | ProcessEnd::Signal(_) => log::error!(
-                program:? = successor.program, end:?;
-                "the launcher is not upgraded: the new program cannot take over"
-            ),
+            ProcessEnd::Code(_) | ProcessEnd::Signal(_) => {
+                let why = format!("the new program cannot take over: it has ended with {end:?}");
+                self.report_failure(&successor.program, &why);
+            }
         }
     }
 
@@ -108,8 +113,15 @@ impl Service {
         }
         let (runs, alive) = self.table.counts();
         log::info!(program:?, runs, alive; "the launcher is upgraded");
+        self.surroundings.policy.cancel_lookups();
         let (Ok(why) | Err(why)) = self.execute(program);
-        log::error!(program:?, why:%; "the launcher is not upgraded");
+        self.report_failure(program, &why.to_string());
+    }
+
+    fn report_failure(&self, program: &Path, why: &str) {
+        log::error!(program:?, why; "the launcher is not upgraded");
+        let errors = vec![format!("{}: {why}", program.display())];
+        ReloadReport { errors, warnings: Vec::new() }.send(&self.dir, RELOAD_SOCKET);
     }
 
     /// Returns why the new program does not run in this process.

@@ -7,7 +7,6 @@ use mio::{Interest, Token};
 
 use super::super::child::{Child, stage_of};
 use super::super::explain::explain;
-use super::super::protocol::LauncherReply;
 use super::{CHILDREN, Service};
 use crate::run::order::SpawnOrder;
 use crate::sys::clock;
@@ -16,12 +15,6 @@ use crate::sys::spawn::SpawnProgress;
 impl Service {
     /// Starts the process of `order`.
     pub(super) fn spawn(&mut self, order: &SpawnOrder) {
-        if self.surroundings.policy.refresh()
-            && let Some(link) = &mut self.link
-        {
-            let any_writer = self.surroundings.policy.any_writer();
-            link.push(LauncherReply::AnyWriter(any_writer.to_vec()));
-        }
         match self.surroundings.start(order) {
             Ok(child) => self.take_in(child),
             Err((stage, errno, why)) => {

@@ -114,6 +114,7 @@ fn show(answer: &LauncherReply) -> String {
         LauncherReply::Refused(run) => format!("refused {}", run.group),
         LauncherReply::Mismatch { .. } => "mismatch".into(),
         LauncherReply::Resists(run, errno) => format!("{} resists {errno}", run.group),
+        LauncherReply::Policy(status) => format!("{status:?}"),
         LauncherReply::AnyWriter(users) => format!("any writer: {users:?}"),
     }
 }

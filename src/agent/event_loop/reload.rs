@@ -1,0 +1,89 @@
+//! What an agent reads again while it runs. It reports each error to the log, to `/ready` and to
+//! `bellwether reload`, and goes on.
+
+use log::{error, info, warn};
+
+use super::super::{RELOAD_SOCKET, keys};
+use super::Agent;
+use crate::api::host::ProblemKind;
+use crate::launcher::ReloadReport;
+use crate::node::Input;
+
+impl Agent<'_> {
+    /// Handles SIGHUP.
+    pub(super) fn reload(&mut self) {
+        self.zones.forget();
+        self.input(Input::ZonesChanged);
+        self.accounts.look_up_again();
+        let mut report = self.compare_settings();
+        report.errors.extend(self.read_keys());
+        report.errors.extend(self.read_tokens("the tokens were read again"));
+        report.errors.extend(self.read_mail_password());
+        report.send(&self.dir, RELOAD_SOCKET);
+    }
+
+    /// Gives the accounts of `socket-role` that were found their roles, and reports the others.
+    pub(super) fn apply_socket_roles(&mut self) {
+        self.conns.set_socket_roles(self.accounts.roles());
+        let errors = self.accounts.errors();
+        errors.iter().for_each(|why| warn!(why; "an account has no role until it is found"));
+        self.input(Input::Problems(ProblemKind::SocketRoleUnresolved, errors));
+    }
+
+    /// Reads the token file, and returns its errors. Logs `success` if there are none.
+    pub(super) fn read_tokens(&mut self, success: &str) -> Vec<String> {
+        let Some(path) = &self.token_file else { return Vec::new() };
+        let file = keys::read_token_file(path);
+        let count = self.conns.load_tokens(&file);
+        if file.errors.is_empty() {
+            info!(count; "{success}");
+        }
+        for why in &file.errors {
+            error!(why, count; "the token file has an error; only unchanged tokens stay valid");
+        }
+        self.report(ProblemKind::TokenFileInvalid, file.errors)
+    }
+
+    fn read_keys(&mut self) -> Vec<String> {
+        let Some(peers) = &mut self.peers else { return Vec::new() };
+        let result = keys::read(&peers.keys).map(|ring| peers.mesh.set_ring(ring));
+        match &result {
+            Ok(()) => info!("the keys were read again"),
+            Err(why) => error!(why; "the old keys stay in use"),
+        }
+        self.report(ProblemKind::KeyFileInvalid, Vec::from_iter(result.err()))
+    }
+
+    fn read_mail_password(&mut self) -> Vec<String> {
+        let Some(path) = &self.mail_password_file else { return Vec::new() };
+        let result = keys::read_password(path).map(|new| self.input(Input::MailPassword(new)));
+        match &result {
+            Ok(()) => info!("the mail password was read again"),
+            Err(why) => error!(why; "the old mail password stays in use"),
+        }
+        self.report(ProblemKind::MailPasswordInvalid, Vec::from_iter(result.err()))
+    }
+
+    fn compare_settings(&mut self) -> ReloadReport {
+        let (changed, errors) = match (self.changed_settings)() {
+            Ok(changed) => (changed, Vec::new()),
+            Err(errors) => (Vec::new(), errors),
+        };
+        errors.iter().for_each(|why| error!(why; "the configuration file has an error"));
+        // The errors may quote a password, which no caller of the API may see.
+        let summary = errors.first().map(|_| ProblemKind::ConfigInvalid.summary().to_owned());
+        self.report(ProblemKind::ConfigInvalid, Vec::from_iter(summary));
+        if !changed.is_empty() {
+            warn!(settings = changed.join(", "); "changed settings need a restart");
+        }
+        let warnings = changed.iter().map(|name| format!("{name}: changed; needs a restart"));
+        let warnings = self.report(ProblemKind::RestartRequired, warnings.collect());
+        ReloadReport { errors, warnings }
+    }
+
+    /// Replaces what `/ready` shows for `kind`, and returns the messages.
+    fn report(&mut self, kind: ProblemKind, messages: Vec<String>) -> Vec<String> {
+        self.input(Input::Problems(kind, messages.clone()));
+        messages
+    }
+}

@@ -1,0 +1,72 @@
+//! What a policy file grants, and what is left of that while the file has an error.
+//!
+//! A file with an error grants only what both its valid lines and the last valid file grant. So it
+//! can revoke, but not add. The last valid grants are kept in the data directory, for the next
+//! start. The agent could change them there, but gains nothing that root has not written into the
+//! policy file.
+
+use std::collections::BTreeSet;
+use std::io::Read;
+
+use crate::codec::{Codec, fields};
+use crate::sys::file::{Access, Dir};
+
+/// The file with the last valid grants.
+const FILE: &str = "launcher.grants";
+/// How much of it is read: more than the largest policy takes.
+const FILE_MAX_BYTES: u64 = 1024 * 1024;
+
+/// The values of the valid lines of a policy file.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Grants {
+    /// The user of jobs that name none.
+    pub default_user: Option<String>,
+    /// The users that jobs may name.
+    pub users: Vec<String>,
+    /// Further such users, for which the role `write` is enough.
+    pub any_writer: Vec<String>,
+    /// The directory for the output of runs; that in the data directory if `None`.
+    pub spool_dir: Option<String>,
+}
+
+fields!(Grants { default_user, users, any_writer, spool_dir });
+
+impl Grants {
+    /// All users that jobs may run as.
+    pub fn names(&self) -> BTreeSet<&String> {
+        self.all().collect()
+    }
+
+    /// Whether jobs may run as `name`.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.all().any(|granted| granted == name)
+    }
+
+    /// What both `self` and `limit` grant.
+    pub(super) fn within(mut self, limit: &Self) -> Self {
+        self.users = self.names().intersection(&limit.names()).map(|&name| name.clone()).collect();
+        self.any_writer.retain(|name| limit.any_writer.contains(name));
+        self.default_user.take_if(|name| Some(&*name) != limit.default_user.as_ref());
+        self.spool_dir.take_if(|path| Some(&*path) != limit.spool_dir.as_ref());
+        self
+    }
+
+    /// The grants that were saved last; none if the file is missing or damaged.
+    pub(super) fn load(dir: &Dir) -> Self {
+        let mut bytes = Vec::new();
+        let file = dir.file(FILE, Access::Read);
+        let read = file.and_then(|file| file.take(FILE_MAX_BYTES).read_to_end(&mut bytes));
+        read.ok().and_then(|_| Self::from_bytes(&bytes).ok()).unwrap_or_default()
+    }
+
+    /// Saves the grants of a valid file. Logs a failure.
+    pub(super) fn save(&self, dir: &Dir) {
+        if let Err(why) = dir.replace(FILE, &self.to_bytes()) {
+            log::warn!(file = FILE, why:%; "cannot save the last valid policy");
+        }
+    }
+
+    fn all(&self) -> impl Iterator<Item = &String> {
+        self.default_user.iter().chain(&self.users).chain(&self.any_writer)
+    }
+}

@@ -1,0 +1,252 @@
+//! The accounts of the users that a policy names.
+//!
+//! A name service may hang, so each lookup runs in a child process with a timeout. Its response
+//! holds only for the moment, so each user is looked up again after [`LOOKUP_INTERVAL`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::CString;
+use std::fs::File;
+use std::io::{self, Write};
+use std::time::Duration;
+
+use super::rights::FileRights;
+use crate::codec::{Codec, Decoder, fields};
+use crate::run::policy::UserState;
+use crate::sys::process::Pid;
+use crate::sys::task::Task;
+use crate::sys::user::{self, Identity, LOOKUP_INTERVAL};
+use crate::time::Mono;
+
+/// How long a lookup may take.
+pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// With this many lookups in progress, only those begin that a run waits for.
+const LOOKUPS_MAX: usize = 8;
+
+/// A user of jobs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct JobUser {
+    pub(super) name: String,
+    pub(super) home: String,
+    /// `None` for the user of the launcher.
+    pub(super) identity: Option<Identity>,
+}
+
+fields!(JobUser { name, home, identity });
+fields!(Identity { uid, gid, groups });
+
+/// The result of a lookup.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Lookup {
+    pub(super) state: UserState,
+    pub(super) user: Option<JobUser>,
+}
+
+fields!(Lookup { state, user });
+
+/// The latest results, and the lookups in progress.
+#[derive(Debug)]
+pub(super) struct Users {
+    rights: FileRights,
+    entries: BTreeMap<String, Entry>,
+    /// The lookups in progress, with their deadlines.
+    running: BTreeMap<String, (Task, Mono)>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    result: Lookup,
+    /// When to look again; `None` if runs must wait for a new result.
+    expires: Option<Mono>,
+}
+
+impl Users {
+    pub(super) fn new(rights: FileRights) -> Self {
+        Self { rights, entries: BTreeMap::new(), running: BTreeMap::new() }
+    }
+
+    /// Keeps track of exactly these users.
+    pub(super) fn set_names(&mut self, names: &BTreeSet<&String>) {
+        self.entries.retain(|name, _| names.contains(name));
+        self.running.retain(|name, _| names.contains(name));
+        for &name in names {
+            let result = Lookup::without_user(UserState::Pending);
+            self.entries.entry(name.clone()).or_insert(Entry { result, expires: None });
+        }
+    }
+
+    /// Ends all lookups, and makes runs wait for new results.
+    pub(super) fn invalidate(&mut self) {
+        self.running.clear();
+        self.entries.values_mut().for_each(|entry| entry.expires = None);
+    }
+
+    /// The latest result for `name`.
+    pub(super) fn get(&self, name: &str) -> Option<&Lookup> {
+        self.entries.get(name).map(|entry| &entry.result)
+    }
+
+    /// Whether a run of `name` must wait for a lookup. If so, the lookup has begun.
+    pub(super) fn must_wait(&mut self, name: &str, now: Mono) -> bool {
+        let is_missing = self.entries.get(name).is_some_and(|entry| entry.expires.is_none());
+        if is_missing && !self.running.contains_key(name) {
+            self.begin(name, now);
+        }
+        is_missing && self.running.contains_key(name)
+    }
+
+    /// Whether all users have a valid result.
+    pub(super) fn is_complete(&self) -> bool {
+        self.entries.values().all(|entry| entry.expires.is_some())
+    }
+
+    /// Takes the result of the child `pid`, which has ended. Returns whether it was a lookup.
+    pub(super) fn child_ended(&mut self, pid: Pid, now: Mono) -> bool {
+        self.finish(|task, _| task.pid() == pid, now)
+    }
+
+    /// Ends the lookups that have timed out, and begins those that are due.
+    pub(super) fn step(&mut self, now: Mono) {
+        self.finish(|_, deadline| deadline <= now, now);
+        while self.running.len() < LOOKUPS_MAX {
+            let idle = self.entries.iter().filter(|(name, _)| !self.running.contains_key(*name));
+            let due = idle.filter(|(_, entry)| entry.expires <= Some(now));
+            let Some((name, _)) = due.min_by_key(|(_, entry)| entry.expires) else { return };
+            self.begin(&name.clone(), now);
+        }
+    }
+
+    fn begin(&mut self, name: &str, now: Mono) {
+        match self.rights.as_root(|| Task::start(|output| write_lookup(name, output))) {
+            Ok(task) => drop(self.running.insert(name.to_owned(), (task, now + LOOKUP_TIMEOUT))),
+            Err(error) => self.record(name, Lookup::failed(&error), now),
+        }
+    }
+
+    fn finish(&mut self, is_over: impl Fn(&Task, Mono) -> bool, now: Mono) -> bool {
+        let over = self.running.iter().filter(|(_, (task, deadline))| is_over(task, *deadline));
+        let results: Vec<_> = over.map(|(name, it)| (name.clone(), read_lookup(&it.0))).collect();
+        let has_results = !results.is_empty();
+        for (name, result) in results {
+            self.running.remove(&name);
+            self.record(&name, result, now);
+        }
+        has_results
+    }
+
+    fn record(&mut self, name: &str, result: Lookup, now: Mono) {
+        let Some(entry) = self.entries.get_mut(name) else { return };
+        let is_definite = matches!(result.state, UserState::Found | UserState::Unknown);
+        let is_known = entry.expires.is_some() && entry.result.user.is_some();
+        let is_same = result.uid().is_none_or(|uid| Some(uid) == entry.result.uid());
+        if !is_definite && is_known && is_same {
+            entry.result.state = UserState::Unconfirmed;
+        } else {
+            entry.result = result;
+        }
+        entry.expires = Some(now + LOOKUP_INTERVAL);
+    }
+}
+
+impl Lookup {
+    /// The ID of the user, if it is known.
+    pub(super) fn uid(&self) -> Option<u32> {
+        Some(self.user.as_ref()?.identity.as_ref()?.uid)
+    }
+
+    fn without_user(state: UserState) -> Self {
+        Self { state, user: None }
+    }
+
+    fn failed(error: &io::Error) -> Self {
+        Self::without_user(UserState::Failed(error.raw_os_error().unwrap_or(crate::sys::EAGAIN)))
+    }
+}
+
+/// Writes the account, and then the account with its groups: getgrouplist(3) asks every name
+/// service, so it can hang even for a local user.
+fn write_lookup(name: &str, output: &mut File) {
+    let mut write = |result: Lookup| drop(output.write_all(&result.to_bytes()));
+    let c_name = CString::new(name).unwrap_or_default();
+    let account = match user::look_up_name(&c_name) {
+        Ok(Some(account)) => account,
+        Ok(None) => return write(Lookup::without_user(UserState::Unknown)),
+        Err(error) => return write(Lookup::failed(&error)),
+    };
+    let found = |state, groups| {
+        let identity = Some(Identity { uid: account.uid, gid: account.gid, groups });
+        let home = account.home.to_string_lossy().into_owned();
+        Lookup { state, user: Some(JobUser { name: name.to_owned(), home, identity }) }
+    };
+    write(found(UserState::Unconfirmed, vec![account.gid]));
+    if let Ok(groups) = user::groups(&c_name, account.gid) {
+        write(found(UserState::Found, groups));
+    }
+}
+
+/// The last result that [`write_lookup`] has written completely.
+fn read_lookup(task: &Task) -> Lookup {
+    let bytes = task.output().unwrap_or_default();
+    let mut input = Decoder::new(&bytes);
+    let last = std::iter::from_fn(|| input.get().ok()).last();
+    last.unwrap_or(Lookup::without_user(UserState::TimedOut))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sys::spawn::in_fork;
+
+    fn users(names: &[String]) -> Users {
+        let mut users = Users::new(FileRights::OWN);
+        users.set_names(&names.iter().collect());
+        users
+    }
+
+    fn account(state: UserState, uid: u32, groups: &[u32]) -> Lookup {
+        let identity = Some(Identity { uid, gid: 1, groups: groups.to_vec() });
+        Lookup { state, user: Some(JobUser { name: "a".into(), home: "/".into(), identity }) }
+    }
+
+    #[test]
+    fn a_failed_lookup_keeps_the_last_account_unless_that_is_known_to_have_changed() {
+        use UserState::{Failed, Found, TimedOut, Unconfirmed, Unknown};
+        for (is_invalidated, result, is_kept) in [
+            (false, Lookup::without_user(TimedOut), true),
+            (false, Lookup::without_user(Failed(5)), true),
+            (false, account(Unconfirmed, 7, &[1]), true),
+            (false, account(Unconfirmed, 8, &[1]), false),
+            (false, account(Found, 7, &[1]), false),
+            (false, Lookup::without_user(Unknown), false),
+            (true, Lookup::without_user(TimedOut), false),
+            (true, account(Unconfirmed, 7, &[1]), false),
+        ] {
+            let mut users = users(&["a".into()]);
+            users.record("a", account(Found, 7, &[1, 2]), Mono(0));
+            if is_invalidated {
+                users.invalidate();
+            }
+            users.record("a", result.clone(), Mono(0));
+            let wanted = if is_kept { account(Unconfirmed, 7, &[1, 2]) } else { result };
+            assert_eq!(users.get("a"), Some(&wanted));
+        }
+    }
+
+    #[test]
+    fn lookups_are_repeated_and_limited_but_a_run_never_waits_for_another_user() {
+        let code = in_fork(|| {
+            let names: Vec<String> = (0..=LOOKUPS_MAX).map(|number| format!("u{number}")).collect();
+            let mut users = users(&names);
+            users.step(Mono(0));
+            assert_eq!(users.running.len(), LOOKUPS_MAX);
+            assert!(users.must_wait(&names[LOOKUPS_MAX], Mono(0)));
+            assert_eq!(users.running.len(), LOOKUPS_MAX + 1);
+            let ended = Mono(0) + LOOKUP_TIMEOUT;
+            users.step(ended);
+            assert!(users.is_complete() && users.running.is_empty());
+            users.step(ended + LOOKUP_INTERVAL);
+            assert_eq!(users.running.len(), LOOKUPS_MAX);
+            assert!(!users.must_wait(&names[0], ended + LOOKUP_INTERVAL));
+        });
+        assert_eq!(code, 0);
+    }
+}

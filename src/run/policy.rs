@@ -1,0 +1,132 @@
+//! The state of a launcher's policy, as the launcher reports it to its agent.
+//!
+//! The launcher refuses a run, and the API warns about a job, with the same function:
+//! [`PolicyStatus::refusal`].
+
+use std::io;
+
+use crate::codec::{fields, variants};
+
+/// The users that a launcher gives to jobs, and what is wrong with its policy.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct PolicyStatus {
+    /// The path of the policy file; `None` if the launcher has no policy.
+    pub path: Option<String>,
+    /// The errors in the file. Each begins with its path.
+    pub errors: Vec<String>,
+    /// The user of jobs that name none; `None` if the errors leave none.
+    pub default_user: Option<String>,
+    /// All users that jobs may run as.
+    pub users: Vec<(String, UserState)>,
+}
+
+/// The result of the last lookup of a user.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum UserState {
+    /// The first lookup has not ended.
+    Pending,
+    /// Jobs can run as this user.
+    Found,
+    /// The lookup has failed. Jobs run with the part of the account that is known.
+    Unconfirmed,
+    /// There is no such user.
+    Unknown,
+    /// The name service has not responded in time.
+    TimedOut,
+    /// The lookup has failed with this errno(3).
+    Failed(i32),
+    /// The user has the ID of the agent.
+    IsAgent,
+    /// The user has the ID 0, but is not named `root`.
+    IsRoot,
+}
+
+impl PolicyStatus {
+    /// Why a job with the `run_as_user` `name`, which may be empty, cannot start; `None` if no
+    /// reason is known.
+    pub fn refusal(&self, name: &str) -> Option<String> {
+        let Some(path) = &self.path else {
+            let message = "run_as_user: the launcher of this node has no policy file; start it as \
+                           root with --policy, see bellwether(8)";
+            return (!name.is_empty()).then(|| message.to_owned());
+        };
+        let user = if name.is_empty() { self.default_user.as_deref() } else { Some(name) };
+        let listed = self.users.iter().find(|(listed, _)| Some(listed.as_str()) == user);
+        match (listed, self.errors.first()) {
+            (Some((user, state)), _) => state.error(user, path),
+            (None, Some(error)) if name.is_empty() => {
+                Some(format!("there is no default-user while the policy has an error: {error}"))
+            }
+            (None, Some(error)) => Some(format!(
+                "run_as_user: {name:?} is not allowed while the policy has an error: {error}"
+            )),
+            (None, None) => Some(format!(
+                "run_as_user: the policy file of this node does not name {name:?}; add it to users \
+                 in {path}"
+            )),
+        }
+    }
+
+    /// Why no job can run as the default user that the policy grants.
+    pub fn default_user_error(&self) -> Option<String> {
+        self.refusal(self.default_user.as_ref()?)
+    }
+
+    /// A message for each other user as whom no job can run.
+    pub fn user_errors(&self) -> impl Iterator<Item = String> {
+        let others = self.users.iter().filter(|(name, _)| Some(name) != self.default_user.as_ref());
+        others.filter_map(|(name, state)| state.error(name, self.path.as_ref()?))
+    }
+
+    /// A message for each user whose jobs run although the last lookup has failed.
+    pub fn unconfirmed(&self) -> impl Iterator<Item = String> {
+        let users = self.users.iter().filter(|(_, state)| *state == UserState::Unconfirmed);
+        users.map(|(name, _)| {
+            format!("cannot look up the user {name:?}; its jobs may have old or missing groups")
+        })
+    }
+}
+
+impl UserState {
+    /// The state of the existing user `name`, who has the ID `uid`.
+    pub fn of_account(name: &str, uid: u32, agent_uid: Option<u32>) -> Self {
+        match uid {
+            _ if Some(uid) == agent_uid => Self::IsAgent,
+            0 if name != "root" => Self::IsRoot,
+            _ => Self::Found,
+        }
+    }
+
+    /// Why no job can run as the user `name` of the policy file `path`; `None` if no reason is
+    /// known.
+    pub fn error(self, name: &str, path: &str) -> Option<String> {
+        let error = match self {
+            Self::Pending | Self::Found | Self::Unconfirmed => return None,
+            Self::Unknown => format!("there is no user {name:?} on this host"),
+            Self::TimedOut => format!("the name service does not respond for the user {name:?}"),
+            Self::Failed(errno) => {
+                format!("cannot look up the user {name:?}: {}", io::Error::from_raw_os_error(errno))
+            }
+            Self::IsAgent => {
+                format!("{name:?} has the user id of the agent, whose keys a job could read")
+            }
+            Self::IsRoot => {
+                format!("{name:?} is root under another name; write root if you mean that")
+            }
+        };
+        Some(format!("{path}: {error}"))
+    }
+}
+
+fields!(PolicyStatus { path, errors, default_user, users });
+
+variants!(UserState "state of a user" {
+    Pending = 0,
+    Found = 1,
+    Unconfirmed = 2,
+    Unknown = 3,
+    TimedOut = 4,
+    Failed = 5 (errno),
+    IsAgent = 6,
+    IsRoot = 7,
+});
