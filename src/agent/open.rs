@@ -138,7 +138,7 @@ pub(super) fn peers(
     let randoms = randoms().map_err(|error| format!("cannot draw random numbers: {error}"))?;
     let mesh = Mesh::new(me, randoms, now)
         .map_err(|error| format!("cannot announce this node: its description {error}"))?;
-    let sockets = PeerSockets::new(port, mesh, (node, &*peers), registry);
+    let sockets = PeerSockets::new(port, mesh, node, peers, registry);
     sockets.map(Some).map_err(|error| StartupError::of("wait for other nodes", &error))
 }
 

@@ -111,7 +111,8 @@ impl PeerSockets {
     pub(super) fn new(
         port: Port,
         mesh: Mesh,
-        (me, settings): (NodeId, &Peers),
+        me: NodeId,
+        settings: &Peers,
         registry: &Registry,
     ) -> io::Result<Self> {
         let Port { mut datagrams, mut listener, .. } = port;

@@ -315,7 +315,7 @@ impl Dispatch {
                 self.note(run, RunContact::Running(since));
                 self.repeat_order(state, job, run);
             }
-            RunReport::Ended(ending, tail) => self.process_ended(state, (job, run), ending, tail),
+            RunReport::Ended(ending, tail) => self.process_ended(state, job, run, ending, tail),
             // The run was given up as lost, so its state no longer matters.
             RunReport::NeverStarted if state.open_run(run).is_none() => {
                 self.decide(run, FinalState::Missed, Reason::Unreachable, now);

@@ -148,10 +148,12 @@ pub(super) fn retry_wait(first: Duration, run: RunId) -> Duration {
 /// that may run the job, has no run of the same fire, and for which `is_free` returns true.
 pub(super) fn retry_node(
     state: &State,
-    (job, fire): (JobId, &Fire),
+    job: JobId,
+    fire: &Fire,
     spec: &Spec,
     run: RunId,
-    (may_stay, is_free): (bool, &dyn Fn(NodeId) -> bool),
+    may_stay: bool,
+    is_free: &dyn Fn(NodeId) -> bool,
 ) -> NodeId {
     if may_stay && !state.is_drained(run.node) || spec.runs_on_each() {
         return run.node;

@@ -107,10 +107,10 @@ pub fn step(run: RunId, phase: RunPhase, event: RunEvent, now: Wall) -> Transiti
         RunPhase::Accepted(order) => accepted(run, order, event),
         RunPhase::Asked(instance) => asked(run, instance, event, now),
         RunPhase::Running(instance, process, started) => {
-            running(run, (instance, process, started), event, now)
+            running(run, instance, process, started, event, now)
         }
         RunPhase::Orphaned(process, started, cause) => {
-            orphaned(run, (process, started, cause), event, now)
+            orphaned(run, process, started, cause, event, now)
         }
         RunPhase::Ending(ending, tail) => match event {
             RunEvent::Durable(_) => {
@@ -201,7 +201,9 @@ fn asked(run: RunId, asked: Instance, event: RunEvent, now: Wall) -> Transition 
 
 fn running(
     run: RunId,
-    (instance, process, started): (Instance, Process, Wall),
+    instance: Instance,
+    process: Process,
+    started: Wall,
     event: RunEvent,
     now: Wall,
 ) -> Transition {
@@ -232,7 +234,9 @@ fn running(
 
 fn orphaned(
     run: RunId,
-    (process, started, cause): (Process, Wall, EndCause),
+    process: Process,
+    started: Wall,
+    cause: EndCause,
     event: RunEvent,
     now: Wall,
 ) -> Transition {

@@ -243,7 +243,8 @@ mod tests {
     fn print(
         layout: &mut SpoolLayout,
         number: u64,
-        (at, length): (u64, u64),
+        at: u64,
+        length: u64,
         piece: u64,
         limit: u64,
     ) -> u64 {
@@ -286,7 +287,7 @@ mod tests {
             (16 * MIB + 1, 1_000 * MIB, 0, 999, 18),
         ] {
             let mut layout = with_room(u64::MAX);
-            assert_eq!(print(&mut layout, 1, (0, printed), 65_536, limit), 0);
+            assert_eq!(print(&mut layout, 1, 0, printed, 65_536, limit), 0);
             let files = kept(&layout, 1);
             assert_eq!(files.len(), count, "{limit} {printed}");
             assert_eq!(files[0].0, first * MIB, "{limit} {printed}");
@@ -305,7 +306,7 @@ mod tests {
     fn the_oldest_ended_runs_go_first_and_an_open_run_keeps_its_last_file() {
         let mut layout = with_room(8 * MIB);
         for (number, files) in [(1, 2), (2, 1), (3, 3), (4, 1)] {
-            print(&mut layout, number, (0, files * MIB), MIB, 100 * MIB);
+            print(&mut layout, number, 0, files * MIB, MIB, 100 * MIB);
         }
         layout.end(run(1), false, 0);
         // The journal has the output of this run, too.
@@ -322,17 +323,17 @@ mod tests {
         ] {
             let at = next[number as usize] * MIB;
             next[number as usize] += 1;
-            let dropped = print(&mut layout, number, (at, MIB), MIB, 100 * MIB);
+            let dropped = print(&mut layout, number, at, MIB, MIB, 100 * MIB);
             assert_eq!(dropped == 0, is_kept, "run {number}");
             let files = (1..=6).map(|number| kept(&layout, number).len());
             assert!(files.eq(wanted), "run {number}: {layout:?}");
         }
         // When each run has only one file left, new output is dropped.
         layout.limit(4 * MIB);
-        assert_eq!(print(&mut layout, 7, (0, MIB), MIB, 100 * MIB), MIB);
+        assert_eq!(print(&mut layout, 7, 0, MIB, MIB, 100 * MIB), MIB);
         assert_eq!(kept(&layout, 6), [(MIB, MIB)]);
         layout.end(run(6), false, 0);
-        assert_eq!(print(&mut layout, 7, (MIB, MIB), MIB, 100 * MIB), 0);
+        assert_eq!(print(&mut layout, 7, MIB, MIB, MIB, 100 * MIB), 0);
         assert_eq!((kept(&layout, 6), kept(&layout, 7)), (vec![], vec![(MIB, MIB)]));
     }
 
@@ -340,7 +341,7 @@ mod tests {
     fn files_go_with_their_age_and_small_ones_with_their_number() {
         let (mut layout, day) = (with_room(u64::MAX), 86_400);
         for (number, ended_s) in [(1, 0), (2, day), (3, 31 * day)] {
-            print(&mut layout, number, (0, 2 * MIB), MIB, 100 * MIB);
+            print(&mut layout, number, 0, 2 * MIB, MIB, 100 * MIB);
             layout.end(run(number), false, ended_s);
         }
         for (now_s, wanted) in [(32 * day - 1, 3), (32 * day, 2), (33 * day, 1), (63 * day, 0)] {
@@ -348,13 +349,13 @@ mod tests {
             assert_eq!(layout.ended.len(), 2 * wanted, "second {now_s}");
         }
         for number in 0..=COPIES_MAX as u64 {
-            print(&mut layout, number, (0, 5), 5, MIB);
+            print(&mut layout, number, 0, 5, 5, MIB);
             layout.end(run(number), true, 0);
         }
         assert_eq!((kept(&layout, 0), kept(&layout, 1)), (vec![], vec![(0, 5)]));
         assert_eq!(layout.taken_bytes, COPIES_MAX as u64 * BLOCK_BYTES);
         for number in 0..=FILES_MAX as u64 {
-            print(&mut layout, 10_000 + number, (0, 5), 5, MIB);
+            print(&mut layout, 10_000 + number, 0, 5, 5, MIB);
         }
         assert_eq!((layout.count, layout.copies.len()), (FILES_MAX, 0));
     }

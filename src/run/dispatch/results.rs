@@ -18,7 +18,8 @@ impl Dispatch {
     pub(super) fn process_ended(
         &mut self,
         state: &State,
-        (job, run): (JobId, RunId),
+        job: JobId,
+        run: RunId,
         mut ending: Ending,
         mut tail: Vec<u8>,
     ) {
@@ -31,14 +32,14 @@ impl Dispatch {
         if let Some(spec) = fire.and_then(claimed_spec).filter(|_| ending.reason.is_none()) {
             judge(&spec, &mut ending, &mut tail);
             if !tail.is_empty() {
-                self.publish(state, (job, run), &spec);
+                self.publish(state, job, run, &spec);
             }
         }
         self.finish(run, ending, tail);
     }
 
     /// Has the node of `run` write the output to its logs, if the job wants that.
-    fn publish(&mut self, state: &State, (job, run): (JobId, RunId), spec: &Spec) {
+    fn publish(&mut self, state: &State, job: JobId, run: RunId, spec: &Spec) {
         let Processors { log: to_log, syslog: to_syslog, .. } = spec.processors;
         let Some(job) = state.job_or_deleted(job).filter(|_| to_log || to_syslog) else { return };
         if schema_of(state, run.node) < PUBLISH_SCHEMA {

@@ -107,7 +107,7 @@ impl Dispatch {
         let is_free =
             |node| self.sessions.contains(&node) && !self.retries.has_chosen(job, run.group, node);
         let may_stay = self.sessions.contains(&run.node);
-        let node = launch::retry_node(state, (job, fire), &spec, run, (may_stay, &is_free));
+        let node = launch::retry_node(state, job, fire, &spec, run, may_stay, &is_free);
         let not_before = now.wall + launch::retry_wait(spec.retry_backoff, run);
         self.retries.decide(job, run, node);
         self.append(Record::Retry(Retry { run, node, not_before }));

@@ -17,7 +17,7 @@ impl Dispatch {
     pub(super) fn claimed(&mut self, state: &State, scheduler: &Scheduler, job: JobId, now: Now) {
         let Some(fire) = state.fire(job, state.applied()) else { return };
         let runs = fire.started_runs().take(rules::targets_ordered()).collect();
-        self.start(state, scheduler, (job, fire), runs, now);
+        self.start(state, scheduler, job, fire, runs, now);
         if state.job(job).is_some_and(|job| job.facts.overlap == Overlap::Replace) {
             self.retries.forget_cancelled(state, job);
             fire.queued_runs().for_each(|run| self.limit_wait(state, job, run, now));
@@ -80,7 +80,8 @@ impl Dispatch {
         &mut self,
         state: &State,
         scheduler: &Scheduler,
-        (job, fire): (JobId, &Fire),
+        job: JobId,
+        fire: &Fire,
         runs: Vec<RunId>,
         now: Now,
     ) {
@@ -121,7 +122,7 @@ impl Dispatch {
             let runs = of_fire.iter().map(|&(_, run)| run);
             let is_started =
                 |run: &RunId| fire.run(*run).is_some_and(|run| run.state == RunState::Open);
-            self.start(state, scheduler, (job, fire), runs.filter(is_started).collect(), now);
+            self.start(state, scheduler, job, fire, runs.filter(is_started).collect(), now);
         }
     }
 }

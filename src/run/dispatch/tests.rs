@@ -555,7 +555,7 @@ fn a_request_whose_response_nobody_has_read_is_lost() {
         let own = if code == 0 { FinalState::Succeeded } else { FinalState::Failed };
         let decided = Ending::decided(own, Reason::Overlap, at(12).wall);
         let ending = Ending { reason: None, exit_code: Some(code), ..decided };
-        dispatch.process_ended(&state, (job, run), ending, output.into());
+        dispatch.process_ended(&state, job, run, ending, output.into());
         assert_eq!(polled(&mut dispatch), format!("finish {}", end.name()), "{code} {output}");
     }
 }
