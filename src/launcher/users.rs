@@ -19,6 +19,8 @@ use crate::time::Mono;
 
 /// How long a lookup may take.
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// When a failed lookup is repeated if the jobs of its user fail in the meantime.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// With this many lookups in progress, only those begin that a run waits for.
 const LOOKUPS_MAX: usize = 8;
 
@@ -143,7 +145,8 @@ impl Users {
         } else {
             entry.result = result;
         }
-        entry.expires = Some(now + LOOKUP_INTERVAL);
+        let is_urgent = !is_definite && entry.result.user.is_none();
+        entry.expires = Some(now + if is_urgent { RETRY_INTERVAL } else { LOOKUP_INTERVAL });
     }
 }
 
@@ -228,6 +231,8 @@ mod tests {
             users.record("a", result.clone(), Mono(0));
             let wanted = if is_kept { account(Unconfirmed, 7, &[1, 2]) } else { result };
             assert_eq!(users.get("a"), Some(&wanted));
+            let interval = if wanted.state == TimedOut { RETRY_INTERVAL } else { LOOKUP_INTERVAL };
+            assert_eq!(users.entries["a"].expires, Some(Mono(0) + interval));
         }
     }
 

@@ -169,6 +169,26 @@ fn a_name_service_that_hangs_delays_only_the_users_that_need_it() {
     wait_for_problem(&agent, 200, "name_service", "\"bob\"");
 }
 
+#[test]
+fn a_run_that_waits_for_a_lookup_starts_once_although_the_launcher_is_reloaded() {
+    let prepare = |home: &Path| add_name_service(home, &["root.groups"]);
+    let Some((home, agent)) = start_with(&[], &prepare) else { return };
+    let file = home.path().join("starts");
+    let job = json!({"name": "w", "schedule": "@manually", "shell": true, "run_as_user": "root",
+        "command": format!("echo started >> {}", file.display())});
+    agent.post("/v1/jobs", job).expect(201);
+    agent.post("/v1/jobs/w/run", "").expect(200);
+    // Orders arrive in sequence, so the launcher has the first one after this.
+    assert_eq!(output_as(&agent, "alice", "id -u"), "6002\n");
+    assert!(!file.exists());
+    fs::remove_file(home.path().join("root.groups")).expect("it is there");
+    assert_eq!(reload_launcher(&agent), (Some(0), String::new()));
+    wait_until(DEADLINE, "the run succeeds", || {
+        (agent.get("/v1/jobs/w/executions").json()[0]["state"] == "succeeded").then_some(())
+    });
+    assert_eq!(fs::read_to_string(file).expect("it has run"), "started\n");
+}
+
 /// No file in `/etc` changes.
 #[test]
 fn users_of_a_directory_are_looked_up_again() {
