@@ -363,7 +363,7 @@ mod tests {
         for bytes in [1, 1 << 20, (1 << 20) + 4_097] {
             for by_writing in [false, true] {
                 if !by_writing {
-                    disk.reserve("kept", bytes).unwrap()
+                    disk.reserve("kept", bytes).unwrap();
                 } else {
                     let file = dir.file("kept", Access::CreateNew).unwrap();
                     write_out(&file, bytes).unwrap();

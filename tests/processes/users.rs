@@ -153,7 +153,7 @@ fn a_file_with_output_is_written_by_the_user_of_the_job() {
                 let found = fs::metadata(&file).expect("it is there");
                 assert_eq!((found.uid(), found.mode() & 0o7777), (uid, 0o644));
             } else {
-                assert!(text(&run, "output").contains("Permission denied"), "{run}")
+                assert!(text(&run, "output").contains("Permission denied"), "{run}");
             }
         }
     }

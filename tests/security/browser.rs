@@ -110,7 +110,7 @@ fn a_change_comes_from_a_tool_or_from_our_own_page() {
             let head = format!("{head} HTTP/1.1\r\nHost: {own}\r\n{fields}");
             let reply = ask(&agent.tcp(), &head, body);
             if allowed {
-                assert!(matches!(reply.status, 200 | 201), "{head}: {}", reply.text())
+                assert!(matches!(reply.status, 200 | 201), "{head}: {}", reply.text());
             } else {
                 assert_eq!(reply.status, 403, "{head}");
                 assert_eq!(reply.json()["code"], json!("cross_site"), "{head}");

@@ -351,9 +351,9 @@ fn a_run_that_a_full_disk_delays_is_not_given_up_as_late() {
                 assert_eq!(polled(&mut dispatch), "order", "{what}");
             }
             if is_told {
-                dispatch.tick(&state, at(until))
+                dispatch.tick(&state, at(until));
             } else {
-                dispatch.report(&state, run, RunReport::NeverStarted, at(until))
+                dispatch.report(&state, run, RunReport::NeverStarted, at(until));
             }
             assert_eq!(polled(&mut dispatch), says, "{what}");
         }
