@@ -38,7 +38,8 @@ fn serve_with(answers: &'static [&'static str]) -> (SocketAddr, Receiver<Request
             // The test may be over.
             let answer = answers.next().expect("they never end");
             if !answer.is_empty() {
-                let _ = write!(&client, "HTTP/1.1 {answer}\r\nConnection: close\r\n\r\n");
+                let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((answer, ""));
+                let _ = write!(&client, "HTTP/1.1 {head}\r\nConnection: close\r\n\r\n{body}");
             }
             let _ = sender.send((head, body));
         }
@@ -92,6 +93,7 @@ fn output_of(name: &str, config: &str, json: &Value) -> Output {
     let mut child = Command::new(script)
         .arg(&file)
         .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .expect("the script runs");
@@ -171,14 +173,15 @@ fn each_script_sends_what_its_service_wants() {
 fn each_script_fails_if_its_service_does_not_take_the_notice() {
     for script in ["slack", "ntfy", "matrix", "healthchecks", "alertmanager"] {
         let (address, _requests) = serve_with(&[
-            "429 Too Many Requests\r\nContent-Length: 0",
+            "429 Too Many Requests\r\n\r\nslow down",
             "301 Moved Permanently\r\nLocation: /\r\nContent-Length: 0",
         ]);
         let config = format!("url = \"http://{address}/x\"\n");
-        for reason in ["error: 429", "redirects"] {
+        for (reason, body) in [("error: 429", "slow down"), ("redirects", "")] {
             let output = output_of(script, &config, &notice("failure", "backup", "x"));
             let said = String::from_utf8_lossy(&output.stderr);
             assert!(!output.status.success() && said.contains(reason), "{script}: {output:?}");
+            assert_eq!(output.stdout, body.as_bytes(), "{script}");
         }
     }
 }
@@ -333,4 +336,38 @@ fn a_webhook_that_fails_at_first_gets_the_same_notice_again() {
         let metrics = agent.get("/metrics").text().to_owned();
         metrics.contains("bellwether_notices_total{result=\"delivered\"} 1\n").then_some(())
     });
+}
+
+#[test]
+fn the_log_and_a_test_have_the_reason_of_a_webhook() {
+    let (hook, _requests) = serve_with(&["400 Bad Request\r\n\r\nno channel\nat /hook/key"; 20]);
+    let url = format!("http://{hook}/hook/key");
+    let mut agent =
+        Agent::builder().flag("--notify-webhook", &url).flag("--heartbeat", &url).start();
+    let job = json!({ "name": "backup", "schedule": "@manually", "command": "false" });
+    agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
+    let reason = "HTTP status 400: no channel at ********";
+    let tested = agent.post("/v1/jobs/backup/notify-test", "").expect(200).json();
+    assert_eq!((&tested[0]["delivered"], &tested[0]["reason"]), (&json!(false), &json!(reason)));
+    for message in ["the heartbeat failed", "could not be delivered"] {
+        let line = agent.wait_for_log(message);
+        assert!(line.contains(reason), "{line}");
+    }
+}
+
+#[test]
+fn a_webhook_uses_a_proxy_that_is_passed_and_the_log_names_one_that_is_not() {
+    for is_passed in [false, true] {
+        let ((hook, direct), (proxy, proxied)) = (serve(), serve());
+        let agent = Agent::builder()
+            .env("http_proxy", &format!("http://{proxy}"))
+            .flag("--notify-webhook", &format!("http://{hook}/hook"))
+            .args(is_passed.then_some("--pass-env=http_proxy"))
+            .start();
+        let job = json!({ "name": "backup", "schedule": "@manually", "command": "false" });
+        agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
+        let requests = if is_passed { proxied } else { direct };
+        requests.recv_timeout(DEADLINE).expect("a request");
+        assert_eq!(agent.log().contains("use no proxy unless pass-env"), !is_passed);
+    }
 }

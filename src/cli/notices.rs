@@ -12,6 +12,10 @@ use crate::job::notify::kinds;
 use crate::job::{NoticeKind, NoticeRule};
 use crate::notice::{Heartbeat, MailServer, NoticeSettings, OWNER, Template, WebhookFormat};
 
+/// The variables from which curl takes a proxy.
+const PROXY_VARIABLES: [&str; 5] =
+    ["http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
+
 impl Findings {
     /// The settings of the agent for notices, without the password in `mail-password-file`.
     pub(super) fn notices(&mut self, values: &Values, world: &World) -> NoticeSettings {
@@ -73,6 +77,18 @@ impl Findings {
             heartbeat,
             node_name: String::new(),
             path: world.variable("PATH").map_or_else(String::new, with_sbin),
+        }
+    }
+
+    /// Warns if the agent's environment names a proxy, and none is among the `passed` variables.
+    pub(super) fn unused_proxies(&mut self, passed: &[(String, String)], world: &World) {
+        let is_set = |name: &&str| world.variable(name).is_some_and(|value| !value.is_empty());
+        let set: Vec<&str> = PROXY_VARIABLES.into_iter().filter(is_set).collect();
+        if !set.is_empty() && !passed.iter().any(|(name, _)| set.contains(&name.as_str())) {
+            self.warn(format!(
+                "{}: webhooks, heartbeats and jobs use no proxy unless pass-env names its variable",
+                set.join(", ")
+            ));
         }
     }
 

@@ -213,6 +213,7 @@ impl Sum {
         let peers = self.found.peers(values);
         let notices = self.found.notices(values, world);
         let job_env = pass_env::choose(values, &world.variables, &mut self.found);
+        self.found.unused_proxies(&job_env, world);
         if let Some(given) = values.given("spool-dir") {
             if values.flag("own-launcher") == Some(false) {
                 let what = "is for an agent with own-launcher; write it into the policy file";

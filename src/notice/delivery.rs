@@ -12,7 +12,7 @@ use super::template::Template;
 use crate::cron::civil::format_utc;
 use crate::ident::{Index, NoticeId};
 use crate::job::NoticeKind;
-use crate::job::http::{CURL, CurlOption, config};
+use crate::job::http::{CURL, CurlOption, STATUS, config};
 use crate::job::recipient::Recipient;
 use crate::job::value::ZERO_TIME;
 use crate::job::words::command_words;
@@ -25,7 +25,7 @@ const SENDMAIL: [&str; 3] = ["sendmail", "-i", "-t"];
 /// How long a request may take, in seconds.
 const SECONDS_MAX: &str = "20";
 
-/// A process that delivers a message: if it exits with 0, the message is delivered.
+/// A process that delivers a message. [`outcome`](super::outcome()) judges its end.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Delivery {
     /// The program to execute.
@@ -83,7 +83,7 @@ fn deliver(
     let (program, input, max) = match recipient {
         Recipient::Mail(addresses) => {
             let text = match &settings.mail_template {
-                Some(template) => fill(template, message, limits),
+                Some(template) => template.fill_plain(values(message, limits)),
                 None => mail_text(message, limits),
             };
             let mail = NoticeMail::new(message, addresses, text);
@@ -137,7 +137,9 @@ fn request(url: &str) -> Vec<CurlOption> {
         ("url", Some(url.to_owned())),
         ("globoff", None),
         ("proto", Some("=http,https".into())),
-        ("fail", None),
+        // The option `fail` would discard the body, which often says what is wrong.
+        ("write-out", Some(format!("{STATUS}%{{http_code}}\n"))),
+        ("no-buffer", None),
         ("silent", None),
         ("show-error", None),
         ("max-time", Some(SECONDS_MAX.into())),
@@ -152,7 +154,7 @@ fn post(message: &NoticeMessage<'_, '_>, url: &str, limits: MessageLimits) -> Ve
     let format = starts.into_iter().chain(&settings.webhook).find(|format| format.url == url);
     let mut headers = format.map_or(Vec::new(), |format| format.headers.clone());
     let template = format.and_then(|format| format.template.as_ref());
-    let body = template.map(|template| fill(template, message, limits));
+    let body = template.map(|template| template.fill(values(message, limits)));
     let has_type = headers.iter().any(|header| {
         header
             .split([':', ';'])
@@ -203,9 +205,10 @@ fn through(server: &MailServer, mail: &NoticeMail, to: &str, from: &str) -> Vec<
     options
 }
 
-fn fill(template: &Template, message: &NoticeMessage<'_, '_>, limits: MessageLimits) -> String {
+/// The function that gives a template its values.
+fn values(message: &NoticeMessage<'_, '_>, limits: MessageLimits) -> impl Fn(&str) -> String {
     let value_max = limits.output.max(limits.note);
-    template.fill(|name| shortened(&value(message, name, limits), value_max).to_owned())
+    move |name| shortened(&value(message, name, limits), value_max).to_owned()
 }
 
 /// The value of a name in a template.

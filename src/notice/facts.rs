@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::readable::{LocalClock, between, spoken};
 use super::settings::NoticeSettings;
-use crate::api::{why_ended, why_skipped};
+use crate::api::{Cause, why_skipped};
 use crate::cron::{self, Zone, Zones};
 use crate::job::NoticeKind;
 use crate::job::canonical::peek;
 use crate::run::launch::{execution_id, node_name};
-use crate::schedule::{Scheduler, usual_duration};
+use crate::schedule::{Scheduler, replaced_in_a_row, usual_duration};
 use crate::store::{
     Ending, Execution, FinalState, InterruptionCause, Job, JobTiming, Notice, RunState, Skip,
     SkipReason, State,
@@ -158,7 +158,12 @@ impl<'a> NoticeFacts<'a> {
                     }
                     _ => String::new(),
                 };
-                format!("{name} is {} since {since}{times}.", self.label())
+                let cause = match self.trouble {
+                    NoticeKind::Failure | NoticeKind::Reminder => self.reason(),
+                    NoticeKind::Late => self.why_late().into(),
+                    _ => String::new(),
+                };
+                format!("{name} is {} since {since}{times}{cause}.", self.label())
             }
             NoticeKind::Failure | NoticeKind::Reminder => {
                 let tries = match self.execution.map(|execution| execution.run.attempt) {
@@ -232,6 +237,10 @@ impl<'a> NoticeFacts<'a> {
     /// The end of the run in a few words.
     fn outcome(&self) -> String {
         let Some(ending) = self.ending() else { return "failed".into() };
+        let output = self.output.unwrap_or_default();
+        if let Some(failure) = self.cause().and_then(|cause| cause.request_failure(output)) {
+            return shortened(&escape_control(&failure), REASON_MAX_BYTES).to_owned();
+        }
         match (ending.end, ending.exit_code, ending.signal) {
             (FinalState::Failed, Some(code), _) => format!("exit {code}"),
             (FinalState::Failed, None, Some(signal)) => format!("signal {signal}"),
@@ -244,13 +253,16 @@ impl<'a> NoticeFacts<'a> {
         }
     }
 
+    fn cause(&self) -> Option<Cause> {
+        Cause::of(self.job?, &self.execution?)
+    }
+
     /// Why the run has ended so, after a colon; empty if that is not known.
     fn reason(&self) -> String {
-        let (Some(job), Some(execution)) = (self.job, self.execution) else { return String::new() };
-        let Some(ending) = self.ending() else { return String::new() };
+        let Some(cause) = self.cause() else { return String::new() };
         // Without an output, the reason would be that it was dropped.
         let output = Some(self.output.unwrap_or_default());
-        match escape_control(&why_ended(job, execution.group, &ending, output)) {
+        match escape_control(&cause.describe(output)) {
             reason if reason.is_empty() => reason,
             reason => format!(": {}", shortened(&reason, REASON_MAX_BYTES)),
         }
@@ -289,7 +301,14 @@ impl<'a> NoticeFacts<'a> {
 
     fn no_success(&self) -> String {
         let last = self.last_success().map(|at| self.clock.show_with_zone(at));
-        last.map_or("no success yet".into(), |last| format!("no success since {last}"))
+        let since = last.map_or("yet".into(), |last| format!("since {last}"));
+        format!("no success {since}{}", self.why_late())
+    }
+
+    /// Why the job does not succeed, after a semicolon; empty if that is not known.
+    fn why_late(&self) -> &'static str {
+        let replaced = self.job.and_then(replaced_in_a_row);
+        replaced.map_or("", |_| "; each run is replaced by the next one before it ends")
     }
 
     /// How long the open run takes, and how long it usually takes.

@@ -2,6 +2,7 @@
 
 use super::template::Template;
 use crate::job::NoticeRule;
+use crate::job::recipient::Recipient;
 
 /// The settings of the agent for notices.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -63,6 +64,16 @@ pub enum Heartbeat {
     Command(String),
     /// A URL that gets a request with the method GET.
     Url(String),
+}
+
+impl Heartbeat {
+    /// Who gets the heartbeat.
+    pub fn recipient(&self) -> Recipient {
+        match self {
+            Self::Command(command) => Recipient::Command(command.clone()),
+            Self::Url(url) => Recipient::Webhook(url.clone()),
+        }
+    }
 }
 
 impl NoticeSettings {

@@ -86,12 +86,22 @@ impl Template {
         }
     }
 
-    /// The text with the values that `value` returns for the names.
+    /// The body of a request with the values that `value` returns for the names. They are escaped
+    /// for the format that the template begins like.
     pub(super) fn fill(&self, value: impl Fn(&str) -> String) -> String {
+        self.fill_quoted(self.quoting, value)
+    }
+
+    /// The text of a mail, which is plain however it begins.
+    pub(super) fn fill_plain(&self, value: impl Fn(&str) -> String) -> String {
+        self.fill_quoted(Quoting::Plain, value)
+    }
+
+    fn fill_quoted(&self, quoting: Quoting, value: impl Fn(&str) -> String) -> String {
         let (mut out, mut known) = (String::new(), BTreeMap::new());
         for (text, name) in &self.parts {
             out.push_str(text);
-            let quoted = known.entry(*name).or_insert_with(|| self.quoting.quote(&value(name)));
+            let quoted = known.entry(*name).or_insert_with(|| quoting.quote(&value(name)));
             out.push_str(quoted);
         }
         out + &self.end

@@ -10,12 +10,12 @@ use crate::cron::civil::parse_rfc3339;
 use crate::ident::{
     Boot, ClusterId, Epoch, Index, Instance, JobId, NodeId, NoticeId, RecipientId, RunId, StoreId,
 };
-use crate::job::{NoticeKind, NoticeRule, Spec};
+use crate::job::{Concurrency, Executor, NoticeKind, NoticeRule, Spec};
 use crate::run::order::{INPUT_MAX_BYTES, Program};
 use crate::schedule::{Scheduler, timing};
 use crate::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, MemberState,
-    Notice, NoticeChanges, Reason, Record, Servers, Skip, SkipReason, State,
+    Notice, NoticeChanges, Overlap, Reason, Record, Servers, Skip, SkipReason, State,
 };
 use crate::time::{Mono, Now, Wall};
 
@@ -85,7 +85,15 @@ impl World {
             name: spec.name.clone(),
             spec: spec.to_bytes(),
             timing: timing(&spec),
-            facts: Facts { keep: 100, ..Facts::default() },
+            facts: Facts {
+                keep: 100,
+                overlap: if spec.concurrency == Concurrency::Replace {
+                    Overlap::Replace
+                } else {
+                    Overlap::Allow
+                },
+                ..Facts::default()
+            },
             mark: None,
             anchor: None,
         };
@@ -233,7 +241,7 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
             4,
             &[("11:00", bad)],
             "[still failing] backup on db1: exit 1, 4 times in a row",
-            "backup is still failing since 03:00 (UTC), 4 times in a row.",
+            "backup is still failing since 03:00 (UTC), 4 times in a row: it exited with status 1.",
         ),
         (
             Unstable,
@@ -254,6 +262,28 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
         let json = world.json(&[notice], 0);
         assert_eq!((&json["event"], &json["text"]), (&kind.name().into(), &sentence.into()));
     }
+}
+
+#[test]
+fn a_late_job_whose_runs_are_replaced_says_so() {
+    let mut world = World::new();
+    let job = world.job(Spec { concurrency: Concurrency::Replace, ..named("sync") });
+    for cause in ["", "; each run is replaced by the next one before it ends"] {
+        let run = world.run(job, "03:00", None);
+        let ending = Ending::decided(FinalState::Killed, Reason::Replaced, at("03:01"));
+        world.apply("03:01", Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        let json = world.json(&[notice(job, NoticeKind::Late, "03:00", None)], 0);
+        assert_eq!(json["text"], format!("sync is late: no success yet{cause}."));
+    }
+}
+
+#[test]
+fn the_subject_has_the_cause_of_a_failed_request() {
+    let mut world = World::new();
+    let job = world.job(Spec { executor: Executor::Http, ..named("ping") });
+    let run = world.run(job, "03:00", Some((FinalState::Failed, b"curl: (1) no HTTP\n")));
+    let mail = world.mail(&[notice(job, NoticeKind::Failure, "03:31", Some(run))], 0);
+    assert!(mail.contains("Subject: [failing] ping on db1: curl: (1) no HTTP\n"), "{mail}");
 }
 
 #[test]
@@ -466,7 +496,7 @@ fn a_webhook_gets_a_request_with_a_key() {
     ));
     for wanted in [
         r#"url = "http://127.0.0.1:9/\"hook""#,
-        "fail",
+        r#"write-out = "\nHTTP status %{http_code}\n""#,
         "post302",
         r#"max-time = "20""#,
         r#"header = "Idempotency-Key: 17-0000000000000005""#,
@@ -604,6 +634,9 @@ fn each_name_in_a_template_has_its_value() {
         ("{{.StartTime}} {{.FinishedAt}}", "2026-12-17T03:00:00Z 2026-12-17T03:31:00Z"),
         ("{{.Success}} {{.Output}}", "false no\nspace\\x1b"),
         ("{{.event}} {{.failures_in_a_row}} {{.next}}", "failure 1 2026-12-18T03:00:00Z"),
+        ("[{{.JobName}}] {{.Output}}", "[backup] no\nspace"),
+        ("{ {{.Output}}", "{ no\nspace"),
+        ("output={{.Output}}", "output=no\nspace"),
         ("{{.Report}}", "backup failed on db1"),
     ] {
         world.settings.mail_template = Some(Template::read(template).unwrap());

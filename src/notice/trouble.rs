@@ -63,7 +63,8 @@ struct Examined<'a> {
 pub(super) fn examine(
     state: &State,
     scheduler: &Scheduler,
-    (id, rules): (JobId, &[NoticeRule]),
+    id: JobId,
+    rules: &[NoticeRule],
     now: Second,
 ) -> Examination {
     let mut known: BTreeMap<RecipientId, Told> =

@@ -189,7 +189,7 @@ impl Watch {
                 continue;
             }
             let rules = state.job(id).map(|job| rules(&job.spec, defaults)).unwrap_or_default();
-            let findings = examine(state, scheduler, (id, &rules), now.second());
+            let findings = examine(state, scheduler, id, &rules, now.second());
             self.watch(id, findings.again);
             changes.forgotten.extend(findings.forgotten);
             let mut new = findings.notices;

@@ -132,7 +132,7 @@ fn note(state: &State, job: &Job, run: RunId, ending: &Ending, tail: &[u8]) -> O
 }
 
 /// The last line of `output` that is not blank, shortened. The log escapes its control characters.
-pub(super) fn last_line(output: &[u8]) -> Option<String> {
+fn last_line(output: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(output);
     let line = text.rsplit(['\n', '\r']).map(str::trim).find(|line| !line.is_empty())?;
     let mut shown: String = line.chars().take(LAST_LINE_MAX_CHARS).collect();

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::Leader;
-use super::notices::result_of;
 use crate::api::{NoticeTest, NoticeTestResult};
 use crate::ident::{NoticeId, RequestId, RunId};
 use crate::job::NoticeKind;
@@ -36,7 +35,7 @@ struct RunningTest {
     test: NoticeTest,
     until: Mono,
     /// The process for each recipient.
-    messages: Vec<(RunId, NoticeTestResult)>,
+    messages: Vec<(RunId, Recipient, NoticeTestResult)>,
 }
 
 impl Leader {
@@ -70,7 +69,7 @@ impl Leader {
                     notice::compose(&core.notice_context(), &recipient, &notices, 0, &[]);
                 core.start_delivery(run, delivery);
             }
-            messages.push((run, result));
+            messages.push((run, recipient, result));
         }
         let until = core.now.mono + PATIENCE;
         self.notice_tests.running.push(RunningTest { request, test, until, messages });
@@ -80,11 +79,12 @@ impl Leader {
     /// Answers the tests whose messages are all delivered or given up.
     pub(super) fn answer_tests(&mut self, core: &mut Core) {
         for running in &mut self.notice_tests.running {
-            for (run, message) in &mut running.messages {
+            for (run, recipient, message) in &mut running.messages {
                 if message.result.is_some() || !running.test.sends {
                     continue;
                 }
-                message.result = core.deliveries.get(run).and_then(result_of);
+                let outcome = |process| notice::outcome(process, recipient, &core.settings.notices);
+                message.result = core.deliveries.get(run).and_then(outcome);
                 if message.result.is_none() && running.until <= core.now.mono {
                     message.result = Some(Err("no answer in time".into()));
                 }
@@ -92,10 +92,10 @@ impl Leader {
         }
         let is_over = |running: &mut RunningTest| {
             let mut messages = running.messages.iter();
-            !running.test.sends || messages.all(|(_, message)| message.result.is_some())
+            !running.test.sends || messages.all(|(.., message)| message.result.is_some())
         };
         for over in self.notice_tests.running.extract_if(.., is_over) {
-            let results = over.messages.into_iter().map(|(_, message)| message).collect();
+            let results = over.messages.into_iter().map(|(.., message)| message).collect();
             core.reply(over.request, over.test.response(&results));
         }
     }

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use super::Leader;
-use super::failures::last_line;
 use crate::ident::{Index, NoticeId, RecipientId, RunId, StreamId};
 use crate::node::effect::{Effect, Level};
 use crate::node::{BY_NODE, Core};
@@ -12,7 +11,7 @@ use crate::notice::{
     self, Delivery, DeliveryStep, MessageContext, OpenMessage, Outbox, Watch, is_delivery,
 };
 use crate::run::order::{
-    Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder,
+    LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
 use crate::store::{
     NOTICES_SCHEMA, Notice, NoticeChanges, Record, SettledNotices, StateChange, WAITING_MAX,
@@ -24,8 +23,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const KILL_GRACE: Duration = Duration::from_secs(5);
 /// An attempt has failed if the launcher has not reported its end after this time.
 const UNHEARD: Duration = Duration::from_secs(60);
-/// How much of the output of such a process is kept for the log, in bytes.
-const TAIL_MAX_BYTES: u32 = 1_024;
 /// Most notices and messages that one record settles, with 8 to 40 bytes each.
 const SETTLED_MAX: usize = 10_000;
 const _: () = assert!(WAITING_MAX < SETTLED_MAX);
@@ -43,6 +40,8 @@ pub(in crate::node) struct Notifier {
     pending: Option<(Index, Vec<SettledNotices>)>,
     next_beat: Mono,
     beats: u32,
+    /// Whether the last heartbeat failed.
+    beat_failed: bool,
 }
 
 impl Notifier {
@@ -53,6 +52,7 @@ impl Notifier {
             pending: None,
             next_beat: core.now.mono,
             beats: 0,
+            beat_failed: false,
         }
     }
 }
@@ -88,6 +88,7 @@ impl Leader {
                 self.decide_notices(core);
             }
         }
+        self.log_heartbeat(core);
         core.forget_old_deliveries(&mut self.notifier.outbox);
         if core.may_decide() {
             self.begin_deliveries(core);
@@ -171,7 +172,7 @@ impl Leader {
             let run = message.run(node);
             let is_gone = core.worker.launcher_instance().is_some_and(|other| other != instance);
             let result = match core.deliveries.get(&run) {
-                Some(entry) => result_of(entry),
+                Some(entry) => notice::outcome(entry, &message.recipient, &core.settings.notices),
                 None if is_gone || late_at <= now => Some(Err("nobody knows its end".to_owned())),
                 None => None,
             };
@@ -235,6 +236,29 @@ impl Leader {
         true
     }
 
+    /// Logs when heartbeats begin to fail, and when they are delivered again.
+    fn log_heartbeat(&mut self, core: &mut Core) {
+        let settings = &core.settings.notices;
+        let run = notice::heartbeat_run(core.identity.node, self.notifier.beats);
+        let (Some(heartbeat), Some(process)) = (&settings.heartbeat, core.deliveries.get(&run))
+        else {
+            return;
+        };
+        let recipient = heartbeat.recipient();
+        let Some(result) = notice::outcome(process, &recipient, settings) else { return };
+        if result.is_err() == self.notifier.beat_failed {
+            return;
+        }
+        self.notifier.beat_failed = result.is_err();
+        let to = ("to", recipient.label());
+        match result {
+            Ok(()) => core.log(Level::Info, "the heartbeat works again", vec![to]),
+            Err(reason) => {
+                core.log(Level::Warn, "the heartbeat failed", vec![to, ("reason", reason)])
+            }
+        }
+    }
+
     /// Tells another service that the cluster works, while that is so.
     fn send_heartbeat(&mut self, core: &mut Core) {
         let now = core.now.mono;
@@ -262,25 +286,6 @@ fn notices_of<'c>(
 ) -> Vec<(NoticeId, &'c Notice)> {
     let waiting = core.state.notices().waiting(recipient);
     waiting.filter(|(id, _)| message.notices.binary_search(id).is_ok()).collect()
-}
-
-/// Whether a process has delivered its message, or why not. `None` while it runs.
-pub(super) fn result_of(entry: &ListedRun) -> Option<Result<(), String>> {
-    match entry {
-        ListedRun::Running(..) => None,
-        ListedRun::Ended(Exit { status: ExitStatus::Code(0), .. })
-        | ListedRun::Disturbed(Exit { status: ExitStatus::Code(0), .. }, _) => Some(Ok(())),
-        ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _) => {
-            let how = match exit.status {
-                ExitStatus::Code(code) => format!("exit code {code}"),
-                ExitStatus::Signal(signal) => format!("signal {signal}"),
-            };
-            let line = last_line(&exit.tail).map(|line| format!(": {line}"));
-            Some(Err(how + &line.unwrap_or_default()))
-        }
-        ListedRun::Failed(failure) => Some(Err(format!("errno {}", failure.errno))),
-        ListedRun::Explained(_, text) => Some(Err(last_line(text).unwrap_or_default())),
-    }
 }
 
 impl Core {
@@ -375,7 +380,7 @@ impl Core {
             cwd: None,
             timeout_ms: TIMEOUT.as_millis() as u64,
             kill_grace_ms: KILL_GRACE.as_millis() as u64,
-            tail_max_bytes: TAIL_MAX_BYTES,
+            tail_max_bytes: TAIL_MAX_BYTES as u32,
             extras: Box::new(SpawnExtras { input, ..SpawnExtras::default() }),
         };
         self.effects.push_back(Effect::Launcher(LauncherCommand::Spawn(order)));

@@ -1,0 +1,174 @@
+//! Decides from the end of a delivery process whether its message was delivered, or why not.
+
+use super::settings::NoticeSettings;
+use crate::api::why_not_started;
+use crate::job::http;
+use crate::job::recipient::Recipient;
+use crate::run::order::{EndCause, Exit, ExitStatus, ListedRun};
+use crate::text::shortened;
+
+/// Most bytes of a message or of a response body that an error quotes.
+const QUOTE_MAX_BYTES: usize = 300;
+/// A word of a URL or of a header counts as a secret from this length on, in bytes.
+const SECRET_MIN_BYTES: usize = 8;
+const MASK: &str = "********";
+
+/// Whether `process` has delivered its message to `recipient`, or else why not, in one line.
+/// `None` while it runs.
+pub fn outcome(
+    process: &ListedRun,
+    recipient: &Recipient,
+    settings: &NoticeSettings,
+) -> Option<Result<(), String>> {
+    Some(match process {
+        ListedRun::Running(..) => return None,
+        ListedRun::Failed(failure) => Err(why_not_started(failure.stage, failure.errno).into()),
+        ListedRun::Explained(_, message) => Err(quote(&String::from_utf8_lossy(message))),
+        ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _) => match recipient {
+            Recipient::Webhook(url) => of_request(exit, url, settings),
+            Recipient::Mail(_) | Recipient::Command(_) => of_process(exit, &exit.tail),
+        },
+    })
+}
+
+/// The outcome of a request, for which curl has printed the body and then the status.
+fn of_request(exit: &Exit, url: &str, settings: &NoticeSettings) -> Result<(), String> {
+    let (body, status) = http::status(&exit.tail).unwrap_or((&exit.tail, 0));
+    let body = masked(&String::from_utf8_lossy(body), url, settings);
+    if status < 400 {
+        return of_process(exit, body.as_bytes());
+    }
+    Err(with_body(format!("HTTP status {status}"), &body, exit))
+}
+
+fn of_process(exit: &Exit, output: &[u8]) -> Result<(), String> {
+    let output = String::from_utf8_lossy(output);
+    let how = match (exit.status, exit.cause) {
+        (ExitStatus::Code(0), _) => return Ok(()),
+        (_, EndCause::TimedOut) => "timed out".to_owned(),
+        (ExitStatus::Signal(signal), _) => format!("signal {signal}"),
+        (ExitStatus::Code(code), _) => {
+            if let Some(line) = http::curl_error(&output, code) {
+                let message = format!("exit code {code}: {}", quote(&output[line.clone()]));
+                // With --fail-with-body, the message is before, within or after the body.
+                let body = [&output[..line.start], &output[line.end..]].concat();
+                let has_body = code == http::UNEXPECTED;
+                return Err(if has_body { with_body(message, &body, exit) } else { message });
+            }
+            format!("exit code {code}")
+        }
+    };
+    let last = output.rsplit(['\n', '\r']).find(|line| !line.trim().is_empty());
+    Err(last.map(|line| format!("{how}: {}", quote(line))).unwrap_or(how))
+}
+
+/// Adds the start of a response body to `message`, unless the launcher has kept only its end.
+fn with_body(message: String, body: &str, exit: &Exit) -> String {
+    let is_complete = exit.output_bytes <= exit.tail.len() as u64;
+    if is_complete && !body.trim().is_empty() {
+        format!("{message}: {}", quote(body))
+    } else {
+        message
+    }
+}
+
+/// `body` without the secrets of the request. Error pages often repeat the path or a token, which
+/// neither the log nor the role `run` may see.
+fn masked(body: &str, url: &str, settings: &NoticeSettings) -> String {
+    let (_, rest) = url.split_once("://").unwrap_or_default();
+    let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    let (credentials, _) = authority.rsplit_once('@').unwrap_or_default();
+    let formats = settings.webhook.iter().chain(&settings.start_webhook);
+    let headers = formats.filter(|format| format.url == url).flat_map(|format| &format.headers);
+    let values = headers.filter_map(|header| Some(header.split_once(':')?.1));
+    let parts = [path, credentials].into_iter().chain(values);
+    let words = parts.flat_map(|part| part.split(['/', '?', '&', '=', ':', ' ']));
+    let words = words.filter(|word| word.len() >= SECRET_MIN_BYTES);
+    let secrets = path.splitn(2, '?').filter(|part| part.len() > 1).chain(words);
+    secrets.fold(body.to_owned(), |body, secret| body.replace(secret, MASK))
+}
+
+/// The start of `text`, in one line.
+fn quote(text: &str) -> String {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    if line.len() > QUOTE_MAX_BYTES {
+        format!("{}…", shortened(&line, QUOTE_MAX_BYTES))
+    } else {
+        line
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::notice::WebhookFormat;
+    use crate::run::order::{StartFailure, StartStage};
+    use crate::time::Wall;
+
+    const URL: &str = "https://ann:password1@a.example/hook/x?token=12345678";
+
+    fn exit(code: i32, output: &str) -> Exit {
+        Exit {
+            status: ExitStatus::Code(code),
+            cause: EndCause::Own,
+            started: Wall(0),
+            finished: Wall(0),
+            duration_ms: 0,
+            cpu_ms: 0,
+            max_rss_bytes: 0,
+            output_bytes: output.len() as u64,
+            tail: output.into(),
+        }
+    }
+
+    /// `wanted` is empty if the message was delivered.
+    #[track_caller]
+    fn check(process: &ListedRun, recipient: &Recipient, wanted: &str) {
+        let headers = vec!["Authorization: Bearer abcdefgh".into()];
+        let webhook = Some(WebhookFormat { url: URL.into(), template: None, headers });
+        let settings = NoticeSettings { webhook, ..NoticeSettings::default() };
+        let wanted = if wanted.is_empty() { Ok(()) } else { Err(wanted.to_owned()) };
+        assert_eq!(outcome(process, recipient, &settings), Some(wanted));
+    }
+
+    #[test]
+    fn a_failed_request_has_the_start_of_the_response_without_secrets() {
+        let response =
+            |status: u16, body: &str| exit(0, &format!("{body}\nHTTP status {status}\n"));
+        let long = "x".repeat(QUOTE_MAX_BYTES);
+        for (exit, wanted) in [
+            (response(200, "\nHTTP status 500\n"), ""),
+            (response(500, ""), "HTTP status 500"),
+            (response(400, "{\n  \"no\": 1\n}"), "HTTP status 400: { \"no\": 1 }"),
+            (response(400, &format!("{long}y")), &format!("HTTP status 400: {long}…")),
+            (Exit { output_bytes: 99_999, ..response(400, "</html>") }, "HTTP status 400"),
+            (response(404, "Cannot POST /hook/x"), "HTTP status 404: Cannot POST ********"),
+            (
+                response(401, "abcdefgh 12345678 password1"),
+                "HTTP status 401: ******** ******** ********",
+            ),
+            (exit(7, "curl: (7) refused\n\nHTTP status 000\n"), "exit code 7: curl: (7) refused"),
+        ] {
+            check(&ListedRun::Ended(exit), &Recipient::Webhook(URL.into()), wanted);
+        }
+    }
+
+    #[test]
+    fn a_failed_process_has_the_line_with_its_reason() {
+        let command = Recipient::Command("notify".into());
+        for (exit, wanted) in [
+            (exit(0, "\nHTTP status 500\n"), ""),
+            (exit(1, ""), "exit code 1"),
+            (exit(1, "curl: (7) first try\nlast\n\n"), "exit code 1: last"),
+            (exit(60, "curl: (60) SSL\nMore details\n"), "exit code 60: curl: (60) SSL"),
+            (exit(22, "curl: (22) 400\nno_text"), "exit code 22: curl: (22) 400: no_text"),
+            (exit(22, "no_textcurl: (22) 400\n"), "exit code 22: curl: (22) 400: no_text"),
+            (Exit { cause: EndCause::TimedOut, ..exit(143, "waiting") }, "timed out: waiting"),
+        ] {
+            check(&ListedRun::Ended(exit), &command, wanted);
+        }
+        let failure = StartFailure { stage: StartStage::User, errno: 0, at: Wall(0) };
+        check(&ListedRun::Failed(failure), &command, "the launcher refused the user");
+        check(&ListedRun::Explained(failure, b"no user\n".into()), &command, "no user");
+    }
+}
