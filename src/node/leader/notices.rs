@@ -254,7 +254,7 @@ impl Leader {
         match result {
             Ok(()) => core.log(Level::Info, "the heartbeat works again", vec![to]),
             Err(reason) => {
-                core.log(Level::Warn, "the heartbeat failed", vec![to, ("reason", reason)])
+                core.log(Level::Warn, "the heartbeat failed", vec![to, ("reason", reason)]);
             }
         }
     }
