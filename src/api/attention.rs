@@ -4,19 +4,18 @@
 //! The scheduler knows the rhythm of each job, so nobody has to set a limit, see
 //! [`crate::schedule::RecentRuns`]. Any server answers.
 
+use std::rc::Rc;
+
 use super::ApiView;
-use super::list::Rank;
+use super::order::Rank;
 use crate::job::object::{Maybe, json_object};
-use crate::schedule::RecentRuns;
+use crate::schedule::{Budget, RecentRuns};
 use crate::store::Job;
 use crate::time::{Second, Wall};
 
-/// Most runs of one job that are looked at.
-const LOOKED_MAX: usize = 1_000;
-
 /// What is wrong with a job, or will be from these times on.
-pub(super) struct JobTrouble<'a> {
-    job_name: &'a str,
+pub(super) struct JobTrouble {
+    job_name: Rc<str>,
     /// `None` if the history no longer has all of them.
     failures: Option<u32>,
     failing_since: Option<Second>,
@@ -25,9 +24,9 @@ pub(super) struct JobTrouble<'a> {
 }
 
 json_object! {
-    job: JobTrouble<'_>;
+    job: JobTrouble;
     /// The name of the job.
-    job_name: &str = job.job_name;
+    job_name: &str = &job.job_name;
     /// When the first run failed after the last success, or that success if it is not known.
     failing_since: Maybe<Wall> = Maybe(job.failing_since.map(Second::wall));
     /// How many times the job has failed since then, if the history has all of them.
@@ -38,15 +37,16 @@ json_object! {
     long_since: Maybe<Wall> = Maybe(job.long_since.map(Second::wall));
 }
 
-impl<'a> JobTrouble<'a> {
+impl JobTrouble {
     /// Reads the history of `job`. A disabled job neither fails nor is late.
-    pub(super) fn of(view: &ApiView<'_>, job: &'a Job) -> Self {
+    pub(super) fn of(view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Self {
+        budget.read_job(view.scheduler, job);
         let recent = RecentRuns::of(job);
         let is_failing = recent.failing_since.is_some() && !job.facts.disabled;
         let failing_since = recent.dropped_since.or(recent.failing_since);
         let is_counted = is_failing && recent.dropped_since.is_none();
         Self {
-            job_name: &job.name,
+            job_name: Rc::clone(&job.name),
             failures: is_counted.then_some(recent.failures),
             failing_since: failing_since.filter(|_| is_failing).map(Wall::second),
             late_since: view.scheduler.overdue_from(job, &recent, 1),
@@ -68,9 +68,12 @@ impl<'a> JobTrouble<'a> {
 }
 
 /// The place of `job` in the order of the time from which it needs someone; `None` if it will not.
-/// Adds the number of runs that were looked at to `read`.
-pub(super) fn rank(view: &ApiView<'_>, job: &Job, read: &mut usize) -> Option<Rank> {
-    *read += job.newest_executions().take(LOOKED_MAX).count();
-    let first = JobTrouble::of(view, job).first()?;
+pub(super) fn rank(
+    view: &ApiView<'_>,
+    job: &Job,
+    is_paused: bool,
+    budget: &mut Budget,
+) -> Option<Rank> {
+    let first = JobTrouble::of(view, job, budget).at(Second(i64::MAX), is_paused)?.first()?;
     Some(Rank { number: first.0, text: job.name.clone() })
 }

@@ -1,17 +1,16 @@
 //! Counts the due times of all jobs in equal steps of time.
 
-use std::cell::Cell;
-use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
 
+use super::due_counter::{DueCounter, TooMuchWork, add};
 use super::ended_runs::{is_frequent, wanted};
 use super::error::ApiError;
 use super::params::{FROM, REACHES, STEP};
 use super::{ApiView, Call};
 use crate::cron::moment::Direction;
 use crate::ident::JobId;
-use crate::store::{JobTiming, StateChange};
+use crate::schedule::Budget;
+use crate::store::StateChange;
 use crate::time::{Mono, Second, Wall};
 
 /// Most steps of a timeline, and its shortest and usual step, in seconds.
@@ -23,17 +22,10 @@ const REACH: i64 = 12 * 3_600;
 /// How long the counts are used for further requests: if jobs have changed since, and if not.
 const CHANGED_USED: Duration = Duration::from_secs(2);
 const UNCHANGED_USED: Duration = Duration::from_secs(60);
-/// How much one call of [`DueTimes::find`] does: a job counts as one, and so does each step in
-/// which its due times are counted. This takes about a millisecond.
-const READ_AT_ONCE: usize = 5_000;
-/// How many steps take as long as what must be known of a job before they are counted.
-const PARSED_STEPS: usize = 10;
-/// Most schedules whose due times are counted once for all jobs that share them.
-const SHARED_MAX: usize = 4_000;
 
 /// The steps of a timeline.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Steps {
+pub(super) struct Steps {
     /// The beginning of the first step, a multiple of the length.
     from: i64,
     /// The length of a step in seconds, a multiple of a minute.
@@ -81,14 +73,15 @@ impl Steps {
         Duration::from_secs(self.step.unsigned_abs())
     }
 
-    /// Due times after this are counted: those before now are decided.
-    pub(super) fn counted_after(&self, view: &ApiView<'_>) -> Second {
-        view.now.wall.second().max(self.start(0).plus(-1))
+    /// A counter of the due times in these steps. Those up to now are decided, and do not count.
+    pub(super) fn counter(&self, view: &ApiView<'_>) -> DueCounter {
+        let ends = (1..=self.count).map(|number| self.start(number).plus(-1)).collect();
+        DueCounter::new(view.now.wall.second().max(self.start(0).plus(-1)), ends)
     }
 
-    /// The last second of each step.
-    pub(super) fn ends(&self) -> Vec<Second> {
-        (1..=self.count).map(|number| self.start(number).plus(-1)).collect()
+    /// A zero for each step.
+    pub(super) fn zeros(&self) -> Vec<u64> {
+        vec![0; usize::try_from(self.count).unwrap_or_default()]
     }
 
     /// The beginning of the step with this number, counted from 0.
@@ -108,17 +101,11 @@ pub(super) struct DueCounts {
     counts: [Vec<u64>; 2],
     /// The number of enabled jobs that are frequent.
     pub(super) frequent_jobs: u64,
-    /// Due times after this are counted.
-    after: Second,
+    counter: DueCounter,
     /// The next job to be read.
     unread: JobId,
-    /// The counts of schedules that several jobs may share. The timing is kept, so that no other
-    /// one gets its address.
-    shared: BTreeMap<*const JobTiming, (Rc<JobTiming>, Vec<u64>, bool)>,
-    /// When all jobs were read.
-    made: Option<Mono>,
-    /// Whether nobody has used the counts yet.
-    is_new: Cell<bool>,
+    /// When counting ended, and how.
+    ended: Option<(Mono, Result<(), TooMuchWork>)>,
     is_changed: bool,
 }
 
@@ -143,50 +130,44 @@ impl DueTimes {
         self.0 = None;
     }
 
-    /// The numbers of due times in each of `steps`, if they are known.
-    pub(super) fn get(&self, view: &ApiView<'_>, steps: &Steps) -> Option<&DueCounts> {
-        self.newest(view).filter(|due| due.steps == *steps)
-    }
-
-    /// The counts that were made last, unless they are too old.
-    fn newest(&self, view: &ApiView<'_>) -> Option<&DueCounts> {
-        let due = self.0.as_ref()?;
+    /// The numbers of due times in each of `steps`; `None` if they must be counted first.
+    pub(super) fn get(
+        &self,
+        view: &ApiView<'_>,
+        steps: &Steps,
+    ) -> Option<Result<&DueCounts, TooMuchWork>> {
+        let due = self.0.as_ref().filter(|due| due.steps == *steps)?;
+        let (at, result) = due.ended?;
         let used = if due.is_changed { CHANGED_USED } else { UNCHANGED_USED };
-        (view.now.mono.since(due.made?) < used).then_some(due)
+        (view.now.mono.since(at) < used).then(|| result.map(|()| due))
     }
 
-    /// The number of jobs that are due in the second `at`, if it is known. The first call after
-    /// [`DueTimes::find`] returns the second for which they were counted, even if `at` has changed
-    /// since: otherwise a schedule with a due time in each second would perhaps never get a number.
-    pub(super) fn in_second(&self, view: &ApiView<'_>, at: Second) -> Option<(Second, u64)> {
-        let due = self.newest(view)?;
-        let is_meant = due.is_new.take() || due.steps == Steps::second(at);
-        is_meant.then(|| (due.steps.start(0), due.of(None).iter().sum()))
-    }
-
-    /// Counts the due times of the next jobs. Returns whether the counts for `steps` are known.
-    pub(super) fn find(&mut self, view: &ApiView<'_>, steps: &Steps) -> bool {
+    /// Counts the due times of the next jobs. Returns whether [`DueTimes::get`] has a result.
+    pub(super) fn fill(&mut self, view: &ApiView<'_>, steps: &Steps, budget: &mut Budget) -> bool {
         if self.get(view, steps).is_some() {
             return true;
         }
-        let is_begun = |due: &DueCounts| due.steps == *steps && due.made.is_none();
-        let begun = self.0.take().filter(is_begun);
-        self.0.insert(begun.unwrap_or_else(|| DueCounts::new(view, steps))).go_on(view)
+        let begun = self.0.take().filter(|due| due.steps == *steps && due.ended.is_none());
+        let due = self.0.insert(begun.unwrap_or_else(|| DueCounts::new(view, steps)));
+        let result = due.step(view, budget);
+        if matches!(result, Ok(false)) {
+            return false;
+        }
+        due.ended = Some((view.now.mono, result.map(drop)));
+        due.counter = DueCounter::default();
+        true
     }
 }
 
 impl DueCounts {
     fn new(view: &ApiView<'_>, steps: &Steps) -> Self {
-        let counts = vec![0; usize::try_from(steps.count).unwrap_or_default()];
         Self {
             steps: *steps,
-            counts: [counts.clone(), counts],
+            counts: [steps.zeros(), steps.zeros()],
             frequent_jobs: 0,
-            after: steps.counted_after(view),
+            counter: steps.counter(view),
             unread: JobId(0),
-            shared: BTreeMap::new(),
-            made: None,
-            is_new: Cell::new(true),
+            ended: None,
             is_changed: false,
         }
     }
@@ -194,44 +175,23 @@ impl DueCounts {
     /// The number of due times in each step. `frequent` tells whose count; `None` stands for all
     /// jobs.
     pub(super) fn of(&self, frequent: Option<bool>) -> Vec<u64> {
-        let mut sums = vec![0; self.counts[0].len()];
-        wanted(&self.counts, frequent).iter().for_each(|counts| add(&mut sums, counts));
-        sums
+        let sum =
+            |step: usize| wanted(&self.counts, frequent).iter().map(|counts| counts[step]).sum();
+        (0..self.counts[0].len()).map(sum).collect()
     }
 
-    fn go_on(&mut self, view: &ApiView<'_>) -> bool {
-        let ends = self.steps.ends();
-        let mut read = 0;
-        while read < READ_AT_ONCE {
-            let Some(job) = view.state.jobs_from(self.unread).next() else {
-                self.made = Some(view.now.mono);
-                self.shared.clear();
-                return true;
-            };
-            self.unread = JobId(job.id.0 + 1);
-            read += 1;
-            if job.facts.disabled {
-                continue;
+    /// Reads the next jobs. Returns whether all are read.
+    fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<bool, TooMuchWork> {
+        for job in view.state.jobs_from(self.unread) {
+            self.unread = job.id;
+            if budget.is_spent() {
+                return Ok(false);
             }
-            let timing = Rc::as_ptr(&job.timing);
-            if let Some((_, counts, is_frequent)) = self.shared.get(&timing) {
-                self.frequent_jobs += u64::from(*is_frequent);
-                add(&mut self.counts[usize::from(*is_frequent)], counts);
-                continue;
-            }
-            read += PARSED_STEPS + ends.len();
-            let counts = view.scheduler.due_counts(job, self.after, &ends);
-            let is_frequent = is_frequent(view.state, job);
+            let Some(counts) = self.counter.count(view, job, budget)? else { return Ok(false) };
+            let is_frequent = !job.facts.disabled && is_frequent(view.state, job, budget);
             self.frequent_jobs += u64::from(is_frequent);
             add(&mut self.counts[usize::from(is_frequent)], &counts);
-            if self.shared.len() < SHARED_MAX && view.scheduler.shares_due_times(job) {
-                self.shared.insert(timing, (Rc::clone(&job.timing), counts, is_frequent));
-            }
         }
-        false
+        Ok(true)
     }
-}
-
-fn add(sums: &mut [u64], counts: &[u64]) {
-    sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum = sum.saturating_add(*count));
 }

@@ -11,6 +11,7 @@ use super::recent::newest_first;
 use super::shown::{Shown, skip_state};
 use crate::cron;
 use crate::ident::{Index, JobId};
+use crate::schedule::Budget;
 use crate::store::{Execution, Job, RunState, State, StateChange};
 use crate::time::{Second, Wall};
 
@@ -19,9 +20,6 @@ pub(super) const OUTCOMES: [&str; 7] =
     ["succeeded", "failed", "timed_out", "killed", "lost", "skipped", "missed"];
 /// How long the counts are kept, in minutes.
 const KEPT_MINUTES: i64 = 7 * 24 * 60;
-/// How many jobs, and runs in their histories, one call of [`EndedRuns::go_on`] reads. This takes
-/// about a millisecond.
-const READ_AT_ONCE: usize = 5_000;
 
 /// With more due times in a day, a job is frequent.
 const RARE_MAX: u64 = 24;
@@ -33,9 +31,14 @@ pub(super) type OutcomeCounts = [u32; OUTCOMES.len()];
 
 /// Whether `job` runs more often than hourly on its days, so that its runs would hide those of
 /// others. A job that runs after another one is like that one.
-pub(super) fn is_frequent(state: &State, job: &Job) -> bool {
-    let parent = |job: &&Job| state.job_named(&job.timing.parent);
-    let first = std::iter::successors(Some(job), parent).take(PARENTS_MAX).last().unwrap_or(job);
+pub(super) fn is_frequent(state: &State, job: &Job, budget: &mut Budget) -> bool {
+    let parent = |job: &&Job| match &*job.timing.parent {
+        "" => None,
+        name => state.job_named(name),
+    };
+    let chain = std::iter::successors(Some(job), parent).take(PARENTS_MAX);
+    let first = chain.inspect(|_| budget.spend(1)).last().unwrap_or(job);
+    budget.scan_entries(first.timing.schedule.len());
     let parsed = cron::parse(&first.timing.schedule);
     parsed.is_ok_and(|expression| expression.schedule.count_per_day(&first.name) > RARE_MAX)
 }
@@ -60,15 +63,17 @@ impl EndedRuns {
     pub(super) fn note(&mut self, state: &State, change: &StateChange) {
         let before = Index(state.applied().0.saturating_sub(1));
         self.since.get_or_insert((before, state.newest_wall()));
+        // A record is applied in one turn, whatever it costs.
+        let budget = &mut Budget::step();
         for (job, execution) in state.ended() {
             let job = state.job_or_deleted(*job);
-            let is_frequent = job.is_some_and(|job| is_frequent(state, job));
+            let is_frequent = job.is_some_and(|job| is_frequent(state, job, budget));
             self.count_run(state, execution, is_frequent);
         }
         if let StateChange::Skipped(job) = change {
             let newest = state.job(*job).and_then(|job| Some((job, job.skips().next_back()?)));
             if let Some((job, (_, wall, skip))) = newest {
-                self.count(state, *wall, skip_state(skip.reason), is_frequent(state, job));
+                self.count(state, *wall, skip_state(skip.reason), is_frequent(state, job, budget));
             }
         }
     }
@@ -95,34 +100,34 @@ impl EndedRuns {
     }
 
     /// Reads the next histories. Returns whether all are read.
-    pub(super) fn go_on(&mut self, view: &ApiView<'_>) -> bool {
+    pub(super) fn go_on(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
         let state = view.state;
         let (until, _) = *self.since.get_or_insert((state.applied(), state.newest_wall()));
-        let mut read = 0;
-        while !self.is_read && read < READ_AT_ONCE {
+        while !self.is_read && !budget.is_spent() {
             let Some(job) = state.next_with_runs(self.unread) else {
                 self.is_read = true;
                 break;
             };
             self.unread = JobId(job.id.0 + 1);
-            read += 1;
-            read += self.count_history(state, job, until);
+            self.count_history(state, job, until, budget);
         }
         self.is_read
     }
 
     /// The runs in the history of `job`.
-    pub(super) fn of_job(state: &State, job: &Job) -> Self {
+    pub(super) fn of_job(state: &State, job: &Job, budget: &mut Budget) -> Self {
         let mut own = Self::default();
-        own.count_history(state, job, state.applied());
+        own.count_history(state, job, state.applied(), budget);
         own
     }
 
-    /// Counts the runs that had ended with the record `until`. Returns how many were looked at.
-    fn count_history(&mut self, state: &State, job: &Job, until: Index) -> usize {
-        let (mut read, is_frequent) = (0, is_frequent(state, job));
+    /// Counts the runs that had ended with the record `until`.
+    fn count_history(&mut self, state: &State, job: &Job, until: Index, budget: &mut Budget) {
+        let runs = job.history_len();
+        budget.spend(1);
+        budget.scan_entries(runs);
+        let is_frequent = runs > 0 && is_frequent(state, job, budget);
         for shown in newest_first(job) {
-            read += 1;
             match shown {
                 Shown::Run(execution) if execution.run.record <= until => {
                     self.count_run(state, &execution, is_frequent);
@@ -133,7 +138,6 @@ impl EndedRuns {
                 Shown::Run(_) | Shown::Skip(..) => {}
             }
         }
-        read
     }
 
     fn count_run(&mut self, state: &State, execution: &Execution, is_frequent: bool) {

@@ -1,18 +1,20 @@
 //! Routes for executions.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
 
 use super::error::{ApiError, ErrorCode};
 use super::execution::ExecutionObject;
 use super::fields::Fields;
 use super::list::Page;
 use super::params::{OPEN_RUN_SORT, OUTPUT_MAX, RUN_SORT};
-use super::prints;
+use super::prints::{self, Print};
 use super::recent::{id_of, newest_first};
 use super::run_query::states;
+use super::search::{self, Outcome, next_within};
 use super::shown::{Shown, Style};
 use super::stream::{ExecutionItem, Items, ResponseStream};
-use super::tags::stream_if_changed;
+use super::tags::Responder;
 use super::{Answer, ApiView, Call, Handled};
 use crate::cron::civil::format_utc;
 use crate::http::{Body, Response};
@@ -45,7 +47,7 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
     }
     let total = found.len();
     let found = found.iter().map(|item| (job.id, ExecutionItem::of(item)));
-    streamed(call, page.cut(found), Some(total), style(call, false)?)
+    Ok(RunList::of(call, false)?.answer(view, page.cut(found), total))
 }
 
 /// Shows the execution with the given id.
@@ -109,54 +111,106 @@ pub(super) fn single(call: &Call<'_>, job: &Job, found: &Shown<'_>) -> Handled {
 /// lost but are still alive.
 pub(super) fn busy(call: &Call<'_>) -> Handled {
     let page = Page::of(call, false)?;
-    let state = call.view.state;
-    let mut runs = open_runs(call.view);
-    if call.word(&OPEN_RUN_SORT)? == Some("job_name") {
-        runs.sort_by_cached_key(|(_, job)| state.job_or_deleted(*job).map(|job| &job.name));
-    }
+    let (view, list) = (call.view, RunList::of(call, true)?);
+    let (runs, total) = open_runs(view);
+    let mut positions = page.positions(total);
     if page.descending {
-        runs.reverse();
+        positions = total - positions.end..total - positions.start;
     }
-    let total = runs.len();
-    let items = page.cut(runs.into_iter().map(|(run, job)| (job, ExecutionItem::Run(run))));
-    streamed(call, items, Some(total), style(call, true)?)
+    let mut items = VecDeque::new();
+    let push = if page.descending { VecDeque::push_front } else { VecDeque::push_back };
+    if call.word(&OPEN_RUN_SORT)? != Some("job_name") {
+        for (run, job) in runs.take(positions.end).skip(positions.start) {
+            push(&mut items, (job, ExecutionItem::Run(run)));
+        }
+        return Ok(list.answer(view, items, total));
+    }
+    let mut unsorted = runs.collect::<Vec<_>>().into_iter();
+    let (mut sorted, mut unread) = (BTreeSet::new(), 0..total);
+    Ok(search::start(view, move |view, budget| {
+        while let Some((run, job)) = next_within(budget, &mut unsorted)? {
+            budget.spend(2);
+            let name = view.state.job_or_deleted(job).map(|job| Rc::clone(&job.name));
+            sorted.insert((name, run, job));
+        }
+        while let Some(at) = next_within(budget, &mut unread)? {
+            budget.spend(1);
+            if let Some((_, run, job)) = sorted.pop_first().filter(|_| positions.contains(&at)) {
+                push(&mut items, (job, ExecutionItem::Run(run)));
+            }
+        }
+        Ok(list.respond(std::mem::take(&mut items), Some(total)))
+    }))
 }
 
-/// All open runs, and those that were given up as lost but are still alive, oldest first.
-pub(super) fn open_runs(view: &ApiView<'_>) -> Vec<(RunId, JobId)> {
+/// All open runs, and those that were given up as lost but are still alive, oldest first; and their
+/// number.
+pub(super) fn open_runs<'a>(
+    view: &ApiView<'a>,
+) -> (impl Iterator<Item = (RunId, JobId)> + use<'a>, usize) {
     let is_found = |run| view.leads.is_some_and(|leads| leads.dispatch.is_found(run));
-    let found = view.state.lost_runs().filter(|&(run, _)| is_found(run));
-    let mut runs: Vec<_> = view.state.open_runs().chain(found).collect();
+    let found: Vec<_> = view.state.lost_runs().filter(|&(run, _)| is_found(run)).collect();
+    let (mut open, mut found) = (view.state.open_runs().peekable(), found.into_iter().peekable());
+    let total = open.len() + found.len();
     // Run ids increase with the time of the claim.
-    runs.sort_unstable();
-    runs
+    let merged = std::iter::from_fn(move || {
+        found.next_if(|lost| open.peek().is_none_or(|open| lost < open)).or_else(|| open.next())
+    });
+    (merged, total)
 }
 
-/// The response with a list of runs. `total` is the number of runs on all pages, if it is known.
-pub(super) fn streamed(
-    call: &Call<'_>,
-    items: VecDeque<(JobId, ExecutionItem)>,
-    total: Option<usize>,
+/// How a client wants a list of runs.
+#[derive(Clone)]
+pub(super) struct RunList {
+    fields: Fields,
     style: Style,
-) -> Handled {
-    let fields = Fields::of(call, ExecutionObject::KEYS.iter().copied())?;
-    // Without these keys, no output need be read from the disk.
-    let is_read = ["output", "output_truncated", "reason"].iter().any(|key| fields.has(key));
-    let output_max = if is_read { style.output_max } else { Some(0) };
-    let style = Style {
-        output_max,
-        usual: fields.names("usual_ms"),
-        reason: fields.has("reason"),
-        ..style
-    };
-    let print = prints::of_runs(call.view, items.iter(), (&fields, style), total);
-    let items = Items::Executions(items, style);
-    let stream = ResponseStream::new(items, call.wants_pretty()).only(fields);
-    let mut head = Response::new(200, Body::Empty);
-    if let Some(total) = total {
-        head = head.header("X-Total-Count", total.to_string());
+    responder: Responder,
+}
+
+impl RunList {
+    /// Reads the query. `contact` is that of [`Style`].
+    ///
+    /// # Errors
+    /// 400 for an invalid parameter.
+    pub(super) fn of(call: &Call<'_>, contact: bool) -> Result<Self, ApiError> {
+        let style = style(call, contact)?;
+        let fields = Fields::of(call, ExecutionObject::KEYS.iter().copied())?;
+        // Without these keys, no output need be read from the disk.
+        let is_read = ["output", "output_truncated", "reason"].iter().any(|key| fields.has(key));
+        let output_max = if is_read { style.output_max } else { Some(0) };
+        let style = Style {
+            output_max,
+            usual: fields.names("usual_ms"),
+            reason: fields.has("reason"),
+            ..style
+        };
+        Ok(Self { fields, style, responder: Responder::of(call) })
     }
-    Ok(stream_if_changed(call, head, print, stream))
+
+    /// Responds with `items`. `total` is the number of runs on all pages, if it is known.
+    pub(super) fn respond(
+        &self,
+        mut items: VecDeque<(JobId, ExecutionItem)>,
+        total: Option<usize>,
+    ) -> Outcome {
+        let Self { fields, style, responder } = self.clone();
+        let mut print = Print::new(items.len(), total, || items.clone().into_iter());
+        Outcome::Next(Box::new(move |view, budget| {
+            let print = prints::of_runs(view, &mut print, &fields, style, budget)?;
+            let items = Items::Executions(std::mem::take(&mut items), style);
+            let stream = ResponseStream::new(items, responder.pretty).only(fields.clone());
+            Ok(responder.stream(stream, total, print))
+        }))
+    }
+
+    fn answer(
+        self,
+        view: &ApiView<'_>,
+        mut items: VecDeque<(JobId, ExecutionItem)>,
+        total: usize,
+    ) -> Answer {
+        search::start(view, move |_, _| Ok(self.respond(std::mem::take(&mut items), Some(total))))
+    }
 }
 
 pub(super) fn style(call: &Call<'_>, contact: bool) -> Result<Style, ApiError> {

@@ -25,6 +25,9 @@ const SHOWN_AFTER_MS: i64 = 90_000;
 /// Most recipients that are looked at for a list.
 const RECIPIENTS_MAX: usize = 1_000;
 
+/// Most child jobs whose names a reading request sorts in one turn.
+const CHILDREN_AT_ONCE: usize = 1_000;
+
 /// The keys that only those get who name them: the schedule in words, and the number of open runs.
 pub(super) const NAMED_KEYS: [&str; 2] = [WORDS, OPEN_RUNS];
 const WORDS: &str = "schedule_text";
@@ -140,11 +143,31 @@ pub(super) fn hot(
     warnings: Vec<String>,
     has_node: TagLookup<'_>,
 ) -> RunTotals {
+    RunTotals { dependent_jobs: dependents(view, job), ..childless(view, job, warnings, has_node) }
+}
+
+/// Whether reading requests write the children of `job` in steps, see [`super::dependents`].
+pub(super) fn has_many_children(view: &ApiView<'_>, job: &Job) -> bool {
+    view.state.child_count(&job.name) > CHILDREN_AT_ONCE
+}
+
+/// Like [`hot`], but without the children of a job that [`has_many_children`].
+pub(super) fn hot_to_read(view: &ApiView<'_>, job: &Job, has_node: TagLookup<'_>) -> RunTotals {
+    let totals = if has_many_children(view, job) { childless } else { hot };
+    totals(view, job, Vec::new(), has_node)
+}
+
+fn childless(
+    view: &ApiView<'_>,
+    job: &Job,
+    warnings: Vec<String>,
+    has_node: TagLookup<'_>,
+) -> RunTotals {
     let definition = (&*job.spec, &*job.timing.timezone);
     RunTotals {
         counts: job.counts(),
         next: view.scheduler.next_due(job, view.now).map(|due| due.wall()),
-        dependent_jobs: dependents(view, job),
+        dependent_jobs: Vec::new(),
         version: job.version,
         created_at: job.created,
         updated_at: job.updated,
@@ -164,7 +187,7 @@ fn dependents(view: &ApiView<'_>, job: &Job) -> Vec<String> {
 }
 
 /// The oldest notice about `job` for each recipient that should have got it by now.
-fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<UndeliveredNotice> {
+pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<UndeliveredNotice> {
     if view.state.notices().recipients().next().is_none() {
         return Vec::new();
     }

@@ -1,47 +1,120 @@
 //! Routes that read jobs.
 
+use std::ops::Bound::{Excluded, Unbounded};
+use std::rc::Rc;
+
 use super::definition::{self, FILE};
+use super::dependents::ParentObject;
 use super::fields::Fields;
 use super::list::{JobQuery, Page};
-use super::overview::Search;
+use super::order::{Order, Rank, Snapshot};
+use super::overview::Pending;
+use super::prints::{self, Print};
+use super::search::{self, once};
 use super::sorted::ListQuery;
 use super::stream::{Items, ResponseStream};
-use super::tags::{stream_if_changed, tagged};
-use super::{Answer, Call, Handled, JobStyle, job_object, prints};
+use super::tags::{Responder, job_tag, tagged};
+use super::{Answer, Call, Handled, JobStyle, job_object};
 use crate::http::{Body, Response};
-use crate::job::known_keys;
+use crate::job::{RunTotals, known_keys, pretty};
+use crate::rng::stable_hash;
+use crate::schedule::Budget;
+use crate::store::State;
+
+/// How many names are read between two checks of the budget.
+const NAMES_AT_ONCE: usize = 4_096;
 
 /// Lists the jobs that match the filters of the query.
 pub(super) fn list(call: &Call<'_>) -> Handled {
-    let page = Page::of(call, false)?;
-    let (query, fields) =
-        (JobQuery::of(call)?, Fields::of(call, known_keys().chain(job_object::NAMED_KEYS))?);
-    let state = call.view.state;
-    let (ids, total) = if query == JobQuery::default() {
-        let all = state.ids_by_name();
-        let total = all.len();
-        (if page.descending { page.cut(all.rev()) } else { page.cut(all) }, total)
-    } else {
-        let query = ListQuery::Jobs(query);
-        let Some(found) = call.view.overview.lists.get(call.view, &query) else {
-            return Ok(Answer::Search(Box::new(Search::List(query))));
-        };
-        (page.cut(found.ids(page.descending)), found.len())
-    };
-    let style = call.job_style();
-    let print = prints::of_jobs(call, ids.iter(), (&fields, style), total);
-    let head = Response::new(200, Body::Empty).header("X-Total-Count", total.to_string());
-    let stream = ResponseStream::new(Items::Jobs(ids, style), call.wants_pretty()).only(fields);
-    Ok(stream_if_changed(call, head, print, stream))
+    let (page, query) = (Page::of(call, false)?, JobQuery::of(call)?);
+    let fields = Fields::of(call, known_keys().chain(job_object::NAMED_KEYS))?;
+    let (style, responder) = (call.job_style(), Responder::of(call));
+    let (mut by_name, mut found) = (PageByName::default(), None);
+    Ok(search::start(call.view, move |view, budget| {
+        let (jobs, total, print) = once(&mut found, || {
+            let (jobs, total) = if query == JobQuery::default() {
+                (by_name.step(view.state, &page, budget)?, view.state.jobs().len())
+            } else {
+                let order = view.overview.list(view, ListQuery::Jobs(query.clone()))?;
+                (page_of(order, &page), order.len())
+            };
+            let print = Print::new(jobs.len(), Some(total), || jobs.clone());
+            Ok((jobs, total, print))
+        })?;
+        let print = prints::of_jobs(view, print, &fields, style, budget)?;
+        let stream = ResponseStream::new(Items::Jobs(std::mem::take(jobs), style), style.pretty);
+        Ok(responder.stream(stream.only(fields.clone()), Some(*total), print))
+    }))
 }
 
 /// Shows a job, or only the keys that the query names.
 pub(super) fn show(call: &Call<'_>) -> Handled {
-    let job = call.job()?;
+    let (view, job, style) = (call.view, call.job()?, call.job_style());
     let fields = Fields::of(call, known_keys().chain(job_object::NAMED_KEYS).chain([FILE]))?;
-    let style = JobStyle { pretty: false, ..call.job_style() };
-    let mut body = job_object::job(call.view, job, Vec::new(), style);
-    job_object::add_named(call.view, job, |key| fields.names(key), &mut body);
-    let body = definition::only(call.view, &fields, body);
-    Ok(Answer::Now(tagged(call, job, call.json(200, body))))
+    let hot = job_object::hot_to_read(view, job, &|tags| job_object::has_node(view, tags));
+    let hot = RunTotals { undelivered: job_object::undelivered_about(view, job), ..hot };
+    let compact = JobStyle { pretty: false, ..style };
+    let mut body = job_object::rendered(&style.definition(job), &hot, compact);
+    job_object::add_named(view, job, |key| fields.names(key), &mut body);
+    let body = definition::only(view, &fields, body);
+    if !job_object::has_many_children(view, job) {
+        let body = if style.pretty { pretty(&body) } else { body };
+        let tag = job_tag(job, stable_hash(&body));
+        return Ok(Answer::Now(tagged(call.headers(), tag, Response::json(200, body))));
+    }
+    // Any record may have changed the children.
+    let tag = job_tag(job, stable_hash(&body) ^ view.state.applied().0);
+    let head = tagged(call.headers(), tag, Response::new(200, Body::Empty));
+    let stream = Box::new(ResponseStream::of_parent(ParentObject::new(job, body), style));
+    Ok(if head.status == 304 { Answer::Now(head) } else { Answer::Stream(head, stream) })
+}
+
+/// A page of a sorted list. Jobs with the number [`Rank::LAST`] come last in both directions.
+fn page_of(order: &Order, page: &Page) -> Snapshot {
+    let positions = page.positions(order.len());
+    if !page.descending {
+        return order.snapshot(positions);
+    }
+    let ranked = order.count_before(Rank::LAST);
+    let mirrored = ranked.saturating_sub(positions.end)..ranked.saturating_sub(positions.start);
+    let mut jobs = order.snapshot(mirrored).reversed();
+    jobs.append(order.snapshot(positions.start.max(ranked)..positions.end));
+    jobs
+}
+
+/// Collects a page of all jobs in order of name, for which the state has an index.
+#[derive(Default)]
+struct PageByName {
+    /// How many names were read, and the last of them.
+    read: usize,
+    last: Option<Rc<str>>,
+    jobs: Snapshot,
+}
+
+impl PageByName {
+    /// Reads the next names. The last step returns the jobs of the page.
+    fn step(
+        &mut self,
+        state: &State,
+        page: &Page,
+        budget: &mut Budget,
+    ) -> Result<Snapshot, Pending> {
+        let positions = page.positions(usize::MAX);
+        while !budget.is_spent() {
+            let count = NAMES_AT_ONCE.min(positions.end - self.read);
+            let cursor = self.last.as_deref().map_or(Unbounded, Excluded);
+            let names: Vec<_> = if page.descending {
+                state.names_in((Unbounded, cursor)).rev().take(count).collect()
+            } else {
+                state.names_in((cursor, Unbounded)).take(count).collect()
+            };
+            let Some((last, _)) = names.last() else { return Ok(std::mem::take(&mut self.jobs)) };
+            let shown = names.iter().skip(positions.start.saturating_sub(self.read));
+            self.jobs.append(shown.map(|(_, id)| (0, **id)).collect::<Vec<_>>().into());
+            self.last = Some(Rc::clone(last));
+            self.read += names.len();
+            budget.scan_entries(names.len());
+        }
+        Err(Pending::Turn)
+    }
 }

@@ -1,16 +1,19 @@
 //! Paging for all lists, and the filters and sort orders of the list of jobs.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::rc::Rc;
 
 use serde::de::DeserializeOwned;
 
 use super::error::ApiError;
+use super::order::Rank;
 use super::params::{DISABLED, END, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT};
 use super::{ApiView, Call};
 use crate::job::Status;
 use crate::job::canonical::peek;
 use crate::job::value::{Texts, Word};
+use crate::schedule::Budget;
 use crate::store::Job;
 use crate::time::Wall;
 
@@ -56,10 +59,20 @@ impl Page {
         Self { start: 0, end: Some(count), descending: false }
     }
 
+    /// The positions of this page in a list of `total` items.
+    pub(super) fn positions(&self, total: usize) -> Range<usize> {
+        self.start.min(total)..self.end.map_or(total, |end| end.min(total))
+    }
+
+    /// How many items [`Page::window`] reads: one beyond the page tells whether the list goes on.
+    pub(super) fn items_needed(&self) -> usize {
+        self.end.map_or(usize::MAX, |end| end.saturating_add(1))
+    }
+
     /// The items of this page, and the number of all items if the list ends on this page.
     pub(super) fn window<T>(&self, items: impl Iterator<Item = T>) -> Window<T> {
         let end = self.end.unwrap_or(usize::MAX);
-        let mut found: VecDeque<T> = items.take(end.saturating_add(1)).collect();
+        let mut found: VecDeque<T> = items.take(self.items_needed()).collect();
         let total = (found.len() <= end).then_some(found.len());
         found.truncate(end);
         found.drain(..self.start.min(found.len()));
@@ -83,26 +96,9 @@ fn range(call: &Call<'_>) -> Result<(usize, Option<usize>), ApiError> {
     }
 }
 
-/// The place of a job in a list: first the number counts, then the text.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Rank {
-    pub(super) number: i64,
-    pub(super) text: Rc<str>,
-}
-
-impl Rank {
-    /// The number of jobs that come last in both directions.
-    pub(super) const LAST: i64 = i64::MAX;
-
-    /// The first rank with `number`.
-    pub(super) fn first(number: i64) -> Self {
-        Self { number, text: Rc::from("") }
-    }
-}
-
 /// Which jobs a client wants, and in which order.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct JobQuery {
+pub(super) struct JobQuery {
     metadata: Vec<(String, String)>,
     tags: Vec<(String, String)>,
     text: Option<String>,
@@ -180,7 +176,9 @@ impl JobQuery {
     }
 
     /// The place of `job` in the list; `None` if the filters exclude it.
-    pub(super) fn rank(&self, view: &ApiView<'_>, job: &Job) -> Option<Rank> {
+    pub(super) fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
+        budget.scan_bytes(job.spec.len());
+        budget.scan_entries(self.metadata.len() + self.tags.len());
         let time = |at: Option<Wall>| at.map_or(i64::MIN, |at| at.0);
         let count = |count| i64::try_from(count).unwrap_or(Rank::LAST - 1);
         // Two texts may differ only in their case.
@@ -197,6 +195,7 @@ impl JobQuery {
             Some(SortKey::LastSuccess) => (time(counts.last_success), name()),
             Some(SortKey::LastError) => (time(counts.last_error), name()),
             Some(SortKey::Next) => {
+                budget.spend(view.scheduler.search_cost(job));
                 let next = view.scheduler.next_due(job, view.now);
                 (next.map_or(Rank::LAST, |next| next.0), name())
             }

@@ -15,7 +15,9 @@ mod call;
 mod cluster;
 mod dashboard;
 mod definition;
+mod dependents;
 mod dry_run;
+mod due_counter;
 mod due_times;
 mod edit;
 mod ended_runs;
@@ -33,6 +35,7 @@ mod notices;
 mod objects;
 mod openapi;
 mod operations;
+mod order;
 mod output;
 mod overview;
 mod params;
@@ -47,6 +50,7 @@ mod route;
 mod routes;
 mod run_query;
 mod runs;
+mod search;
 mod shown;
 mod sorted;
 mod stream;
@@ -72,10 +76,11 @@ pub use keys::key_text;
 pub use notices::{NoticeTest, NoticeTestResult};
 pub use objects::ReadStep;
 pub use output::{OutputRequest, output_head};
-pub use overview::{Overview, Search};
+pub use overview::Overview;
 pub use plan::unlinked;
 pub use reason::{Cause, of_run as why_ended, of_skip as why_skipped, of_start as why_not_started};
 pub use restore::{Restore, streamed};
+pub use search::Search;
 pub use shown::execution_json;
 pub use stream::{ResponseStream, StreamProgress};
 
@@ -199,8 +204,7 @@ pub enum Answer {
     /// A restore is only partly applied, and no client may see the jobs in that state. The caller
     /// passes the request to [`handle`] again when the restore is complete.
     Later,
-    /// The response needs something that must first be read from the state. The caller calls
-    /// [`Overview::find`] until that is done, and then passes the request to [`handle`] again.
+    /// The response takes more than one turn. The caller continues the [`Search`] until it ends.
     Search(Box<Search>),
     /// The client waits for the end of the run that it starts. The caller passes the request to
     /// [`handle`] again, without [`WAIT`], and answers with [`runs_of_group`].

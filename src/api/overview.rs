@@ -6,18 +6,35 @@
 use super::ApiView;
 use super::due_times::{DueTimes, Steps};
 use super::ended_runs::EndedRuns;
+use super::order::Order;
 use super::sorted::{JobLists, ListQuery};
+use crate::schedule::Budget;
 use crate::store::{State, StateChange};
 
 /// What must be read from the state before a request can be answered.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Search {
+pub(super) enum Need {
     /// The jobs of a list.
     List(ListQuery),
     /// The numbers of runs and due times in these steps.
     Timeline(Steps),
     /// The number of jobs that are due in this second.
     Second(Steps),
+}
+
+/// What a task waits for.
+#[derive(Debug)]
+pub(super) enum Pending {
+    /// The next turn, because its budget is spent.
+    Turn,
+    /// A part of the [`Overview`].
+    Cache(Box<Need>),
+}
+
+impl From<Need> for Pending {
+    fn from(need: Need) -> Self {
+        Self::Cache(Box::new(need))
+    }
 }
 
 /// What was read from the state for the latest requests.
@@ -30,15 +47,32 @@ pub struct Overview {
 }
 
 impl Overview {
-    /// Reads the next part of `search`. Returns whether the request can now be answered.
-    pub fn find(&mut self, view: &ApiView<'_>, search: &Search) -> bool {
-        match search {
+    /// The jobs of a list, if it is up to date.
+    pub(super) fn list(&self, view: &ApiView<'_>, query: ListQuery) -> Result<&Order, Pending> {
+        self.lists.get(view, &query).ok_or_else(|| Need::List(query).into())
+    }
+
+    /// Reads the next part of `need`. Returns whether it is complete.
+    pub(super) fn fill(&mut self, view: &ApiView<'_>, need: &Need, budget: &mut Budget) -> bool {
+        match need {
             // Due times are known only when all schedules are read.
             _ if view.scheduler.is_behind() => false,
-            Search::List(query) => self.lists.find(view, query),
-            Search::Timeline(steps) => self.ended.go_on(view) && self.due.find(view, steps),
-            Search::Second(steps) => self.due_at_once.find(view, steps),
+            Need::List(query) => self.lists.fill(view, query, budget),
+            Need::Timeline(steps) => {
+                self.ended.go_on(view, budget) && self.due.fill(view, steps, budget)
+            }
+            Need::Second(steps) => self.due_at_once.fill(view, steps, budget),
         }
+    }
+
+    /// Whether [`Overview::free_garbage`] has anything to do.
+    pub fn has_garbage(&self) -> bool {
+        self.lists.has_garbage()
+    }
+
+    /// Takes a step to free the lists that were dropped.
+    pub fn free_garbage(&mut self) {
+        self.lists.free_garbage(&mut Budget::step());
     }
 
     /// Must be called for each record that is applied, with the state after it.

@@ -4,12 +4,14 @@ use super::call::{bad_query, known_zone};
 use super::due_times::Steps;
 use super::edit::stored_spec;
 use super::error::{ApiError, ErrorCode};
-use super::overview::Search;
+use super::overview::Need;
 use super::params::{COUNT, EXPLAIN, NAME, SCHEDULE, TIMEZONE};
+use super::search::{self, Outcome};
 use super::{Answer, ApiView, Call, Handled};
 use crate::cron::{self, Explanation, Expression, JobTraits, Zone, civil};
-use crate::job::Spec;
+use crate::http::Response;
 use crate::job::object::{JsonValue, Maybe, json_object};
+use crate::job::{Spec, pretty};
 use crate::time::{Second, Wall};
 
 /// Most due times in one preview.
@@ -97,28 +99,22 @@ fn explained(
     name: &str,
     times: &[Second],
 ) -> Handled {
-    let same_second = times.first().map(|&first| others_due(call.view, first, name)).transpose();
-    let same_second = match same_second {
-        Ok(count) => count,
-        Err(search) => return Ok(Answer::Search(Box::new(search))),
-    };
     let now = call.view.now.wall.second();
     let Explanation { sentence, warnings, .. } = cron::explain(expression, zone, now);
-    let times = shown_times(times, zone);
-    let preview = SchedulePreview { times, text: sentence, warnings, same_second };
-    Ok(Answer::Now(call.json(200, preview.to_json())))
-}
-
-/// How many jobs are due in the second `at`, without the job `name`.
-///
-/// # Errors
-/// The search that must come first.
-fn others_due(view: &ApiView<'_>, at: Second, name: &str) -> Result<u64, Search> {
-    let known = view.overview.due_at_once.in_second(view, at);
-    let (at, count) = known.ok_or_else(|| Search::Second(Steps::second(at)))?;
-    let own = view.state.job_named(name);
-    let own = own.map_or(Vec::new(), |job| view.scheduler.due_counts(job, at.plus(-1), &[at]));
-    Ok(count.saturating_sub(own.iter().sum()))
+    let (first, times) = (times.first().copied(), shown_times(times, zone));
+    let mut preview = SchedulePreview { times, text: sentence, warnings, same_second: None };
+    let (name, wants_pretty) = (name.to_owned(), call.wants_pretty());
+    Ok(search::start(call.view, move |view, _| {
+        if let Some(at) = first {
+            let steps = Steps::second(at);
+            let counted = view.overview.due_at_once.get(view, &steps).ok_or(Need::Second(steps))?;
+            let own = view.state.job_named(&name).and_then(|job| view.scheduler.due_times(job));
+            let own = own.map_or(0, |times| times.count(at.plus(-1), at));
+            preview.same_second = counted.ok().map(|due| due.of(None)[0].saturating_sub(own));
+        }
+        let body = if wants_pretty { pretty(&preview.to_json()) } else { preview.to_json() };
+        Ok(Outcome::Response(Response::json(200, body)))
+    }))
 }
 
 /// The next due times of a schedule, with an explanation.

@@ -4,32 +4,33 @@ use std::rc::Rc;
 
 use super::error::ApiError;
 use super::execution::STATES;
-use super::list::Rank;
+use super::order::Rank;
 use super::params::{BEFORE, NODE, SINCE, STATE, UNTIL};
 use super::recent::{id_of, newest_first};
 use super::shown::Shown;
 use super::{ApiView, Call};
 use crate::cron::moment::Direction;
 use crate::run::launch::node_name;
+use crate::schedule::Budget;
 use crate::store::Job;
 use crate::time::Wall;
 
-/// A list of jobs is used for all values of `since` in this many milliseconds, because a client
-/// that asks for the last hour again and again sends another time in each request.
-const SINCE_STEP_MS: i64 = 600_000;
+/// A list of jobs is used for all values of `since` and `until` in this many milliseconds, because
+/// a client that asks for the last hour again and again means another time in each request.
+const TIME_STEP_MS: i64 = 600_000;
 /// The states of runs that have not ended.
 const OPEN_STATES: [&str; 5] = ["claimed", "queued", "starting", "running", "terminating"];
 
 /// Which runs a client wants.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct RunQuery {
+pub(super) struct RunQuery {
     states: Vec<&'static str>,
     node: Option<String>,
     /// The first and the last start.
     since: Option<Wall>,
     until: Option<Wall>,
     /// Only runs with a smaller group.
-    pub(super) before: Option<i64>,
+    before: Option<i64>,
     /// The id of the last run before the page, whose fire may have more.
     last: Option<String>,
 }
@@ -66,24 +67,19 @@ impl RunQuery {
 
     /// The query for the jobs that have such runs.
     pub(super) fn for_jobs(&self) -> Self {
-        let since = self.since.map(|since| Wall(since.0.div_euclid(SINCE_STEP_MS) * SINCE_STEP_MS));
-        Self { since, before: None, last: None, ..self.clone() }
+        let floor = |at: Wall| Wall(at.0.div_euclid(TIME_STEP_MS) * TIME_STEP_MS);
+        let until = self.until.map(|until| Wall(floor(until).0 + TIME_STEP_MS));
+        Self { since: self.since.map(floor), until, before: None, last: None, ..self.clone() }
     }
 
-    /// The same, where only runs before the page count.
-    pub(super) fn for_jobs_before(&self) -> Self {
-        Self { before: self.before, ..self.for_jobs() }
-    }
-
-    /// The place of `job` in the order of the newest such run; `None` if it has none. Adds the
-    /// number of runs that were looked at to `read`.
-    pub(super) fn rank(&self, view: &ApiView<'_>, job: &Job, read: &mut usize) -> Option<Rank> {
+    /// The place of `job` in the order of the newest such run; `None` if it has none.
+    pub(super) fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
         // The state of an open run changes without a record.
         let may_be = |shown: &Shown<'_>| match shown.finished_at() {
             None => OPEN_STATES.iter().any(|state| self.states.contains(state)),
             Some(_) => self.states.contains(&shown.state(view)),
         };
-        let mut runs = newest_first(job).inspect(|_| *read += 1);
+        let mut runs = newest_first(job).inspect(|_| budget.scan_entries(1));
         let newest = runs.find(|shown| may_be(shown) && self.takes_otherwise(view, shown))?;
         Some(Rank { number: group(&newest), text: Rc::clone(&job.name) })
     }

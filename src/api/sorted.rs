@@ -10,42 +10,40 @@ use std::time::Duration;
 
 use super::ApiView;
 use super::attention;
-use super::list::{JobQuery, Rank};
+use super::list::JobQuery;
+use super::order::{Order, Rank};
 use super::run_query::RunQuery;
 use crate::ident::JobId;
-use crate::store::{JOBS_MAX, Job, StateChange};
-use crate::time::Mono;
+use crate::schedule::Budget;
+use crate::store::{DELETED_MAX, JOBS_MAX, Job, StateChange};
+use crate::time::{Mono, Second};
 
 /// Most lists that are kept.
 const LISTS_MAX: usize = 16;
-/// Most jobs in all lists together, each of which takes about 120 bytes: two lists with as many
-/// jobs as there may be.
-const ENTRIES_MAX: usize = 2 * JOBS_MAX;
+/// Most jobs in all lists together, each of which takes about 120 bytes: the three lists of the
+/// summary, with as many jobs as there may be.
+const ENTRIES_MAX: usize = 3 * JOBS_MAX + DELETED_MAX;
 /// How long a list is kept after the last request for it.
 const UNUSED_MAX: Duration = Duration::from_secs(60);
-/// How much one call of [`JobLists::find`] reads: a job counts as one, and so does each of the runs
-/// in its history that is looked at. This takes about a millisecond.
-const READ_AT_ONCE: usize = 1_000;
 
 /// Which jobs belong to a list, and in which order.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ListQuery {
+pub(super) enum ListQuery {
     /// For a list of jobs.
     Jobs(JobQuery),
     /// For a list of runs: the jobs that have some of them, in the order of the newest one.
     Runs(RunQuery),
     /// For the jobs that need someone, in the order of the time from which they do.
-    Attention,
+    Attention { is_paused: bool },
 }
 
 impl ListQuery {
-    /// The place of `job` in the list; `None` if it does not belong to it. Adds the number of runs
-    /// that were looked at to `read`.
-    fn rank(&self, view: &ApiView<'_>, job: &Job, read: &mut usize) -> Option<Rank> {
+    /// The place of `job` in the list; `None` if it does not belong to it.
+    fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
         match self {
-            Self::Jobs(query) => query.rank(view, job),
-            Self::Runs(query) => query.rank(view, job, read),
-            Self::Attention => attention::rank(view, job, read),
+            Self::Jobs(query) => query.rank(view, job, budget),
+            Self::Runs(query) => query.rank(view, job, budget),
+            Self::Attention { is_paused } => attention::rank(view, job, *is_paused, budget),
         }
     }
 
@@ -57,14 +55,27 @@ impl ListQuery {
 
 /// The jobs of one list.
 #[derive(Debug)]
-pub(super) struct SortedJobs {
+struct SortedJobs {
     query: ListQuery,
     ranks: BTreeMap<JobId, Rank>,
-    order: BTreeSet<(Rank, JobId)>,
+    order: Order,
     /// The jobs from this one on are not read yet.
     unread: Option<JobId>,
+    /// The jobs that have changed since they got their places.
+    changed: BTreeSet<JobId>,
+    refresh: Option<Refresh>,
+    /// Whether a refresh has just ended, and its request has yet to take the list.
+    is_refreshed: Cell<bool>,
     /// When a client last asked for the list.
     used: Cell<Mono>,
+}
+
+/// What a waiting request must see. Later changes are left to later requests, because jobs may
+/// change or become due faster than they are sorted.
+#[derive(Debug)]
+struct Refresh {
+    changed: BTreeSet<JobId>,
+    due_until: Second,
 }
 
 impl SortedJobs {
@@ -72,135 +83,144 @@ impl SortedJobs {
         Self {
             query: query.clone(),
             ranks: BTreeMap::new(),
-            order: BTreeSet::new(),
+            order: Order::default(),
             unread: Some(JobId(0)),
+            changed: BTreeSet::new(),
+            refresh: None,
+            is_refreshed: Cell::new(false),
             used: Cell::new(now),
         }
     }
 
-    /// The number of jobs.
-    pub(super) fn len(&self) -> usize {
-        self.order.len()
+    /// Whether the list is complete, and each job has the place that it has at `now`.
+    fn is_current(&self, now: Second) -> bool {
+        self.refresh.is_none() && self.changed.is_empty() && self.overdue(now).is_none()
     }
 
-    /// The jobs in order. Those with the number [`Rank::LAST`] come last in both directions.
-    pub(super) fn ids(&self, descending: bool) -> Box<dyn Iterator<Item = JobId> + '_> {
-        let last = (Rank::first(Rank::LAST), JobId(0));
-        let id = |(_, id): &(Rank, JobId)| *id;
-        if !descending {
-            Box::new(self.order.iter().map(id))
-        } else {
-            let others = self.order.range(..&last).rev();
-            Box::new(others.chain(self.order.range(&last..)).map(id))
-        }
+    /// The first job that was due between getting its place and `until`.
+    fn overdue(&self, until: Second) -> Option<JobId> {
+        let (due, id) = self.order.first()?;
+        (self.query.follows_clock() && due <= until.0).then_some(id)
     }
 
-    /// The jobs before the place `to`, in order.
-    pub(super) fn before(&self, to: i64) -> impl DoubleEndedIterator<Item = (i64, JobId)> + '_ {
-        let to = (Rank::first(to), JobId(0));
-        self.order.range(..to).map(|(rank, id)| (rank.number, *id))
-    }
-
-    /// The jobs from the place `from` on, in order.
-    pub(super) fn from(&self, from: i64) -> impl DoubleEndedIterator<Item = (i64, JobId)> + '_ {
-        let from = (Rank::first(from), JobId(0));
-        self.order.range(from..).map(|(rank, id)| (rank.number, *id))
-    }
-
-    /// Whether the list is complete, and each job has the place that it has now.
-    fn is_ready(&self, view: &ApiView<'_>) -> bool {
-        self.unread.is_none() && self.overdue(view).is_none()
-    }
-
-    /// The first job that was due since it got its place.
-    fn overdue(&self, view: &ApiView<'_>) -> Option<JobId> {
-        let (first, id) = self.order.first()?;
-        let is_past = self.query.follows_clock() && first.number <= view.now.wall.second().0;
-        is_past.then_some(*id)
-    }
-
-    /// Gives a job the place that it has now. Returns the number of runs that were looked at.
-    fn update(&mut self, view: &ApiView<'_>, id: JobId) -> usize {
-        let mut read = 0;
+    /// Gives a job the place that it has now.
+    fn update(&mut self, view: &ApiView<'_>, id: JobId, budget: &mut Budget) {
         let job = match self.query {
-            ListQuery::Jobs(_) | ListQuery::Attention => view.state.job(id),
+            ListQuery::Jobs(_) | ListQuery::Attention { .. } => view.state.job(id),
             ListQuery::Runs(_) => view.state.job_or_deleted(id),
         };
-        let rank = job.and_then(|job| self.query.rank(view, job, &mut read));
+        budget.spend(1);
+        let rank = job.and_then(|job| self.query.rank(view, job, budget));
         if self.ranks.get(&id) == rank.as_ref() {
-            return read;
+            return;
         }
+        budget.spend(1);
         if let Some(before) = self.ranks.remove(&id) {
-            self.order.remove(&(before, id));
+            self.order.remove(&before, id);
         }
         if let Some(rank) = rank {
-            self.order.insert((rank.clone(), id));
+            self.order.insert(rank.clone(), id);
             self.ranks.insert(id, rank);
         }
-        read
     }
 
-    /// Reads the next jobs. Returns whether the list is ready.
-    fn go_on(&mut self, view: &ApiView<'_>) -> bool {
-        let mut read = 0;
-        while read < READ_AT_ONCE {
-            if let Some(from) = self.unread {
-                let Some(job) = view.state.next_with_runs(from) else {
-                    self.unread = None;
-                    continue;
-                };
-                self.unread = Some(JobId(job.id.0 + 1));
-                read += 1 + self.update(view, job.id);
-            } else if let Some(id) = self.overdue(view) {
-                read += 1 + self.update(view, id);
-            } else {
+    /// Reads the next jobs. Returns whether the waiting request can take the list.
+    fn fill(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
+        let now = view.now.wall.second();
+        let begin = || Refresh { changed: std::mem::take(&mut self.changed), due_until: now };
+        let mut refresh = self.refresh.take().unwrap_or_else(begin);
+        // The clock may have been set back.
+        let due_until = refresh.due_until.min(now);
+        while !budget.is_spent() {
+            let unread = self.unread.and_then(|from| Some(view.state.next_with_runs(from)?.id));
+            self.unread = unread.map(|id| JobId(id.0 + 1));
+            let next = unread.or_else(|| refresh.changed.pop_first());
+            let Some(id) = next.or_else(|| self.overdue(due_until)) else {
+                self.is_refreshed.set(true);
                 return true;
-            }
+            };
+            self.update(view, id, budget);
         }
-        self.is_ready(view)
+        self.refresh = Some(refresh);
+        false
+    }
+
+    /// Frees a few entries. Returns their number; `None` if there are none left.
+    fn free_some(&mut self) -> Option<usize> {
+        let id = self.ranks.pop_first().map(|(id, _)| id).or_else(|| self.changed.pop_first());
+        let id = id.or_else(|| self.refresh.as_mut()?.changed.pop_first());
+        id.map(|_| 1).or_else(|| self.order.pop_chunk())
     }
 }
 
 /// The lists that clients have asked for lately.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct JobLists {
     lists: Vec<SortedJobs>,
-    /// The jobs that have changed since [`JobLists::update`] was called.
-    changed: BTreeSet<JobId>,
+    /// Dropped lists, which are freed in steps.
+    garbage: Vec<SortedJobs>,
+    /// [`ENTRIES_MAX`], except in tests.
+    pub(super) entries_max: usize,
+}
+
+impl Default for JobLists {
+    fn default() -> Self {
+        Self { lists: Vec::new(), garbage: Vec::new(), entries_max: ENTRIES_MAX }
+    }
 }
 
 impl JobLists {
-    /// The list for `query`, if it is ready. Otherwise, call [`JobLists::find`] until it is.
-    pub(super) fn get(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&SortedJobs> {
+    /// The list for `query`, if it is ready. Otherwise, call [`JobLists::fill`] until it is.
+    pub(super) fn get(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&Order> {
         let list = self.lists.iter().find(|list| list.query == *query)?;
         list.used.set(view.now.mono);
-        list.is_ready(view).then_some(list)
+        let is_ready = list.is_refreshed.take() || list.is_current(view.now.wall.second());
+        is_ready.then_some(&list.order)
     }
 
-    /// Reads the next jobs for the list that `query` wants. Returns whether the list is ready.
-    pub(super) fn find(&mut self, view: &ApiView<'_>, query: &ListQuery) -> bool {
+    /// Reads the next jobs for the list that `query` wants. Returns whether the list is ready; the
+    /// caller must then [`JobLists::get`] it at once.
+    pub(super) fn fill(
+        &mut self,
+        view: &ApiView<'_>,
+        query: &ListQuery,
+        budget: &mut Budget,
+    ) -> bool {
+        // No list grows while there is garbage, so the limit also bounds the garbage.
+        self.free_garbage(budget);
         let at = self.lists.iter().position(|list| list.query == *query);
         let mut list = match at {
             Some(at) => self.lists.swap_remove(at),
             None => SortedJobs::new(query, view.now.mono),
         };
         list.used.set(view.now.mono);
-        let is_ready = list.go_on(view);
-        let entries = |lists: &[SortedJobs]| lists.iter().map(SortedJobs::len).sum::<usize>();
-        while self.lists.len() >= LISTS_MAX || entries(&self.lists) + list.len() > ENTRIES_MAX {
+        let is_ready = list.fill(view, budget);
+        let room = self.entries_max.saturating_sub(list.order.len());
+        let entries = |lists: &[SortedJobs]| lists.iter().map(|list| list.order.len()).sum();
+        while self.lists.len() >= LISTS_MAX || room < entries(&self.lists) {
             let oldest = self.lists.iter().enumerate().min_by_key(|(_, list)| list.used.get());
             let Some((oldest, _)) = oldest else { break };
-            self.lists.swap_remove(oldest);
+            self.garbage.push(self.lists.swap_remove(oldest));
         }
         self.lists.push(list);
         is_ready
     }
 
+    pub(super) fn has_garbage(&self) -> bool {
+        !self.garbage.is_empty()
+    }
+
+    pub(super) fn free_garbage(&mut self, budget: &mut Budget) {
+        while let Some(list) = self.garbage.last_mut().filter(|_| !budget.is_spent()) {
+            match list.free_some() {
+                Some(entries) => budget.spend(entries),
+                None => drop(self.garbage.pop()),
+            }
+        }
+    }
+
     /// Notes what a record has changed. Call [`JobLists::update`] before the next request.
     pub(super) fn note(&mut self, change: &StateChange) {
-        if self.lists.is_empty() {
-            return;
-        }
         match *change {
             StateChange::JobPut(job)
             | StateChange::JobDeleted(job)
@@ -211,7 +231,13 @@ impl JobLists {
             | StateChange::Retried(job, _)
             | StateChange::Killed(job, _)
             | StateChange::Skipped(job)
-            | StateChange::Void(Some(job)) => drop(self.changed.insert(job)),
+            | StateChange::Void(Some(job)) => {
+                for list in &mut self.lists {
+                    if list.unread.is_none_or(|unread| job < unread) {
+                        list.changed.insert(job);
+                    }
+                }
+            }
             // These may change any job.
             StateChange::Members | StateChange::ClockCorrected | StateChange::Restored(_) => {
                 self.forget();
@@ -226,15 +252,16 @@ impl JobLists {
         }
     }
 
-    /// Gives the changed jobs their new ranks, and drops the lists that are no longer used.
+    /// Drops the lists that are no longer used, and takes one step to move the changed jobs in the
+    /// others. The next request for a list does the rest.
     pub(super) fn update(&mut self, view: &ApiView<'_>) {
-        let unused = view.now.mono;
-        self.lists.retain(|list| unused.since(list.used.get()) < UNUSED_MAX);
-        for id in std::mem::take(&mut self.changed) {
-            for list in &mut self.lists {
-                if list.unread.is_none_or(|unread| id < unread) {
-                    list.update(view, id);
-                }
+        let is_unused = |list: &mut SortedJobs| view.now.mono.since(list.used.get()) >= UNUSED_MAX;
+        self.garbage.extend(self.lists.extract_if(.., is_unused));
+        let mut budget = Budget::step();
+        for list in &mut self.lists {
+            while !budget.is_spent() {
+                let Some(id) = list.changed.pop_first() else { break };
+                list.update(view, id, &mut budget);
             }
         }
     }
@@ -247,12 +274,11 @@ impl JobLists {
 
     /// Drops all lists, because any job may have changed. They are read again on request.
     pub(super) fn forget(&mut self) {
-        self.lists.clear();
-        self.changed.clear();
+        self.garbage.append(&mut self.lists);
     }
 
     /// Whether [`JobLists::update`] has anything to do.
     pub(super) fn is_outdated(&self) -> bool {
-        !self.changed.is_empty()
+        self.lists.iter().any(|list| !list.changed.is_empty())
     }
 }

@@ -10,8 +10,10 @@ use std::collections::{BTreeMap, VecDeque};
 use serde_json::{Value, json};
 
 use super::ApiView;
+use super::dependents::ParentObject;
 use super::fields::Fields;
 use super::job_object::{self, JobStyle};
+use super::order::Snapshot;
 use super::restored::RestoreResults;
 use super::shown::{Shown, Style};
 use super::why::reply::WhyReply;
@@ -19,9 +21,10 @@ use crate::cron::civil;
 use crate::ident::{Index, JobId, RunId};
 use crate::job::warnings::TagLookup;
 use crate::job::{Kept, Pretty, render, render_kept};
-use crate::store::{Backup, BackupStep, Job};
+use crate::schedule::Budget;
+use crate::store::{Backup, BackupStep, Job, Killed};
 
-/// Size of a piece, in bytes. The last object of a piece may exceed it.
+/// Size of a piece, in bytes. Its last object may exceed this, and its budget may end it early.
 const PIECE_BYTES: usize = 64 * 1024;
 /// Most outputs that a stream requests at once.
 pub(super) const OUTPUTS_MAX: usize = 32;
@@ -51,6 +54,8 @@ pub enum StreamProgress {
 #[derive(Debug)]
 pub struct ResponseStream {
     items: Items,
+    /// The object that is partly written.
+    parent: Option<ParentObject>,
     /// The outputs of the next executions, by the journal index of the record. `None` stands for an
     /// output that is no longer kept.
     outputs: BTreeMap<Index, Option<Vec<u8>>>,
@@ -64,7 +69,7 @@ pub struct ResponseStream {
 /// The objects that a stream still has to write.
 #[derive(Debug)]
 pub(super) enum Items {
-    Jobs(VecDeque<JobId>, JobStyle),
+    Jobs(Snapshot, JobStyle),
     Backup(BackupLines),
     Restored(RestoreResults),
     /// Runs and skips, of any jobs.
@@ -102,12 +107,29 @@ impl ExecutionItem {
     }
 }
 
+/// Accounts for finding and rendering an execution of `job`.
+pub(super) fn spend_on_run(view: &ApiView<'_>, job: &Job, shown: &Shown<'_>, budget: &mut Budget) {
+    budget.spend(2);
+    budget.scan_bytes(job.spec.len());
+    budget.scan_entries(view.state.fire(job.id, shown.group()).map_or(0, |fire| fire.runs.len()));
+    // The time of a kill is looked up in the audit trail.
+    if matches!(shown, Shown::Run(execution) if execution.run.killed == Killed::OnRequest) {
+        budget.scan_entries(view.state.audit().len());
+    }
+}
+
 impl ResponseStream {
     /// Creates the stream for an array of `items`, or for the lines of a backup.
     pub(super) fn new(items: Items, wants_pretty: bool) -> Self {
         let pretty = wants_pretty.then(Pretty::default);
         let (outputs, fields) = (BTreeMap::new(), Fields::default());
-        Self { items, outputs, is_array: true, is_empty: true, fields, pretty }
+        Self { items, parent: None, outputs, is_array: true, is_empty: true, fields, pretty }
+    }
+
+    /// Creates the stream for the object of one job.
+    pub(super) fn of_parent(parent: ParentObject, style: JobStyle) -> Self {
+        let nothing = Self::new(Items::Jobs(Snapshot::default(), style), style.pretty).single();
+        Self { parent: Some(parent), is_empty: false, ..nothing }
     }
 
     /// Writes only these keys of each object.
@@ -139,13 +161,22 @@ impl ResponseStream {
             })
         };
         let mut progress = StreamProgress::More;
-        while piece.len() - start < PIECE_BYTES && progress == StreamProgress::More {
-            let wanted = self.wanted(view);
+        let mut budget = Budget::step();
+        while piece.len() - start < PIECE_BYTES
+            && progress == StreamProgress::More
+            && !budget.is_spent()
+        {
+            if self.parent.is_some() {
+                self.parent.take_if(|parent| parent.write(view.state, &mut budget, &mut piece));
+                continue;
+            }
+            let (wanted, known_before) = (self.wanted(view), known.borrow().len());
             progress = if wanted.is_empty() {
-                self.next(view, &has_node, &mut piece)
+                self.next(view, &has_node, &mut budget, &mut piece)
             } else {
                 StreamProgress::Wants(wanted)
             };
+            budget.scan_entries((known.borrow().len() - known_before) * view.state.members().len());
         }
         match &mut self.pretty {
             None => *out = piece,
@@ -189,6 +220,7 @@ impl ResponseStream {
         &mut self,
         view: &ApiView<'_>,
         has_node: TagLookup<'_>,
+        budget: &mut Budget,
         piece: &mut Vec<u8>,
     ) -> StreamProgress {
         let start = piece.len();
@@ -199,6 +231,7 @@ impl ResponseStream {
             (false, false) => (b"", b""),
         };
         piece.extend_from_slice(before);
+        let mut parent = None;
         let has_item = match &mut self.items {
             Items::Backup(lines) => {
                 piece.truncate(start);
@@ -208,23 +241,31 @@ impl ResponseStream {
                 reply.write(self.outputs.get(record).and_then(Option::as_deref), piece);
             }),
             Items::Restored(results) => results.next(view, has_node, piece),
-            Items::Jobs(jobs, style) => jobs.pop_front().map(|id| {
+            Items::Jobs(jobs, style) => jobs.next().map(|(_, id)| {
                 if let Some(job) = view.state.job(id) {
-                    let hot = job_object::hot(view, job, Vec::new(), has_node);
+                    let hot = job_object::hot_to_read(view, job, has_node);
+                    parent = Some(job).filter(|job| job_object::has_many_children(view, job));
+                    budget.read_job(view.scheduler, job);
+                    budget.spend(hot.dependent_jobs.len());
                     render(&style.definition(job), &hot, piece);
                     job_object::add_named(view, job, |key| self.fields.names(key), piece);
                 }
             }),
             Items::Executions(items, style) => items.pop_front().map(|(job, item)| {
                 if let Some((job, shown)) = item.find(view, job) {
+                    spend_on_run(view, job, &shown, budget);
                     let output = shown.output(job, *style).and_then(|at| self.outputs.remove(&at));
                     shown.render(view, job, *style, output.flatten().as_deref(), piece);
                 }
             }),
         };
+        budget.spend(1);
+        budget.scan_bytes(piece.len() - start);
         if piece.len() > start + before.len() {
             self.is_empty = false;
             self.fields.pick(piece, start + before.len());
+            self.parent =
+                parent.map(|job| ParentObject::new(job, piece.split_off(start + before.len())));
         } else {
             piece.truncate(start);
         }

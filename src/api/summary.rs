@@ -11,17 +11,18 @@ use super::execution::ExecutionObject;
 use super::executions::open_runs;
 use super::fields::Fields;
 use super::job_object::undelivered;
-use super::list::{JobQuery, Page, Rank};
+use super::list::{JobQuery, Page};
 use super::operations::PauseState;
-use super::overview::Search;
+use super::order::Rank;
 use super::run_query::RunQuery;
-use super::runs::newest_runs;
+use super::runs::NewestRuns;
+use super::search::{self, once};
 use super::shown::Style;
 use super::sorted::ListQuery;
 use super::stream::ExecutionItem;
-use super::tags::tagged_list;
-use super::timeline::troubles;
-use super::{Answer, ApiView, Call, Handled};
+use super::tags::Responder;
+use super::timeline::Troubles;
+use super::{ApiView, Call, Handled};
 use crate::ident::JobId;
 use crate::job::UndeliveredNotice;
 use crate::job::object::{JsonValue, json_object};
@@ -49,39 +50,35 @@ const RUN_KEYS: [&str; 13] = [
 ];
 
 pub(super) fn show(call: &Call<'_>) -> Handled {
-    match ClusterSummary::of(call.view) {
-        Ok(summary) => Ok(Answer::Now(tagged_list(call, call.json(200, summary.to_json())))),
-        Err(query) => Ok(Answer::Search(Box::new(Search::List(query)))),
-    }
+    let (page, responder) = (Page::first(SHOWN_MAX), Responder::of(call));
+    let since = Wall(call.view.now.wall.0.saturating_sub(UNSTARTED_MS));
+    let mut runs = NewestRuns::new(RunQuery::unstarted(since), page);
+    let mut troubles = Troubles::new(page);
+    let (mut attention, mut unstarted) = (None, None);
+    // The result of each list is kept, so the lists need not be in the cache at the same time.
+    Ok(search::start(call.view, move |view, budget| {
+        let attention = once(&mut attention, || Ok(Vec::from(troubles.step(view, budget)?.0)))?;
+        let unstarted = once(&mut unstarted, || Ok(Vec::from(runs.step(view, budget)?.0)))?;
+        let by_next = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
+        let next = by_next.first().filter(|&(at, _)| at < Rank::LAST);
+        let (open, open_count) = open_runs(view);
+        let open = open.take(SHOWN_MAX).map(|(run, job)| (job, ExecutionItem::Run(run))).collect();
+        let summary = ClusterSummary { view, attention, unstarted, open, open_count, next };
+        Ok(responder.json(summary.to_json(), None))
+    }))
 }
 
 /// What somebody wants to know first.
 pub(super) struct ClusterSummary<'a> {
     view: &'a ApiView<'a>,
-    attention: Vec<JobTrouble<'a>>,
-    unstarted: Vec<(JobId, ExecutionItem)>,
+    attention: &'a Vec<JobTrouble>,
+    unstarted: &'a [(JobId, ExecutionItem)],
+    open_count: usize,
     open: Vec<(JobId, ExecutionItem)>,
     next: Option<(i64, JobId)>,
 }
 
 impl<'a> ClusterSummary<'a> {
-    /// # Errors
-    /// The list that must be found first.
-    fn of(view: &'a ApiView<'a>) -> Result<Self, ListQuery> {
-        let page = Page::first(SHOWN_MAX);
-        let since = Wall(view.now.wall.0.saturating_sub(UNSTARTED_MS));
-        let by_next = ListQuery::Jobs(JobQuery::by_next());
-        let next = view.overview.lists.get(view, &by_next).ok_or(by_next)?;
-        let open = open_runs(view).into_iter().map(|(run, job)| (job, ExecutionItem::Run(run)));
-        Ok(Self {
-            view,
-            attention: troubles(view, &page)?.0.into(),
-            unstarted: newest_runs(view, &RunQuery::unstarted(since), &page)?.0.into(),
-            open: open.collect(),
-            next: next.before(Rank::LAST).next(),
-        })
-    }
-
     fn next(&self) -> Option<NextJob<'a>> {
         let (at, id) = self.next?;
         Some(NextJob { name: &self.view.state.job(id)?.name, at: Second(at).wall() })
@@ -93,13 +90,13 @@ json_object! {
     /// The number of jobs.
     jobs: u64 = summary.view.state.jobs_by_name().len() as u64;
     /// The jobs that need someone, the newest trouble first.
-    attention: &Vec<JobTrouble<'_>> = &summary.attention;
+    attention: &Vec<JobTrouble> = summary.attention;
     /// The newest missed and lost runs of the last 24 hours.
-    unstarted: RunRows<'_> = RunRows(summary.view, &summary.unstarted);
+    unstarted: RunRows<'_> = RunRows(summary.view, summary.unstarted);
     /// The notices that could not be delivered yet, the oldest for each recipient.
     undelivered: Vec<UndeliveredNotice> = undelivered(summary.view, SHOWN_MAX);
     /// The number of open runs.
-    open_runs: u64 = summary.open.len() as u64;
+    open_runs: u64 = summary.open_count as u64;
     /// The oldest of them.
     open: RunRows<'_> = RunRows(summary.view, &summary.open);
     /// The job that is due next.
@@ -127,13 +124,13 @@ json_object! {
     next: Wall = job.at;
 }
 
-/// The first of these runs, with the keys [`RUN_KEYS`].
+/// Runs with the keys [`RUN_KEYS`].
 struct RunRows<'a>(&'a ApiView<'a>, &'a [(JobId, ExecutionItem)]);
 
 impl JsonValue for RunRows<'_> {
     fn put(&self, out: &mut Vec<u8>) {
         let style = Style { output_max: Some(0), ..Style::default() };
-        let found = self.1.iter().take(SHOWN_MAX).filter_map(|(job, item)| item.find(self.0, *job));
+        let found = self.1.iter().filter_map(|(job, item)| item.find(self.0, *job));
         let objects = found.map(|(job, shown)| {
             let mut object = Vec::new();
             shown.render(self.0, job, style, None, &mut object);

@@ -6,54 +6,69 @@
 //! as `"7"`, or as the tag from a GET response.
 
 use super::error::{ApiError, ErrorCode};
-use super::{Answer, Call, ResponseStream};
+use super::search::Outcome;
+use super::{Call, ResponseStream};
 use crate::http::{Body, Headers, Response};
 use crate::rng::stable_hash;
 use crate::store::Job;
 
-/// Adds the tag of the body to `response`. Returns 304 if the client already has this body.
-pub(super) fn tagged(call: &Call<'_>, job: &Job, response: Response) -> Response {
-    let print = match &response.body {
-        Body::Bytes(body) => stable_hash(body),
-        Body::Empty | Body::Stream(_) => 0,
-    };
-    let tag = format!("\"{}-{print:016x}\"", job.version);
-    if is_known(call.headers(), &tag) {
-        return Response::new(304, Body::Empty).header("ETag", tag);
+/// The tag of a job whose object has the hash `print`.
+pub(super) fn job_tag(job: &Job, print: u64) -> String {
+    format!("\"{}-{print:016x}\"", job.version)
+}
+
+/// Adds `tag` to `response`, or returns 304 if the client already has the body with this tag.
+pub(super) fn tagged(headers: &Headers, tag: String, response: Response) -> Response {
+    let is_known = is_known(headers, &tag);
+    if is_known { Response::new(304, Body::Empty) } else { response }.header("ETag", tag)
+}
+
+/// What a task keeps of its request to make the response.
+#[derive(Clone)]
+pub(super) struct Responder {
+    headers: Headers,
+    pub(super) pretty: bool,
+}
+
+impl Responder {
+    pub(super) fn of(call: &Call<'_>) -> Self {
+        Self { headers: call.headers().clone(), pretty: call.wants_pretty() }
     }
-    response.header("ETag", tag)
-}
 
-/// Adds a tag to a list, which depends on the body. Returns 304 if the client already has this
-/// list.
-pub(super) fn tagged_list(call: &Call<'_>, response: Response) -> Response {
-    let print = match &response.body {
-        Body::Bytes(body) => stable_hash(body),
-        Body::Empty | Body::Stream(_) => 0,
-    };
-    with_tag(call, response, print)
-}
+    /// The response with the JSON `body` and its tag, or 304. `total` is the number of items on all
+    /// pages, if it is known.
+    pub(super) fn json(&self, body: Vec<u8>, total: Option<usize>) -> Outcome {
+        let body = if self.pretty { crate::job::pretty(&body) } else { body };
+        let print = stable_hash(&body);
+        Outcome::Response(self.complete(Response::json(200, body), total, Some(print)))
+    }
 
-/// The list in `stream`. `print` changes with what the list shows: if the client already has it,
-/// the answer is 304. `None` for a list without a tag.
-pub(super) fn stream_if_changed(
-    call: &Call<'_>,
-    head: Response,
-    print: Option<u64>,
-    stream: ResponseStream,
-) -> Answer {
-    let Some(print) = print else { return Answer::Stream(head, Box::new(stream)) };
-    let head = with_tag(call, head, print);
-    if head.status == 304 { Answer::Now(head) } else { Answer::Stream(head, Box::new(stream)) }
-}
+    /// The same for a stream. `print` changes with what it shows; `None` for a list without a tag.
+    pub(super) fn stream(
+        &self,
+        stream: ResponseStream,
+        total: Option<usize>,
+        print: Option<u64>,
+    ) -> Outcome {
+        match self.complete(Response::new(200, Body::Empty), total, print) {
+            head if head.status == 304 => Outcome::Response(head),
+            head => Outcome::Stream(head, Box::new(stream)),
+        }
+    }
 
-/// Adds the tag `print` to the response with a list, or returns 304 if the client already has it.
-fn with_tag(call: &Call<'_>, response: Response, print: u64) -> Response {
-    let tag = format!("\"{print:016x}\"");
-    if is_known(call.headers(), &tag) {
-        Response::new(304, Body::Empty).header("ETag", tag)
-    } else {
-        response.header("ETag", tag)
+    fn complete(
+        &self,
+        mut response: Response,
+        total: Option<usize>,
+        print: Option<u64>,
+    ) -> Response {
+        if let Some(total) = total {
+            response = response.header("X-Total-Count", total.to_string());
+        }
+        match print {
+            Some(print) => tagged(&self.headers, format!("\"{print:016x}\""), response),
+            None => response,
+        }
     }
 }
 

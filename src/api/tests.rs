@@ -23,6 +23,7 @@ mod restore;
 mod roles;
 mod routes;
 mod runs;
+mod steps;
 mod streams;
 mod timeline;
 mod voters;
@@ -180,10 +181,11 @@ impl World {
                 head
             }
             Answer::Search(search) => {
-                let mut overview = std::mem::take(&mut self.overview);
-                while !overview.find(&self.view(), &search) {}
-                self.overview = overview;
-                return self.answer(request);
+                let (mut head, stream) = self.finish(*search);
+                if let Some(mut stream) = stream {
+                    head.body = Body::Bytes(self.read(&mut stream));
+                }
+                head
             }
             Answer::Forward => {
                 unavailable(ErrorCode::NoLeader, "the node would forward this to the leader")
@@ -213,6 +215,18 @@ impl World {
             assert!(ANSWER_FIELDS.contains(name), "{name} is missing in ANSWER_FIELDS");
         }
         answer
+    }
+
+    /// Gives a search one turn.
+    fn step(&mut self, search: &mut Search) -> Option<(Response, Option<Box<ResponseStream>>)> {
+        let mut overview = std::mem::take(&mut self.overview);
+        let is_prepared = search.prepare(&mut overview, &self.view());
+        self.overview = overview;
+        is_prepared.then(|| search.resume(&self.view()))?
+    }
+
+    fn finish(&mut self, mut search: Search) -> (Response, Option<Box<ResponseStream>>) {
+        (0..100_000).find_map(|_| self.step(&mut search)).expect("the search ends")
     }
 
     /// The response with an output of which only the journal has a part.

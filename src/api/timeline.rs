@@ -1,18 +1,22 @@
 //! Routes that show when runs of all jobs were and will be, and which jobs need someone.
 
 use super::attention::JobTrouble;
+use super::due_counter::{DueCounter, TooMuchWork, add};
 use super::due_times::Steps;
 use super::ended_runs::{EndedRuns, OUTCOMES, OutcomeCounts};
 use super::fields::Fields;
 use super::list::{JobQuery, Page, Window};
-use super::overview::Search;
+use super::order::Snapshot;
+use super::overview::{Need, Pending};
 use super::params::{DUE_UNTIL, FREQUENT, JOB};
+use super::search::{self, Outcome, next_within, once};
 use super::sorted::ListQuery;
-use super::tags::tagged_list;
-use super::{Answer, ApiView, Call, Handled};
+use super::tags::Responder;
+use super::{ApiError, ApiView, Call, Handled};
 use crate::cron::duration;
 use crate::cron::moment::Direction;
 use crate::job::object::{JsonObject, JsonValue, Maybe, json_object};
+use crate::schedule::Budget;
 use crate::time::{Second, Wall};
 
 /// Most jobs in one list of the next due times.
@@ -26,42 +30,37 @@ const ATTENTION_MAX: usize = 1_000;
 /// steps.
 pub(super) fn show(call: &Call<'_>) -> Handled {
     let steps = Steps::of(call)?;
-    let (view, overview) = (call.view, call.view.overview);
     let frequent = call.word(&FREQUENT)?.map(|word| word == "true");
     if let Some(name) = call.text(&JOB) {
-        let job = call.job_named(name)?;
-        let due = view.scheduler.due_counts(job, steps.counted_after(view), &steps.ends());
-        let ended = EndedRuns::of_job(view.state, job);
-        return Ok(timeline(call, &steps, (&ended, None), (&due, None)));
+        return of_job(call, steps, name);
     }
-    match overview.due.get(view, &steps).filter(|_| overview.ended.is_read) {
-        Some(due) => {
-            let counts = (&*due.of(frequent), Some(due.frequent_jobs));
-            Ok(timeline(call, &steps, (&overview.ended, frequent), counts))
-        }
-        None => Ok(Answer::Search(Box::new(Search::Timeline(steps)))),
-    }
+    let responder = Responder::of(call);
+    Ok(search::start(call.view, move |view, _| {
+        let ended = &view.overview.ended;
+        let counted = view.overview.due.get(view, &steps).filter(|_| ended.is_read);
+        let Ok(due) = counted.ok_or(Need::Timeline(steps))? else { return Ok(too_much_work()) };
+        let mut timeline = RunTimeline::new(&steps, ended, frequent, &due.of(frequent));
+        timeline.frequent_jobs = Some(due.frequent_jobs);
+        Ok(responder.json(timeline.to_json(), None))
+    }))
 }
 
-fn timeline(
-    call: &Call<'_>,
-    steps: &Steps,
-    (ended, frequent): (&EndedRuns, Option<bool>),
-    (due, frequent_jobs): (&[u64], Option<u64>),
-) -> Answer {
-    let step = |(number, due): (i64, &u64)| TimelineStep {
-        at: steps.start(number).wall(),
-        ended: ended.between(steps.start(number), steps.start(number + 1), frequent),
-        due: *due,
-    };
-    let timeline = RunTimeline {
-        from: steps.start(0).wall(),
-        step: duration::format(steps.length()),
-        complete_since: ended.complete_since(),
-        frequent_jobs,
-        steps: (0..).zip(due).map(step).collect(),
-    };
-    Answer::Now(tagged_list(call, call.json(200, timeline.to_json())))
+fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {
+    let (id, responder) = (call.job_named(name)?.id, Responder::of(call));
+    let mut counter = steps.counter(call.view);
+    Ok(search::start(call.view, move |view, budget| {
+        let (mut due, mut ended) = (steps.zeros(), EndedRuns::default());
+        if let Some(job) = view.state.job_or_deleted(id) {
+            let Ok(counts) = counter.count(view, job, budget) else { return Ok(too_much_work()) };
+            add(&mut due, &counts.ok_or(Pending::Turn)?);
+            ended = EndedRuns::of_job(view.state, job, budget);
+        }
+        Ok(responder.json(RunTimeline::new(&steps, &ended, None, &due).to_json(), None))
+    }))
+}
+
+fn too_much_work() -> Outcome {
+    Outcome::Response(ApiError::from(TooMuchWork).into())
 }
 
 /// What ended and what is due in equal steps of time.
@@ -71,6 +70,23 @@ pub(super) struct RunTimeline {
     complete_since: Option<Wall>,
     frequent_jobs: Option<u64>,
     steps: Vec<TimelineStep>,
+}
+
+impl RunTimeline {
+    fn new(steps: &Steps, ended: &EndedRuns, frequent: Option<bool>, due: &[u64]) -> Self {
+        let step = |(number, due): (i64, &u64)| TimelineStep {
+            at: steps.start(number).wall(),
+            ended: ended.between(steps.start(number), steps.start(number + 1), frequent),
+            due: *due,
+        };
+        Self {
+            from: steps.start(0).wall(),
+            step: duration::format(steps.length()),
+            complete_since: ended.complete_since(),
+            frequent_jobs: None,
+            steps: (0..).zip(due).map(step).collect(),
+        }
+    }
 }
 
 json_object! {
@@ -128,53 +144,76 @@ json_object! {
 pub(super) fn upcoming(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, UPCOMING_MAX, UPCOMING_MAX)?;
     let fields = Fields::of(call, UpcomingJob::KEYS.iter().copied())?;
-    let view = call.view;
-    let now = view.now.wall.second();
+    let now = call.view.now.wall.second();
     let until =
         call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
-    let query = ListQuery::Jobs(JobQuery::by_next());
-    let Some(jobs) = view.overview.lists.get(view, &query) else {
-        return Ok(Answer::Search(Box::new(Search::List(query))));
-    };
-    let due = || jobs.before(until.0.saturating_add(1));
-    let objects = page.cut(due()).into_iter().filter_map(|(next, id)| {
-        let job = view.state.job(id)?;
-        let count = view.scheduler.due_counts(job, now, &[until]).into_iter().sum();
-        Some(UpcomingJob { job_name: &job.name, next: Second(next).wall(), count }.to_json())
-    });
-    let mut body = Vec::new();
-    fields.put_array(objects, &mut body);
-    let response = call.json(200, body).header("X-Total-Count", due().count().to_string());
-    Ok(Answer::Now(tagged_list(call, response)))
+    let (responder, mut progress, mut objects) = (Responder::of(call), None, Vec::new());
+    Ok(search::start(call.view, move |view, budget| {
+        let (jobs, total, counter) = once(&mut progress, || {
+            let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
+            let total = jobs.count_before(until.0.saturating_add(1));
+            let counter = DueCounter::new(now, vec![until]);
+            Ok((jobs.snapshot(page.positions(total)).peekable(), total, counter))
+        })?;
+        while let Some(&(next, id)) = jobs.peek() {
+            if let Some(job) = view.state.job(id) {
+                let Ok(counts) = counter.count(view, job, budget) else {
+                    return Ok(too_much_work());
+                };
+                let count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
+                let next = Second(next).wall();
+                objects.push(UpcomingJob { job_name: &job.name, next, count }.to_json());
+            }
+            jobs.next();
+        }
+        let mut body = Vec::new();
+        fields.put_array(objects.drain(..), &mut body);
+        Ok(responder.json(body, Some(*total)))
+    }))
 }
 
 /// Lists the jobs that need someone, the newest trouble first.
 pub(super) fn attention(call: &Call<'_>) -> Handled {
-    let page = Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?;
-    let (troubles, total) = match troubles(call.view, &page) {
-        Ok(found) => found,
-        Err(query) => return Ok(Answer::Search(Box::new(Search::List(query)))),
-    };
-    let mut response = call.json(200, Vec::from(troubles).to_json());
-    if let Some(total) = total {
-        response = response.header("X-Total-Count", total.to_string());
-    }
-    Ok(Answer::Now(tagged_list(call, response)))
+    let mut troubles = Troubles::new(Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?);
+    let responder = Responder::of(call);
+    Ok(search::start(call.view, move |view, budget| {
+        let (found, total) = troubles.step(view, budget)?;
+        Ok(responder.json(Vec::from(found).to_json(), total))
+    }))
 }
 
-/// The jobs on this page of the list, and the number of all if the list ends on it.
-///
-/// # Errors
-/// The list that must be found first.
-pub(super) fn troubles<'a>(
-    view: &'a ApiView<'a>,
-    page: &Page,
-) -> Result<Window<JobTrouble<'a>>, ListQuery> {
-    let jobs = view.overview.lists.get(view, &ListQuery::Attention).ok_or(ListQuery::Attention)?;
-    let (now, is_paused) = (view.now.wall.second(), view.state.paused().is_some());
-    let known = jobs.before(now.0.saturating_add(1)).rev();
-    let trouble = |id| JobTrouble::of(view, view.state.job(id)?).at(now, is_paused);
-    Ok(page.window(known.filter_map(|(_, id)| trouble(id))))
+/// Finds a page of the jobs that need someone, in steps.
+pub(super) struct Troubles {
+    page: Page,
+    /// The jobs that are still to be read.
+    jobs: Option<Snapshot>,
+    found: Vec<JobTrouble>,
+}
+
+impl Troubles {
+    pub(super) fn new(page: Page) -> Self {
+        Self { page, jobs: None, found: Vec::new() }
+    }
+
+    /// Reads the next jobs. The last step returns the page.
+    pub(super) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+    ) -> Result<Window<JobTrouble>, Pending> {
+        let (now, is_paused) = (view.now.wall.second(), view.state.paused().is_some());
+        let jobs = once(&mut self.jobs, || {
+            let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
+            Ok(jobs.snapshot(0..jobs.count_before(now.0.saturating_add(1))).reversed())
+        })?;
+        while self.found.len() < self.page.items_needed() {
+            let Some((_, id)) = next_within(budget, jobs)? else { break };
+            budget.spend(1);
+            let trouble = view.state.job(id).map(|job| JobTrouble::of(view, job, budget));
+            self.found.extend(trouble.and_then(|trouble| trouble.at(now, is_paused)));
+        }
+        Ok(self.page.window(self.found.drain(..)))
+    }
 }
 
 /// A job that is due.

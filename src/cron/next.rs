@@ -8,7 +8,7 @@
 //! repeated time only at its first occurrence. Several times that become due at the same instant
 //! cause one fire.
 
-use super::calendar::Calendar;
+use super::calendar::{Calendar, Field};
 use super::civil::{FIRST, LAST};
 use super::zone::{OFFSET_MAX, Zone};
 use super::{ExpressionKind, JobTraits, Schedule};
@@ -21,7 +21,19 @@ const HORIZON: i64 = 146_097 * 86_400;
 /// If two instants are further apart than this, in seconds, their local times have the same order.
 pub(super) const SHIFT_MAX: i64 = 2 * OFFSET_MAX;
 
+/// The cost of a search that visits every clock change up to [`HORIZON`], in usual searches.
+const FULL_SEARCH_COST: usize = 1_000;
+
 impl Schedule {
+    /// How many times as long as usual [`Schedule::next_after`] may take.
+    pub fn search_cost(&self) -> usize {
+        let ExpressionKind::Calendar(calendar) = &self.0 else { return 1 };
+        // A yearly clock change skips parts of at most three hours, in one of two months.
+        let values = |field| calendar.plain(field).count_ones();
+        let may_be_skipped = values(Field::Hour) <= 3 && values(Field::Month) <= 2;
+        if calendar.wild_hours && may_be_skipped { FULL_SEARCH_COST } else { 1 }
+    }
+
     /// The first due time after `after`; `None` if there is none in the next 400 years or before
     /// the end of the year 9999. A call takes about a microsecond, and a little longer if the
     /// search crosses years. The slowest case takes a millisecond: an hour field that begins with

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::runs::{RunCounts, RunEnds};
 use crate::ident::JobId;
-use crate::schedule::{RecentRuns, Scheduler};
+use crate::schedule::{Budget, RecentRuns, Scheduler};
 use crate::store::{State, StateChange};
 use crate::time::{Second, Wall};
 
@@ -39,23 +39,24 @@ impl Default for Attention {
 }
 
 impl Attention {
-    /// Reads further jobs until that has taken about `work` steps. Returns whether all are read.
+    /// Reads further jobs for one step. Returns whether all are read.
     /// The times of their last runs are added to `counts`.
     pub(super) fn read_on(
         &mut self,
         state: &State,
         scheduler: &Scheduler,
         counts: &mut RunCounts,
-        mut work: usize,
     ) -> bool {
         let Some(from) = self.unread else { return true };
+        let mut budget = Budget::step();
         for job in state.jobs_from(from) {
-            if work == 0 {
+            if budget.is_spent() {
                 self.unread = Some(job.id);
                 return false;
             }
             self.read(state, scheduler, job.id);
-            work = work.saturating_sub(1 + counts.look_back(job));
+            budget.read_job(scheduler, job);
+            budget.scan_entries(counts.look_back(job));
         }
         self.unread = None;
         true
@@ -134,7 +135,7 @@ impl Attention {
     pub(super) fn worst(&self, state: &State, now: Second, max: usize) -> Vec<JobId> {
         let [failing, late, long] = &self.in_order;
         let is_paused = state.paused().is_some();
-        let late = late.range(..(now.plus(1), JobId(0))).filter(|_| !is_paused);
+        let late = late.range(..(now.plus(1), JobId(0))).take_while(|_| !is_paused);
         let others = late.chain(long.range(..(now.plus(1), JobId(0))));
         let (mut known, mut worst) = (BTreeSet::new(), Vec::new());
         for &(_, job) in failing.iter().chain(others) {

@@ -19,10 +19,6 @@ const HIDDEN: Metric = Metric::gauge(
     "Jobs without metrics of their own, because there are more than metrics-jobs.",
 );
 
-/// How many steps the first response after an election takes at once to read the jobs. A step is a
-/// job or a run of its history.
-const READ_AT_ONCE: usize = 4_096;
-
 /// What a leader keeps for its metrics.
 #[derive(Debug, Default)]
 pub struct LeaderMetrics {
@@ -59,7 +55,7 @@ impl LeaderMetrics {
     /// Reads the next jobs after an election. Returns whether all are read. The other methods may
     /// only be called then.
     pub fn read_on(&mut self, state: &State, scheduler: &Scheduler) -> bool {
-        self.attention.read_on(state, scheduler, &mut self.runs, READ_AT_ONCE)
+        self.attention.read_on(state, scheduler, &mut self.runs)
     }
 
     /// The jobs that get metrics of their own: all of them, or if there are more than `max`, those

@@ -12,12 +12,13 @@ use crate::http::{Body, Response};
 use crate::ident::{JobId, RequestId, StreamId};
 use crate::metrics::{JobSeries, Metric, SystemMeasures};
 use crate::run::dispatch::OpenRunCounts;
+use crate::schedule::Budget;
 
 /// The bounds of the times that the disk needs for a group of batches, in seconds.
 pub(super) const SYNC_TIMES: [f64; 7] = [0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 1.0];
 /// Most responses that are being produced. Each may hold the values of 10,000 jobs.
 const SCRAPES_MAX: usize = 64;
-/// How many jobs one step handles.
+/// How many jobs one step writes.
 const JOBS_AT_ONCE: usize = 256;
 
 const LEADS: Metric = Metric::gauge("bellwether_leader", "Whether this node leads the cluster.");
@@ -171,9 +172,12 @@ impl Node {
                 }
             }
             ScrapeStep::Jobs => {
-                let from = scrape.jobs.len().saturating_sub(JOBS_AT_ONCE);
-                let of = |id| JobSeries::of(&core.state, &core.scheduler, id, core.now);
-                scrape.series.extend(scrape.jobs.drain(from..).rev().filter_map(of));
+                let mut budget = Budget::step();
+                while let Some(id) = scrape.jobs.pop_if(|_| !budget.is_spent()) {
+                    let Some(job) = core.state.job(id) else { continue };
+                    budget.read_job(&core.scheduler, job);
+                    scrape.series.extend(JobSeries::of(&core.state, &core.scheduler, id, core.now));
+                }
                 scrape.jobs.is_empty().then_some(ScrapeStep::Series(0, 0))
             }
             ScrapeStep::Series(metric, from) => {

@@ -17,11 +17,16 @@ use crate::http::Response;
 use crate::ident::{Index, NodeId, RequestId};
 use crate::time::Mono;
 
+/// Most reads that are served at once, because each may take a step of work.
+const SERVED_AT_ONCE: usize = 8;
+
 /// The waiting reads, by the number that this node has assigned to each.
 #[derive(Debug, Default)]
 pub(super) struct Reads {
     next: u64,
     waiting: BTreeMap<u64, WaitingRead>,
+    /// Since when reads have been left that could be served.
+    backlog_since: Option<Mono>,
 }
 
 #[derive(Debug)]
@@ -56,13 +61,13 @@ impl Reads {
     /// No reads. `seed` decides the first number, so that a late answer to a read from before a
     /// restart does not match a new one.
     pub(super) fn new(seed: u64) -> Self {
-        Self { next: seed >> 2, waiting: BTreeMap::new() }
+        Self { next: seed >> 2, ..Self::default() }
     }
 
     /// When [`Core::serve_reads`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
         // All reads have the same timeout, so the oldest one expires first.
-        self.waiting.values().next().map(|waiting| waiting.late_at)
+        self.backlog_since.or(self.waiting.values().next().map(|waiting| waiting.late_at))
     }
 }
 
@@ -141,7 +146,9 @@ impl Core {
         let is_late = |waiting: &WaitingRead| waiting.late_at <= now && !goes_on(waiting.wait);
         let is_due = |waiting: &WaitingRead| is_seen(waiting.wait) || is_late(waiting);
         let due = self.reads.waiting.iter().filter(|(_, waiting)| is_due(waiting));
-        for number in due.map(|(&number, _)| number).collect::<Vec<_>>() {
+        let due: Vec<u64> = due.map(|(&number, _)| number).take(SERVED_AT_ONCE).collect();
+        self.reads.backlog_since = (due.len() == SERVED_AT_ONCE).then_some(now);
+        for number in due {
             match self.reads.waiting.remove(&number) {
                 Some(WaitingRead { requester: Requester::Client(asked), wait, .. }) => {
                     if is_seen(wait) {
@@ -190,4 +197,27 @@ impl Core {
 fn no_leader() -> Response {
     let sentence = "no leader has answered, so the data may be outdated; try again in a moment";
     api::unavailable(api::ErrorCode::NoLeader, sentence)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::Input;
+    use crate::node::testing::{answered, every_second, node_after, records_of, sync};
+
+    #[test]
+    fn many_reads_that_are_due_together_are_answered_in_several_turns() {
+        let mut node = node_after(records_of(&every_second()), 0);
+        sync(&mut node);
+        let now = node.core.now;
+        for _ in 0..=SERVED_AT_ONCE {
+            let requester = Requester::Answered(RequestId(1), no_leader());
+            node.core.wait_to_read(requester, ReadWait::Applied(Index(0)));
+        }
+        for (count, timeout) in [(SERVED_AT_ONCE, Some(now.mono)), (1, None)] {
+            node.handle(Input::Tick, now);
+            assert_eq!(answered(&mut node).len(), count);
+            assert_eq!(node.core.reads.poll_timeout(), timeout);
+        }
+    }
 }

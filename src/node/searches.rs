@@ -7,21 +7,27 @@ use super::leader::Leader;
 use super::replies::overloaded_by;
 use super::{ClientRequest, Core};
 use crate::api::{Overview, Search};
+use crate::ident::RequestId;
 
-/// Most requests that wait for a list.
+/// Most requests that are answered in steps.
 const SEARCHES_MAX: usize = 256;
 
 /// What was read for the latest requests, and the requests that wait until more is read.
 #[derive(Debug, Default)]
 pub(super) struct Searches {
     pub(super) overview: Overview,
-    waiting: VecDeque<(ClientRequest, Search)>,
+    /// By [`Search::queue`], so that a long timeline delays no list.
+    queues: [VecDeque<(RequestId, Search)>; Search::QUEUES],
 }
 
 impl Searches {
     /// Whether [`Core::search_on`] has something to do.
     pub(super) fn is_busy(&self) -> bool {
-        !self.waiting.is_empty()
+        self.waiting() > 0 || self.overview.has_garbage()
+    }
+
+    fn waiting(&self) -> usize {
+        self.queues.iter().map(VecDeque::len).sum()
     }
 }
 
@@ -33,26 +39,36 @@ impl Core {
         asked: ClientRequest,
         search: Search,
     ) {
-        let waiting = &mut self.searches.waiting;
-        if waiting.len() >= SEARCHES_MAX {
+        let waiting = self.searches.waiting();
+        if waiting >= SEARCHES_MAX {
             return self.reply(asked.id, overloaded_by("too many lists are being made"));
         }
-        waiting.push_back((asked, search));
-        if waiting.len() == 1 {
+        self.searches.queues[search.queue()].push_back((asked.id, search));
+        if waiting == 0 {
             self.search_on(leader);
         }
     }
 
-    /// Reads the next part for the oldest request, and answers it after the last part.
+    /// Takes a step for the first request of each queue, and answers it after the last step.
     pub(super) fn search_on(&mut self, leader: Option<&mut Leader>) {
-        let Some((asked, search)) = self.searches.waiting.pop_front() else { return };
-        let mut overview = std::mem::take(&mut self.searches.overview);
-        let is_ready = overview.find(&self.view(leader.as_deref()), &search);
-        self.searches.overview = overview;
-        if is_ready {
-            self.request(leader, asked);
-        } else {
-            self.searches.waiting.push_front((asked, search));
+        self.searches.overview.free_garbage();
+        if self.state.is_half_restored() {
+            return;
+        }
+        for queue in 0..Search::QUEUES {
+            let Some((id, mut search)) = self.searches.queues[queue].pop_front() else { continue };
+            let mut overview = std::mem::take(&mut self.searches.overview);
+            let is_prepared = search.prepare(&mut overview, &self.view(leader.as_deref()));
+            self.searches.overview = overview;
+            if !is_prepared {
+                self.searches.queues[queue].push_front((id, search));
+                continue;
+            }
+            match search.resume(&self.view(leader.as_deref())) {
+                Some((response, None)) => self.reply(id, response),
+                Some((head, Some(stream))) => self.reply_stream(id, head, *stream),
+                None => self.searches.queues[search.queue()].push_back((id, search)),
+            }
         }
     }
 
@@ -116,6 +132,19 @@ mod tests {
         assert!(!node.core.searches.is_busy());
         ask(&mut node, Method::Get, "/v1/jobs?status=untriggered", "");
         assert!(is_answered(&mut node));
+    }
+
+    #[test]
+    fn a_long_count_delays_no_list() {
+        let mut node = node();
+        for _ in 0..20 {
+            ask(&mut node, Method::Get, "/v1/timeline", "");
+        }
+        ask(&mut node, Method::Get, "/v1/jobs?q=none", "");
+        while node.core.searches.queues.iter().filter(|queue| !queue.is_empty()).count() > 1 {
+            node.handle(Input::Tick, node.core.now);
+        }
+        assert!(node.core.searches.waiting() > 1, "the list has overtaken the timelines");
     }
 
     #[test]

@@ -11,11 +11,18 @@ use crate::time::{Now, Second};
 impl Scheduler {
     /// The next due time of `job` after now, for API responses; `None` if there is none.
     pub fn next_due(&self, job: &Job, now: Now) -> Option<Second> {
-        if job.facts.disabled {
-            return None;
-        }
+        self.due_times(job)?.next_after(job.decided_until.max(now.wall.second()))
+    }
+
+    /// The due times of `job`; `None` if it is disabled or has no readable schedule.
+    pub fn due_times<'a>(&'a self, job: &'a Job) -> Option<Timeline<'a>> {
         let plan = self.jobs.get(&job.id)?.plan_of(job)?;
-        timeline(plan, job).next_after(job.decided_until.max(now.wall.second()))
+        (!job.facts.disabled).then(|| timeline(plan, job))
+    }
+
+    /// What finding one due time of `job` may cost, in units of [`super::Budget`].
+    pub fn search_cost(&self, job: &Job) -> usize {
+        self.due_times(job).map_or(0, |times| times.search_cost())
     }
 
     /// Returns the jobs that have turned out since the last call to have no time zone on this node,
@@ -36,33 +43,26 @@ impl Scheduler {
     pub fn unreadable_jobs(&self) -> usize {
         self.unreadable.len()
     }
-
-    /// The number of due times of `job` after `after` and up to each of `ends`, which must be in
-    /// order; a due time counts for the first of them that is not before it. All counts are 0 for a
-    /// job that is disabled or has no readable schedule.
-    pub fn due_counts(&self, job: &Job, after: Second, ends: &[Second]) -> Vec<u64> {
-        let plan = self.jobs.get(&job.id).and_then(|scheduled| scheduled.plan_of(job));
-        let Some(plan) = plan.filter(|_| !job.facts.disabled) else { return vec![0; ends.len()] };
-        let timeline = timeline(plan, job);
-        let mut from = after.max(job.decided_until);
-        let count = |&end: &Second| {
-            let count = timeline.count(from, end);
-            from = from.max(end);
-            count
-        };
-        ends.iter().map(count).collect()
-    }
-
-    /// Whether all enabled jobs with the timing of `job` are due at the same times.
-    pub fn shares_due_times(&self, job: &Job) -> bool {
-        let plan = self.jobs.get(&job.id).and_then(|scheduled| scheduled.plan_of(job));
-        plan.is_some_and(|plan| timeline(plan, job).gap.is_some())
-    }
 }
 
 impl Timeline<'_> {
+    /// What [`Timeline::next_after`] may cost, in units of [`super::Budget`].
+    pub fn search_cost(&self) -> usize {
+        self.schedule.search_cost()
+    }
+
+    /// Whether the cost of [`Timeline::count`] grows with the time that it covers.
+    pub fn is_calendar(&self) -> bool {
+        !self.schedule.is_every() && !self.schedule.is_once()
+    }
+
+    /// Whether all jobs with the same timing are due at these times.
+    pub fn is_shared(&self) -> bool {
+        self.gap.is_some()
+    }
+
     /// The number of due times after `after` and up to `until`.
-    fn count(&self, after: Second, until: Second) -> u64 {
+    pub fn count(&self, after: Second, until: Second) -> u64 {
         let after = self.starts.map_or(after, |starts| after.max(starts.plus(-1)));
         let until = self.expires.map_or(until, |expires| until.min(expires));
         if until <= after { 0 } else { self.schedule.count(after, until, &self.place) }

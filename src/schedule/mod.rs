@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod backlog;
+mod budget;
 mod chained;
 mod deadlines;
 mod decide;
@@ -30,6 +31,7 @@ use crate::time::{Now, Second, Wall};
 use crate::timer::TimerQueue;
 
 use backlog::{Backlog, runs_in};
+pub use budget::Budget;
 pub use deadlines::{RecentRuns, replaced_in_a_row, usual_duration};
 pub use fire::NODES_WITHIN;
 use fire::{NodeWait, Reach};
@@ -436,7 +438,7 @@ impl Scheduler {
 }
 
 /// The due times of one job, between its start and its expiry.
-struct Timeline<'a> {
+pub struct Timeline<'a> {
     schedule: &'a Schedule,
     place: JobTraits<'a>,
     /// There are no due times before `starts` or after `expires`.
@@ -454,7 +456,8 @@ fn timeline<'a>(plan: &'a ParsedTiming, job: &'a Job) -> Timeline<'a> {
 }
 
 impl Timeline<'_> {
-    fn next_after(&self, after: Second) -> Option<Second> {
+    /// The first due time after `after`; `None` if there is none.
+    pub fn next_after(&self, after: Second) -> Option<Second> {
         // After a correction of the clock, `after` may be earlier than the start of the job.
         let after = self.starts.map_or(after, |starts| after.max(starts.plus(-1)));
         let due = match self.gap.and_then(Cell::get) {

@@ -112,8 +112,18 @@ impl Chains {
 impl State {
     /// The children of the job named `parent`, in order of id.
     pub fn children(&self, parent: &str) -> impl Iterator<Item = &Job> {
-        let ids = self.chains.children.get(parent).into_iter().flatten();
-        ids.filter_map(|id| self.job(*id))
+        self.children_from(parent, JobId(0))
+    }
+
+    /// The children of the job named `parent` from `first` on, in order of id.
+    pub fn children_from(&self, parent: &str, first: JobId) -> impl Iterator<Item = &Job> {
+        let ids = self.chains.children.get(parent).map(|ids| ids.range(first..));
+        ids.into_iter().flatten().filter_map(|id| self.job(*id))
+    }
+
+    /// The number of children of the job named `parent`.
+    pub fn child_count(&self, parent: &str) -> usize {
+        self.chains.children.get(parent).map_or(0, BTreeSet::len)
     }
 
     /// All pending fires of children: the job, and the record that ended the parent's fire. In

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::ops::Bound;
 use std::rc::Rc;
 
 use super::facts::{Facts, JobTiming};
@@ -91,6 +92,13 @@ impl Job {
     /// The number of runs by result, and the job's status.
     pub fn counts(&self) -> Counts {
         self.past.as_ref().map_or(Counts::default(), |past| past.counts)
+    }
+
+    /// The number of runs and skips in the history. Only open fires are visited.
+    pub fn history_len(&self) -> usize {
+        let ended =
+            self.past.as_ref().map(|past| past.history.summaries().len() + past.skips.len());
+        ended.unwrap_or(0) + self.open_fires().map(|fire| fire.runs.len()).sum::<usize>()
     }
 
     /// All runs in the history, in order of claim, node and attempt.
@@ -292,9 +300,12 @@ impl State {
         self.job_or_deleted(id)
     }
 
-    /// The ids of all jobs, in order of name.
-    pub fn ids_by_name(&self) -> impl ExactSizeIterator<Item = JobId> + DoubleEndedIterator {
-        self.names.values().copied()
+    /// The names within `range` and the ids of their jobs, in order of name.
+    pub fn names_in(
+        &self,
+        range: (Bound<&str>, Bound<&str>),
+    ) -> impl DoubleEndedIterator<Item = (&Rc<str>, &JobId)> + use<'_> {
+        self.names.range::<str, _>(range)
     }
 
     pub(super) fn put_job(&mut self, put: JobPut, index: Index, wall: Wall) -> StateChange {

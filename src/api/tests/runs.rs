@@ -74,7 +74,7 @@ fn the_runs_of_all_jobs_are_filtered_and_paged() {
     for (query, sentence) in [
         ("state=bad", "state must be some of all, claimed, queued"),
         ("state=failed,", "state must be some of"),
-        ("since=soon", "since must be a time such as 2026-01-02T03:04:05Z, or a duration"),
+        ("since=soon", "since must be a time such as 2026-01-02T03:04:05Z, 2026-01-02, 3:00"),
         ("until=99999999999999999999d", "until must be"),
         ("before=x", "before must be the id or the group of an execution"),
         ("_end=10001", "_start and _end must be at most 10000"),
@@ -197,7 +197,6 @@ fn all_runs_are_found_page_by_page() {
     }
 }
 
-/// If many jobs have newer runs than a page, only the jobs with runs before it are sorted.
 #[test]
 fn a_page_far_from_the_newest_run_is_found_too() {
     let mut world = World::new();

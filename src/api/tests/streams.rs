@@ -3,18 +3,10 @@
 use super::*;
 use crate::rng::Rng;
 
-fn stream(world: &World, text: &str) -> Box<ResponseStream> {
+fn stream(world: &mut World, text: &str) -> Box<ResponseStream> {
     match handle(world.view(), &request(text), &world.peer) {
         Answer::Stream(_, stream) => stream,
-        Answer::Search(search) => {
-            let mut overview = Overview::default();
-            while !overview.find(&world.view(), &search) {}
-            let view = ApiView { overview: &overview, ..world.view() };
-            match handle(view, &request(text), &world.peer) {
-                Answer::Stream(_, stream) => stream,
-                other => panic!("{text} is not streamed: {other:?}"),
-            }
-        }
+        Answer::Search(search) => world.finish(*search).1.expect("a stream"),
         other => panic!("{text} is not streamed: {other:?}"),
     }
 }
@@ -31,7 +23,7 @@ fn the_pieces_are_small_and_form_one_array() {
         put_quietly(&mut world, &format!("job{number:03}"));
     }
     for query in ["", "?pretty"] {
-        let mut stream = stream(&world, &format!("GET /v1/jobs{query}"));
+        let mut stream = stream(&mut world, &format!("GET /v1/jobs{query}"));
         let (mut all, mut pieces) = (Vec::new(), 0);
         loop {
             let before = all.len();
@@ -61,7 +53,7 @@ fn deleted_jobs_are_left_out_and_no_job_appears_twice() {
         let names: Vec<String> = (0..150).map(|number| format!("job{number:03}")).collect();
         names.iter().for_each(|name| put_quietly(&mut world, name));
         let query = if rng.chance(1, 2) { "?pretty" } else { "?_sort=displayname" };
-        let mut stream = stream(&world, &format!("GET /v1/jobs{query}"));
+        let mut stream = stream(&mut world, &format!("GET /v1/jobs{query}"));
         let mut all = Vec::new();
         while stream.produce(&world.view(), &mut all) != StreamProgress::Done {
             let share = 1 + rng.below(4);
@@ -97,7 +89,7 @@ fn the_array_is_empty_if_all_its_jobs_are_deleted() {
         for name in ["a", "b"] {
             world.body(&put(name, ""), 201);
         }
-        let mut stream = stream(&world, &format!("GET /v1/jobs{query}"));
+        let mut stream = stream(&mut world, &format!("GET /v1/jobs{query}"));
         for name in ["a", "b"] {
             world.body(&format!("DELETE /v1/jobs/{name}"), 200);
         }
@@ -113,8 +105,8 @@ fn executions_are_looked_up_when_they_are_written() {
     world.body(&put("a", r#""keep":1"#), 201);
     world.body("POST /v1/jobs/a", 200);
     world.body("POST /v1/jobs/a", 200);
-    let mut list = stream(&world, "GET /v1/jobs/a/executions");
-    let mut busy = stream(&world, "GET /v1/busy?pretty");
+    let mut list = stream(&mut world, "GET /v1/jobs/a/executions");
+    let mut busy = stream(&mut world, "GET /v1/busy?pretty");
     world.end(4, 1, FinalState::Succeeded, b"");
     world.end(5, 1, FinalState::Succeeded, b"");
     let text = String::from_utf8(world.read(&mut list)).unwrap();
@@ -136,7 +128,7 @@ fn outputs_are_requested_in_steps_and_shown_with_their_runs() {
     }
     let gone = *world.outputs.keys().nth(7).unwrap();
     world.outputs.remove(&gone);
-    let mut list = stream(&world, "GET /v1/jobs/a/executions");
+    let mut list = stream(&mut world, "GET /v1/jobs/a/executions");
     let (mut all, mut asked) = (Vec::new(), Vec::new());
     loop {
         match list.produce(&world.view(), &mut all) {
@@ -161,6 +153,6 @@ fn outputs_are_requested_in_steps_and_shown_with_their_runs() {
         };
         assert_eq!((&item["output"], &item["reason"]), (&wanted.into(), &reason.into()));
     }
-    let mut bare = stream(&world, "GET /v1/jobs/a/executions?output_size_limit=0");
+    let mut bare = stream(&mut world, "GET /v1/jobs/a/executions?output_size_limit=0");
     assert_eq!(bare.produce(&world.view(), &mut Vec::new()), StreamProgress::Done);
 }

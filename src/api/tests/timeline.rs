@@ -183,10 +183,7 @@ fn a_preview_is_answered_after_one_search() {
     let ask = request("GET /v1/schedule/next?explain&schedule=*+*+*+*+*+*");
     let Answer::Search(search) = handle(world.view(), &ask, &world.peer) else { panic!("known") };
     world.now = Now { mono: Mono(3_000_000_000), wall: Wall(NOON.0 + 3_000) };
-    let mut overview = std::mem::take(&mut world.overview);
-    while !overview.find(&world.view(), &search) {}
-    world.overview = overview;
-    assert!(matches!(handle(world.view(), &ask, &world.peer), Answer::Now(_)));
+    assert!(body_text(&world.finish(*search).0).contains("same_second"));
 }
 
 /// A node that has just started has the runs in the histories.

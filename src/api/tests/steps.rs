@@ -1,0 +1,224 @@
+//! Tests that reading requests divide their work into turns, and that they end.
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::api::due_counter::WORK_MAX;
+use crate::job::Spec;
+use crate::store::{Facts, JobPut};
+
+/// The name of a job. Names are in another order than ids.
+fn name(number: usize) -> String {
+    format!("j{}-{number}", number % 7)
+}
+
+fn scheduled(schedule: &str) -> Spec {
+    let (schedule, timezone) = (schedule.into(), "Europe/Paris".into());
+    Spec { schedule, timezone, command: "true".into(), ..Spec::default() }
+}
+
+/// Applies a record without the checks of [`World::apply`], which read the whole state.
+fn apply_fast(world: &mut World, record: Record) -> Index {
+    let (index, wall) = (Index(world.state.applied().0 + 1), world.now.wall);
+    let entry = Entry { index, epoch: Epoch(1), wall, actor: String::new(), record };
+    let change = world.state.apply(entry);
+    world.overview.note(&world.state, &change);
+    index
+}
+
+fn world_of(jobs: usize, spec: impl Fn(usize) -> Spec) -> World {
+    let mut world = World::new();
+    world.zones.insert("Europe/Paris".into(), Zone::paris());
+    for number in 0..jobs {
+        let spec = Spec { name: name(number), ..spec(number) };
+        let (timing, facts) =
+            (crate::schedule::timing(&spec), Facts { keep: 10_000, ..Facts::default() });
+        let put = JobPut {
+            spec: spec.to_bytes(),
+            name: spec.name,
+            timing,
+            facts,
+            mark: None,
+            anchor: None,
+        };
+        apply_fast(&mut world, Record::JobPut(put));
+    }
+    world.scheduler.become_leader(&world.state, &world.zones, world.now);
+    world
+}
+
+/// Gives each job a run, which stays open without `end`.
+fn run_all(world: &mut World, end: Option<FinalState>) {
+    for job in world.state.jobs().map(|job| job.id).collect::<Vec<_>>() {
+        let (trigger, targets) = (FireTrigger::Manual, vec![node(1)]);
+        let claim =
+            Claim { job, version: job.0, due: None, clock_era: 0, trigger, targets, parent: None };
+        let group = apply_fast(world, Record::Claim(claim));
+        if let Some(end) = end {
+            let run = RunId { group, node: node(1), attempt: 1 };
+            let ending = Ending::decided(end, store::Reason::Killed, world.now.wall);
+            apply_fast(world, Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        }
+    }
+}
+
+/// Answers `GET /v1/{target}`, and calls `between` before each turn of its search. Returns the
+/// number of turns, and the body.
+fn get_while(world: &mut World, target: &str, between: impl Fn(&mut World)) -> (usize, Value) {
+    let mut turns = 1;
+    let (head, stream) =
+        match handle(world.view(), &request(&format!("GET /v1/{target}")), &world.peer) {
+            Answer::Now(response) => (response, None),
+            Answer::Stream(head, stream) => (head, Some(stream)),
+            Answer::Search(mut search) => loop {
+                turns += 1;
+                assert!(turns < 500, "{target} does not end");
+                between(world);
+                if let Some(done) = world.step(&mut search) {
+                    break done;
+                }
+            },
+            other => panic!("{target}: {other:?}"),
+        };
+    let mut body = body_text(&head).into_bytes();
+    if let Some(mut stream) = stream {
+        while stream.produce(&world.view(), &mut body) == StreamProgress::More {
+            turns += 1;
+        }
+    }
+    (turns, serde_json::from_slice(&body).expect(target))
+}
+
+/// Checks that a request takes at least `turns_min` turns, and returns the body.
+#[track_caller]
+fn check(world: &mut World, target: &str, turns_min: usize) -> Value {
+    let (turns, body) = get_while(world, target, |_| {});
+    assert!(turns >= turns_min, "{target} took only {turns} turns");
+    body
+}
+
+#[test]
+fn due_times_of_millennia_are_counted_in_steps_and_once_for_each_schedule() {
+    let mut world = world_of(1_000, |_| scheduled("30 2 * * *"));
+    let until = "until=9999-01-01T12:00:00Z";
+    let days = crate::cron::civil::parse_rfc3339("9999-01-01T12:00:00Z").unwrap().ms_since(NOON)
+        / 86_400_000;
+    assert_eq!(check(&mut world, &format!("upcoming?{until}"), 8)[999]["count"], days);
+    for (filter, jobs) in [("", 1_000), ("&job=j0-0", 1)] {
+        let timeline = check(&mut world, &format!("timeline?{until}&step=2400000h{filter}"), 8);
+        assert_eq!(timeline["steps"][5]["due"], jobs * 100_000);
+    }
+}
+
+#[test]
+fn counting_is_refused_beyond_its_limit() {
+    let allowed = WORK_MAX / (2 * 7_973);
+    let mut world = world_of(allowed + 1, |minute| scheduled(&format!("{minute} 2 * * *")));
+    let refused = r#"400 | ~ too far ahead | ~ "parameter":"until""#;
+    world.talk(&[
+        (&format!("GET /v1/upcoming?until=9999-01-01&_end={allowed}"), "200"),
+        ("GET /v1/upcoming?until=9999-01-01", refused),
+        ("GET /v1/timeline?until=9999-01-01&step=2400000h", refused),
+    ]);
+}
+
+#[test]
+fn the_usual_timeline_and_intervals_are_never_refused() {
+    let mut world = world_of(WORK_MAX / 40, |_| scheduled("@every 1s"));
+    assert_eq!(check(&mut world, "timeline", 50)["steps"][50]["due"], WORK_MAX / 40 * 900);
+    world.talk(&[("GET /v1/upcoming?until=9999-01-01", "200")]);
+}
+
+#[test]
+fn expensive_jobs_take_more_turns() {
+    // This time is skipped in every year in a zone that changes its clocks at midnight.
+    let mut skipped = world_of(20, |_| scheduled("~ */24 * 3 0#2"));
+    let mut large = world_of(100, |_| Spec { note: "x".repeat(60_000), ..scheduled("@daily") });
+    for world in [&mut skipped, &mut large] {
+        for target in ["jobs?fields=name", "jobs?_sort=next&_end=0", "attention"] {
+            check(world, target, 10);
+        }
+    }
+}
+
+#[test]
+fn long_histories_are_read_in_steps_also_from_a_cached_list() {
+    let mut world = world_of(70, |_| scheduled("@manually"));
+    (0..1_000).for_each(|_| run_all(&mut world, Some(FinalState::Failed)));
+    for (target, items) in
+        [("attention", 70), ("jobs?fields=name", 70), ("executions?before=80&fields=id", 4)]
+    {
+        for _ in 0..2 {
+            assert_eq!(check(&mut world, target, 3).as_array().unwrap().len(), items, "{target}");
+        }
+    }
+}
+
+#[test]
+fn far_pages_and_many_children_are_read_in_steps() {
+    let parent_job = |number| if number == 0 { String::new() } else { name(0) };
+    let mut world = world_of(40_000, |n| Spec { parent_job: parent_job(n), ..scheduled("@daily") });
+    let mut names: Vec<String> = (0..40_000).map(name).collect();
+    names.sort();
+    for (order, at) in [("ASC", 39_000), ("DESC", 999)] {
+        let target = format!("jobs?_start=39000&_end=39001&_order={order}&fields=name");
+        assert_eq!(check(&mut world, &target, 2), json!([{ "name": names[at] }]));
+    }
+    let children = json!(names[1..]);
+    assert_eq!(check(&mut world, "jobs/j0-0?pretty", 30)["dependent_jobs"], children);
+    assert_eq!(check(&mut world, "jobs?_end=2", 30)[0]["dependent_jobs"], children);
+    assert_eq!(check(&mut world, "jobs/j0-0?fields=name", 1), json!({ "name": "j0-0" }));
+    // The body is short, but each job is rendered.
+    check(&mut world, "jobs?_end=5000&fields=warnings", 10);
+    for target in ["GET /v1/jobs/j0-0?fields=dependent_jobs", "GET /v1/jobs?_end=1"] {
+        let tag = header(&world.ask(target), "ETag").unwrap().to_owned();
+        let again = format!("{target}\nIf-None-Match: {tag}");
+        assert_eq!(world.ask(&again).status, 304);
+        let job = world.state.jobs().last().unwrap().id;
+        apply_fast(&mut world, Record::JobDelete { job, kill: false });
+        assert_eq!(world.ask(&again).status, 200);
+    }
+}
+
+#[test]
+fn many_open_runs_are_sorted_in_steps() {
+    let mut world = world_of(3_000, |_| scheduled("@manually"));
+    run_all(&mut world, None);
+    let target = "busy?_sort=job_name&_order=DESC&_start=1&_end=3&fields=job_name";
+    let wanted = json!([{ "job_name": "j6-986" }, { "job_name": "j6-979" }]);
+    assert_eq!(check(&mut world, target, 4), wanted);
+}
+
+#[test]
+fn a_search_ends_although_time_passes_and_its_lists_displace_each_other() {
+    let mut world = world_of(2_000, |_| scheduled("* * * * * *"));
+    run_all(&mut world, Some(FinalState::Lost));
+    world.overview.lists.entries_max = 2_000;
+    for target in ["summary", "upcoming", "executions?until=0s&fields=id", "timeline?step=2m"] {
+        let (turns, body) = get_while(&mut world, target, |world| world.now.wall.0 += 60_000);
+        assert!(turns > 2 && body.get("error").is_none(), "{target}: {turns} turns");
+        assert_eq!(world.overview.lists.len(), 1);
+    }
+}
+
+#[test]
+fn a_list_shows_all_earlier_changes_although_its_jobs_keep_changing() {
+    let mut world = world_of(2_000, |_| scheduled("@manually"));
+    let target = "jobs?status=failed&fields=name";
+    assert_eq!(check(&mut world, target, 2), json!([]));
+    let fail = |world: &mut World| run_all(world, Some(FinalState::Failed));
+    fail(&mut world);
+    assert_eq!(get_while(&mut world, target, fail).1.as_array().unwrap().len(), 2_000);
+}
+
+#[test]
+fn a_dropped_list_is_freed_in_steps() {
+    let mut world = world_of(5_000, |_| scheduled("@manually"));
+    check(&mut world, "jobs?_sort=name&_end=1", 5);
+    world.overview.forget();
+    let steps = (1..100).find(|_| {
+        world.overview.free_garbage();
+        !world.overview.has_garbage()
+    });
+    assert!(steps > Some(2), "{steps:?}");
+}
