@@ -4,7 +4,7 @@
 //!
 //! `cargo bench --bench agent [-- [--runs N] [single] [thousand] [idle] [posts] [large]
 //! [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
-//! [strangers] [pages] [nginx] [scraped]]`
+//! [strangers] [pages] [nginx] [scraped] [stalls]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
@@ -18,11 +18,31 @@ mod numbers;
 mod output;
 mod posts;
 mod reads;
+mod stalls;
 mod strangers;
 
 use std::path::Path;
 
 const RUNS: usize = 3;
+const NAMES: &[&str] = &[
+    "single",
+    "thousand",
+    "idle",
+    "posts",
+    "large",
+    "snapshot",
+    "disk",
+    "restore",
+    "output",
+    "sustained",
+    "asked",
+    "noisy",
+    "strangers",
+    "pages",
+    "nginx",
+    "scraped",
+    "stalls",
+];
 
 fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -32,25 +52,7 @@ fn main() {
     }
     let runs = args.iter().position(|arg| arg == "--runs").and_then(|at| args.get(at + 1));
     let runs = runs.map_or(RUNS, |runs| runs.parse().expect("--runs takes a number"));
-    let names = [
-        "single",
-        "thousand",
-        "idle",
-        "posts",
-        "large",
-        "snapshot",
-        "disk",
-        "restore",
-        "output",
-        "sustained",
-        "asked",
-        "noisy",
-        "strangers",
-        "pages",
-        "nginx",
-        "scraped",
-    ];
-    let any = args.iter().any(|arg| names.contains(&arg.as_str()));
+    let any = args.iter().any(|arg| NAMES.contains(&arg.as_str()));
     let wanted = |name: &str| !any || args.iter().any(|arg| arg == name);
 
     let tools = lateness::Tools::compile(Path::new(env!("CARGO_TARGET_TMPDIR")));
@@ -101,5 +103,8 @@ fn main() {
     }
     if wanted("scraped") {
         load::scraped(runs);
+    }
+    if wanted("stalls") {
+        stalls::measure(runs);
     }
 }

@@ -239,9 +239,9 @@ fn watch(dir: &Path, live: f64) -> (f64, f64) {
         let before = is_writing();
         let ratio = bytes_in(dir) as f64 / live;
         if before || is_writing() {
-            writing = writing.max(ratio)
+            writing = writing.max(ratio);
         } else {
-            rest = rest.max(ratio)
+            rest = rest.max(ratio);
         }
         (inode() != first).then_some(())
     });
@@ -345,7 +345,7 @@ fn copy_all(from: &Path, to: &Path) {
     }
 }
 
-fn apply(state: &mut State, record: Record) -> Index {
+pub(crate) fn apply(state: &mut State, record: Record) -> Index {
     let index = Index(state.applied().0 + 1);
     let wall = Wall(1_780_272_000_000 + index.0 as i64);
     state.apply(Entry { index, epoch: Epoch(1), wall, actor: "bench".into(), record });
@@ -356,14 +356,14 @@ fn node() -> NodeId {
     NodeId::new(7).expect("not zero")
 }
 
-fn begun() -> State {
+pub(crate) fn begun() -> State {
     let mut state = State::new();
     apply(&mut state, Record::Config(Servers::of(ClusterId(1), vec![node()])));
     state
 }
 
 /// A job that is next due at new year. Names come in no order.
-fn spec_of(number: u64) -> Spec {
+pub(crate) fn spec_of(number: u64) -> Spec {
     let mut spec = Spec {
         name: format!("job-{:08x}-{number}", bellwether::rng::mix(number) as u32),
         schedule: format!("0 {} {} 1 1 *", number % 60, number % SCHEDULES / 60),
@@ -375,13 +375,14 @@ fn spec_of(number: u64) -> Spec {
     spec
 }
 
-fn now() -> Second {
+pub(crate) fn now() -> Second {
     Second(i64::try_from(lateness::unix_time().as_secs()).expect("in time"))
 }
 
 /// The record of a job whose due times are decided up to now.
-fn put_of(spec: Spec) -> Record {
-    let facts = Facts { disabled: false, per_node: true, keep: 100, ..Facts::default() };
+pub(crate) fn put_of(spec: Spec) -> Record {
+    let keep = u16::try_from(spec.keep).expect("within the limit");
+    let facts = Facts { disabled: false, per_node: true, keep, ..Facts::default() };
     let (timing, bytes) = (timing(&spec), spec.to_bytes());
     Record::JobPut(JobPut {
         name: spec.name,
@@ -411,38 +412,43 @@ fn with_executions() -> State {
     for number in 0..OLD_JOBS {
         let job = put(&mut state, number);
         for _ in 0..EXECUTIONS {
-            let claim = Claim {
-                job,
-                version: job.0,
-                due: None,
-                clock_era: 0,
-                trigger: FireTrigger::Manual,
-                targets: vec![node()],
-                parent: None,
-            };
-            let group = apply(&mut state, Record::Claim(claim));
-            let at = Wall(1_780_272_000_000 + group.0 as i64);
-            let ending = Ending {
-                end: FinalState::Succeeded,
-                reason: None,
-                exit_code: Some(0),
-                signal: None,
-                started: at,
-                finished: at,
-                duration_ms: 1_000,
-                cpu_ms: 10,
-                max_rss_bytes: 1 << 20,
-                output_bytes: 0,
-            };
-            let run = RunId { group, node: node(), attempt: 1 };
-            apply(&mut state, Record::Finished(Finished { run, ending, tail: Vec::new() }));
+            add_run(&mut state, job, FinalState::Succeeded);
         }
     }
     state
 }
 
+/// Adds a run that has just ended to the history of `job`.
+pub(crate) fn add_run(state: &mut State, job: JobId, end: FinalState) {
+    let claim = Claim {
+        job,
+        version: job.0,
+        due: None,
+        clock_era: 0,
+        trigger: FireTrigger::Manual,
+        targets: vec![node()],
+        parent: None,
+    };
+    let group = apply(state, Record::Claim(claim));
+    let at = now().wall();
+    let ending = Ending {
+        end,
+        reason: None,
+        exit_code: Some(0),
+        signal: None,
+        started: at,
+        finished: at,
+        duration_ms: 1_000,
+        cpu_ms: 10,
+        max_rss_bytes: 1 << 20,
+        output_bytes: 0,
+    };
+    let run = RunId { group, node: node(), attempt: 1 };
+    apply(state, Record::Finished(Finished { run, ending, tail: Vec::new() }));
+}
+
 /// A data directory with this state in its snapshot; a leader sends one just so.
-fn write(state: &State) -> TempDir {
+pub(crate) fn write(state: &State) -> TempDir {
     let mut disk = SimStorage::new();
     let mut journal = begin(&mut disk);
     let position = LogPosition { index: state.applied(), epoch: Epoch(1), chain: 9 };

@@ -82,8 +82,8 @@ fn ask(connection: &mut Connection, list: &str, tag: &str) -> (f64, usize, Strin
     (took, reply.body.len(), tag)
 }
 
-/// The processor time of a process, in milliseconds.
-fn processor_ms(pid: Pid) -> f64 {
+/// The processor time of the main thread of a process, in milliseconds.
+pub(crate) fn processor_ms(pid: Pid) -> f64 {
     let text = fs::read_to_string(format!("/proc/{pid}/schedstat")).expect("it runs");
     let nanoseconds = text.split(' ').next().and_then(|first| first.parse::<f64>().ok());
     nanoseconds.expect("a number") / 1e6
