@@ -77,8 +77,8 @@ fn the_runs_of_all_jobs_are_filtered_and_paged() {
         ("since=soon", "since must be a time such as 2026-01-02T03:04:05Z, 2026-01-02, 3:00"),
         ("until=99999999999999999999d", "until must be"),
         ("before=x", "before must be the id or the group of an execution"),
-        ("_end=10001", "_start and _end must be at most 10000"),
-        ("_start=10001", "_start and _end must be at most 10000"),
+        ("_end=10001", "_end must be at most 10000"),
+        ("_start=10001", "_start must be at most 10000"),
         ("fields=jobname", "did you mean job_name?"),
     ] {
         world.talk(&[(&format!("GET /v1/executions?{query}"), &format!("400 | ~ {sentence}"))]);
