@@ -13,7 +13,7 @@ const ALLOWED_CRATES: &str = "\
     bitflags cc cfg-if crc32fast crossbeam-channel crossbeam-utils errno fastrand \
     find-msvc-tools getopts getrandom httparse itoa jiff jiff-core jiff-static libc \
     linux-raw-sys log memchr mio once_cell portable-atomic portable-atomic-util proc-macro2 \
-    quote regex-lite ring rustix serde serde_core serde_derive serde_json shlex simple_logger \
+    quote regex-lite ring rustix serde serde_core serde_derive serde_json shlex \
     syn tempfile unicode-ident untrusted zmij";
 
 /// Beginnings of crates that are only compiled for other systems.

@@ -100,9 +100,9 @@ impl Journal {
     /// removes all records.
     pub(super) fn install(&mut self, snapshot: Snapshot) {
         if self.holds(snapshot.place) {
-            self.entries.retain(|(raw, _)| raw.index > snapshot.place.index)
+            self.entries.retain(|(raw, _)| raw.index > snapshot.place.index);
         } else {
-            self.entries.clear()
+            self.entries.clear();
         }
         self.base = snapshot;
     }

@@ -324,9 +324,9 @@ fn lose_disk(world: &mut World, id: NodeId, mistake: Mistake) {
     world.crash(id);
     let server = world.servers.get_mut(&id).unwrap();
     if mistake == Mistake::WipedSameId {
-        server.disk.wipe()
+        server.disk.wipe();
     } else {
-        server.disk.roll_back()
+        server.disk.roll_back();
     }
     server.refused = !made(mistake);
 }
