@@ -37,7 +37,7 @@ compat:
 	GOLDEN_PROGRAM="$(RELEASED_BIN)" $(CARGO) test --locked --test golden
 	GOLDEN_RELEASED="$(RELEASED_BIN)" $(CARGO) test --locked --test golden -- --ignored
 
-# What can be said without running anything. The style of the house is a test: tests/tidy.rs.
+# What can be said without running anything. The style of the house is a test: tests/tidy.
 check:
 	$(CARGO) fmt --check
 	$(CARGO) clippy --all-targets --locked -- -D warnings

@@ -31,7 +31,7 @@
 //! - Tests can break each rule that the safety of a cluster depends on ([`mistake`]). A simulated
 //!   cluster must then fail.
 //! - A module uses only modules that are listed above it here, except that those of the first and
-//!   of the last group may use each other. `tests/tidy.rs` checks this and the code style.
+//!   of the last group may use each other. `tests/tidy` checks this and the code style.
 //!
 //! # The modules, lowest layer first
 #![warn(missing_docs)]

@@ -5,13 +5,11 @@
 //! The moments are drawn from a seed. A failure prints it, and `SURVIVAL_SEED` repeats it.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
-#[path = "survival/audit.rs"]
 mod audit;
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "survival/jobs.rs"]
 #[allow(dead_code, reason = "the trial of a cluster uses the rest")]
 mod jobs;
-#[path = "survival/observer.rs"]
 mod observer;
 
 use bellwether::rng::Rng;

@@ -7,12 +7,10 @@
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 #![allow(clippy::print_stdout, reason = "how much was tried is for the person")]
 
-#[path = "durability/client.rs"]
 mod client;
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "durability/ledger.rs"]
 mod ledger;
-#[path = "durability/reader.rs"]
 mod reader;
 
 use client::{Counts, Writer, executions};

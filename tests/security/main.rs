@@ -5,16 +5,12 @@
 //! only a part.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
-#[path = "security/browser.rs"]
 mod browser;
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "security/files.rs"]
 mod files;
-#[path = "security/strangers.rs"]
 mod strangers;
-#[path = "security/tokens.rs"]
 mod tokens;
-#[path = "security/users.rs"]
 mod users;
 
 use common::{Agent, Client, Reply};

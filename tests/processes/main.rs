@@ -2,22 +2,15 @@
 //! they continue when their agent stops.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "processes/crashes.rs"]
 mod crashes;
-#[path = "processes/demands.rs"]
 mod demands;
-#[path = "processes/faults.rs"]
 mod faults;
-#[path = "processes/leftovers.rs"]
 mod leftovers;
-#[path = "processes/requests.rs"]
 mod requests;
-#[path = "processes/surroundings.rs"]
 mod surroundings;
-#[path = "processes/upgrades.rs"]
 mod upgrades;
-#[path = "processes/users.rs"]
 mod users;
 
 use common::{Agent, DEADLINE, Pid, alive, wait_until};

@@ -5,12 +5,10 @@
 //! Each test has its own small file system, in its own mount namespace.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
-#[path = "disk_full/books.rs"]
 mod books;
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "disk_full/failing.rs"]
 mod failing;
-#[path = "disk_full/small_disk.rs"]
 mod small_disk;
 
 use books::Ticking;

@@ -4,8 +4,8 @@
 // A helper of a test fails as a test does.
 #![allow(clippy::panic, clippy::unwrap_used)]
 
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "service/container.rs"]
 mod container;
 
 use common::{Agent, DEADLINE, wait_until};

@@ -1,12 +1,10 @@
 //! The verbs of daily use against a real agent, as a person and as a script uses them.
 #![allow(clippy::expect_used, reason = "what fails here fails the test")]
 
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "verbs/dry_run.rs"]
 mod dry_run;
-#[path = "verbs/examples.rs"]
 mod examples;
-#[path = "verbs/mistakes.rs"]
 mod mistakes;
 
 use common::{Agent, DEADLINE, Net, make_key, wait_until};

@@ -2,20 +2,14 @@
 //! answer, keep its jobs unchanged, and stay ready to run them.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "bad_input/connections.rs"]
 mod connections;
-#[path = "bad_input/directory.rs"]
 mod directory;
-#[path = "bad_input/ordinary.rs"]
 mod ordinary;
-#[path = "bad_input/programs.rs"]
 mod programs;
-#[path = "bad_input/requests.rs"]
 mod requests;
-#[path = "bad_input/segments.rs"]
 mod segments;
-#[path = "bad_input/surroundings.rs"]
 mod surroundings;
 
 use common::{Agent, Client, Reply};

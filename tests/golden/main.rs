@@ -7,32 +7,24 @@
 //! `GOLDEN_PROGRAM` names another program than the one that was built with the tests.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
-#[path = "golden/answers.rs"]
 mod answers;
-#[path = "survival/audit.rs"]
+#[path = "../survival/audit.rs"]
 #[allow(dead_code, reason = "the trial of one node uses the rest")]
 mod audit;
-#[path = "golden/cluster.rs"]
 mod cluster;
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "golden/directory.rs"]
 mod directory;
-#[path = "golden/frames.rs"]
 mod frames;
-#[path = "survival/jobs.rs"]
+#[path = "../survival/jobs.rs"]
 mod jobs;
-#[path = "golden/meaning.rs"]
 mod meaning;
-#[path = "golden/mixed.rs"]
 mod mixed;
-#[path = "survival/observer.rs"]
+#[path = "../survival/observer.rs"]
 #[allow(dead_code, reason = "the trial of one node uses the rest")]
 mod observer;
-#[path = "golden/records.rs"]
 mod records;
-#[path = "golden/restore.rs"]
 mod restore;
-#[path = "golden/sealed.rs"]
 mod sealed;
 
 use common::{Agent, Builder};

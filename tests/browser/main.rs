@@ -4,28 +4,18 @@
 //! `tmp/dashboard` of the target directory.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
-#[path = "browser/access.rs"]
 mod access;
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "browser/driver.rs"]
 mod driver;
-#[path = "browser/editor.rs"]
 mod editor;
-#[path = "browser/failover.rs"]
 mod failover;
-#[path = "browser/local.rs"]
 mod local;
-#[path = "browser/looks.rs"]
 mod looks;
-#[path = "browser/much.rs"]
 mod much;
-#[path = "browser/proxy.rs"]
 mod proxy;
-#[path = "browser/running.rs"]
 mod running;
-#[path = "browser/safety.rs"]
 mod safety;
-#[path = "browser/trouble.rs"]
 mod trouble;
 
 use common::{Agent, Client};

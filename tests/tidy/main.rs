@@ -2,15 +2,10 @@
 //! test of its own beside it that shows it catching a planted violation.
 #![allow(clippy::expect_used, reason = "what fails here fails the test")]
 
-#[path = "tidy/circles.rs"]
 mod circles;
-#[path = "tidy/dependencies.rs"]
 mod dependencies;
-#[path = "tidy/shape.rs"]
 mod shape;
-#[path = "tidy/source.rs"]
 mod source;
-#[path = "tidy/tree.rs"]
 mod tree;
 
 use source::Source;

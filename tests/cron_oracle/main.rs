@@ -10,19 +10,12 @@
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 #![allow(clippy::print_stdout, reason = "a seed that is not shown cannot be replayed")]
 
-#[path = "oracle/days.rs"]
 mod days;
-#[path = "oracle/fixed.rs"]
 mod fixed;
-#[path = "oracle/generate.rs"]
 mod generate;
-#[path = "oracle/schedule.rs"]
 mod schedule;
-#[path = "oracle/spread.rs"]
 mod spread;
-#[path = "oracle/tzif.rs"]
 mod tzif;
-#[path = "oracle/walk.rs"]
 mod walk;
 
 use bellwether::cron::{JobTraits, Schedule, Zone, parse};

@@ -5,8 +5,8 @@
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 #![allow(clippy::print_stdout, reason = "how much was tried is for the person")]
 
+#[path = "../common/mod.rs"]
 mod common;
-#[path = "backup/streamed.rs"]
 mod streamed;
 
 use common::{Agent, Client, DEADLINE, Seed, pass, wait_until};
