@@ -54,6 +54,9 @@ pub mod time;
 pub mod timer;
 
 // Pure decisions: no clock, file, socket, thread, environment or random source.
+// What an agent and its launcher share.
+pub mod exec;
+
 // When a job is due, what a job is, how bytes survive a crash, and the replicated state.
 pub mod cron;
 pub mod job;

@@ -10,10 +10,10 @@ use mio::net::UnixStream;
 use mio::{Interest, Registry, Token};
 
 use crate::buffer::Buffer;
+use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage};
+use crate::exec::policy::PolicyStatus;
 use crate::launcher::protocol::{self, EventReader};
 use crate::launcher::{self, SpoolLimits};
-use crate::run::order::{LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage};
-use crate::run::policy::PolicyStatus;
 use crate::sys::file::{Access, Dir};
 use crate::sys::process::{self, Pid, PidFd, ProcessEnd};
 use crate::sys::signal::FatalSignal;

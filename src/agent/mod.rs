@@ -24,7 +24,7 @@ mod read;
 mod socket;
 mod space;
 mod storage;
-mod system_zone;
+pub(crate) mod system_zone;
 mod watch;
 mod zones;
 

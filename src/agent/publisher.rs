@@ -15,7 +15,7 @@ use super::log::{OUTPUT, cut};
 use super::system_zone::system_zone;
 use super::zones::FileZones;
 use crate::cron::{Zone, Zones, civil};
-use crate::run::output::LoggedRun;
+use crate::exec::output::LoggedRun;
 use crate::text::escape_control;
 use crate::time::{Mono, Now};
 

@@ -6,12 +6,12 @@ use log::warn;
 
 use super::storage::FileStorage;
 use crate::cluster::APPEND_MAX_BYTES;
+use crate::exec::order::OrphanEnd;
+use crate::exec::output::{OutputPart, OutputQuestion};
 use crate::ident::{Index, NodeId, RunId, StreamId};
 use crate::journal::{Journal, OpenError, RawRecord, SnapshotReader};
 use crate::launcher;
 use crate::node::{CHUNK_BYTES, PART_BYTES, SnapshotPart};
-use crate::run::order::OrphanEnd;
-use crate::run::output::{OutputPart, OutputQuestion};
 use crate::store::output_in;
 use crate::sys::process::ProcessEnd;
 

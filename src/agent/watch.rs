@@ -12,8 +12,8 @@ use std::time::Duration;
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 
+use crate::exec::order::Process;
 use crate::ident::RunId;
-use crate::run::order::Process;
 use crate::sys::clock;
 use crate::sys::process::{self, Pid, PidFd, ProcessEnd};
 use crate::time::Mono;

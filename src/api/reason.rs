@@ -9,12 +9,12 @@ use serde_json::Value;
 
 use crate::codec::Codec;
 use crate::cron::civil::format_utc;
+use crate::exec::order::StartStage;
 use crate::ident::Index;
 use crate::job::canonical::peek;
 use crate::job::http;
 use crate::job::warnings::lasting;
 use crate::run::dispatch::{Dispatch, RunContact};
-use crate::run::order::StartStage;
 use crate::store::{Ending, Execution, FinalState, Job, Reason, RunState, SkipReason};
 use crate::text::shortened;
 use crate::time::Now;

@@ -9,8 +9,8 @@ use log::warn;
 use super::{UsageError, World, file, flags, policy, print, settings};
 use crate::agent::{Account, keys};
 use crate::api::Role;
+use crate::exec::policy::UserState;
 use crate::launcher::PolicyFile;
-use crate::run::policy::UserState;
 use crate::text::escape_control;
 
 /// The policy file of the packaged launcher.

@@ -14,11 +14,11 @@ mod count;
 mod days;
 mod display;
 pub mod duration;
-mod explain;
+pub mod explain;
 mod field;
 pub mod moment;
 mod next;
-mod parse;
+pub mod parse;
 #[cfg(test)]
 mod tests;
 mod words;

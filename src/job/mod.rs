@@ -36,7 +36,7 @@ pub(crate) mod testing;
 pub use kept::{Kept, render_kept};
 pub use notify::{NoticeKind, NoticeRule};
 pub use policy::{Catchup, Concurrency, RunOn};
-pub use process::{Executor, ProcessLimits, Shell};
+pub use process::{Executor, Shell};
 pub use processors::Processors;
 pub use request::{Context, Draft, ParsedJob, known_keys};
 pub use schema::{definition_schema, job_schema};

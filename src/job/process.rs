@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use super::json::{quoted, shown, shown_name};
 use super::value::{FieldType, Invalid, Texts, Word, asks_for_nothing, check_text};
 use super::write::{Object, push_text};
+use crate::exec::{NICE_MAX, ProcessLimits};
 
 /// The key of the headers of an HTTP request.
 pub(super) const HEADERS: &str = "headers";
@@ -23,10 +24,6 @@ pub const RUN_VARIABLES: [&str; 7] = [
     "BELLWETHER_NODE_NAME",
     "ENV_JOB_NAME",
 ];
-
-/// The variable with the path of the file that gets a copy of the output: see
-/// [`Processors::files`](super::Processors::files).
-pub const OUTPUT_FILE: &str = "BELLWETHER_OUTPUT_FILE";
 
 /// The kind of a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -130,24 +127,6 @@ impl FieldType for Shell {
     }
 }
 
-/// Limits of each process of a run. `None` means that the process has the same limit as the
-/// launcher.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct ProcessLimits {
-    /// The size of its own data in memory, in bytes.
-    pub memory: Option<u64>,
-    /// Processor time in seconds.
-    pub cpu_seconds: Option<u64>,
-    /// The number of open file descriptors.
-    pub open_files: Option<u64>,
-    /// The number of processes of its user.
-    pub processes: Option<u64>,
-    /// The niceness, 0-19.
-    pub nice: Option<u64>,
-}
-
-/// The lowest priority of a process.
-pub const NICE_MAX: u64 = 19;
 const MEMORY: &str = "memory";
 
 /// A limit: its key, its place, and the allowed values.

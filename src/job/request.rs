@@ -13,7 +13,7 @@ use super::dkron::{self, is_default_zone, match_keys, memory_limit, payload, var
 use super::http;
 use super::json::{self, kind, quoted};
 use super::policy::{Concurrency, RunOn};
-use super::process::{Executor, ProcessLimits, Shell};
+use super::process::{Executor, Shell};
 use super::processors;
 use super::schema::read_only_keys;
 use super::sent::SentValues;
@@ -22,6 +22,7 @@ use super::spelling::{FieldValues, GivenValues, Mode, is_config_text, sent_value
 use super::value::asks_for_nothing;
 use super::warnings::{self, limited};
 use crate::cron::{self, JobTraits, Zones, civil};
+use crate::exec::ProcessLimits;
 use crate::ident::check_job_name;
 use crate::time::Second;
 

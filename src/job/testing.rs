@@ -13,9 +13,9 @@ use super::process::Executor;
 use super::sent::SentValues;
 use super::value::{TIME_MAX, Word};
 use super::{
-    Catchup, Concurrency, Context, Counts, ProcessLimits, Processors, RunOn, RunTotals, Shell,
-    Spec, Status,
+    Catchup, Concurrency, Context, Counts, Processors, RunOn, RunTotals, Shell, Spec, Status,
 };
+use crate::exec::ProcessLimits;
 
 /// A context with three time zones, which all behave like UTC.
 pub(crate) fn context() -> Context<'static> {

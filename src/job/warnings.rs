@@ -12,7 +12,8 @@ use super::policy::{Catchup, Concurrency, RunOn};
 use super::process::{Executor, RUN_VARIABLES};
 use super::spec::{FIELDS, NEW_JOB, Spec};
 use super::value::Texts;
-use super::words::{SHELL_COMMANDS, command_words};
+use super::words::command_words;
+use crate::exec::SHELL_COMMANDS;
 use crate::text::{character, nearest};
 
 /// Most warnings about one job. The last one then gives the number of the others.

@@ -6,6 +6,7 @@
 //! characters `$ | & ; < > ( ) # * ~` have no special meaning here; a job that needs them must set
 //! `shell`.
 
+use crate::exec::SHELL_COMMANDS;
 use crate::text::{Diagnostic, is_invisible};
 
 /// Longest command, in bytes.
@@ -14,14 +15,6 @@ pub const COMMAND_MAX_BYTES: usize = 64 << 10;
 pub const WORDS_MAX: usize = 4_096;
 /// The characters that mean something to a shell if they are not quoted.
 const SHELL_SYNTAX: [char; 9] = ['|', '>', '<', ';', '&', '$', '*', '~', '`'];
-/// Commands that only a shell has. On some systems a few of them are also programs, but these can't
-/// change the shell that the author of the command has in mind.
-pub const SHELL_COMMANDS: [&str; 38] = [
-    "!", ".", ":", "[[", "alias", "bg", "break", "case", "cd", "command", "continue", "declare",
-    "eval", "exec", "exit", "export", "fg", "for", "function", "if", "jobs", "local", "popd",
-    "pushd", "read", "readonly", "return", "set", "shift", "source", "trap", "type", "ulimit",
-    "umask", "unset", "until", "while", "{",
-];
 
 /// A command without a shell, split into words.
 pub struct CommandWords {

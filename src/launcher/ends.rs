@@ -10,8 +10,8 @@ use std::os::unix::fs::MetadataExt;
 
 use super::protocol::{self, EventReader};
 use super::table::Table;
+use crate::exec::order::{LauncherEvent, ListedRun};
 use crate::ident::RunId;
-use crate::run::order::{LauncherEvent, ListedRun};
 use crate::sys::file::{Access, Dir};
 
 /// The name of the file.

@@ -10,7 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::job::words::SHELL_COMMANDS;
+use crate::exec::SHELL_COMMANDS;
 use crate::sys::limits::Resource;
 use crate::sys::spawn::{Image, SHELL, SpawnStep, StartError};
 use crate::sys::{EAGAIN, user};

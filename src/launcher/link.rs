@@ -10,7 +10,7 @@ use mio::net::UnixStream;
 
 use super::protocol::{self, LauncherReply, LauncherRequest, RequestReader};
 use crate::buffer::Buffer;
-use crate::run::policy::PolicyStatus;
+use crate::exec::policy::PolicyStatus;
 use crate::time::Mono;
 
 /// While at least this many bytes wait to be written, the launcher creates no further answers.

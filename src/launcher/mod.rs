@@ -44,7 +44,7 @@ use std::time::Duration;
 
 use heritage::Heritage;
 
-use crate::run::order::ExitStatus;
+use crate::exec::order::ExitStatus;
 use crate::sys::file::{Access, Dir};
 use crate::sys::process::{self, Pid, ProcessEnd};
 use crate::sys::spawn::{Image, SpawnStep, StartError};

@@ -11,9 +11,9 @@ use std::fmt;
 use super::spool::SpoolLimits;
 use crate::buffer::Buffer;
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
+use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun};
+use crate::exec::policy::PolicyStatus;
 use crate::ident::{Instance, RunId};
-use crate::run::order::{LauncherCommand, LauncherEvent, ListedRun};
-use crate::run::policy::PolicyStatus;
 
 /// The newest version of this protocol. An agent may connect to a launcher of an older program
 /// version, because the launcher keeps running after the agent that started it has ended. The agent

@@ -31,8 +31,8 @@ use super::slot::LeaderExit;
 use super::spool::Spool;
 use super::table::{LauncherEffect, Table};
 use super::{IDLE_EXIT, LauncherSettings, PID, SOCKET, ends, take_lock};
+use crate::exec::order::{Process, SpawnOrder};
 use crate::ident::{BootId, Instance, RunId};
-use crate::run::order::{Process, SpawnOrder};
 use crate::sys::file::{Access, Dir};
 use crate::sys::process::{self, Pid};
 use crate::sys::signal::{self, FatalSignal, Signal, SignalPipe};
@@ -508,9 +508,9 @@ fn group_lives(leader: Pid) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::exec::order::{Exit, LauncherCommand, LauncherEvent, ListedRun, Program};
     use crate::launcher::protocol::EventReader;
     use crate::launcher::testing::{order, run};
-    use crate::run::order::{Exit, LauncherCommand, LauncherEvent, ListedRun, Program};
     use crate::sys::process::PidFd;
     use crate::sys::spawn::in_fork;
 

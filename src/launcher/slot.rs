@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::codec::{fields, variants};
-use crate::job::process::NICE_MAX;
-use crate::run::order::{
+use crate::exec::NICE_MAX;
+use crate::exec::order::{
     EndCause, Exit, ExitStatus, INPUT_MAX_BYTES, ListedRun, OUTPUT_KEPT_BYTES, Process, Program,
     SpawnOrder, StartFailure, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
 };

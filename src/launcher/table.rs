@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use super::protocol::LauncherReply;
 use super::slot::{LeaderExit, RunSlot, SlotState, is_allowed};
-use crate::ident::{Instance, RunId};
-use crate::run::order::{
+use crate::exec::order::{
     EndCause, Exit, LauncherCommand, ListedRun, Process, SpawnOrder, StartFailure, StartStage,
 };
+use crate::ident::{Instance, RunId};
 use crate::sys::signal::FatalSignal;
 use crate::time::{Mono, Now};
 use crate::timer::TimerQueue;

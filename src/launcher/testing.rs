@@ -1,7 +1,7 @@
 //! Helpers for the tests of this module.
 
+use crate::exec::order::{Program, SpawnOrder};
 use crate::ident::{Index, Instance, NodeId, RunId};
-use crate::run::order::{Program, SpawnOrder};
 
 /// The run numbered `number`.
 pub(crate) fn run(number: u64) -> RunId {

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use super::protocol::EventReader;
 use super::*;
-use crate::ident::{Instance, RunId};
-use crate::launcher::testing::{order, run as run_id};
-use crate::run::order::{
+use crate::exec::order::{
     EndCause, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, Process, Program,
     SpawnOrder, StartStage,
 };
+use crate::ident::{Instance, RunId};
+use crate::launcher::testing::{order, run as run_id};
 use crate::sys::process;
 use crate::sys::process::PidFd;
 use crate::sys::signal::FatalSignal;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::rights::FileRights;
 use crate::codec::{Codec, Decoder, fields};
-use crate::run::policy::UserState;
+use crate::exec::policy::UserState;
 use crate::sys::process::Pid;
 use crate::sys::task::Task;
 use crate::sys::user::{self, Identity, LOOKUP_INTERVAL};

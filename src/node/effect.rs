@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use crate::api::Caller;
 use crate::api::host::ProblemKind;
 use crate::cluster::{Envelope, Promise};
+use crate::exec::order::{LauncherCommand, LauncherEvent, OrphanEnd, Process};
+use crate::exec::output::{LoggedRun, OutputPart, OutputQuestion};
+use crate::exec::policy::PolicyStatus;
 use crate::http::{BodyPiece, Request, Response};
 use crate::ident::{
     Boot, Digest, Epoch, Index, Lineage, NodeId, RequestId, RunId, StreamId, Ticket,
@@ -12,9 +15,6 @@ use crate::ident::{
 use crate::journal::LogPosition;
 use crate::journal::RawRecord;
 use crate::metrics::SystemMeasures;
-use crate::run::order::{LauncherCommand, LauncherEvent, OrphanEnd, Process};
-use crate::run::output::{LoggedRun, OutputPart, OutputQuestion};
-use crate::run::policy::PolicyStatus;
 use crate::run::runs_log::RunsRecord;
 use crate::run::session;
 use crate::store::{Entry, State};

@@ -267,12 +267,12 @@ fn listed(nodes: &[NodeId]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use crate::exec::order::{
+        EndCause, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, Process,
+    };
     use crate::ident::{BootId, Instance, RunId};
     use crate::node::testing::{at, every_second, node_after, records_of};
     use crate::node::{Durable, Effect, Input, Node};
-    use crate::run::order::{
-        EndCause, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, Process,
-    };
     use crate::time::Now;
     use std::time::Duration;
 

@@ -128,6 +128,7 @@ impl Core {
 #[cfg(test)]
 mod tests {
     use crate::cluster::{Append, EntryId, Envelope, Message};
+    use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage};
     use crate::http::Method;
     use crate::ident::{ClusterId, Epoch, Index, Instance, JobId, NodeId, RunId};
     use crate::job::Spec;
@@ -136,7 +137,6 @@ mod tests {
         answered, ask, at, every_second, get, keyed, node_after, node_id, records_of, sync,
     };
     use crate::node::{DiskSpace, Durable, Effect, Input, Node, PeerMessage, RELEASE};
-    use crate::run::order::{LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage};
     use crate::store::{Claim, Ending, FinalState, Finished, FireTrigger, Reason, Record, Servers};
 
     const NOTE: &str = r#"{"note": "other"}"#;

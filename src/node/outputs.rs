@@ -12,10 +12,10 @@ use super::Core;
 use super::effect::{Effect, PeerMessage, Produced};
 use super::replies::{not_upgraded, overloaded_by};
 use crate::api::{self, OutputRequest};
+use crate::exec::output::{OutputPart, OutputQuestion, OutputText};
 use crate::http::{Body, Response};
 use crate::ident::{NodeId, RequestId, StreamId};
 use crate::run::launch::node_name;
-use crate::run::output::{OutputPart, OutputQuestion, OutputText};
 use crate::store::{Execution, FinalState, RunState};
 use crate::time::Mono;
 

@@ -10,13 +10,13 @@ use super::payload::payload;
 use super::settings::{Heartbeat, MailServer, NoticeSettings};
 use super::template::Template;
 use crate::cron::civil::format_utc;
+use crate::exec::order::{INPUT_MAX_BYTES, Program};
 use crate::ident::{Index, NoticeId};
 use crate::job::NoticeKind;
 use crate::job::http::{CURL, CurlOption, STATUS, config};
 use crate::job::recipient::Recipient;
 use crate::job::value::ZERO_TIME;
 use crate::job::words::command_words;
-use crate::run::order::{INPUT_MAX_BYTES, Program};
 use crate::store::{Execution, Notice};
 use crate::text::shortened;
 

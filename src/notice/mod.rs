@@ -10,7 +10,7 @@ mod facts;
 mod mail;
 mod message;
 mod outbox;
-mod outcome;
+pub(crate) mod outcome;
 mod payload;
 mod readable;
 mod settings;
@@ -26,7 +26,7 @@ pub use outbox::{DeliveryStep, NoticeCounts, OpenMessage, Outbox};
 pub use outcome::outcome;
 pub use settings::{Heartbeat, MailServer, NoticeSettings, WebhookFormat};
 pub use template::{TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template};
-pub use watch::{Watch, heartbeat_run, is_delivery, test_run};
+pub use watch::{Watch, heartbeat_run, test_run};
 
 #[cfg(test)]
 mod tests;

@@ -2,9 +2,9 @@
 
 use super::settings::NoticeSettings;
 use crate::api::why_not_started;
+use crate::exec::order::{EndCause, Exit, ExitStatus, ListedRun};
 use crate::job::http;
 use crate::job::recipient::Recipient;
-use crate::run::order::{EndCause, Exit, ExitStatus, ListedRun};
 use crate::text::shortened;
 
 /// Most bytes of a message or of a response body that an error quotes.
@@ -101,8 +101,8 @@ fn quote(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::exec::order::{StartFailure, StartStage};
     use crate::notice::WebhookFormat;
-    use crate::run::order::{StartFailure, StartStage};
     use crate::time::Wall;
 
     const URL: &str = "https://ann:password1@a.example/hook/x?token=12345678";

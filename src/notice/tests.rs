@@ -7,11 +7,11 @@ use serde_json::Value;
 use super::*;
 use crate::cron::Zone;
 use crate::cron::civil::parse_rfc3339;
+use crate::exec::order::{INPUT_MAX_BYTES, Program};
 use crate::ident::{
     Boot, ClusterId, Epoch, Index, Instance, JobId, NodeId, NoticeId, RecipientId, RunId, StoreId,
 };
 use crate::job::{Concurrency, Executor, NoticeKind, NoticeRule, Spec};
-use crate::run::order::{INPUT_MAX_BYTES, Program};
 use crate::schedule::{Scheduler, timing};
 use crate::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, MemberState,

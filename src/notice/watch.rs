@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::trouble::examine;
+use crate::exec::DELIVERY;
 use crate::ident::{Index, JobId, NodeId, RecipientId, RunId};
 use crate::job::canonical::peek;
 use crate::job::recipient::{recipients, rules};
@@ -281,15 +282,8 @@ fn missed_since(job: &Job, since: Wall) -> Vec<JobEvent> {
     events
 }
 
-/// Marks the ids of the processes that deliver notices. No record has such a high index.
-const DELIVERY: u64 = 1 << 63;
 /// Marks the ids of those that deliver test messages.
 const TEST: u64 = 1 << 62;
-
-/// Whether `run` is the id of a process that delivers notices.
-pub fn is_delivery(run: RunId) -> bool {
-    run.group.0 & DELIVERY != 0
-}
 
 /// The id of the process that tells another service for the `number`th time that the cluster works.
 pub fn heartbeat_run(node: NodeId, number: u32) -> RunId {

@@ -19,9 +19,9 @@ use contacts::{WaitingRuns, is_by_hand};
 use retries::PendingRetries;
 
 use super::launch;
-use super::order::StartStage;
 use super::rules::{self, LOST_GRACE};
 use super::session::{Order, RunReport, SessionBody};
+use crate::exec::order::StartStage;
 use crate::ident::{Epoch, Index, JobId, NodeId, RunId};
 use crate::job::Spec;
 use crate::schedule::Scheduler;

@@ -4,12 +4,13 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use super::order::{
+use crate::cron::civil;
+use crate::exec::OUTPUT_FILE;
+use crate::exec::order::{
     INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
-use crate::cron::civil;
 use crate::ident::{Instance, JobId, NodeId, RunId};
-use crate::job::process::{OUTPUT_FILE, RUN_VARIABLES};
+use crate::job::process::RUN_VARIABLES;
 use crate::job::spec::RETRY_WAIT_MAX;
 use crate::job::{Concurrency, Executor, Shell, Spec, http};
 use crate::rng::stable_hash;

@@ -8,9 +8,6 @@
 
 pub mod dispatch;
 pub mod launch;
-pub mod order;
-pub mod output;
-pub mod policy;
 mod rules;
 pub mod runs_log;
 pub mod session;

@@ -3,8 +3,8 @@
 //! crashes.
 
 use crate::codec::{DecodeError, Decoded, Decoder, Encoder, variants};
+use crate::exec::order::{OutputTail, Process};
 use crate::ident::{Epoch, Instance, RunId};
-use crate::run::order::{OutputTail, Process};
 use crate::store::Ending;
 use crate::time::Wall;
 

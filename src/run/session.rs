@@ -10,8 +10,8 @@ mod sessions;
 
 use std::time::Duration;
 
-use super::order::SpawnOrder;
-use super::output::LoggedRun;
+use crate::exec::order::SpawnOrder;
+use crate::exec::output::LoggedRun;
 use crate::ident::{Epoch, RunId};
 use crate::store::{Ending, Member};
 use crate::time::{Mono, Wall};

@@ -6,14 +6,14 @@
 //! is `lost`; the result is never guessed. There are no catch-all patterns, so each new phase or
 //! event must be handled explicitly.
 
-use super::order::{
-    EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, OrphanEnd, Process, SpawnOrder,
-    StartFailure, TAIL_MAX_BYTES,
-};
-use super::output::LoggedRun;
 use super::rules;
 use super::runs_log::RunsRecord;
 use super::session::RunReport;
+use crate::exec::order::{
+    EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, OrphanEnd, Process, SpawnOrder,
+    StartFailure, TAIL_MAX_BYTES,
+};
+use crate::exec::output::LoggedRun;
 use crate::ident::{Instance, RunId};
 use crate::store::{Ending, FinalState, Reason};
 use crate::time::Wall;

@@ -6,12 +6,12 @@
 
 use std::ops::RangeInclusive;
 
-use super::order::{
-    INPUT_MAX_BYTES, Program, SpawnOrder, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
-};
-use super::output::LABEL_MAX_BYTES;
 use super::session::{Order, RunReport, SessionBody, SessionMessage};
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, variants};
+use crate::exec::order::{
+    INPUT_MAX_BYTES, Program, SpawnOrder, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
+};
+use crate::exec::output::LABEL_MAX_BYTES;
 use crate::ident::{Epoch, check_name};
 use crate::store::Member;
 

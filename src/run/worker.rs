@@ -12,12 +12,12 @@ mod waiting;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::order::{LauncherCommand, LauncherEvent, ListedRun, OrphanEnd};
-use super::output::{LoggedRun, logged_lines};
 use super::rules;
 use super::runs_log::RunsRecord;
 use super::session::{Order, RunReport, SessionBody};
 use super::table::{self, Launcher, RunEvent, RunPhase, WorkerTask};
+use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, OrphanEnd};
+use crate::exec::output::{LoggedRun, logged_lines};
 use crate::ident::{Epoch, Instance, RunId};
 use crate::time::{Mono, Now};
 

@@ -3,6 +3,7 @@
 #[path = "../../src/journal/sim.rs"]
 mod sim;
 
+use bellwether::exec::order::Process;
 use bellwether::ident::{
     Boot, BootId, ClusterId, Epoch, Index, Instance, JobId, Lineage, NodeId, RunId, StoreId,
 };
@@ -12,7 +13,6 @@ use bellwether::journal::{
     RawRecord, RunsLog, SEGMENT_BYTES_DEFAULT, SnapshotProgress, Storage, TAILS_MAX_BYTES,
     owner_in,
 };
-use bellwether::run::order::Process;
 use bellwether::run::runs_log;
 use bellwether::store::{
     self, Claim, Ending, Facts, FinalState, Finished, FireTrigger, JobPut, JobTiming, KeyedRecord,

@@ -4,6 +4,7 @@
 use super::recorded;
 use bellwether::cluster::wire::FrameHeader;
 use bellwether::codec::Codec;
+use bellwether::exec::order::LauncherEvent;
 use bellwether::ident::{Epoch, Index};
 use bellwether::launcher::protocol::{
     self, EventReader, LauncherReply, LauncherRequest, ProtocolError, RequestReader,
@@ -11,7 +12,6 @@ use bellwether::launcher::protocol::{
 use bellwether::mesh::genesis::GenesisMessage;
 use bellwether::mesh::gossip::{Datagram, List};
 use bellwether::node::PeerMessage;
-use bellwether::run::order::LauncherEvent;
 use bellwether::run::runs_log::RunsRecord;
 use bellwether::store::Entry;
 use std::collections::BTreeSet;

@@ -4,15 +4,15 @@
 use super::frames::recorded_frame;
 use bellwether::cluster::Voters;
 use bellwether::codec::Codec;
+use bellwether::exec::order::{
+    EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, Process, Program, SpawnOrder,
+    StartFailure, StartStage,
+};
 use bellwether::ident::{Boot, BootId, ClusterId, Epoch, Index, Instance, NodeId, RunId, StoreId};
 use bellwether::launcher::protocol::{self, LauncherReply};
 use bellwether::mesh::genesis::{Genesis, GenesisMessage, GenesisRefusal};
 use bellwether::mesh::gossip::{
     Datagram, Description, GossipBody, GossipHeader, List, MemberStatus, Meta, Update,
-};
-use bellwether::run::order::{
-    EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, Process, Program, SpawnOrder,
-    StartFailure, StartStage,
 };
 use bellwether::time::Wall;
 

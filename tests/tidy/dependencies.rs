@@ -5,7 +5,7 @@ use crate::{Complaint, complain};
 
 /// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
 /// operating system, 3 the programs. In layer 1 a module uses only those above it in this list.
-const MODULES: [(&str, u8); 26] = [
+const MODULES: [(&str, u8); 27] = [
     ("time", 0),
     ("timer", 0),
     ("ident", 0),
@@ -14,6 +14,7 @@ const MODULES: [(&str, u8); 26] = [
     ("buffer", 0),
     ("codec", 0),
     ("mistake", 0),
+    ("exec", 1),
     ("cron", 1),
     ("job", 1),
     ("journal", 1),

@@ -1,13 +1,13 @@
 use super::*;
 use crate::buffer::KEEP_MAX_BYTES;
-use crate::ident::BootId;
-use crate::job::ProcessLimits;
-use crate::launcher::testing::{order, run};
-use crate::rng::Rng;
-use crate::run::order::{
+use crate::exec::ProcessLimits;
+use crate::exec::order::{
     EndCause, Exit, ExitStatus, Process, Program, SpawnExtras, SpawnOrder, StartFailure,
     StartStage, TAIL_MAX_BYTES,
 };
+use crate::ident::BootId;
+use crate::launcher::testing::{order, run};
+use crate::rng::Rng;
 use crate::time::Wall;
 
 const SPAWN: u8 = 2;

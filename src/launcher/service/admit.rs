@@ -8,8 +8,8 @@ use super::super::protocol::LauncherReply;
 use super::super::reload::ReloadReport;
 use super::super::table::RUNS_MAX;
 use super::{COMMANDS_PER_TURN, Service};
-use crate::run::order::LauncherCommand;
-use crate::run::policy::PolicyStatus;
+use crate::exec::order::LauncherCommand;
+use crate::exec::policy::PolicyStatus;
 use crate::sys::clock;
 
 impl Service {

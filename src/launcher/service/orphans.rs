@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::super::users::LOOKUP_TIMEOUT;
 use super::Service;
-use crate::run::order::Process;
+use crate::exec::order::Process;
 use crate::sys::clock;
 use crate::sys::process::{self, Pid};
 use crate::sys::signal::FatalSignal;

@@ -8,7 +8,7 @@ use mio::{Interest, Token};
 use super::super::child::{Child, stage_of};
 use super::super::explain::explain;
 use super::{CHILDREN, Service};
-use crate::run::order::SpawnOrder;
+use crate::exec::order::SpawnOrder;
 use crate::sys::clock;
 use crate::sys::spawn::SpawnProgress;
 

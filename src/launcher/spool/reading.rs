@@ -7,9 +7,9 @@ use std::os::unix::fs::FileExt;
 
 use super::folders::{SpoolFolders, file_name};
 use super::layout::FILE_BYTES;
+use crate::exec::order::TAIL_MAX_BYTES;
+use crate::exec::output::{OutputPart, PIECE_BYTES, RANGES_MAX};
 use crate::ident::RunId;
-use crate::run::order::TAIL_MAX_BYTES;
-use crate::run::output::{OutputPart, PIECE_BYTES, RANGES_MAX};
 use crate::sys::file::{Access, Dir};
 
 /// Reads the output of `run` from `offset` on, at most [`PIECE_BYTES`]. If there is nothing at this

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::super::protocol::LauncherReply;
 use super::super::slot::{RunSlot, SlotState};
 use super::{RUNS_MAX, Table};
+use crate::exec::order::{EndCause, ListedRun, StartFailure, StartStage};
 use crate::ident::{Instance, RunId};
-use crate::run::order::{EndCause, ListedRun, StartFailure, StartStage};
 use crate::time::{Mono, Now};
 
 /// The longest grace period of a run when the launcher is stopped.

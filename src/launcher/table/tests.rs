@@ -1,10 +1,10 @@
 use std::cell::RefCell;
 
 use super::*;
+use crate::exec::order::{ExitStatus, Program};
 use crate::ident::BootId;
 use crate::launcher::testing::{order, run};
 use crate::rng::Rng;
-use crate::run::order::{ExitStatus, Program};
 use crate::time::Wall;
 
 const INSTANCE: Instance = Instance(9);

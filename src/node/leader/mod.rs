@@ -271,10 +271,10 @@ fn report_unplanned(core: &mut Core) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::exec::order::{LauncherCommand, LauncherEvent};
     use crate::ident::{Instance, JobId, RunId, StoreId};
     use crate::node::testing::{at, every_second, node_id, node_of_store, records_of};
     use crate::node::{Durable, Effect, Input};
-    use crate::run::order::{LauncherCommand, LauncherEvent};
     use crate::store::{Claim, FinalState, FireTrigger, JobPut, Record, RunState};
 
     #[test]

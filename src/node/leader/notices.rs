@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use super::Leader;
+use crate::exec::is_delivery;
+use crate::exec::order::{
+    LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
+};
 use crate::ident::{Index, NoticeId, RecipientId, RunId, StreamId};
 use crate::node::effect::{Effect, Level};
 use crate::node::{BY_NODE, Core};
-use crate::notice::{
-    self, Delivery, DeliveryStep, MessageContext, OpenMessage, Outbox, Watch, is_delivery,
-};
-use crate::run::order::{
-    LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
-};
+use crate::notice;
+use crate::notice::{Delivery, DeliveryStep, MessageContext, OpenMessage, Outbox, Watch};
 use crate::store::{
     NOTICES_SCHEMA, Notice, NoticeChanges, Record, SettledNotices, StateChange, WAITING_MAX,
 };

@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::ident::{BootId, Instance, NodeId, RunId};
-use crate::notice::is_delivery;
-use crate::rng::Rng;
-use crate::run::order::{
+use crate::exec::is_delivery;
+use crate::exec::order::{
     EndCause, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, OrphanEnd, Process,
     SpawnOrder, StartFailure, StartStage,
 };
+use crate::ident::{BootId, Instance, NodeId, RunId};
+use crate::rng::Rng;
 use crate::time::{Mono, Now, Wall};
 
 pub(super) struct Launcher {

@@ -11,10 +11,10 @@ use std::rc::Rc;
 use super::launcher::{Launcher, Launchers};
 use super::turns::{Admission, Turns};
 use crate::cron::{self, JobTraits, Schedule, Zone};
+use crate::exec::order::{EndCause, ExitStatus, ListedRun as Known};
 use crate::ident::{Index, JobId, NodeId, RunId};
 use crate::job::spec::RETRY_WAIT_MAX;
 use crate::job::{Concurrency, Spec};
-use crate::run::order::{EndCause, ExitStatus, ListedRun as Known};
 use crate::store::{
     CHAINED_MAX, Claim, Ending, Entry, FinalState, Finished, FireTrigger, Job, JobPut, Member,
     Operation, Reason, Record, Restored, Retry, SetBack, Skip, State, StateChange,

@@ -13,6 +13,7 @@ use super::launcher::Launcher;
 use super::oracle::Oracle;
 use crate::api::{Caller, HostRule, Role};
 use crate::cron::{Zone, Zones};
+use crate::exec::order::{LauncherCommand, SpawnOrder};
 use crate::http::{Body, BodyPiece, Headers, Method, Request, Response};
 use crate::ident::{ClusterId, Epoch, Index, NodeId, RequestId, StoreId, StreamId};
 use crate::journal::RawRecord;
@@ -20,7 +21,6 @@ use crate::node::{
     Batch, DiskSpace, Effect, Input, MetricsSettings, Node, NodeSettings, PATIENCE, Produced,
 };
 use crate::rng::{Rng, stable_hash};
-use crate::run::order::{LauncherCommand, SpawnOrder};
 use crate::run::runs_log::RunsRecord;
 use crate::store::{Record, SCHEMA, Servers};
 use crate::time::{Mono, Now, Wall};

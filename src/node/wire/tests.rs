@@ -4,18 +4,18 @@ use super::*;
 use crate::api::{Caller, Role};
 use crate::cluster::Message;
 use crate::codec::Codec;
+use crate::exec::order::{
+    INPUT_MAX_BYTES, LauncherCommand, LauncherEvent, Program, SpawnExtras, SpawnOrder,
+    TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
+};
+use crate::exec::output::{
+    LABEL_MAX_BYTES, LoggedRun, OutputPart, OutputQuestion, PIECE_BYTES, RANGES_MAX,
+};
 use crate::http::{Body, Headers, Method, Request, Response};
 use crate::ident::{Boot, Instance, RunId, StoreId, StreamId};
 use crate::node::testing::{every_second, node_after, records_of, sync};
 use crate::node::{Effect, Input, Node};
 use crate::rng::Rng;
-use crate::run::order::{
-    INPUT_MAX_BYTES, LauncherCommand, LauncherEvent, Program, SpawnExtras, SpawnOrder,
-    TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
-};
-use crate::run::output::{
-    LABEL_MAX_BYTES, LoggedRun, OutputPart, OutputQuestion, PIECE_BYTES, RANGES_MAX,
-};
 use crate::run::session::{Order, RunReport, SessionBody};
 use crate::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
 use crate::store::{ACTOR_MAX_BYTES, Ending, FinalState, Member, MemberState, Reason};

@@ -2,11 +2,11 @@
 //! request is a success, and where the output goes.
 
 use super::{Dispatch, DispatchTask};
+use crate::exec::output::LoggedRun;
 use crate::ident::{JobId, RunId};
 use crate::job::canonical::peek;
 use crate::job::{Executor, Processors, Spec, http};
 use crate::run::launch::{claimed_spec, execution_id, schema_of};
-use crate::run::output::LoggedRun;
 use crate::run::session::SessionBody;
 use crate::store::{Ending, FinalState, Fire, Reason, State};
 

@@ -6,9 +6,9 @@ mod retries;
 use std::time::Duration;
 
 use super::*;
+use crate::exec::order::{Program, SpawnOrder};
 use crate::ident::{Boot, NodeId, StoreId};
 use crate::job::{Concurrency, Executor, Processors, Shell, Spec};
-use crate::run::order::{Program, SpawnOrder};
 use crate::run::rules::LOST_AFTER;
 use crate::store::{
     Claim, EndRules, Entry, Facts, FireTrigger, JobPut, Member, MemberState, Operation, Overlap,

@@ -1,8 +1,8 @@
 //! All transitions of a run, as a readable table.
 
 use super::*;
+use crate::exec::order::{EndCause, Exit, ExitStatus, Program, StartFailure, StartStage};
 use crate::ident::{BootId, Index, NodeId};
-use crate::run::order::{EndCause, Exit, ExitStatus, Program, StartFailure, StartStage};
 
 const A: Instance = Instance(1);
 const B: Instance = Instance(2);

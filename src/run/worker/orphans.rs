@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use super::{HeldRun, RunEvent, RunPhase, Worker, WorkerTask};
+use crate::exec::order::OrphanEnd;
 use crate::ident::RunId;
-use crate::run::order::OrphanEnd;
 use crate::time::{Mono, Now};
 
 impl Worker {

@@ -2,11 +2,11 @@
 //! in order.
 
 use super::*;
-use crate::ident::comparisons::counted;
-use crate::ident::{BootId, Index, NodeId};
-use crate::run::order::{
+use crate::exec::order::{
     ExitStatus, OrphanEnd, Process, Program, SpawnOrder, StartFailure, StartStage,
 };
+use crate::ident::comparisons::counted;
+use crate::ident::{BootId, Index, NodeId};
 use crate::store::{Ending, FinalState, Reason};
 use crate::time::Wall;
 
@@ -424,8 +424,8 @@ fn the_number_of_runs_in_a_worker_is_limited() {
 
 mod ends {
     use super::super::*;
+    use crate::exec::order::{EndCause, Exit, ExitStatus};
     use crate::ident::{Index, NodeId};
-    use crate::run::order::{EndCause, Exit, ExitStatus};
     use crate::store::{Ending, FinalState, Reason};
     use crate::time::Wall;
 

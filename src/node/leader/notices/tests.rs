@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::exec::order::{EndCause, Exit, ExitStatus, Program};
 use crate::http::Method;
 use crate::ident::{Instance, NodeId};
 use crate::job::notify::RULES_MAX;
@@ -10,7 +11,6 @@ use crate::job::{NoticeKind, NoticeRule, Spec};
 use crate::journal::PAYLOAD_MAX_BYTES;
 use crate::node::testing::{answered, ask, at, every_second, node_after, node_id, records_of};
 use crate::node::{Durable, Input, Node};
-use crate::run::order::{EndCause, Exit, ExitStatus, Program};
 use crate::store::{
     Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, Member, Reason, SCHEMA, Skip,
     SkipReason,

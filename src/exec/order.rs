@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
+use super::ProcessLimits;
 use crate::codec::{DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use crate::ident::{BootId, Instance, RunId};
-use crate::job::ProcessLimits;
 use crate::time::{Mono, Wall};
 
 /// Most words in the command line of an order.
@@ -70,7 +70,7 @@ pub struct SpawnExtras {
     /// How many bytes of its output stay on the node, if not [`OUTPUT_KEPT_BYTES`]. Leave this out
     /// for nodes and launchers that don't know it.
     pub output_limit: Option<u64>,
-    /// Limits of the process. The niceness is at most [`NICE_MAX`](crate::job::process::NICE_MAX).
+    /// Limits of the process. The niceness is at most [`NICE_MAX`](super::NICE_MAX).
     pub limits: ProcessLimits,
     /// The user of the process; if empty, the launcher chooses it.
     pub user: String,
@@ -267,7 +267,6 @@ fields!(SpawnOrder {
     extras: IfAny
 });
 fields!(SpawnExtras { input, output_limit, limits, user: LastText });
-fields!(ProcessLimits { memory, cpu_seconds, open_files, processes, nice });
 
 /// Encodes nothing if there are no extras.
 enum IfAny {}
@@ -331,14 +330,14 @@ variants!(ExitStatus "exit status" { Code = 0 (code), Signal = 1 (signal) });
 variants!(EndCause "cause of an exit" { Own = 0, TimedOut = 1, Killed = 2 });
 
 /// The last output of a run, at most [`TAIL_MAX_BYTES`].
-pub(super) enum OutputTail {}
+pub(crate) enum OutputTail {}
 
 impl OutputTail {
-    pub(super) fn encode(tail: &Vec<u8>, out: &mut Encoder) {
+    pub(crate) fn encode(tail: &Vec<u8>, out: &mut Encoder) {
         out.put(tail);
     }
 
-    pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<Vec<u8>> {
+    pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Vec<u8>> {
         let tail: Vec<u8> = input.get()?;
         if tail.len() <= TAIL_MAX_BYTES {
             Ok(tail)
