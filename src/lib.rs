@@ -47,6 +47,7 @@ extern crate self as bellwether;
 pub mod buffer;
 pub mod codec;
 pub mod ident;
+pub mod key_value;
 pub mod mistake;
 pub mod rng;
 pub mod text;

@@ -73,6 +73,15 @@ pub fn shortened(text: &str, max: usize) -> &str {
     &text[..end]
 }
 
+/// Returns `text` in quotes, with control characters escaped, and shortened if it is long.
+pub fn quoted(text: &str) -> String {
+    const SHOWN_MAX: usize = 64;
+    match text.char_indices().nth(SHOWN_MAX) {
+        Some((end, _)) => format!("\"{}…\"", escape_control(&text[..end])),
+        None => format!("\"{}\"", escape_control(text)),
+    }
+}
+
 /// `text` with control characters written as `\n`, `\t`, `\x1b` …, and invisible ones as
 /// `\u{200b}`, for logs and messages: a text from outside must not control a terminal or a log
 /// viewer (CVE-2023-28486), nor look like another text.

@@ -2,8 +2,9 @@
 
 use getopts::{Fail, HasArg, Occur, Options};
 
+use super::flags;
 use super::setting::{GivenSetting, Setting, SettingSource, ValueKind};
-use super::{flags, quoted};
+use crate::text::quoted;
 
 /// The parsed arguments after a verb.
 #[derive(PartialEq, Eq, Debug)]

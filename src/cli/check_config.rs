@@ -6,11 +6,12 @@ use std::process::ExitCode;
 
 use log::warn;
 
-use super::{UsageError, World, file, flags, policy, print, settings};
+use super::{UsageError, World, flags, print, settings};
 use crate::agent::{Account, keys};
 use crate::api::Role;
 use crate::exec::policy::UserState;
-use crate::launcher::PolicyFile;
+use crate::key_value;
+use crate::launcher::{POLICY_KEYS, PolicyFile, parse_policy};
 use crate::text::escape_control;
 
 /// The policy file of the packaged launcher.
@@ -65,7 +66,7 @@ fn installed(world: &World) -> Vec<(&'static Path, FileKind)> {
 
 /// The content of a regular file. A pipe can be read only once, and only be a configuration file.
 fn peek(path: &Path, world: &World) -> String {
-    let bytes = path.is_file().then(|| (world.read_file)(path, file::FILE_MAX_BYTES as u64));
+    let bytes = path.is_file().then(|| (world.read_file)(path, key_value::FILE_MAX_BYTES as u64));
     String::from_utf8_lossy(&bytes.and_then(Result::ok).unwrap_or_default()).into_owned()
 }
 
@@ -92,7 +93,7 @@ fn kind_of_line(line: &str) -> Option<FileKind> {
         is_hash || word.starts_with("bw_") || Role::from_name(word).is_some()
     };
     let is_setting = flags::find(key).is_some();
-    match (is_setting, flags::POLICY.iter().any(|setting| setting.name == key)) {
+    match (is_setting, POLICY_KEYS.iter().any(|known| known.name == key)) {
         _ if !line.contains(['=', ':']) && words.any(of_token) => Some(FileKind::Tokens),
         (true, false) => Some(FileKind::Configuration),
         (false, true) => Some(FileKind::Policy),
@@ -119,16 +120,16 @@ fn check_configuration(path: &Path, world: &World) -> Vec<String> {
 
 /// The errors in a policy file, and the users in it as whom no job could run.
 fn check_policy(path: &Path, name: &str, world: &World) -> Vec<String> {
-    let mut parsed = policy::read(path);
+    let file = PolicyFile { path: path.into() };
+    let mut parsed = file.read();
     // A draft that does not belong to root yet is checked, too.
-    if let Ok(bytes) = (world.read_file)(path, file::FILE_MAX_BYTES as u64 + 1) {
-        let content = policy::parse(name, &bytes);
+    if let Ok(bytes) = (world.read_file)(path, key_value::FILE_MAX_BYTES as u64 + 1) {
+        let content = parse_policy(name, &bytes);
         if content != parsed {
             parsed.errors.extend(content.errors);
             (parsed.agent_user, parsed.grants) = (content.agent_user, content.grants);
         }
     }
-    let file = PolicyFile { path: path.into(), read: policy::read };
     let agent = parsed.agent_user.is_some().then(|| file.agent(&parsed)).transpose();
     let mut errors = parsed.errors;
     errors.extend(agent.as_ref().err().map(ToString::to_string));

@@ -3,8 +3,8 @@
 
 use std::sync::LazyLock;
 
-use super::quoted;
 use crate::job::{FIELDS, JobField};
+use crate::text::quoted;
 
 /// One command, such as `jobs` or `job delete`.
 #[derive(PartialEq, Eq, Debug)]

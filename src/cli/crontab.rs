@@ -11,11 +11,11 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use super::command::CommandLine;
-use super::quoted;
 use crate::job::file::entry;
 use crate::job::notify::addresses;
 use crate::job::words::command_words;
-use crate::text::{self, escape_control};
+use crate::text;
+use crate::text::{escape_control, quoted};
 use line::{CronLine, Variable};
 
 /// Largest crontab that is read, in bytes.

@@ -328,25 +328,3 @@ pub const LAUNCHER: &[Setting] = &[
     Setting::new("resume", "STATE", ValueKind::Text)
         .help("Only a launcher that upgrades itself gives this option."),
 ];
-
-/// The keys of a policy file.
-pub const POLICY: &[Setting] = &[
-    Setting::new("agent-user", "USER", ValueKind::Text)
-        .help("The user that the agent runs as. No job may have it. Required."),
-    Setting::new("default-user", "USER", ValueKind::Text)
-        .help("The user of jobs that do not set run_as_user. Required."),
-    Setting::new("users", "USER", ValueKind::Text)
-        .up_to(POLICY_USERS_MAX)
-        .help("The users that jobs may name. root is only allowed if it is written here."),
-    Setting::new("any-writer", "USER", ValueKind::Text).up_to(POLICY_USERS_MAX).help(
-        "Users that jobs may name, too, and that everyone may choose who may change jobs. Other \
-         users need the role admin.",
-    ),
-    Setting::new("spool-dir", "DIR", ValueKind::Path)
-        .or_else("the folder spool in the data directory")
-        .help(
-            "Keeps the output of runs in DIR, which is created if needed. It must belong to root. \
-             A change counts when the launcher is started or reloaded.",
-        ),
-];
-const POLICY_USERS_MAX: usize = 256;

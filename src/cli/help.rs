@@ -172,7 +172,11 @@ pub(super) fn man_launcher_options() -> String {
 /// The keys of a policy file as a list of mdoc(7), for bellwether(8).
 #[cfg(test)]
 pub(super) fn man_policy() -> String {
-    man_list(flags::POLICY.iter(), |s| format!("Cm {} Li = Ar {}", s.name, s.value))
+    let rows = crate::launcher::POLICY_KEYS.iter().map(|key| {
+        let setting = Setting::new(key.name, key.placeholder, ValueKind::Text);
+        setting.up_to(key.values_max).help(key.help)
+    });
+    man_list(rows.collect::<Vec<_>>().iter(), |s| format!("Cm {} Li = Ar {}", s.name, s.value))
 }
 
 /// The keys as a list of mdoc(7), for bellwether.conf(5).
@@ -218,8 +222,8 @@ pub(super) fn man_dkron() -> String {
 }
 
 #[cfg(test)]
-fn man_list(
-    table: impl Iterator<Item = &'static Setting>,
+fn man_list<'a>(
+    table: impl Iterator<Item = &'a Setting>,
     head: impl Fn(&Setting) -> String,
 ) -> String {
     let mut text = String::from(".Bl -tag -width Ds\n");

@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use super::command::CommandLine;
-use super::{print, quoted};
+use super::print;
 use crate::agent::keys;
 use crate::api::{self, Role};
 use crate::ident;
 use crate::mesh::seal::{KeyPurpose, generate};
 use crate::sys::random;
+use crate::text::quoted;
 
 /// The worker for which a key is derived, and the file with the server-key.
 #[derive(Clone, PartialEq, Eq, Debug)]

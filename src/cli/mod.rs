@@ -28,7 +28,6 @@ mod notices;
 mod parser;
 mod pass_env;
 mod peers;
-mod policy;
 mod recover;
 pub mod reload;
 pub mod reset;
@@ -54,7 +53,7 @@ use log::{Level, LevelFilter, Log, Metadata, Record, error, warn};
 pub use crate::agent::Account;
 use crate::agent::FileZones;
 use crate::cron::Zones;
-use crate::text::escape_control;
+use crate::text::{escape_control, quoted};
 use crate::{agent, launcher};
 use command::{Command, CommandLine};
 pub use completion::InteractiveShell;
@@ -225,7 +224,7 @@ pub fn run(
             Err(complaints) => Ok(refuse(complaints).report(err)),
         },
         Invocation::Launcher(settings, policy) => {
-            let policy = policy.map(|path| launcher::PolicyFile { path, read: policy::read });
+            let policy = policy.map(|path| launcher::PolicyFile { path });
             Ok(launcher::run(&settings, policy))
         }
         Invocation::Remote(line) => match table::find(line.command.name).map(|row| row.action) {
@@ -381,14 +380,5 @@ fn help_action(line: &CommandLine) -> Result<Invocation, String> {
             None => Ok(Invocation::Help(Some(row.command.name))),
             Some(word) => Err(format!("unexpected argument {}", quoted(word))),
         },
-    }
-}
-
-/// Returns `text` in quotes, with control characters escaped, and shortened if it is long.
-pub(crate) fn quoted(text: &str) -> String {
-    const SHOWN_MAX: usize = 64;
-    match text.char_indices().nth(SHOWN_MAX) {
-        Some((end, _)) => format!("\"{}…\"", escape_control(&text[..end])),
-        None => format!("\"{}\"", escape_control(text)),
     }
 }

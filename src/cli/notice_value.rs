@@ -1,9 +1,9 @@
 //! The texts that settings about notices accept.
 
-use super::quoted;
 use crate::job::http;
 use crate::job::notify::{addresses, kinds, program, url};
 use crate::notice::Template;
+use crate::text::quoted;
 
 /// Which texts a setting about notices accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

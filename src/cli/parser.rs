@@ -4,9 +4,9 @@
 //! them. Long options are never abbreviated, so that a new option cannot change an old script.
 
 use super::command::{Command, CommandLine, FORMATS, HELP, Kind, Opt};
-use super::table::{self, Row};
-use super::{UsageError, commands, quoted};
-use crate::text::{escape_control, nearest};
+use super::table::Row;
+use super::{UsageError, commands, table};
+use crate::text::{escape_control, nearest, quoted};
 
 /// What the words of a command line name.
 pub(super) enum Named {

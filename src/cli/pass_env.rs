@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use super::quoted;
 use super::setting::{Findings, VARIABLE_PREFIX};
 use super::value::Values;
+use crate::text::quoted;
 
 /// Most variables that jobs get from the agent. Together with the variables of a job, they stay
 /// below the limit of an order to the launcher.

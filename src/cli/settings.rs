@@ -11,15 +11,15 @@ use std::time::Duration;
 use super::setting::{
     Complaint, Findings, GivenSetting, Setting, SettingSource, Support, VARIABLE_PREFIX, ValueKind,
 };
-use super::value::{self, Value, Values};
-use super::{World, file, flags, listen, pass_env, quoted};
+use super::value::{Value, Values};
+use super::{World, file, flags, listen, pass_env, value};
 use crate::agent::{self, AgentSettings};
 use crate::api::{HostRule, Role};
 use crate::job::RunOn;
 use crate::node::Level;
 use crate::notice::NoticeSettings;
-use crate::text::escape_control;
-use crate::{ident, launcher};
+use crate::text::{escape_control, quoted};
+use crate::{ident, key_value, launcher};
 
 /// Environment variables that have the prefix but are not settings: those that a run gets, the one
 /// that tests use to find their processes, and the address that clients use.
@@ -179,9 +179,9 @@ impl Sum {
     fn add_file(&mut self, path: &Path, world: &World, must_exist: bool) {
         self.file = path.into();
         let name = escape_control(&path.to_string_lossy());
-        match (world.read_file)(path, file::FILE_MAX_BYTES as u64 + 1) {
+        match (world.read_file)(path, key_value::FILE_MAX_BYTES as u64 + 1) {
             Ok(bytes) => {
-                let (given, complaints) = file::parse(&name, &bytes, &file::setting);
+                let (given, complaints) = file::parse(&name, &bytes);
                 self.given.extend(given);
                 self.found.complaints.extend(complaints);
             }

@@ -5,13 +5,13 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use super::flags;
 use super::setting::{Fallback, GivenSetting, SettingSource, ValueKind};
-use super::{flags, quoted};
 use crate::agent::Account;
 use crate::api::Role;
 use crate::cron::duration;
 use crate::job::spec;
-use crate::text::{character, is_invisible};
+use crate::text::{character, is_invisible, quoted};
 use crate::{cron, ident};
 
 /// Longest path, in bytes: the system's own limit.

@@ -15,6 +15,7 @@ mod grants;
 mod heritage;
 mod link;
 mod policy;
+mod policy_file;
 pub mod protocol;
 mod reload;
 mod rights;
@@ -27,7 +28,7 @@ mod testing;
 mod users;
 
 pub use grants::Grants;
-pub use policy::{ParsedPolicy, PolicyFile};
+pub use policy_file::{POLICY_KEYS, ParsedPolicy, PolicyFile, PolicyKey, parse_policy};
 pub use reload::ReloadReport;
 pub use spool::folders::choose_spool;
 pub use spool::reading::{read_output, read_output_end, spool_bytes};

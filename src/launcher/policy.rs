@@ -3,12 +3,12 @@
 //! A launcher that runs as root reads its policy file whenever it has changed. An error in the file
 //! narrows the [`Grants`]. A user that cannot be looked up fails only the jobs of that user.
 
-use std::ffi::CString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::grants::Grants;
+use super::policy_file::{ParsedPolicy, PolicyFile, invalid};
 use super::rights::FileRights;
 use super::spool::folders::prepare_of_root;
 use super::users::{JobUser, Lookup, Users};
@@ -18,7 +18,6 @@ use crate::exec::policy::{PolicyStatus, UserState};
 use crate::sys::file::{Dir, FileVersion};
 use crate::sys::process::Pid;
 use crate::sys::user::{self, Identity};
-use crate::text::escape_control;
 use crate::time::Mono;
 
 /// After a change of these files, all users are looked up before their next run.
@@ -30,26 +29,6 @@ const ERRORS_MAX: usize = 10;
 /// The user and group ID of notifications while there is no default user. Neither Debian nor
 /// systemd assigns it, so unlike `nobody` it owns no file and no process.
 const UNASSIGNED_ID: u32 = 65_530;
-
-/// The content of a policy file.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ParsedPolicy {
-    /// The user that the agent runs as. No job may have it.
-    pub agent_user: Option<String>,
-    /// What the valid lines grant.
-    pub grants: Grants,
-    /// All errors. Each begins with the path of the file.
-    pub errors: Vec<String>,
-}
-
-/// A policy file, and what reads it.
-#[derive(Clone, Debug)]
-pub struct PolicyFile {
-    /// Its path.
-    pub path: PathBuf,
-    /// Reads and checks the file.
-    pub read: fn(&Path) -> ParsedPolicy,
-}
 
 /// Which user a job gets.
 #[derive(Debug)]
@@ -92,7 +71,7 @@ impl Policy {
         if user::uid() != 0 {
             return Err(invalid("only root can start jobs as other users"));
         }
-        let (uid, gid) = agent.map_or_else(|| file.agent(&(file.read)(&file.path)), Ok)?;
+        let (uid, gid) = agent.map_or_else(|| file.agent(&file.read()), Ok)?;
         let rights = FileRights::of_agent(uid, gid)?;
         let data_dir = Dir::create(data_dir)?;
         let mut policy = WatchedPolicy {
@@ -253,7 +232,7 @@ impl WatchedPolicy {
     }
 
     fn read(&mut self) {
-        let mut parsed = self.rights.as_root(|| (self.file.read)(&self.file.path));
+        let mut parsed = self.rights.as_root(|| self.file.read());
         parsed.errors.truncate(ERRORS_MAX);
         if !parsed.errors.is_empty() {
             parsed.grants = parsed.grants.within(&self.last_valid);
@@ -319,31 +298,6 @@ impl ParsedPolicy {
     }
 }
 
-impl PolicyFile {
-    /// The user and the group of the agent that `parsed` names. This may wait for a name service.
-    ///
-    /// # Errors
-    /// `InvalidInput` if the file must be corrected; `Other` if the user may be found later.
-    pub fn agent(&self, parsed: &ParsedPolicy) -> io::Result<(u32, u32)> {
-        let name = parsed.agent_user.as_ref().ok_or_else(|| invalid(&parsed.errors.join("; ")))?;
-        let key = format!("{}: agent-user", self.name());
-        match user::look_up_name(&CString::new(name.as_str())?) {
-            Ok(Some(found)) if found.uid != 0 => Ok((found.uid, found.gid)),
-            Ok(Some(_)) => Err(invalid(&format!("{key}: an agent that is root needs no policy"))),
-            Ok(None) => Err(io::Error::other(self.unknown_agent(name))),
-            Err(error) => Err(io::Error::other(format!("{key}: cannot be looked up: {error}"))),
-        }
-    }
-
-    fn unknown_agent(&self, name: &str) -> String {
-        format!("{}: agent-user: there is no user {name:?} on this host", self.name())
-    }
-
-    fn name(&self) -> String {
-        escape_control(&self.path.to_string_lossy())
-    }
-}
-
 /// The user of this process.
 fn own_user() -> io::Result<JobUser> {
     let uid = user::uid();
@@ -352,8 +306,4 @@ fn own_user() -> io::Result<JobUser> {
         None => (uid.to_string(), "/".to_string()),
     };
     Ok(JobUser { name, home, identity: None })
-}
-
-fn invalid(message: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidInput, message)
 }

@@ -5,11 +5,12 @@ use crate::{Complaint, complain};
 
 /// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
 /// operating system, 3 the programs. In layer 1 a module uses only those above it in this list.
-const MODULES: [(&str, u8); 27] = [
+const MODULES: [(&str, u8); 28] = [
     ("time", 0),
     ("timer", 0),
     ("ident", 0),
     ("text", 0),
+    ("key_value", 0),
     ("rng", 0),
     ("buffer", 0),
     ("codec", 0),

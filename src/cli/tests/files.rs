@@ -1,12 +1,13 @@
 //! The grammar of the configuration file.
 
-use super::super::file::{self, FILE_MAX_BYTES, LINE_MAX_BYTES, lines, parse};
+use super::super::file::parse;
 use super::*;
+use crate::key_value::{FILE_MAX_BYTES, LINE_MAX_BYTES, lines};
 use crate::rng::Rng;
 
 /// `name=text@line:column` of each value, or the complaints.
 fn read(text: &[u8]) -> Result<String, Vec<String>> {
-    let (given, complaints) = parse("f", text, &file::setting);
+    let (given, complaints) = parse("f", text);
     if !complaints.is_empty() {
         return Err(complaints.into_iter().map(|complaint| complaint.text).collect());
     }
@@ -130,7 +131,7 @@ fn arbitrary_bytes_never_panic_and_places_are_inside() {
             .flat_map(|_| pieces[rng.below(pieces.len() as u64) as usize].iter().copied())
             .collect();
         let lines: Vec<&[u8]> = lines(&text).collect();
-        let (given, complaints) = parse("f", &text, &file::setting);
+        let (given, complaints) = parse("f", &text);
         for given in given {
             let setting::SettingSource::File(_, line, column) = given.place else {
                 panic!("seed {seed}")

@@ -580,7 +580,7 @@ fn a_configuration_file_of_dkron_gets_one_error_that_names_its_format() {
         ("{\n  \"server\": true\n}\n", "is JSON"),
         ("tag = a=b\nserver: true\n", ":2:1: \"server: true\" has no \"=\""),
     ] {
-        let (_, errors) = file::parse("f", text.as_bytes(), &file::setting);
+        let (_, errors) = file::parse("f", text.as_bytes());
         assert!(errors.len() == 1 && errors[0].text.contains(error), "{errors:?}");
     }
 }

@@ -6,7 +6,7 @@ use super::api_client::Request;
 use super::rows::copy;
 use super::{Context, Failure};
 use crate::cli::client::RequestBody;
-use crate::cli::quoted;
+use crate::text::quoted;
 
 /// Sends the request and prints the body of the response, also that of an error.
 pub(in crate::cli) fn api(cx: &Context<'_>) -> Result<ExitCode, Failure> {

@@ -11,11 +11,11 @@ use serde_json::Value;
 
 use super::failure::Failure;
 use crate::api::{ApiError, ErrorCode};
+use crate::cli::World;
 use crate::cli::client::{Client, ClientAnswer, NO_ANSWER, RequestBody};
 use crate::cli::command::{CommandLine, Effect};
-use crate::cli::{World, quoted};
 pub(super) use crate::text::percent_encoded as in_path;
-use crate::text::{escape_control, nearest};
+use crate::text::{escape_control, nearest, quoted};
 
 /// The longest response that is read as a whole. A list is read piece by piece.
 const RESPONSE_MAX_BYTES: u64 = 16 * 1024 * 1024;

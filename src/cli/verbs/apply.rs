@@ -8,14 +8,13 @@ use std::process::ExitCode;
 
 use serde_json::Value;
 
-use super::super::quoted;
 use super::api_client::{Request, text};
 use super::report::{Report, confirm_removals};
 use super::rows::each;
 use super::{Context, Failure};
 use crate::api::ApiError;
 use crate::job::file::{FILE_MAX_BYTES, FileJob, FileMistake, parse};
-use crate::text::escape_control;
+use crate::text::{escape_control, quoted};
 
 /// The name of a file for standard input.
 const STDIN: &str = "-";

@@ -8,12 +8,12 @@ use std::process::ExitCode;
 use tempfile::NamedTempFile;
 
 use super::super::client::{ClientAnswer, RequestBody};
-use super::super::quoted;
 use super::api_client::Request;
 use super::report::{Report, confirm_removals};
 use super::rows::{copy, each};
 use super::{Context, Failure, count_of_jobs};
 use crate::api::ApiError;
+use crate::text::quoted;
 
 /// The name of a file for standard input or output.
 const STANDARD: &str = "-";

@@ -14,9 +14,8 @@ use super::{Context, Failure, named_jobs};
 use crate::api::ErrorCode;
 use crate::cli::client::REFUSED;
 use crate::cli::command::{CommandLine, Kind};
-use crate::cli::quoted;
 use crate::job::file;
-use crate::text::escape_control;
+use crate::text::{escape_control, quoted};
 
 pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let job = definition(cx.line).map_err(Failure::usage)?;

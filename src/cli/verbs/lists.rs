@@ -10,8 +10,9 @@ use super::rows::{Format, Rows, copy, each, names, took};
 use super::{Context, Failure};
 use crate::api::ErrorCode;
 use crate::cli::client::ClientAnswer;
-use crate::cli::{commands, quoted};
+use crate::cli::commands;
 use crate::cron;
+use crate::text::quoted;
 
 /// The keys of a job that the list needs.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\

@@ -9,7 +9,7 @@ use super::api_client::{Request, in_path, strings, text};
 use super::rows::each;
 use super::{Context, Failure};
 use crate::api::ErrorCode;
-use crate::cli::quoted;
+use crate::text::quoted;
 
 /// An existing job.
 pub(super) struct Selected {

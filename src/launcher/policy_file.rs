@@ -1,0 +1,223 @@
+//! The policy file of a launcher: its keys and its parser. It has the same format as the
+//! configuration file.
+
+use std::ffi::CString;
+use std::io;
+use std::path::PathBuf;
+
+use super::grants::Grants;
+use crate::key_value::{self, Entry, Key};
+use crate::sys::file::read_of_root;
+use crate::sys::user;
+use crate::text::{escape_control, nearest, quoted};
+
+/// Longest name of a user, in bytes: `LOGIN_NAME_MAX` of Linux.
+const NAME_MAX_BYTES: usize = 256;
+/// Maximum number of users that one key names.
+const USERS_MAX: usize = 256;
+
+/// The keys of a policy file.
+pub const POLICY_KEYS: &[PolicyKey] = &[
+    PolicyKey {
+        name: "agent-user",
+        placeholder: "USER",
+        values_max: 1,
+        help: "The user that the agent runs as. No job may have it. Required.",
+    },
+    PolicyKey {
+        name: "default-user",
+        placeholder: "USER",
+        values_max: 1,
+        help: "The user of jobs that do not set run_as_user. Required.",
+    },
+    PolicyKey {
+        name: "users",
+        placeholder: "USER",
+        values_max: USERS_MAX,
+        help: "The users that jobs may name. root is only allowed if it is written here.",
+    },
+    PolicyKey {
+        name: "any-writer",
+        placeholder: "USER",
+        values_max: USERS_MAX,
+        help: "Users that jobs may name, too, and that everyone may choose who may change jobs. \
+               Other users need the role admin.",
+    },
+    PolicyKey {
+        name: "spool-dir",
+        placeholder: "DIR",
+        values_max: 1,
+        help: "Keeps the output of runs in DIR, which is created if needed. It must belong to \
+               root. A change counts when the launcher is started or reloaded. Default: the folder \
+               spool in the data directory.",
+    },
+];
+
+/// A key of a policy file.
+#[derive(Debug)]
+pub struct PolicyKey {
+    /// Its name.
+    pub name: &'static str,
+    /// What stands for its value in messages and in the man page.
+    pub placeholder: &'static str,
+    /// Maximum number of values.
+    pub values_max: usize,
+    /// Its description in the man page.
+    pub help: &'static str,
+}
+
+impl Key for PolicyKey {
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn placeholder(&self) -> &str {
+        self.placeholder
+    }
+
+    fn is_repeatable(&self) -> bool {
+        self.values_max > 1
+    }
+}
+
+/// The content of a policy file.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ParsedPolicy {
+    /// The user that the agent runs as. No job may have it.
+    pub agent_user: Option<String>,
+    /// What the valid lines grant.
+    pub grants: Grants,
+    /// All errors. Each begins with the path of the file.
+    pub errors: Vec<String>,
+}
+
+/// A policy file.
+#[derive(Clone, Debug)]
+pub struct PolicyFile {
+    /// Its path.
+    pub path: PathBuf,
+}
+
+impl PolicyFile {
+    /// Reads and checks the file. One that others than root can write grants nothing.
+    pub fn read(&self) -> ParsedPolicy {
+        let name = self.name();
+        match read_of_root(&self.path, key_value::FILE_MAX_BYTES as u64 + 1) {
+            Ok(bytes) => parse_policy(&name, &bytes),
+            Err(why) => {
+                ParsedPolicy { errors: vec![format!("{name}: {why}")], ..Default::default() }
+            }
+        }
+    }
+
+    /// The user and the group of the agent that `parsed` names. This may wait for a name service.
+    ///
+    /// # Errors
+    /// `InvalidInput` if the file must be corrected; `Other` if the user may be found later.
+    pub fn agent(&self, parsed: &ParsedPolicy) -> io::Result<(u32, u32)> {
+        let name = parsed.agent_user.as_ref().ok_or_else(|| invalid(&parsed.errors.join("; ")))?;
+        let key = format!("{}: agent-user", self.name());
+        match user::look_up_name(&CString::new(name.as_str())?) {
+            Ok(Some(found)) if found.uid != 0 => Ok((found.uid, found.gid)),
+            Ok(Some(_)) => Err(invalid(&format!("{key}: an agent that is root needs no policy"))),
+            Ok(None) => Err(io::Error::other(self.unknown_agent(name))),
+            Err(error) => Err(io::Error::other(format!("{key}: cannot be looked up: {error}"))),
+        }
+    }
+
+    pub(super) fn unknown_agent(&self, name: &str) -> String {
+        format!("{}: agent-user: there is no user {name:?} on this host", self.name())
+    }
+
+    pub(super) fn name(&self) -> String {
+        escape_control(&self.path.to_string_lossy())
+    }
+}
+
+/// The valid values and the errors in the policy file `name`, which contains `bytes`.
+pub fn parse_policy(name: &str, bytes: &[u8]) -> ParsedPolicy {
+    let (entries, errors) = key_value::parse(name, bytes, find);
+    let mut errors: Vec<String> = errors.into_iter().map(|error| error.message).collect();
+    let mut users = |key| {
+        users_of(key, &entries).unwrap_or_else(|error| {
+            errors.push(format!("{name}: {key}: {error}"));
+            Vec::new()
+        })
+    };
+    let (agent_user, default_user) = (users("agent-user").pop(), users("default-user").pop());
+    let (users, any_writer) = (users("users"), users("any-writer"));
+    let spool_dir = entries.iter().find(|entry| entry.key.name == "spool-dir");
+    let mut spool_dir = spool_dir.map(|entry| entry.value.to_owned());
+    if spool_dir.take_if(|path| !path.starts_with('/')).is_some() {
+        errors.push(format!("{name}: spool-dir: must begin with /"));
+    }
+    let grants = Grants { default_user, users, any_writer, spool_dir };
+    ParsedPolicy { agent_user, grants, errors }
+}
+
+/// The users in all lines with `key`. A key that takes one user is required.
+fn users_of(key: &str, entries: &[Entry<'_, PolicyKey>]) -> Result<Vec<String>, String> {
+    let lines = entries.iter().filter(|entry| entry.key.name == key);
+    let names = lines.flat_map(|entry| entry.value.split(',')).map(str::trim);
+    let names: Vec<String> = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
+    match (names.len(), find(key)?.values_max) {
+        (0, 1) => Err(format!("is missing; write {key} = USER")),
+        (2.., 1) => Err("must be one user".into()),
+        (count, max) if count > max => Err(format!("has {count} users, at most {max}")),
+        _ if names.iter().any(|name| name.len() > NAME_MAX_BYTES) => {
+            Err(format!("a name is longer than {NAME_MAX_BYTES} bytes"))
+        }
+        _ => Ok(names),
+    }
+}
+
+fn find(name: &str) -> Result<&'static PolicyKey, String> {
+    POLICY_KEYS.iter().find(|key| key.name == name).ok_or_else(|| {
+        let spelled = name.to_lowercase().replace('_', "-");
+        let names = POLICY_KEYS.iter().map(|key| key.name);
+        let near = names.clone().find(|name| *name == spelled).or_else(|| nearest(&spelled, names));
+        let near = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
+        format!("{} is not a key of a policy file{near}", quoted(name))
+    })
+}
+
+pub(super) fn invalid(message: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_file_names_users_and_each_mistake_is_reported() {
+        let good = "agent-user = bellwether # it\ndefault-user = nobody\nusers = a, b\nusers = c\n\
+                    spool-dir = /var/spool/x, y\n";
+        let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect();
+        let grants = Grants {
+            default_user: Some("nobody".into()),
+            users: names(&["a", "b", "c"]),
+            any_writer: Vec::new(),
+            spool_dir: Some("/var/spool/x, y".into()),
+        };
+        let wanted = ParsedPolicy { agent_user: Some("bellwether".into()), grants, errors: vec![] };
+        assert_eq!(parse_policy("f", good.as_bytes()), wanted);
+        let many = format!("{good}any-writer = {}", "x,".repeat(257));
+        for (text, wanted) in [
+            ("default-user = a", "f: agent-user: is missing; write agent-user = USER"),
+            ("agent-user = a\ndefault-user = a, b", "f: default-user: must be one user"),
+            (
+                &format!("{good}user = x"),
+                "f:6:1: \"user\" is not a key of a policy file; did you mean users?",
+            ),
+            ("agent-user = a\ndefault-user = b\nspool-dir = x", "f: spool-dir: must begin with /"),
+            (
+                &format!("{good}users = {}", "x".repeat(257)),
+                "f: users: a name is longer than 256 bytes",
+            ),
+            (&many, "f: any-writer: has 257 users, at most 256"),
+        ] {
+            assert_eq!(parse_policy("f", text.as_bytes()).errors, [wanted], "{text}");
+        }
+    }
+}
