@@ -30,8 +30,11 @@
 //! - A single node is a cluster with one voter. No code asks how many voters there are.
 //! - Tests can break each rule that the safety of a cluster depends on ([`mistake`]). A simulated
 //!   cluster must then fail.
-//! - A module uses only modules that are listed above it here, except that those of the first and
-//!   of the last group may use each other. `tests/tidy` checks this and the code style.
+//! - A module uses only modules that are listed above it here, except that those of the first group
+//!   may use each other. `tests/tidy` checks this and the code style.
+//! - The [`launcher`] may run as root. It uses only [`exec`], [`sys`] and some of the vocabulary,
+//!   which have a common limit on their size. Besides these, its process runs the parser of its
+//!   flags in [`cli`] and the logger in [`agent`].
 //!
 //! # The modules, lowest layer first
 #![warn(missing_docs)]
@@ -84,6 +87,11 @@ pub mod node;
 pub mod sys;
 
 // The programs: the only event loops.
-pub mod agent;
-pub mod cli;
+// Starts and watches the processes of jobs.
 pub mod launcher;
+
+// Connects a node to sockets, disks and the launcher.
+pub mod agent;
+
+// The command line.
+pub mod cli;

@@ -4,7 +4,8 @@ use crate::source::{Source, Token, paths, tokens};
 use crate::{Complaint, complain};
 
 /// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
-/// operating system, 3 the programs. In layer 1 a module uses only those above it in this list.
+/// operating system, 3 the programs. In layers 1 and 3 a module uses only those above it in this
+/// list.
 const MODULES: [(&str, u8); 28] = [
     ("time", 0),
     ("timer", 0),
@@ -37,17 +38,12 @@ const MODULES: [(&str, u8); 28] = [
 ];
 
 /// Modules that a module must not use although they are in a lower layer.
-const FORBIDDEN: [(&str, &[&str], &str); 3] = [
+const FORBIDDEN: [(&str, &[&str], &str); 2] = [
     ("cluster", &["cron", "job"], "the cluster never knows what a job is"),
     (
         "http",
         &["cron", "job", "journal", "store", "schedule", "run", "cluster"],
         "http never knows what an API is",
-    ),
-    (
-        "launcher",
-        &["cron", "schedule", "cluster", "api", "node", "agent", "cli"],
-        "the launcher decides nothing about cluster or schedule, and stays small",
     ),
 ];
 
@@ -186,24 +182,23 @@ pub(crate) fn unsafe_code(source: &Source) -> Vec<Complaint> {
     complaints
 }
 
-fn position(module: &str) -> Option<usize> {
+pub(crate) fn position(module: &str) -> Option<usize> {
     MODULES.iter().position(|(name, _)| *name == module)
 }
 
-/// Everyone may use layer 0. Layer 1 is ordered. `sys` uses only layer 0, and layer 3 everything.
+/// Everyone may use layer 0. `sys` uses nothing else. Layers 1 and 3 are ordered.
 fn may_use(from: usize, to: usize) -> bool {
     let (from_layer, to_layer) = (MODULES[from].1, MODULES[to].1);
     match from_layer {
         _ if from == to || to_layer == 0 => true,
         0 | 2 => false,
-        1 => to_layer == 1 && to < from,
-        _ => true,
+        _ => to < from,
     }
 }
 
 /// The top-level module that `path` leads to from a file `depth` modules deep, and whether it
 /// surely is one.
-fn target<'a>(path: &[&'a str], depth: usize) -> Option<(&'a str, bool)> {
+pub(crate) fn target<'a>(path: &[&'a str], depth: usize) -> Option<(&'a str, bool)> {
     if matches!(path[0], "crate" | "bellwether") {
         return path.get(1).filter(|name| **name != "self").map(|name| (*name, true));
     }
@@ -253,7 +248,8 @@ mod tests {
             ("src/agent/mod.rs", "use crate::{launcher, node, sys};", 0),
             ("src/cluster/mod.rs", "use crate::job::Job; use crate::store::Index;", 1),
             ("src/http/mod.rs", "use crate::api::Route; use crate::job::Job;", 2),
-            ("src/launcher/mod.rs", "use crate::run::Order; use crate::agent::Loop;", 1),
+            ("src/launcher/mod.rs", "use crate::exec::Order; use crate::agent::Loop;", 1),
+            ("src/agent/mod.rs", "use crate::cli::World;", 1),
             ("src/cron/mod.rs", "use crate::Thing;", 1),
             ("src/kitchen/mod.rs", "", 1),
             ("src/main.rs", "use bellwether::cli;", 0),

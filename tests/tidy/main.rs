@@ -4,6 +4,7 @@
 
 mod circles;
 mod dependencies;
+mod privileged;
 mod shape;
 mod source;
 mod tree;
@@ -17,12 +18,13 @@ type Complaint = String;
 
 type Rule = fn(&Source) -> Vec<Complaint>;
 
-const RULES_OF_SRC: [Rule; 12] = [
+const RULES_OF_SRC: [Rule; 13] = [
     dependencies::directions,
     dependencies::crates,
     dependencies::nouns,
     dependencies::purity,
     dependencies::unsafe_code,
+    privileged::imports,
     shape::columns,
     shape::file_size,
     shape::function_size,
@@ -38,7 +40,7 @@ const RULES_OF_TESTS: [Rule; 3] = [shape::columns, shape::leftovers, shape::slee
 fn the_source_follows_the_style() {
     let (src, mut complaints) = tree::reachable(files("src"));
     assert!(src.len() > 10, "the source was not found");
-    complaints.extend(tree::privileged_size(&src));
+    complaints.extend(privileged::size(&src));
     complaints.extend(circles::circles(&src));
     complaints.extend(tree::unlisted_crates(&read("Cargo.toml"), &read("Cargo.lock")));
     for file in &src {

@@ -1,15 +1,12 @@
-//! Rules about the package as a whole: its size, its dead files, its dependencies.
+//! Rules about the package as a whole: its dead files and its dependencies.
 
 use crate::source::{Source, tokens};
 use crate::{Complaint, complain};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Most lines of code in the modules that run as root, which an auditor must be able to read.
-const PRIVILEGED_LINES_MAX: [(&str, usize); 2] = [("launcher", 4_500), ("sys", 2_500)];
-
 /// The crates that `Cargo.lock` may resolve for the program. CONTRIBUTING.md argues each direct
 /// dependency; the others come with them, some only for features or targets that are not built.
-const ALLOWED_CRATES: &str = "\
+pub(crate) const ALLOWED_CRATES: &str = "\
     bitflags cc cfg-if crc32fast crossbeam-channel crossbeam-utils errno fastrand \
     find-msvc-tools getopts getrandom httparse itoa jiff jiff-core jiff-static libc \
     linux-raw-sys log memchr mio once_cell portable-atomic portable-atomic-util proc-macro2 \
@@ -46,16 +43,6 @@ pub(crate) fn reachable(files: Vec<Source>) -> (Vec<Source>, Vec<Complaint>) {
         complaints.push(complain(&file, 1, "a dead file: no mod line leads here"));
     }
     (found, complaints)
-}
-
-/// The code that runs as root stays small enough to be audited.
-pub(crate) fn privileged_size(files: &[Source]) -> Vec<Complaint> {
-    let check = |(name, max): (&str, usize)| {
-        let inside = files.iter().filter(|file| file.top_module() == Some(name));
-        let lines: usize = inside.map(Source::code_lines).sum();
-        (lines > max).then(|| format!("src/{name}: {lines} lines of code, at most {max}"))
-    };
-    PRIVILEGED_LINES_MAX.into_iter().filter_map(check).collect()
 }
 
 /// The program is made of known crates. `manifest` is Cargo.toml, `lock` Cargo.lock.
@@ -150,20 +137,6 @@ mod tests {
         let names: Vec<_> = tests.iter().map(|file| file.path.as_str()).collect();
         assert_eq!(found.len(), 6);
         assert_eq!(names, ["src/cron/mod.rs", "src/cron/testing.rs"]);
-    }
-
-    #[test]
-    fn privileged_code_that_grows_too_large_is_seen() {
-        let (name, max) = PRIVILEGED_LINES_MAX[0];
-        for (path, lines, complaints) in [
-            (format!("src/{name}/mod.rs"), max, 0),
-            (format!("src/{name}/mod.rs"), max + 1, 1),
-            (format!("src/{name}/tests.rs"), max + 1, 0),
-            ("src/api/mod.rs".to_owned(), max + 1, 0),
-        ] {
-            let found = privileged_size(&files(&[(&path, &"f();\n".repeat(lines))]));
-            assert_eq!(found.len(), complaints, "{path} with {lines} lines: {found:?}");
-        }
     }
 
     #[test]
