@@ -4,7 +4,7 @@
 
 mod common;
 
-use common::{Agent, Client, DEADLINE, NOBODY, is_root, say, wait_until};
+use common::{Agent, Client, DEADLINE, NOBODY, has_root_for, wait_until};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -335,8 +335,7 @@ fn other_directories_are_refused_with_their_name() {
 
 #[test]
 fn other_users_get_an_error_and_change_nothing() {
-    if !is_root() {
-        say("not run as root: what another user gets was NOT checked");
+    if !has_root_for("what another user gets") {
         return;
     }
     let stopped = Stopped::new();

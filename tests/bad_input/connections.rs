@@ -1,6 +1,6 @@
 //! Connections that are used badly: half requests, slow ones, too many, garbage.
 
-use crate::common::{Agent, Connection, DEADLINE, is_root, raise_descriptors, wait_until};
+use crate::common::{Agent, Connection, DEADLINE, has_root_for, raise_descriptors, wait_until};
 use crate::{Calm, QUIET, check_refusal};
 use bellwether::rng::Rng;
 use std::fs;
@@ -186,7 +186,7 @@ fn a_new_connection_gets_in_however_many_there_are() {
         if number % 1_000 == 999 {
             calm.check("a thousand connections more");
             // The agent keeps its own user from looking into it.
-            if is_root() {
+            if has_root_for("the number of descriptors") {
                 let descriptors = format!("/proc/{}/fd", calm.agent.pid());
                 let count = fs::read_dir(descriptors).expect("it runs").count();
                 assert!(count < DESCRIPTORS, "{count} descriptors");

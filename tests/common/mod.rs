@@ -25,7 +25,7 @@ pub(crate) use moment::{Seed, pass, wait_for_a_file_beside};
 pub(crate) use net::{Net, make_key};
 pub(crate) use process::{Pid, alive, leftovers, raise_descriptors, send};
 pub(crate) use terminal::{at_terminal, typing_at_terminal};
-pub(crate) use user::{NOBODY, as_user, is_root};
+pub(crate) use user::{NOBODY, as_user, has_root_for, is_root};
 
 use std::io::Write;
 use std::time::{Duration, Instant};

@@ -12,6 +12,19 @@ pub(crate) fn is_root() -> bool {
     unsafe { libc::geteuid() == 0 }
 }
 
+/// Whether a test of `what` can run, which needs root. Otherwise says that it is skipped.
+///
+/// # Panics
+/// Without root in CI, where all tests must run.
+#[track_caller]
+pub(crate) fn has_root_for(what: &str) -> bool {
+    if !is_root() {
+        assert!(std::env::var_os("CI").is_none(), "root is needed to test {what}");
+        super::say(&format!("SKIPPED, root is needed to test {what}"));
+    }
+    is_root()
+}
+
 /// Runs `what` as the user `uid`, without supplementary groups. Call this only as root.
 ///
 /// In the kernel, each thread has its own user; only glibc changes all threads of a process

@@ -1,7 +1,7 @@
 //! What jobs leave behind: helpers that still print, services, processes of other users, and the
 //! ends of runs that no agent has seen.
 
-use crate::common::{Agent, DEADLINE, NOBODY, Pid, alive, is_root, say, send, wait_until};
+use crate::common::{Agent, DEADLINE, NOBODY, Pid, alive, has_root_for, send, wait_until};
 use crate::{executions, pid_in, run_to_end, text, wait_for_state, wait_until_alone};
 use serde_json::{Value, json};
 use std::fs;
@@ -37,8 +37,8 @@ fn a_helper_that_outlives_its_job_can_print_and_lives_on() {
 /// Each job becomes root, as with sudo(8), while the agent is another user.
 #[test]
 fn a_run_that_the_agent_may_not_end_stays_open_and_says_why() {
-    if !is_root() {
-        return say("not run as root: processes of other users were NOT checked");
+    if !has_root_for("processes of other users") {
+        return;
     }
     let home = tempfile::tempdir().expect("a directory");
     let open = |mode| fs::Permissions::from_mode(mode);

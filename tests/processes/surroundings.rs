@@ -1,7 +1,7 @@
 //! What the agent, its launcher and jobs need around them: signals, niceness, /proc, and the parent
 //! of processes without a parent.
 
-use crate::common::{Agent, DEADLINE, is_root, say, wait_until};
+use crate::common::{Agent, DEADLINE, has_root_for, wait_until};
 use crate::{output, run_to_end, text, wait_until_alone};
 use serde_json::json;
 use std::fs;
@@ -18,8 +18,7 @@ fn jobs_run_whatever_the_agent_has_inherited() {
         ("root: a /proc that shows only processes", no_sys, "ls -d /proc/sys /proc/self", ""),
     ];
     for (what, through, command, wanted) in rows {
-        if what.starts_with("root") && !is_root() {
-            say(&format!("not run as root: {what} was NOT checked"));
+        if what.starts_with("root") && !has_root_for(what) {
             continue;
         }
         let mut agent = Agent::builder().through(through).start();

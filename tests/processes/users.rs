@@ -1,7 +1,7 @@
 //! Jobs of several users: a launcher that runs as root beside an agent that does not. Both see a
 //! user database of their own, in a mount namespace.
 
-use crate::common::{Agent, DEADLINE, NOBODY, alive, as_user, is_root, say, send, wait_until};
+use crate::common::{Agent, DEADLINE, NOBODY, alive, as_user, has_root_for, send, wait_until};
 use crate::demands::run_with;
 use crate::upgrades::{install, wait_for_program};
 use crate::{run_to_end, text};
@@ -29,8 +29,7 @@ pub(crate) fn start(args: &[&str]) -> Option<(TempDir, Agent)> {
 
 /// Like [`start`], after `prepare` has changed the files in the directory.
 pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(TempDir, Agent)> {
-    if !is_root() {
-        say("not run as root: jobs of several users were NOT checked");
+    if !has_root_for("jobs of several users") {
         return None;
     }
     let home = tempfile::tempdir().expect("a directory");
@@ -359,8 +358,8 @@ fn an_agent_without_a_launcher_of_its_own_waits_for_the_other_one() {
 
 #[test]
 fn a_launcher_refuses_to_start_unless_a_safe_file_names_its_agent() {
-    if !is_root() {
-        return say("not run as root: policies were NOT checked");
+    if !has_root_for("policies") {
+        return;
     }
     let home = tempfile::tempdir().expect("a directory");
     let (file, link) = (home.path().join("policy"), home.path().join("link"));

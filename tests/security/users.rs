@@ -1,6 +1,6 @@
 //! Other users of the machine, over TCP and the Unix socket.
 
-use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, is_root, say, wait_until};
+use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, has_root_for, is_root, wait_until};
 use crate::{Route, jobs, routes, with_job};
 use serde_json::json;
 use std::fs;
@@ -13,10 +13,8 @@ const SENTENCE: &str = "this address serves root and the user that the agent run
 
 /// Does `what` as another user; without root says that it can't, and does nothing.
 fn as_nobody(what: impl FnOnce() + Send) {
-    if is_root() {
+    if has_root_for("what another user gets") {
         as_user(NOBODY, what);
-    } else {
-        say("not run as root: what another user gets was NOT checked");
     }
 }
 
@@ -165,8 +163,8 @@ fn the_shared_socket_serves_users_and_groups_by_their_role() {
     let shared = Client::Unix(path.clone());
     let job = json!({"name": "a", "schedule": "@manually", "command": "true"});
     shared.post("/v1/jobs", &job).expect(201);
-    if !is_root() {
-        return say("not run as root: what other users get was NOT checked");
+    if !has_root_for("what other users get") {
+        return;
     }
     for (uid, reads, writes) in [(reader, 200, 403), (writer, 200, 201), (stranger, 403, 403)] {
         as_user(uid, || {
@@ -194,8 +192,8 @@ fn unprivileged_agent() -> (TempDir, Agent) {
 
 #[test]
 fn a_file_of_another_user_is_named_with_the_cure() {
-    if !is_root() {
-        return say("NOT RUN: only root can give a file away");
+    if !has_root_for("a file of another user") {
+        return;
     }
     let (home, mut agent) = unprivileged_agent();
     agent.stop();
@@ -207,8 +205,7 @@ fn a_file_of_another_user_is_named_with_the_cure() {
 
 #[test]
 fn an_agent_without_privileges_serves_its_own_user_and_root() {
-    if !is_root() {
-        say("not run as root: an agent was NOT run as another user");
+    if !has_root_for("an agent of another user") {
         let agent = Agent::start();
         agent.get("/v1/jobs").expect(200);
         return check_closed_to_all(agent.pid(), "the agent");

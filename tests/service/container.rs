@@ -1,6 +1,6 @@
 //! The agent as the first process of a container: its end is the end of all other processes.
 
-use crate::common::{Agent, DEADLINE, is_root, say, send, wait_until};
+use crate::common::{Agent, DEADLINE, has_root_for, send, wait_until};
 use serde_json::{Value, json};
 
 /// Starts the agent as process 1 of a PID namespace, with a read-only root, a `/proc` that shows
@@ -12,8 +12,7 @@ const CONTAINER: &str = r#"exec unshare --pid --fork --kill-child --mount /bin/s
 
 /// An agent in a container; `None` if this user may not make one.
 fn container() -> Option<Agent> {
-    if !is_root() {
-        say("NOT RUN: only root can make a container");
+    if !has_root_for("a container") {
         return None;
     }
     let home = tempfile::tempdir().unwrap();
