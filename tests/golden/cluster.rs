@@ -1,9 +1,11 @@
-//! The data directories of three servers and a worker that the released version left behind.
+//! The data directories of three servers and a worker that the released versions left behind.
 
 use super::answers::{MASKED, answers, entries};
+use super::baselines::{Baseline, selected};
 use super::common::{Agent, DEADLINE, Net, make_key, wait_until};
+use super::compare::{check, check_answers};
 use super::directory::{copy, journal};
-use super::{agent, check, program};
+use super::{agent, program};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -15,17 +17,19 @@ const TOGETHER: [&str; 5] =
 
 #[test]
 fn each_record_of_a_cluster_says_what_it_said() {
-    let dirs = NODES.map(copy);
-    let told = |verb: &[&str]| dirs.each_ref().map(|dir| journal(verb, dir.path()));
-    check("cluster.verify", &told(&["verify"]).join("\n"));
-    check("cluster.stats", &told(&["stats"]).concat());
-    check("cluster.runs", &told(&["dump", "--runs"]).join("\n"));
-    let records = told(&["dump", "--secrets"]);
-    check("cluster.records", &records[0]);
-    // The servers have one journal, of which some have more, and a worker has none.
-    let [first, others @ .., worker] = &records;
-    assert!(others.iter().all(|other| !other.is_empty() && first.starts_with(other)));
-    assert_eq!(worker, "");
+    for baseline in selected() {
+        let dirs = NODES.map(|name| copy(baseline, name));
+        let told = |verb: &[&str]| dirs.each_ref().map(|dir| journal(verb, dir.path()));
+        check(baseline, "cluster.verify", &told(&["verify"]).join("\n"));
+        check(baseline, "cluster.stats", &told(&["stats"]).concat());
+        check(baseline, "cluster.runs", &told(&["dump", "--runs"]).join("\n"));
+        let records = told(&["dump", "--secrets"]);
+        check(baseline, "cluster.records", &records[0]);
+        // The servers have one journal, of which some have more, and a worker has none.
+        let [first, others @ .., worker] = &records;
+        assert!(others.iter().all(|other| !other.is_empty() && first.starts_with(other)));
+        assert_eq!(worker, "");
+    }
 }
 
 /// Starts all nodes, on addresses that they did not have before, and makes the first one lead.
@@ -57,7 +61,12 @@ fn start(dirs: &[TempDir], home: &TempDir) -> Vec<Agent> {
 
 #[test]
 fn a_cluster_goes_on_where_the_released_one_stopped() {
-    let (dirs, home) = (NODES.map(copy), tempfile::tempdir().expect("a directory"));
+    selected().into_iter().for_each(check_cluster);
+}
+
+fn check_cluster(baseline: &Baseline) {
+    let dirs = NODES.map(|name| copy(baseline, name));
+    let home = tempfile::tempdir().expect("a directory");
     let mut agents = start(&dirs, &home);
     let client = agents[0].unix();
     let addresses = || {
@@ -71,7 +80,7 @@ fn a_cluster_goes_on_where_the_released_one_stopped() {
         (addresses.len() == NODES.len() && addresses.iter().all(bound)).then_some(())
     });
     let without = [&MASKED[..], &["Addr"]].concat();
-    check("cluster.answers", &answers(&client, &TOGETHER, &without));
+    check_answers(baseline, "cluster.answers", &answers(baseline, &client, &TOGETHER, &without));
 
     client.post("/v1/members/n3/undrain", "").expect(200);
     let count = || client.get("/v1/jobs/on-each").expect(200).json()["success_count"].as_u64();

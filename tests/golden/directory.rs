@@ -1,8 +1,10 @@
-//! Data directories that the released version left behind.
+//! Data directories that the released versions left behind.
 
-use super::answers::{ALONE, MASKED, answers, entries, recorded_reason};
+use super::answers::{ALONE, MASKED, answers, entries, path_of};
+use super::baselines::{Baseline, selected};
 use super::common::{DEADLINE, wait_until};
-use super::{agent, check, program, recorded};
+use super::compare::{check, check_answers};
+use super::{agent, program};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -11,9 +13,9 @@ use std::process::Command;
 use tempfile::TempDir;
 
 /// A copy of a recorded data directory, private to its owner, as an agent makes it.
-pub(crate) fn copy(name: &str) -> TempDir {
+pub(crate) fn copy(baseline: &Baseline, name: &str) -> TempDir {
     let dir = tempfile::tempdir().expect("a directory can be made");
-    copy_into(&recorded(name), dir.path());
+    copy_into(&baseline.path(name), dir.path());
     dir
 }
 
@@ -49,43 +51,48 @@ fn journal_of(program: &Path, verb: &[&str], dir: &Path) -> String {
 
 /// Each file is sound, and each record says what it said.
 #[track_caller]
-fn check_records(name: &str) {
-    let dir = copy(name);
+fn check_records(baseline: &Baseline, name: &str) {
+    let dir = copy(baseline, name);
     for (file, verb) in [
         ("verify", &["verify"][..]),
         ("stats", &["stats"]),
         ("records", &["dump", "--secrets"]),
         ("runs", &["dump", "--runs"]),
     ] {
-        check(&format!("{name}.{file}"), &journal(verb, dir.path()));
+        check(baseline, &format!("{name}.{file}"), &journal(verb, dir.path()));
     }
 }
 
 #[test]
 fn each_record_of_one_node_says_what_it_said() {
-    check_records("single");
+    for baseline in selected() {
+        baseline.stopped.iter().for_each(|name| check_records(baseline, name));
+    }
 }
 
 #[test]
 fn each_record_of_a_killed_node_says_what_it_said() {
-    check_records("killed");
+    for baseline in selected() {
+        check_records(baseline, "killed");
+    }
 }
 
 /// Starts an agent on the directory, compares its answers, changes every job and runs one.
 #[track_caller]
-fn check_agent(dir: &TempDir) {
+fn check_agent(baseline: &Baseline, dir: &TempDir) {
     let flags = ["--node-name", "golden", "--tag", "role=web", "--tag", "zone=a ß"];
     let mut agent = agent().args(flags).flag("--timezone", "UTC").data_dir(dir.path()).start();
     let client = agent.unix();
-    // The released version showed no address of a node without a network.
+    // 8a78954 showed no address of a node without a network.
     let masked = [&MASKED[..], &["Addr", "Port:"]].concat();
-    let got = answers(&client, &ALONE, &masked).replace(r#""Port":,"#, r#""Port":0,"#);
-    check("single.answers", &got);
+    let paths = [&ALONE, baseline.paths].concat();
+    let got = answers(baseline, &client, &paths, &masked).replace(r#""Port":,"#, r#""Port":0,"#);
+    check_answers(baseline, "single.answers", &got);
 
     client.post("/v1/unpause", "").expect(200);
     client.post("/v1/members/golden/undrain", "").expect(200);
     for job in entries(&client.get("/v1/jobs").expect(200).json()) {
-        let path = format!("/v1/jobs/{}", job["name"].as_str().expect("a name"));
+        let path = path_of(&job);
         let changed = client.patch(&path, json!({"owner": "nobody"})).expect(201).json();
         let without = |job: &Value| {
             let mut job = job.clone();
@@ -109,34 +116,41 @@ fn check_agent(dir: &TempDir) {
 
 #[test]
 fn an_agent_goes_on_where_the_released_one_stopped() {
-    check_agent(&copy("single"));
+    for baseline in selected() {
+        check_agent(baseline, &copy(baseline, "single"));
+    }
 }
 
 #[test]
 fn all_records_applied_give_what_is_in_the_snapshot() {
-    let dir = copy("single");
-    fs::remove_file(dir.path().join("snapshot")).expect("it was recorded");
-    check_agent(&dir);
+    for baseline in selected() {
+        let dir = copy(baseline, "single");
+        fs::remove_file(dir.path().join("snapshot")).expect("it was recorded");
+        check_agent(baseline, &dir);
+    }
 }
 
 /// The processes of the runs are gone with the machine that they ran on.
 #[test]
 fn what_a_killed_node_had_begun_ends_as_it_would_have() {
-    let dir = copy("killed");
-    let agent = agent().flag("--node-name", "golden").data_dir(dir.path()).start();
-    let client = agent.unix();
-    wait_until(DEADLINE, "every run has ended", || {
-        entries(&client.get("/v1/busy").expect(200).json()).is_empty().then_some(())
-    });
-    let mut ends = String::new();
-    for job in entries(&client.get("/v1/jobs").expect(200).json()) {
-        let name = job["name"].as_str().expect("a name");
-        let runs = client.get(&format!("/v1/jobs/{name}/executions?state=all")).expect(200).json();
-        for run in entries(&runs) {
-            let [id, state, reason] = ["id", "state", "reason"].map(|key| &run[key]);
-            let reason = recorded_reason(reason.as_str().expect("a text"));
-            ends.push_str(&format!("{name} {id} {state} \"{reason}\"\n"));
+    for baseline in selected() {
+        let dir = copy(baseline, "killed");
+        let agent = agent().flag("--node-name", "golden").data_dir(dir.path()).start();
+        let client = agent.unix();
+        wait_until(DEADLINE, "every run has ended", || {
+            entries(&client.get("/v1/busy").expect(200).json()).is_empty().then_some(())
+        });
+        let mut ends = String::new();
+        for job in entries(&client.get("/v1/jobs").expect(200).json()) {
+            let name = job["name"].as_str().expect("a name");
+            let runs =
+                client.get(&format!("/v1/jobs/{name}/executions?state=all")).expect(200).json();
+            for run in entries(&runs) {
+                let [id, state, reason] = ["id", "state", "reason"].map(|key| &run[key]);
+                let reason = (baseline.rewrite_reason)(reason.as_str().expect("a text"));
+                ends.push_str(&format!("{name} {id} {state} \"{reason}\"\n"));
+            }
         }
+        check(baseline, "killed.ends", &ends);
     }
-    check("killed.ends", &ends);
 }

@@ -1,7 +1,7 @@
 //! What nodes tell each other, what an agent and its launcher do, and the records of both logs.
 //! Each line of `frames` has the kind of its bytes, a name, and the bytes.
 
-use super::recorded;
+use super::baselines::FIRST;
 use bellwether::cluster::wire::FrameHeader;
 use bellwether::codec::Codec;
 use bellwether::exec::order::LauncherEvent;
@@ -152,7 +152,7 @@ fn bytes_of(hex: &str) -> Vec<u8> {
 /// The first recorded bytes of that kind and name.
 #[track_caller]
 pub(crate) fn recorded_frame(kind: &str, name: &str) -> Vec<u8> {
-    let frames = std::fs::read_to_string(recorded("frames")).expect("they were recorded");
+    let frames = std::fs::read_to_string(FIRST.path("frames")).expect("they were recorded");
     let start = format!("{kind} {name} ");
     let found = frames.lines().find_map(|line| line.strip_prefix(&start));
     bytes_of(found.unwrap_or_else(|| panic!("{kind} {name} was not recorded")))
@@ -160,7 +160,7 @@ pub(crate) fn recorded_frame(kind: &str, name: &str) -> Vec<u8> {
 
 #[test]
 fn each_frame_and_record_is_read_and_written_as_it_was() {
-    let frames = std::fs::read_to_string(recorded("frames")).expect("they were recorded");
+    let frames = std::fs::read_to_string(FIRST.path("frames")).expect("they were recorded");
     let mut kinds = BTreeSet::new();
     for (number, line) in frames.lines().enumerate() {
         let words: Vec<&str> = line.split(' ').collect();

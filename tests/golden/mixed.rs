@@ -1,9 +1,11 @@
 //! Servers of the released version and of this one in one cluster: upgraded one by one, and back,
 //! while jobs are due at every second.
 //!
-//! `make compat` builds the released version and runs these; `GOLDEN_RELEASED` is its program.
+//! `make compat` builds each released version and runs these; `GOLDEN_BASELINE` is its commit, and
+//! `GOLDEN_RELEASED` its program.
 
 use super::audit::{Job, Losses, audit};
+use super::baselines::{Baseline, selected};
 use super::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
 use super::jobs::{by_hand, every_second, is_busy};
 use super::observer::Observer;
@@ -12,6 +14,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -35,6 +38,12 @@ impl Version {
             Self::This => program(),
         }
     }
+}
+
+/// The released version under test.
+fn baseline() -> &'static Baseline {
+    let [baseline] = selected()[..] else { panic!("run this by make compat") };
+    baseline
 }
 
 /// Three servers and a worker, each with a link to its program.
@@ -146,7 +155,7 @@ fn servers_of_two_versions_run_each_due_time_once() {
     audit(&unix, &jobs, &seen, Losses::None);
 }
 
-/// A released leader does not know the messages with which a restore is passed on.
+/// The first released version does not know the messages with which a restore is passed on.
 #[test]
 #[ignore = "needs the released program: make compat"]
 fn a_restore_is_passed_on_only_to_a_leader_that_can_take_it() {
@@ -154,8 +163,9 @@ fn a_restore_is_passed_on_only_to_a_leader_that_can_take_it() {
     cluster.replace(0, Version::This, false);
     cluster.replace(1, Version::This, false);
     let job = r#"[{"name": "job", "schedule": "@manually", "timezone": "UTC", "command": "true"}]"#;
+    let across = baseline().forwarded_restore;
     // Which server leads, which one gets the restore, and the status of the answer.
-    for (leader, at, status) in [(2, 0, 503), (0, 1, 200), (0, 2, 503), (2, 2, 200)] {
+    for (leader, at, status) in [(2, 0, across), (0, 1, 200), (0, 2, across), (2, 2, 200)] {
         cluster.transfer_to(leader);
         let client = cluster.agents[at].unix();
         wait_until(AGAIN_WITHIN, "it knows the leader", || {
@@ -201,52 +211,83 @@ fn the_released_version_takes_a_backup_of_this_one() {
     // The released version shows fewer keys.
     for (job, before) in restored.iter().zip(jobs.as_array().expect("an array")) {
         for (key, value) in job.as_object().expect("a job") {
-            assert!(key == "version" || before[key] == *value, "{key}: {job} {before}");
+            let is_restored = !baseline().not_restored.contains(&key.as_str());
+            assert!(!is_restored || before[key] == *value, "{key}: {job} {before}");
         }
     }
     run(&released.unix(), 2);
 }
 
-/// The launcher of the released version outlives an upgrade as long as it has a run.
 #[test]
 #[ignore = "needs the released program: make compat"]
-fn an_old_launcher_is_replaced_when_it_has_no_runs_and_refuses_what_it_cannot_do() {
+fn the_released_command_line_works_with_this_agent() {
+    let agent = Agent::builder().program(program()).flag("--node-name", "golden").start();
+    for &(line, exit_code, part) in baseline().commands {
+        let mut command = Command::new(Version::Released.program());
+        command.args(line.split(' ')).current_dir(agent.home()).env_clear();
+        command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+        let output = command.output().expect("it can be started");
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
+        assert_eq!(output.status.code(), Some(exit_code), "{line}: {said}");
+        assert!(said.contains(part), "{line}: {said}");
+    }
+}
+
+/// Creates a job with these keys, and starts a run.
+#[track_caller]
+fn run(agent: &Agent, name: &str, keys: &Value) {
+    let mut job = json!({"name": name, "schedule": "@manually", "timezone": "UTC"});
+    job.as_object_mut().expect("an object").extend(keys.as_object().expect("one").clone());
+    agent.post("/v1/jobs", job).expect(201);
+    agent.post(&format!("/v1/jobs/{name}/run"), "").expect(200);
+}
+
+/// Waits until the newest run of the job has ended, and returns it.
+#[track_caller]
+fn end(agent: &Agent, name: &str) -> Value {
+    wait_until(DEADLINE, "the run has ended", || {
+        let runs = agent.get(&format!("/v1/jobs/{name}/executions")).expect(200).json();
+        let has_ended = runs[0]["state"] == "succeeded" || runs[0]["state"] == "failed";
+        has_ended.then(|| runs[0].clone())
+    })
+}
+
+/// A launcher that can upgrade does so under its run. Another one refuses what it cannot do, and
+/// is replaced when it has no runs.
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn a_run_of_the_released_launcher_outlives_an_upgrade() {
+    let upgrades = baseline().upgrades_launcher;
     let home = tempfile::tempdir().expect("a directory can be made");
     let (link, go) = (home.path().join("bellwether"), home.path().join("go"));
     symlink(Version::Released.program(), &link).expect("it is new");
     let mut agent = Agent::builder().program(&link).start();
-    let wait = format!("until [ -e '{}' ]; do sleep 0.05; done", go.display());
-    let run = |agent: &Agent, name: &str, keys: Value| {
-        let mut job = json!({"name": name, "schedule": "@manually", "timezone": "UTC"});
-        job.as_object_mut().expect("an object").extend(keys.as_object().expect("one").clone());
-        agent.post("/v1/jobs", job).expect(201);
-        agent.post(&format!("/v1/jobs/{name}/run"), "").expect(200);
-    };
-    let end = |agent: &Agent, name: &str| {
-        wait_until(DEADLINE, "the run has ended", || {
-            let runs = agent.get(&format!("/v1/jobs/{name}/executions")).expect(200).json();
-            let has_ended = runs[0]["state"] == "succeeded" || runs[0]["state"] == "failed";
-            has_ended.then(|| runs[0].clone())
-        })
-    };
-    run(&agent, "long", json!({"shell": true, "command": wait}));
+    let wait = format!("echo a; until [ -e '{}' ]; do sleep 0.05; done; echo b", go.display());
+    run(&agent, "long", &json!({"shell": true, "command": wait}));
     wait_until(DEADLINE, "it runs", || {
         (agent.get("/v1/busy").json()[0]["state"] == "running").then_some(())
     });
     let launcher = agent.launcher_pid();
     fs::remove_file(&link).and_then(|()| symlink(program(), &link)).expect("it is ours");
     agent.restart();
+    let version = if upgrades { Version::This } else { Version::Released };
+    let wanted = version.program().canonicalize().expect("it is there");
+    wait_until(DEADLINE, "the launcher runs the expected program", || {
+        (fs::read_link(format!("/proc/{launcher}/exe")).ok()? == wanted).then_some(())
+    });
     let cat = json!({"command": "cat", "payload": "x"});
-    run(&agent, "first", cat.clone());
-    let refused = end(&agent, "first");
-    assert!(refused["reason"].to_string().contains("older than the agent"), "{refused}");
-    run(&agent, "plain", json!({"shell": "/bin/bash", "command": "echo ${BASH_VERSION:+x}"}));
+    run(&agent, "first", &cat);
+    let first = end(&agent, "first");
+    assert_eq!(first["output"] == "x", upgrades, "{first}");
+    assert_eq!(first["reason"].to_string().contains("older than the agent"), !upgrades, "{first}");
+    run(&agent, "plain", &json!({"shell": "/bin/bash", "command": "echo ${BASH_VERSION:+x}"}));
     assert_eq!(end(&agent, "plain")["output"], "x\n");
     assert_eq!(agent.launcher_pid(), launcher);
     fs::write(&go, "").expect("it is ours");
-    assert_eq!(end(&agent, "long")["state"], "succeeded");
+    let long = end(&agent, "long");
+    assert_eq!([&long["state"], &long["output"]], ["succeeded", "a\nb\n"]);
     agent.restart();
-    run(&agent, "second", cat);
+    run(&agent, "second", &cat);
     assert_eq!(end(&agent, "second")["output"], "x");
-    assert_ne!(agent.launcher_pid(), launcher);
+    assert!(upgrades || agent.launcher_pid() != launcher);
 }

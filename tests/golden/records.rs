@@ -4,7 +4,7 @@
 #[path = "../../src/journal/sim.rs"]
 mod sim;
 
-use super::recorded;
+use super::baselines::{Baseline, selected};
 use bellwether::journal::{Inspection, JournalItem, RunsLog, owner_in};
 use bellwether::run::runs_log::RunsRecord;
 use bellwether::store::{Entry, State};
@@ -12,18 +12,21 @@ use sim::SimStorage;
 use std::fs;
 
 /// The recorded directory of that name, in memory.
-fn storage(name: &str) -> SimStorage {
+fn storage(baseline: &Baseline, name: &str) -> SimStorage {
     let mut storage = SimStorage::new();
-    for file in ["hard", "runs", "snapshot", "journal/0000000000000001"] {
-        let bytes = fs::read(recorded(name).join(file)).expect("it was recorded");
-        storage.plant(file, &bytes);
+    let dir = baseline.path(name);
+    let segments = fs::read_dir(dir.join("journal"))
+        .expect("it was recorded")
+        .map(|entry| format!("journal/{}", entry.expect("an entry").file_name().to_string_lossy()));
+    for file in ["hard", "runs", "snapshot"].map(String::from).into_iter().chain(segments) {
+        storage.plant(&file, &fs::read(dir.join(&file)).expect("it was recorded"));
     }
     storage
 }
 
 #[track_caller]
-fn check_written_again(name: &str) {
-    let storage = storage(name);
+fn check_written_again(baseline: &Baseline, name: &str) {
+    let storage = storage(baseline, name);
     let owner = owner_in(&storage).expect("it is somebody's");
     let (mut state, mut snapshot, mut until) = (State::new(), Vec::new(), None);
     let mut is_compared = false;
@@ -39,7 +42,7 @@ fn check_written_again(name: &str) {
                 assert_eq!((entry.record.kind(), &again[..]), (raw.kind, raw.payload), "{entry:?}");
                 state.apply(entry);
                 if until == Some(raw.index) {
-                    assert_eq!(state.snapshot(), snapshot, "at {}", raw.index);
+                    assert_eq!(state.snapshot(), snapshot, "{} {name}", baseline.commit);
                     is_compared = true;
                 }
             }
@@ -62,17 +65,23 @@ fn check_written_again(name: &str) {
 
 #[test]
 fn one_node_would_write_the_same_records_and_snapshot() {
-    check_written_again("single");
+    for baseline in selected() {
+        baseline.stopped.iter().for_each(|name| check_written_again(baseline, name));
+    }
 }
 
 #[test]
 fn a_killed_node_would_have_written_the_same_records_and_snapshot() {
-    check_written_again("killed");
+    for baseline in selected() {
+        check_written_again(baseline, "killed");
+    }
 }
 
 #[test]
 fn servers_of_a_cluster_would_write_the_same_records_and_snapshots() {
-    for name in ["cluster/n1", "cluster/n2", "cluster/n3"] {
-        check_written_again(name);
+    for baseline in selected() {
+        for name in ["cluster/n1", "cluster/n2", "cluster/n3"] {
+            check_written_again(baseline, name);
+        }
     }
 }

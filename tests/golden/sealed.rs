@@ -1,7 +1,9 @@
 //! Handshakes, sealed frames and sealed datagrams: with the same keys and random bytes, each end
 //! says what it said, and understands the other.
 
-use super::{check, program};
+use super::baselines::FIRST;
+use super::compare::check;
+use super::program;
 use bellwether::ident::{Boot, ClusterId, Lineage, NodeId, StoreId};
 use bellwether::mesh::seal::{
     Cookies, Handshake, KeyPurpose, Keyring, Keys, NodeIdentity, Opener, Proof, Sealer, generate,
@@ -100,7 +102,7 @@ fn what_is_sealed_has_the_bytes_that_it_had() {
         datagrams("clear-datagram", None),
         datagrams("sealed-datagram", gossip),
     ];
-    check("sealed", &all.concat());
+    check(&FIRST, "sealed", &all.concat());
 }
 
 #[test]
@@ -112,5 +114,5 @@ fn the_key_of_a_worker_follows_from_that_of_the_servers_as_it_did() {
     let mut command = Command::new(program());
     let made = command.args(["keygen", "--worker", "w1", "--server-key"]).arg(&file).output();
     let made = made.expect("the program can be started");
-    check("worker.key", &String::from_utf8(made.stdout).expect("UTF-8"));
+    check(&FIRST, "worker.key", &String::from_utf8(made.stdout).expect("UTF-8"));
 }

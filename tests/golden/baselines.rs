@@ -1,0 +1,103 @@
+//! The released versions, and how each of them differs from this one.
+
+use super::first_release;
+use std::path::{Path, PathBuf};
+
+/// A released version.
+pub(crate) struct Baseline {
+    /// The commit, which also names the directory with the recorded data.
+    pub(crate) commit: &'static str,
+    /// Rewrites the body of a response of this version to what the released one gave.
+    pub(crate) rewrite_body: fn(String) -> String,
+    /// The same for the reason of a run.
+    pub(crate) rewrite_reason: fn(&str) -> &str,
+    /// Strings in the responses about restored Dkron jobs, and what it gave instead.
+    pub(crate) rewrite_dkron: &'static [(&'static str, &'static str)],
+    /// The data directories of single nodes that were stopped.
+    pub(crate) stopped: &'static [&'static str],
+    /// Further paths that are requested from the single node.
+    pub(crate) paths: &'static [&'static str],
+    /// The keys of a job that it does not restore from a backup.
+    pub(crate) not_restored: &'static [&'static str],
+    /// The status of a restore that a server of one version passes to a leader of the other.
+    pub(crate) forwarded_restore: u16,
+    /// Whether its launcher can execute a new program while it has runs.
+    pub(crate) upgrades_launcher: bool,
+    /// Command lines, each with its exit code and a part of its output, in order.
+    pub(crate) commands: &'static [(&'static str, i32, &'static str)],
+}
+
+/// Record schema 1 and launcher protocol 1.
+pub(crate) const FIRST: Baseline = Baseline {
+    commit: "8a78954",
+    rewrite_body: first_release::rewrite_body,
+    rewrite_reason: first_release::rewrite_reason,
+    rewrite_dkron: &first_release::AS_SENT,
+    stopped: &["single"],
+    paths: &[],
+    not_restored: &["version"],
+    forwarded_restore: 503,
+    upgrades_launcher: false,
+    // It has no command that sends a request.
+    commands: &[],
+};
+
+/// Record schema 5 and launcher protocol 3.
+pub(crate) const SECOND: Baseline = Baseline {
+    commit: "035225a",
+    // The reason of a failed HTTP request began with the exit code of curl.
+    rewrite_body: |body| {
+        let before = r#""reason":"it exited with status 22; the response"#;
+        body.replace(r#""reason":"the response"#, before)
+    },
+    rewrite_reason: |reason| reason,
+    rewrite_dkron: &[],
+    stopped: &["single", "outages"],
+    paths: &[
+        "/v1/audit",
+        "/v1/executions",
+        "/v1/jobs/deleted/why?at=2026-01-04T00:00:00Z",
+        "/v1/jobs/revised/why?at=2026-01-03T18:37:13Z",
+    ],
+    not_restored: &["version", "recent"],
+    forwarded_restore: 200,
+    upgrades_launcher: true,
+    commands: &[
+        ("add greet @manually -- echo hello", 0, "greet"),
+        ("add fails @manually -- false", 0, "fails"),
+        ("run greet -f", 0, "hello\n"),
+        ("run fails -f", 1, ""),
+        ("jobs -o name", 0, "fails\ngreet\n"),
+        ("jobs", 0, "greet"),
+        ("runs greet", 0, "succeeded"),
+        ("output greet", 0, "hello\n"),
+        ("status", 0, "fails"),
+        ("nodes", 0, "golden"),
+        ("job disable greet", 0, "greet"),
+        ("job show greet", 0, "disabled"),
+        ("job enable greet", 0, "greet"),
+        ("backup jobs.backup", 0, ""),
+        ("job delete greet", 0, "greet"),
+        ("job show greet", 1, "greet"),
+        ("restore jobs.backup --dry-run", 0, "created"),
+        ("restore jobs.backup", 0, "created"),
+        ("run greet -f", 0, "hello\n"),
+    ],
+};
+
+/// The baseline that `GOLDEN_BASELINE` names, or all of them.
+pub(crate) fn selected() -> Vec<&'static Baseline> {
+    let named = std::env::var("GOLDEN_BASELINE").ok();
+    let mut all = vec![&FIRST, &SECOND];
+    all.retain(|baseline| named.as_ref().is_none_or(|commit| commit == baseline.commit));
+    assert!(!all.is_empty(), "{named:?} is not a baseline");
+    all
+}
+
+impl Baseline {
+    /// The recorded file or directory of that name.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata/golden");
+        all.join(self.commit).join(name)
+    }
+}

@@ -1,0 +1,129 @@
+//! Compares text with what was recorded. JSON objects may have new keys; all else is the same.
+
+use super::baselines::Baseline;
+use std::fs;
+use std::path::Path;
+
+/// Objects whose keys come from the user, so that none of them can be new.
+const MAPS: [&str; 5] =
+    ["\"env\":", "\"executor_config\":", "\"metadata\":", "\"processors\":", "\"tags\":"];
+
+/// Compares `got` with the recorded text of that name.
+///
+/// # Panics
+/// At the first line that differs. All of `got` is then in a file, which the message names.
+#[track_caller]
+pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
+    let wanted = fs::read_to_string(baseline.path(name)).unwrap_or_default();
+    let (got, wanted) = (&*without_digest(got), &*without_digest(&wanted));
+    if got == wanted {
+        return;
+    }
+    let name = format!("{}-{name}", baseline.commit);
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(&name);
+    fs::write(&file, got).expect("what was got can be kept");
+    let (mut old, mut new) = (wanted.lines(), got.lines());
+    for number in 1.. {
+        let (old, new) = (old.next(), new.next());
+        assert!(
+            old == new && old.is_some(),
+            "{name}, line {number}:\nrecorded {old:?}\n     got {new:?}\nall of it is in {}",
+            file.display()
+        );
+    }
+}
+
+/// Like [`check`], for responses. A body may have keys that the recorded body has nowhere.
+#[track_caller]
+pub(crate) fn check_answers(baseline: &Baseline, name: &str, got: &str) {
+    let wanted = fs::read_to_string(baseline.path(name)).unwrap_or_default();
+    let mut recorded = wanted.split("\n\n");
+    let known = got.split("\n\n").map(|part| match recorded.next() {
+        Some(recorded) if recorded.starts_with(['{', '[']) => without_new_keys(part, recorded),
+        _ => part.to_owned(),
+    });
+    check(baseline, name, &known.collect::<Vec<_>>().join("\n\n"));
+}
+
+/// `text` without the digest in the tag of a job, which also covers keys that are new since then.
+fn without_digest(text: &str) -> String {
+    let cut = |line: &str| {
+        if line.starts_with("etag: ") {
+            format!("{}\n", line.split('-').next().unwrap_or_default())
+        } else {
+            format!("{line}\n")
+        }
+    };
+    text.lines().map(cut).collect()
+}
+
+/// Works on text, because the order of keys and the layout are compared too.
+fn without_new_keys(json: &str, recorded: &str) -> String {
+    let (mut known, mut rest) = (String::new(), json);
+    while let Some(quote) = rest.find('"') {
+        known.push_str(&rest[..quote]);
+        rest = &rest[quote..];
+        let string = string_length(rest);
+        let key = rest[string..].starts_with(':').then(|| &rest[..=string]);
+        let is_new = key.is_some_and(|key| !recorded.contains(key));
+        let is_map = key.is_some_and(|key| MAPS.contains(&key));
+        let (part, after) =
+            rest.split_at(if is_new || is_map { member_length(rest) } else { string });
+        rest = after;
+        if !is_new {
+            known.push_str(part);
+        } else if let Some(next) = rest.strip_prefix(',') {
+            rest = next.trim_start();
+        } else {
+            known.truncate(known.trim_end().trim_end_matches(',').len());
+        }
+    }
+    known + rest
+}
+
+/// The length of the string at the start of `json`, with its quotes.
+fn string_length(json: &str) -> usize {
+    let mut is_escaped = true;
+    let end = json.find(|c| {
+        let is_end = c == '"' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+        is_end
+    });
+    end.expect("a string ends") + 1
+}
+
+/// The length of the key and the value at the start of `json`.
+fn member_length(json: &str) -> usize {
+    let (mut at, mut depth) = (0, 0);
+    loop {
+        match json.as_bytes()[at] {
+            b'"' => at += string_length(&json[at..]) - 1,
+            b',' | b'}' if depth == 0 => return json[..at].trim_end().len(),
+            b'{' | b'[' => depth += 1,
+            b'}' | b']' => depth -= 1,
+            _ => {}
+        }
+        at += 1;
+    }
+}
+
+#[test]
+fn only_new_keys_are_ignored() {
+    let compact = r#"[{"a":1,"b":"x","env":{"A":""}}]"#;
+    let pretty = "{\n    \"a\": 1\n}";
+    for (recorded, got, is_same) in [
+        (compact, compact, true),
+        (compact, r#"[{"new":null,"a":1,"b":"x","env":{"A":""}}]"#, true),
+        (compact, r#"[{"a":1,"new":"\",}\\","b":"x","env":{"A":""}}]"#, true),
+        (compact, r#"[{"a":1,"b":"x","env":{"A":""},"new":[{"a":2},{}],"too":0}]"#, true),
+        (pretty, "{\n    \"new\": {},\n    \"a\": 1,\n    \"too\": 2\n}", true),
+        (compact, r#"[{"a":2,"b":"x","env":{"A":""}}]"#, false),
+        (compact, r#"[{"b":"x","env":{"A":""}}]"#, false),
+        (compact, r#"[{"renamed":1,"b":"x","env":{"A":""}}]"#, false),
+        (compact, r#"[{"b":"x","a":1,"env":{"A":""}}]"#, false),
+        (compact, r#"[{"a":1,"b":"x","env":{"A":"","B":""}}]"#, false),
+        (compact, r#"[{"a":1,"b":"x","env":{"A":""}},{"new":1}]"#, false),
+    ] {
+        assert_eq!(without_new_keys(got, recorded) == recorded, is_same, "{got}");
+    }
+}
