@@ -22,20 +22,10 @@ release:
 test: setup check
 	$(CARGO) test --locked --no-fail-fast
 
-# The released version, built from git, on the data that it left behind, and beside this one: in one
-# cluster, and one after the other on one data directory.
-RELEASED     ?= 8a78954
-RELEASED_DIR  = $(abspath $(CARGO_TARGET_DIR))/released-$(RELEASED)
-RELEASED_BIN  = $(RELEASED_DIR)/target/debug/bellwether
-
+# The released versions beside this one. Each is a row in tests/golden/baselines.rs.
+RELEASED ?= 8a78954 035225a
 compat:
-	mkdir -p "$(RELEASED_DIR)"
-	git archive --output "$(RELEASED_DIR).tar" $(RELEASED)
-	tar -x -f "$(RELEASED_DIR).tar" -C "$(RELEASED_DIR)"
-	$(CARGO) build --locked --manifest-path "$(RELEASED_DIR)/Cargo.toml" \
-		--target-dir "$(RELEASED_DIR)/target"
-	GOLDEN_PROGRAM="$(RELEASED_BIN)" $(CARGO) test --locked --test golden
-	GOLDEN_RELEASED="$(RELEASED_BIN)" $(CARGO) test --locked --test golden -- --ignored
+	CARGO="$(CARGO)" sh tests/compat.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)
 
 # What can be said without running anything. The style of the house is a test: tests/tidy.
 check:
