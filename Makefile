@@ -7,7 +7,7 @@ INSTALL ?= install
 # Where cargo puts what it builds; the same variable that cargo reads.
 CARGO_TARGET_DIR ?= target
 
-.PHONY: all build release test compat check run bench fuzz fuzz-api sim soak install install-files \
+.PHONY: all build release test compat check lint run bench fuzz fuzz-api sim soak install install-files \
         install-service deb rpm dist package-test vm-test static image image-test setup clean
 
 all: build
@@ -28,9 +28,17 @@ compat:
 	CARGO="$(CARGO)" sh tests/compat.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)
 
 # What can be said without running anything. The style of the house is a test: tests/tidy.
-check:
+check: lint
 	$(CARGO) fmt --check
 	$(CARGO) clippy --all-targets --locked -- -D warnings
+
+SCRIPTS = .ci/run $(wildcard fuzz/*.sh tests/*.sh packaging/*.sh packaging/*/*.sh \
+          packaging/deb/post* packaging/deb/pre* packaging/notify/*)
+
+# Only Debian's own node finds the modules of Debian's eslint without NODE_PATH.
+lint:
+	shellcheck $(SCRIPTS)
+	NODE_PATH=/usr/share/nodejs eslint --format unix ui
 
 # System packages that the tests need, installed where that is possible.
 setup:

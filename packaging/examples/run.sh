@@ -11,6 +11,7 @@ set -eu
 data=${DATA_DIR:-./bellwether.data}
 http=${HTTP_ADDR:-127.0.0.1:8080}
 socket=$data/api.sock
+# shellcheck disable=SC2016 # the shell of the job expands the variable
 job='{"name":"hello","schedule":"@every 5s","executor":"shell",
       "executor_config":{"shell":"true","command":"echo hello from $BELLWETHER_EXECUTION_ID"}}'
 
