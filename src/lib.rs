@@ -93,5 +93,8 @@ pub mod launcher;
 // Connects a node to sockets, disks and the launcher.
 pub mod agent;
 
+// Reads flags, variables and the configuration file.
+pub mod config;
+
 // The command line.
 pub mod cli;

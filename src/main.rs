@@ -3,7 +3,8 @@
 use std::io::{stderr, stdout};
 use std::process::ExitCode;
 
-use bellwether::cli::{self, World};
+use bellwether::cli;
+use bellwether::config::World;
 
 fn main() -> ExitCode {
     match cli::try_parse_from(std::env::args_os().skip(1)) {

@@ -6,7 +6,8 @@
 //! files and review the differences: `BELLWETHER_REWRITE=1 cargo test --test next`.
 #![allow(clippy::expect_used, clippy::unwrap_used, reason = "what fails here fails the test")]
 
-use bellwether::cli::{self, World};
+use bellwether::cli;
+use bellwether::config::World;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

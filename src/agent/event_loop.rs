@@ -22,21 +22,23 @@ use mio::event::Event;
 use mio::{Events, Poll, Token};
 
 use super::ChangedSettings;
-use super::accounts::SocketAccounts;
-use super::conn::ConnRequest;
-use super::conns::{self, Conns};
+use super::disk::read::Read;
 use super::disk::{Disk, DiskTask};
-use super::link::LauncherLink;
 use super::log::tell_left_out;
-use super::manager::ServiceManager;
-use super::meter::Meter;
-use super::open::FIRST_LISTENER;
-use super::peers::PeerSockets;
-use super::publisher::Publisher;
-use super::read::Read;
-use super::socket::Listener;
-use super::watch::{self, ProcessFate, Watches};
-use super::zones::FileZones;
+use super::metrics::Meter;
+use super::net::accounts::SocketAccounts;
+use super::net::connection::ConnRequest;
+use super::net::listener::Listener;
+use super::net::peers::PeerSockets;
+use super::net::pool;
+use super::net::pool::Conns;
+use super::processes::launcher_client::LauncherLink;
+use super::processes::orphans;
+use super::processes::orphans::{ProcessFate, Watches};
+use super::processes::output_log::Publisher;
+use super::startup::FIRST_LISTENER;
+use super::systemd::ServiceManager;
+use super::timezone::FileZones;
 use crate::exec::order::LauncherEvent;
 use crate::ident::{RunId, StreamId};
 use crate::mesh::Beginning;
@@ -159,11 +161,11 @@ impl Agent<'_> {
             ALARM => self.take_alarm(),
             DISK => {}
             LAUNCHER => self.link_has_more = true,
-            Token(number) if number >= conns::FIRST_TOKEN => {
+            Token(number) if number >= pool::FIRST_TOKEN => {
                 self.conns.ready(event);
                 self.dirty.push_back(token);
             }
-            Token(number) if number >= watch::FIRST_TOKEN => {
+            Token(number) if number >= orphans::FIRST_TOKEN => {
                 // It may be a child of this process by now.
                 self.reap();
                 let ended = self.watches.ended(token, self.poll.registry(), self.now.mono);

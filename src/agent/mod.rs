@@ -4,39 +4,26 @@
 //! of the node, and carries out the effects that the node returns. The node alone makes all
 //! decisions about the cluster, schedules and runs. The event loop never waits for a disk.
 
-mod accounts;
-mod boot;
-mod conn;
-mod conns;
 mod disk;
 mod event_loop;
-mod group;
-pub(crate) mod keys;
-mod link;
 pub(crate) mod log;
-mod manager;
-mod meter;
-mod names;
-mod open;
-mod peers;
-mod publisher;
-mod read;
-mod socket;
-mod space;
-mod storage;
-pub(crate) mod system_zone;
-mod watch;
-mod zones;
+mod metrics;
+mod net;
+mod processes;
+pub(crate) mod secrets;
+mod startup;
+mod systemd;
+mod timezone;
 
-pub use accounts::Account;
-pub(crate) use boot::{AGREED, GENESIS, LOCK, UNFINISHED, journal_settings};
-pub use keys::{KeyFiles, KeySource, Secret};
-pub use names::NodeAddress;
-pub(crate) use open::API_SOCKET;
-pub use socket::{Guests, SocketUser};
-pub(crate) use storage::{FileStorage, ReadStorage};
-pub use system_zone::system_zone;
-pub use zones::{FileZones, ZONE_DIR};
+pub(crate) use disk::datadir::{AGREED, GENESIS, LOCK, UNFINISHED, journal_settings};
+pub(crate) use disk::storage::{FileStorage, ReadStorage};
+pub use net::accounts::Account;
+pub use net::dns::NodeAddress;
+pub use net::listener::{Guests, SocketUser};
+pub use secrets::{KeyFiles, KeySource, Secret};
+pub(crate) use startup::API_SOCKET;
+pub use timezone::system::system_zone;
+pub use timezone::{FileZones, ZONE_DIR};
 
 use std::fmt::Display;
 use std::io;
@@ -53,6 +40,7 @@ use crate::mesh::Beginning;
 use crate::node::Level;
 use crate::notice::NoticeSettings;
 use crate::sys::{process, service};
+use disk::datadir;
 use event_loop::AgentExit;
 
 /// The socket in the data directory to which the agent sends the result of a reload.
@@ -162,11 +150,11 @@ impl Peers {
 
 impl AgentSettings {
     /// What a new data directory is created for.
-    fn birth(&self) -> boot::Birth {
+    fn birth(&self) -> datadir::Birth {
         let waits = |peers: &Peers| !peers.server || peers.expect > 1 || !peers.join.is_empty();
         match &self.peers {
-            Some(peers) if waits(peers) => boot::Birth::Newcomer,
-            Some(_) | None => boot::Birth::Alone,
+            Some(peers) if waits(peers) => datadir::Birth::Newcomer,
+            Some(_) | None => datadir::Birth::Alone,
         }
     }
 }
@@ -227,8 +215,8 @@ fn run_until_the_end(
                     Beginning::Joined(cluster) => ("joined a cluster", *cluster),
                 };
                 info!(cluster:%; "{what}");
-                let begun = boot::begin(dir, lock, beginning);
-                opened = Some(begun.map_err(|error| open::unusable(&settings, &error))?);
+                let begun = datadir::begin(dir, lock, beginning);
+                opened = Some(begun.map_err(|error| startup::unusable(&settings, &error))?);
             }
         }
     }

@@ -2,63 +2,45 @@
 //!
 //! [`try_parse_from`] turns the arguments into an [`Invocation`] and has no side effects. [`run`]
 //! carries out the invocation. It gets its environment as a [`World`], so that tests need no
-//! separate process. `table` has a row for each command and [`flags`] one for each setting; the
-//! parsers, help, man pages and completions are made from them.
+//! separate process.
+//!
+//! `table` has a row for each command, of the types in [`command`]; `parser` and `help` are made
+//! from it, as `args` is from the table of settings. The commands are in [`mod@commands`] and
+//! [`datadir`]. They get a `context`, send requests with the `client`, and print with `format`.
 //!
 //! Results go to standard output, and messages to standard error as `bellwether: MESSAGE`.
 
 mod args;
-mod aside;
-mod check_config;
 mod client;
 pub mod command;
-mod completion;
-pub mod crontab;
-mod dkron;
-pub mod dump;
-mod file;
-pub mod flags;
+pub mod commands;
+mod context;
+pub mod datadir;
+mod format;
 mod help;
-pub mod journal;
-pub mod keygen;
-mod listen;
-mod next;
-mod notice_value;
-mod notices;
 mod parser;
-mod pass_env;
-mod peers;
-mod recover;
-pub mod reload;
-pub mod reset;
-pub mod setting;
-pub mod settings;
-mod survey;
 mod table;
 #[cfg(test)]
 pub(crate) mod tests;
-mod usage;
-mod value;
-mod verbs;
 
 use std::ffi::OsString;
 use std::fmt;
-use std::fs::File;
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use log::{Level, LevelFilter, Log, Metadata, Record, error, warn};
 
-pub use crate::agent::Account;
-use crate::agent::FileZones;
-use crate::cron::Zones;
+use crate::config::types::GivenSetting;
+use crate::config::{World, load, table as flags};
 use crate::text::{escape_control, quoted};
 use crate::{agent, launcher};
 use command::{Command, CommandLine};
-pub use completion::InteractiveShell;
+use commands::{check_config, crontab, keygen, next, reload};
+use datadir::{journal, reset};
+pub use help::completion::InteractiveShell;
+use help::{completion, usage};
 use parser::Named;
-use setting::GivenSetting;
 use table::Action;
 
 /// The exit code for a wrong command line or wrong settings: nothing was started.
@@ -113,30 +95,6 @@ pub struct UsageError {
     pub complaints: Vec<String>,
     /// The command whose help explains more; `None` for the overview.
     pub see: Option<&'static str>,
-}
-
-/// Everything that determines the settings, apart from the flags.
-pub struct World {
-    /// The environment.
-    pub variables: Vec<(OsString, OsString)>,
-    /// The host's name, as the system has it.
-    pub hostname: String,
-    /// Whether this is process 1: the end of a container's first process ends all others.
-    pub is_first_process: bool,
-    /// Reads at most the given number of bytes of a file.
-    pub read_file: fn(&Path, u64) -> io::Result<Vec<u8>>,
-    /// Whether there is a time zone of that name.
-    pub knows_zone: fn(&str) -> bool,
-    /// The number of a user or a group of this host; `None` if there is none.
-    pub find_account: fn(&Account) -> io::Result<Option<u32>>,
-}
-
-impl World {
-    /// The value of an environment variable, if it is UTF-8.
-    fn variable(&self, name: &str) -> Option<String> {
-        let found = self.variables.iter().find(|(known, _)| known == name);
-        found.and_then(|(_, value)| value.to_str()).map(str::to_owned)
-    }
 }
 
 /// Parses the arguments after the program's name.
@@ -219,7 +177,7 @@ pub fn run(
 ) -> ExitCode {
     let refuse = |complaints| UsageError { complaints, see: Some("agent") };
     let done = match action {
-        Invocation::Agent(given) => match settings::run_agent(&given, world) {
+        Invocation::Agent(given) => match load::run_agent(&given, world) {
             Ok(code) => Ok(code),
             Err(complaints) => Ok(refuse(complaints).report(err)),
         },
@@ -228,7 +186,7 @@ pub fn run(
             Ok(launcher::run(&settings, policy))
         }
         Invocation::Remote(line) => match table::find(line.command.name).map(|row| row.action) {
-            Some(Action::Remote(handler)) => Ok(verbs::run(handler, &line, world, out)),
+            Some(Action::Remote(handler)) => Ok(commands::run(handler, &line, world, out)),
             _ => Err(format!("{} sends no request to an agent", line.command.name)),
         },
         Invocation::Import(command) => import(&command, world, out),
@@ -243,7 +201,7 @@ pub fn run(
         Invocation::MakeToken(command) => keygen::make_token(&command, out, err),
         Invocation::ExampleConfig => Ok(print(&help::example_config(), out)),
         Invocation::Completion(shell) => Ok(print(&completion::text(shell), out)),
-        Invocation::JobNames(line) => Ok(verbs::print_names(line, world, out)),
+        Invocation::JobNames(line) => Ok(commands::print_names(line, world, out)),
         Invocation::Version => {
             Ok(print(concat!("bellwether ", env!("CARGO_PKG_VERSION"), "\n"), out))
         }
@@ -318,24 +276,6 @@ impl fmt::Display for UsageError {
     }
 }
 
-impl World {
-    /// The real environment of this process.
-    pub fn real() -> Self {
-        Self {
-            variables: std::env::vars_os().collect(),
-            hostname: crate::sys::hostname(),
-            is_first_process: std::process::id() == 1,
-            read_file: |path, max_bytes| {
-                let mut bytes = Vec::new();
-                File::open(path)?.take(max_bytes).read_to_end(&mut bytes)?;
-                Ok(bytes)
-            },
-            knows_zone: |name| FileZones::system().zone(name).is_some(),
-            find_account: Account::look_up,
-        }
-    }
-}
-
 fn agent_action(words: &[String]) -> Result<Invocation, String> {
     let parsed = args::parse(flags::all(), words)?;
     match parsed.free.first() {
@@ -350,7 +290,7 @@ fn launcher_action(words: &[String]) -> Result<Invocation, String> {
     match parsed.free.first() {
         _ if parsed.wants_help => Ok(Invocation::Help(Some("launcher"))),
         Some(word) => Err(format!("{} is not an option", quoted(word))),
-        None => settings::launcher(parsed.given)
+        None => load::launcher(parsed.given)
             .map(|(settings, policy)| Invocation::Launcher(settings, policy)),
     }
 }

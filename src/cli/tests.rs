@@ -11,8 +11,10 @@ mod peers;
 mod table;
 
 use super::*;
-use crate::agent::AgentSettings;
+use crate::agent::{Account, AgentSettings};
+use crate::config::{load, table as flags};
 use std::cell::RefCell;
+use std::path::Path;
 
 /// Keeps the messages of each thread apart, because tests run in parallel.
 struct Capture;
@@ -98,7 +100,7 @@ fn load(flags: &[&str], variables: &[(&str, &str)]) -> Result<AgentSettings, Vec
 fn load_in(flags: &[&str], world: &World) -> Result<AgentSettings, Vec<String>> {
     let line: Vec<&str> = ["agent"].iter().chain(flags).copied().collect();
     match parse(&line) {
-        Ok(Invocation::Agent(given)) => settings::load(given, world),
+        Ok(Invocation::Agent(given)) => load::load(given, world),
         Ok(other) => panic!("{line:?} is {other:?}"),
         Err(refusal) => Err(refusal.complaints),
     }

@@ -6,7 +6,7 @@ use crate::{Complaint, complain};
 /// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
 /// operating system, 3 the programs. In layers 1 and 3 a module uses only those above it in this
 /// list.
-const MODULES: [(&str, u8); 28] = [
+const MODULES: [(&str, u8); 29] = [
     ("time", 0),
     ("timer", 0),
     ("ident", 0),
@@ -33,6 +33,7 @@ const MODULES: [(&str, u8); 28] = [
     ("sys", 2),
     ("launcher", 3),
     ("agent", 3),
+    ("config", 3),
     ("cli", 3),
     ("ui", 3),
 ];
@@ -56,7 +57,7 @@ const NOUNS: [(&str, &[&str], &str); 3] = [
 
 /// Crates, and the only places that name them.
 const CRATES: [(&str, &[&str]); 7] = [
-    ("httparse", &["src/http/request.rs", "src/cli/client.rs"]),
+    ("httparse", &["src/http/request.rs", "src/cli/client/http.rs"]),
     ("jiff", &["src/cron/"]),
     ("libc", &["src/sys/"]),
     ("mio", &["src/agent/", "src/launcher/"]),
@@ -249,7 +250,7 @@ mod tests {
             ("src/cluster/mod.rs", "use crate::job::Job; use crate::store::Index;", 1),
             ("src/http/mod.rs", "use crate::api::Route; use crate::job::Job;", 2),
             ("src/launcher/mod.rs", "use crate::exec::Order; use crate::agent::Loop;", 1),
-            ("src/agent/mod.rs", "use crate::cli::World;", 1),
+            ("src/agent/mod.rs", "use crate::{cli, config::World};", 2),
             ("src/cron/mod.rs", "use crate::Thing;", 1),
             ("src/kitchen/mod.rs", "", 1),
             ("src/main.rs", "use bellwether::cli;", 0),

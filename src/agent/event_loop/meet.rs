@@ -2,8 +2,8 @@
 
 use log::{Level, error, info, log, warn};
 
-use super::super::boot;
 use super::Agent;
+use crate::agent::disk::datadir;
 use crate::ident::NodeId;
 use crate::mesh::gossip::MemberStatus;
 use crate::mesh::seal::NodeIdentity;
@@ -24,7 +24,7 @@ impl Agent<'_> {
                 MeshAction::Left => peers.has_left = true,
                 // This waits for the disk. It happens once in the life of a node, before the node
                 // has other work.
-                MeshAction::Keep(genesis) => match boot::agree(&self.dir, &genesis) {
+                MeshAction::Keep(genesis) => match datadir::agree(&self.dir, &genesis) {
                     Ok(()) => peers.mesh.kept(self.now),
                     Err(error) => self.fail("cannot agree to a cluster", error),
                 },

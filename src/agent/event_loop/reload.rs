@@ -3,8 +3,9 @@
 
 use log::{error, info, warn};
 
-use super::super::{RELOAD_SOCKET, keys};
+use super::super::RELOAD_SOCKET;
 use super::Agent;
+use crate::agent::secrets;
 use crate::api::host::ProblemKind;
 use crate::launcher::ReloadReport;
 use crate::node::Input;
@@ -33,7 +34,7 @@ impl Agent<'_> {
     /// Reads the token file, and returns its errors. Logs `success` if there are none.
     pub(super) fn read_tokens(&mut self, success: &str) -> Vec<String> {
         let Some(path) = &self.token_file else { return Vec::new() };
-        let file = keys::read_token_file(path);
+        let file = secrets::read_token_file(path);
         let count = self.conns.load_tokens(&file);
         if file.errors.is_empty() {
             info!(count; "{success}");
@@ -46,7 +47,7 @@ impl Agent<'_> {
 
     fn read_keys(&mut self) -> Vec<String> {
         let Some(peers) = &mut self.peers else { return Vec::new() };
-        let result = keys::read(&peers.keys).map(|ring| peers.mesh.set_ring(ring));
+        let result = secrets::read(&peers.keys).map(|ring| peers.mesh.set_ring(ring));
         match &result {
             Ok(()) => info!("the keys were read again"),
             Err(why) => error!(why; "the old keys stay in use"),
@@ -56,7 +57,7 @@ impl Agent<'_> {
 
     fn read_mail_password(&mut self) -> Vec<String> {
         let Some(path) = &self.mail_password_file else { return Vec::new() };
-        let result = keys::read_password(path).map(|new| self.input(Input::MailPassword(new)));
+        let result = secrets::read_password(path).map(|new| self.input(Input::MailPassword(new)));
         match &result {
             Ok(()) => info!("the mail password was read again"),
             Err(why) => error!(why; "the old mail password stays in use"),

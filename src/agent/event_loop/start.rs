@@ -9,21 +9,22 @@ use std::sync::Arc;
 use mio::unix::SourceFd;
 use mio::{Interest, Poll, Token, Waker};
 
-use super::super::accounts::SocketAccounts;
-use super::super::boot::OpenDirectory;
-use super::super::conns::Conns;
 use super::super::disk::Disk;
-use super::super::link::LauncherLink;
-use super::super::manager::ServiceManager;
-use super::super::meter::Meter;
-use super::super::names::NameLookup;
-use super::super::publisher::Publisher;
-use super::super::socket::ApiAccess;
-use super::super::space::Room;
-use super::super::watch::Watches;
-use super::super::zones::FileZones;
-use super::super::{AgentSettings, ChangedSettings, Guests, StartupError, open};
+use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, log_note};
+use crate::agent::disk::datadir::OpenDirectory;
+use crate::agent::disk::space::Room;
+use crate::agent::metrics::Meter;
+use crate::agent::net::accounts::SocketAccounts;
+use crate::agent::net::dns::NameLookup;
+use crate::agent::net::listener::ApiAccess;
+use crate::agent::net::pool::Conns;
+use crate::agent::processes::launcher_client::LauncherLink;
+use crate::agent::processes::orphans::Watches;
+use crate::agent::processes::output_log::Publisher;
+use crate::agent::startup;
+use crate::agent::systemd::ServiceManager;
+use crate::agent::timezone::FileZones;
 use crate::api::TokenCheck;
 use crate::http;
 use crate::launcher::SpoolLimits;
@@ -45,14 +46,14 @@ impl<'a> Agent<'a> {
         changed_settings: ChangedSettings<'a>,
     ) -> Result<Self, StartupError> {
         let (signals, files_max) = prepare_process()?;
-        let opened = opened.map_or_else(|| open::directory(settings), Ok)?;
-        open::spool(settings, &opened.dir)?;
+        let opened = opened.map_or_else(|| startup::directory(settings), Ok)?;
+        startup::spool(settings, &opened.dir)?;
         let poll = Poll::new().map_err(failed("wait for events"))?;
         let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(failed("make a waker"))?);
         let accounts = SocketAccounts::start(&settings.guests.of_socket, &waker);
-        let listeners = open::listen(settings, &opened.dir, &poll)?;
+        let listeners = startup::listen(settings, &opened.dir, &poll)?;
         let now = clock::now();
-        let mut peers = open::peers(settings, &opened, poll.registry(), now)?;
+        let mut peers = startup::peers(settings, &opened, poll.registry(), now)?;
         let alarm = WallTimer::new().map_err(failed("make a timer"))?;
         watch(&poll, SIGNALS, &signals).map_err(failed("wait for signals"))?;
         watch(&poll, ALARM, &alarm).map_err(failed("wait for the clock"))?;
@@ -65,10 +66,10 @@ impl<'a> Agent<'a> {
         let disk = Disk::start(files, room, &waker).map_err(failed("start a thread"))?;
         let zones = Rc::new(FileZones::system());
         let seed = random::u64().map_err(failed("draw a random number"))?;
-        let node_settings = open::node_settings(settings, &zones, seed, opened.warnings)?;
+        let node_settings = startup::node_settings(settings, &zones, seed, opened.warnings)?;
         let dir = opened.dir;
         let node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
-        log_note(&open::listening(&listeners, settings));
+        log_note(&startup::listening(&listeners, settings));
         let link = launcher_link(settings, &dir).map_err(failed("open the data directory"))?;
         Ok(Self {
             poll,

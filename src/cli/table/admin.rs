@@ -1,10 +1,12 @@
 //! The rows of the commands about the cluster, its data, and the program itself.
 
 use super::{NO_HEADER, OUTPUT, OUTPUT_NARROW, Row, YES, changes, reads, serves};
+use crate::cli;
+use crate::cli::Invocation;
 use crate::cli::command::{Arg, Kind, Opt};
-use crate::cli::journal::{self, JournalCommand};
-use crate::cli::verbs::{api, backup, cluster, lists, voters};
-use crate::cli::{self, Invocation, keygen, reload, reset};
+use crate::cli::commands::{api, backup, cluster, keygen, lists, reload, voters};
+use crate::cli::datadir::journal::JournalCommand;
+use crate::cli::datadir::{journal, reset};
 
 const NODE: Arg = Arg::new("NODE", Kind::Name);
 const FILE: Arg = Arg::new("FILE", Kind::File);

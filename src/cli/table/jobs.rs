@@ -1,9 +1,9 @@
 //! The rows of the commands about jobs and their runs.
 
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
+use crate::cli::Invocation;
 use crate::cli::command::{Arg, DRY_RUN, Kind, Opt};
-use crate::cli::verbs::{apply, cluster, edit, follow, jobs, lists, status, ui};
-use crate::cli::{Invocation, crontab};
+use crate::cli::commands::{apply, cluster, crontab, edit, follow, jobs, lists, status, ui};
 
 const JOB: Arg = Arg::new("JOB", Kind::Job);
 const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::Job);

@@ -9,7 +9,7 @@ mod jobs;
 
 use super::Invocation;
 use super::command::{Command, CommandLine, Effect, FORMATS, Kind, Opt};
-use super::verbs::Handler;
+use super::commands::Handler;
 
 /// A command and its implementation.
 pub(super) struct Row {
@@ -24,7 +24,7 @@ pub(super) enum Action {
     Remote(Handler),
     /// Without an agent. The function interprets the command line, and has no side effects.
     Local(fn(&CommandLine) -> Result<Invocation, String>),
-    /// As a daemon, whose options are the settings in [`flags`](super::flags).
+    /// As a daemon, whose options are the settings in [`flags`](crate::config::table).
     Daemon(fn(&[String]) -> Result<Invocation, String>),
 }
 

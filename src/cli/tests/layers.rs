@@ -1,9 +1,10 @@
 //! From all that is given to the settings of an agent.
 
-use super::super::setting::{Setting, Support};
 use super::*;
 use crate::agent::Guests;
 use crate::api::{HostRule, Role};
+use crate::config::types::{Setting, Support};
+use crate::config::{file, load, table as flags};
 use crate::ident;
 use crate::job::RunOn;
 use crate::node::Level;
@@ -113,7 +114,7 @@ fn everything_given_arrives() {
             warnings: Vec::new(),
         }
     );
-    assert_eq!(settings::load_file(Path::new(&path), &world(&[])), Ok(settings));
+    assert_eq!(load::load_file(Path::new(&path), &world(&[])), Ok(settings));
 }
 
 #[test]
@@ -482,7 +483,7 @@ fn invisible_characters_in_values_are_named() {
 fn a_default_file_that_cannot_be_read_is_no_missing_one() {
     let mut world = world(&[]);
     world.read_file = |_, _| Err(io::ErrorKind::PermissionDenied.into());
-    let complaints = settings::load(Vec::new(), &world).unwrap_err();
+    let complaints = load::load(Vec::new(), &world).unwrap_err();
     let complaint = "/etc/bellwether/bellwether.conf: cannot be read: permission denied";
     assert_eq!(complaints, [complaint]);
 }
@@ -491,7 +492,7 @@ fn a_default_file_that_cannot_be_read_is_no_missing_one() {
 fn any_host_name_becomes_a_name() {
     let name = |hostname: &str| {
         let world = World { hostname: hostname.into(), ..world(&[]) };
-        settings::load(Vec::new(), &world).unwrap().node_name
+        load::load(Vec::new(), &world).unwrap().node_name
     };
     for (hostname, expected) in [
         ("alpha", "alpha"),

@@ -1,6 +1,7 @@
 //! The settings for notices.
 
 use super::*;
+use crate::config::load;
 use crate::job::{NoticeKind, NoticeRule};
 use crate::notice::{Heartbeat, MailServer, NoticeSettings};
 
@@ -118,6 +119,6 @@ fn a_rule_without_recipients_is_told_to_have_no_effect() {
 fn a_key_of_a_job_works_in_the_file() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(b"notify.mail = ann@example.org\n").unwrap();
-    let settings = settings::load_file(file.path(), &world(&[])).unwrap();
+    let settings = load::load_file(file.path(), &world(&[])).unwrap();
     assert_eq!(settings.notices.rules, [rule("ann@example.org")]);
 }

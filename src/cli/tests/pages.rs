@@ -2,6 +2,8 @@
 
 use super::super::help;
 use super::*;
+use crate::cli::help::{completion, usage};
+use crate::config::{load, table as flags, types};
 use crate::job::testing::context;
 use crate::job::{Draft, FIELDS, Mode, RunTotals, json, render};
 use std::collections::BTreeSet;
@@ -35,7 +37,7 @@ fn help_and_completions_name_every_setting_and_verb() {
         assert!(has(&help, &flag), "{flag}");
         for text in &shells {
             let text = text.replace(" -l ", " --");
-            assert_eq!(has(&text, &flag), setting.status == setting::Support::Works, "{flag}");
+            assert_eq!(has(&text, &flag), setting.status == types::Support::Works, "{flag}");
         }
     }
     for text in shells.iter().chain([&usage::text(None)]) {
@@ -74,10 +76,10 @@ fn the_example_of_a_configuration_sets_nothing_and_each_of_its_lines_can_be_used
         let mut file = tempfile::NamedTempFile::new().unwrap();
         file.write_all(text.as_bytes()).unwrap();
         let world = World { find_account: |_| Ok(Some(7)), ..world(&[("LANG", "C")]) };
-        let loaded = settings::load_file(file.path(), &world);
+        let loaded = load::load_file(file.path(), &world);
         assert_eq!(loaded.map(|settings| settings.warnings), Ok(Vec::new()), "{line}");
     }
-    let known = flags::all().filter(|setting| setting.status == setting::Support::Works);
+    let known = flags::all().filter(|setting| setting.status == types::Support::Works);
     let missing: Vec<&str> = known.map(|s| s.name).filter(|name| !names.contains(name)).collect();
     assert_eq!(missing, ["config", "encrypt"]);
 }

@@ -1,8 +1,9 @@
 //! The table of settings and its values.
 
-use super::super::setting::{Fallback, Setting, Support, ValueKind};
-use super::super::value::{Address, Value, read};
 use super::*;
+use crate::config::types::{Fallback, Setting, Support, ValueKind};
+use crate::config::value::{Address, Value, read};
+use crate::config::{dkron, table as flags};
 use std::collections::BTreeSet;
 
 #[test]

@@ -3,8 +3,8 @@
 
 mod changes;
 pub(super) mod failures;
-mod notice_tests;
 mod notices;
+mod notify_check;
 mod restore;
 mod workers;
 
@@ -24,8 +24,8 @@ use crate::store::StateChange;
 use crate::time::Mono;
 
 use changes::PendingChange;
-use notice_tests::NoticeTests;
 use notices::Notifier;
+use notify_check::NoticeTests;
 use restore::Restoring;
 
 /// A new leader announces itself to this many nodes at once, and to the next ones after a pause. So

@@ -1,0 +1,480 @@
+//! The disk thread: the only thread that waits for fsync.
+//!
+//! The thread takes the node's tasks from a queue, in order. All waiting batches form one group,
+//! which needs one write and one fdatasync for each log. Batches that arrive in the meantime form
+//! the next group. If the disk is full, the thread keeps the group and tries again every second.
+//! Between groups, it writes the next step of a snapshot. After any other error the thread ends,
+//! and so does the process: the next start determines which data is durable.
+//!
+//! `datadir` opens or creates the data directory, and `storage` gives the journal its files. The
+//! thread writes with `group_commit`, serves `read`, and watches the free `space`.
+
+pub(super) mod datadir;
+mod group_commit;
+pub(super) mod read;
+pub(super) mod space;
+pub(super) mod storage;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use crossbeam_channel::{Receiver, Sender, TryRecvError, bounded, unbounded};
+use log::warn;
+use mio::Waker;
+
+use crate::ident::Index;
+use crate::journal::{Outputs, SnapshotProgress, WriteError};
+use crate::node::{Batch, DiskSpace, Input, SnapshotNews, SnapshotWork};
+use crate::run::runs_log::RunsRecord;
+use crate::sys::{clock, process};
+use crate::time::Mono;
+use datadir::Files;
+use group_commit::{WriteGroup, raw_runs};
+use read::{Read, SnapshotParts};
+use space::Room;
+
+/// Maximum number of tasks in the queue. If the queue were full, the event loop would wait for the
+/// disk. The node's limits on runs and requests keep the number of tasks far below this. The
+/// channel has no limit of its own, because it would then allocate memory for all tasks at once.
+const QUEUE_MAX: usize = 16_384;
+/// How long the thread waits between two checks of the free space, or between two attempts to
+/// write, while disk space is low.
+const ROOM_PAUSE: Duration = Duration::from_secs(1);
+/// For how long the free space counts as known while there is enough. A write that finds none says
+/// so by itself.
+const SPACE_KNOWN: Duration = Duration::from_millis(20);
+
+/// A task for the disk thread.
+#[derive(Debug)]
+pub(super) enum DiskTask {
+    Commit(Batch),
+    Snapshot(Index, SnapshotWork),
+    Read(Read),
+    CompactRuns(Vec<RunsRecord>),
+}
+
+/// What the disk thread reports: input for the node, or why the disk has failed. Nothing more
+/// becomes durable after a failure.
+pub(super) type DiskResult = Result<Input, String>;
+
+/// The event loop's side of the disk thread.
+#[derive(Debug)]
+pub(super) struct Disk {
+    /// `None` ends the thread.
+    tasks: Option<Sender<DiskTask>>,
+    /// Has a message if the thread has taken tasks since the last one was received.
+    taken: Receiver<()>,
+    done: Receiver<DiskResult>,
+    thread: Option<JoinHandle<()>>,
+    /// Keeps the waker open after the thread has ended. The thread's last report is that the disk
+    /// has failed. If the waker were closed with the thread, the event loop might miss this event.
+    _waker: Arc<Waker>,
+}
+
+impl Disk {
+    /// Starts the thread, which writes to `files` and monitors the free disk space with `room`. It
+    /// wakes the event loop through `waker` when it has results.
+    pub(super) fn start(files: Files, room: Room, waker: &Arc<Waker>) -> std::io::Result<Self> {
+        let (tasks, tasks_in) = unbounded();
+        let (done_out, done) = unbounded();
+        let (taken_out, taken) = bounded(1);
+        let mut thread = Thread {
+            files,
+            room,
+            looked_at: None,
+            done: done_out,
+            taken: taken_out,
+            waker: Arc::clone(waker),
+            stuck: None,
+            snapshot: None,
+            parts: SnapshotParts::default(),
+        };
+        let builder = thread::Builder::new().name("disk".into()).stack_size(256 * 1024);
+        let thread = builder.spawn(move || thread.run(&tasks_in))?;
+        Ok(Self {
+            tasks: Some(tasks),
+            taken,
+            done,
+            thread: Some(thread),
+            _waker: Arc::clone(waker),
+        })
+    }
+
+    /// Queues a task, and waits for that while the queue is full. Does nothing if the thread has
+    /// ended after an error.
+    pub(super) fn push(&self, task: DiskTask) {
+        if let (Some(tasks), Some(thread)) = (&self.tasks, &self.thread) {
+            while tasks.len() >= QUEUE_MAX && self.taken.recv().is_ok() {}
+            let _ = tasks.send(task);
+            thread.thread().unpark();
+        }
+    }
+
+    /// How many results are there. The waker reports those that come later.
+    pub(super) fn results(&self) -> usize {
+        self.done.len()
+    }
+
+    /// The next result, if there is one.
+    pub(super) fn poll(&self) -> Option<DiskResult> {
+        self.done.try_recv().ok()
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        self.tasks = None;
+        if let Some(thread) = self.thread.take() {
+            thread.thread().unpark();
+            let _ = thread.join();
+        }
+    }
+}
+
+/// What the thread waits for before it takes tasks. It stops waiting when the queue is closed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum DiskWait {
+    Nothing,
+    Task,
+    /// A task, but no longer than [`ROOM_PAUSE`].
+    TaskOrPause,
+}
+
+impl DiskWait {
+    /// The next task; `Empty` if none came.
+    fn next(self, tasks: &Receiver<DiskTask>) -> Result<DiskTask, TryRecvError> {
+        match self {
+            Self::Nothing => tasks.try_recv(),
+            // The channel's own blocking receive spins and yields before it sleeps. On a busy
+            // machine, the thread would give up the processor just before the next task arrives.
+            Self::Task => loop {
+                match tasks.try_recv() {
+                    Err(TryRecvError::Empty) => thread::park(),
+                    next => return next,
+                }
+            },
+            Self::TaskOrPause => tasks.recv_timeout(ROOM_PAUSE).map_err(|error| {
+                if error.is_timeout() { TryRecvError::Empty } else { TryRecvError::Disconnected }
+            }),
+        }
+    }
+}
+
+struct Thread {
+    files: Files,
+    room: Room,
+    /// When the free space was last looked at.
+    looked_at: Option<Mono>,
+    done: Sender<DiskResult>,
+    taken: Sender<()>,
+    waker: Arc<Waker>,
+    /// The group that could not be written because the disk was full.
+    stuck: Option<WriteGroup>,
+    snapshot: Option<Snapshot>,
+    parts: SnapshotParts,
+}
+
+/// A snapshot that is being written.
+struct Snapshot {
+    index: Index,
+    /// Set once all chunks are written. Of the records before the index in the second field, only
+    /// those in the first field keep their output.
+    ending: Option<(Vec<Index>, Index)>,
+}
+
+impl Thread {
+    fn run(&mut self, tasks: &Receiver<DiskTask>) {
+        // Best effort: on older kernels commits take longer while the machine is busy.
+        let _ = process::ask_for_short_slices();
+        let mut pulled = VecDeque::new();
+        loop {
+            let next = self.wait(&pulled).next(tasks);
+            let is_open = !matches!(next, Err(TryRecvError::Disconnected));
+            pulled.extend(next.into_iter().chain(tasks.try_iter()));
+            // A message that was not received yet says the same.
+            let _ = self.taken.try_send(());
+            // When the agent stops, the thread does not wait for free disk space. The group that
+            // could not be written was never reported as durable.
+            if !is_open && (pulled.is_empty() || self.stuck.is_some()) {
+                return;
+            }
+            if let Err(error) = self.turn(&mut pulled) {
+                return self.report(Err(error.to_string()));
+            }
+        }
+    }
+
+    fn wait(&self, pulled: &VecDeque<DiskTask>) -> DiskWait {
+        if self.stuck.is_some() {
+            return DiskWait::TaskOrPause;
+        }
+        let ends = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.ending.is_some());
+        if !pulled.is_empty() || ends {
+            return DiskWait::Nothing;
+        }
+        match self.room.space() {
+            DiskSpace::Enough => DiskWait::Task,
+            DiskSpace::Low | DiskSpace::Full => DiskWait::TaskOrPause,
+        }
+    }
+
+    /// Writes one group of batches or does one other task, then one step of the snapshot.
+    fn turn(&mut self, pulled: &mut VecDeque<DiskTask>) -> Result<(), WriteError> {
+        let group = match self.stuck.take() {
+            Some(stuck) => {
+                self.read_all(pulled);
+                stuck
+            }
+            None => WriteGroup::new(next_group(pulled)),
+        };
+        if !group.is_empty() {
+            if !self.commit(group)? {
+                return Ok(());
+            }
+        } else if self.room.space() != DiskSpace::Enough {
+            self.check_space();
+        }
+        match pulled.pop_front() {
+            None => {}
+            Some(DiskTask::Commit(batch)) => pulled.push_front(DiskTask::Commit(batch)),
+            Some(DiskTask::CompactRuns(live)) => self.compact_runs(&live)?,
+            Some(DiskTask::Snapshot(index, work)) => self.snapshot_work(index, work)?,
+            Some(DiskTask::Read(read)) => self.read(read),
+        }
+        self.step_snapshot()
+    }
+
+    /// Makes a group durable and reports it, or keeps it if the disk is full. Returns whether it is
+    /// durable.
+    fn commit(&mut self, mut group: WriteGroup) -> Result<bool, WriteError> {
+        let has_snapshot = self.snapshot.is_some();
+        let begun = clock::mono();
+        let (written, gave_up) =
+            group.write_or_make_room(&mut self.files, &mut self.room, has_snapshot);
+        if gave_up {
+            self.give_up_snapshot(WriteError::NoSpace)?;
+        }
+        match written {
+            Ok(()) => {}
+            Err(WriteError::NoSpace) => {
+                self.stuck = Some(group);
+                let news = self.room.exhausted();
+                self.report_space(news);
+                return Ok(false);
+            }
+            Err(error) => return Err(error),
+        }
+        let synced_us = clock::mono().since(begun).as_micros().try_into().unwrap_or(u64::MAX);
+        // Report the free space before the completions, so that the node knows that the full disk
+        // delayed these batches.
+        let is_known = self.looked_at.is_some_and(|at| begun.since(at) < SPACE_KNOWN);
+        if !is_known || self.room.space() != DiskSpace::Enough {
+            self.looked_at = Some(begun);
+            self.check_space();
+        }
+        for durable in group.completions(&self.files, synced_us) {
+            self.send(Ok(Input::Durable(durable)));
+        }
+        self.wake();
+        Ok(true)
+    }
+
+    fn check_space(&mut self) {
+        let news = self.room.look(&mut self.files.storage);
+        self.report_space(news);
+    }
+
+    fn report_space(&self, news: Option<DiskSpace>) {
+        if let Some(space) = news {
+            self.report(Ok(Input::Space(space)));
+        }
+    }
+
+    fn compact_runs(&mut self, live: &[RunsRecord]) -> Result<(), WriteError> {
+        let encoded: Vec<(u8, Vec<u8>)> =
+            live.iter().map(|record| (record.kind(), record.encode())).collect();
+        match self.files.runs.compact(&mut self.files.storage, &raw_runs(&encoded)) {
+            // The old file stays in use; the node asks again when it has grown.
+            Ok(()) | Err(WriteError::NoSpace) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn snapshot_work(&mut self, index: Index, work: SnapshotWork) -> Result<(), WriteError> {
+        let Files { storage, journal, .. } = &mut self.files;
+        let is_ours = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.index == index);
+        let done = match work {
+            SnapshotWork::Begin => {
+                self.snapshot = Some(Snapshot { index, ending: None });
+                journal.snapshot_begin(storage, index)
+            }
+            SnapshotWork::BeginFrom(position) => {
+                self.snapshot = Some(Snapshot { index, ending: None });
+                journal.snapshot_begin_from_peer(storage, position)
+            }
+            // The thread has abandoned this snapshot, and the node did not know that yet.
+            SnapshotWork::Part(_) | SnapshotWork::End(..) | SnapshotWork::Abort if !is_ours => {
+                return Ok(());
+            }
+            SnapshotWork::Part(chunks) => {
+                let written = chunks.iter().try_for_each(|c| journal.snapshot_chunk(storage, c));
+                if written.is_ok() {
+                    self.report(Ok(Input::Snapshot(index, SnapshotNews::PartWritten)));
+                }
+                written
+            }
+            SnapshotWork::End(chunks, keep, keep_before) => {
+                self.snapshot = Some(Snapshot { index, ending: Some((keep, keep_before)) });
+                chunks.iter().try_for_each(|c| journal.snapshot_chunk(storage, c))
+            }
+            SnapshotWork::Abort => {
+                self.snapshot = None;
+                return journal.snapshot_abort(storage);
+            }
+        };
+        done.or_else(|error| self.give_up_snapshot(error))
+    }
+
+    fn step_snapshot(&mut self) -> Result<(), WriteError> {
+        let Some(Snapshot { index, ending: Some((keep, keep_before)) }) = &self.snapshot else {
+            return Ok(());
+        };
+        let (index, keep_before) = (*index, *keep_before);
+        let outputs = Outputs { extract: &read::output_of, keep, keep_before };
+        let Files { storage, journal, .. } = &mut self.files;
+        match journal.snapshot_finish_step(storage, &outputs) {
+            Ok(SnapshotProgress::More) => Ok(()),
+            Ok(SnapshotProgress::Done) => {
+                self.snapshot = None;
+                let digest = journal.snapshot_digest().unwrap_or_default();
+                self.report(Ok(Input::Snapshot(index, SnapshotNews::InForce(digest))));
+                Ok(())
+            }
+            Err(error) => self.give_up_snapshot(error),
+        }
+    }
+
+    /// Abandons the snapshot. The only consequence is that the old segments of the journal take up
+    /// disk space for longer. Returns any error except a full disk.
+    fn give_up_snapshot(&mut self, error: WriteError) -> Result<(), WriteError> {
+        let given_up = self.snapshot.take();
+        match error {
+            WriteError::NoSpace | WriteError::Damaged(_) | WriteError::NotNewer => {
+                warn!(why:% = error; "snapshot given up");
+                if let Some(Snapshot { index, .. }) = given_up {
+                    self.report(Ok(Input::Snapshot(index, SnapshotNews::GivenUp)));
+                }
+                Ok(())
+            }
+            WriteError::Failed(_) | WriteError::Poisoned => Err(error),
+        }
+    }
+
+    /// Carries out all waiting reads. They need no free space, so they continue while the disk is
+    /// full.
+    fn read_all(&mut self, pulled: &mut VecDeque<DiskTask>) {
+        for work in std::mem::take(pulled) {
+            match work {
+                DiskTask::Read(read) => self.read(read),
+                other @ (DiskTask::Commit(_)
+                | DiskTask::Snapshot(..)
+                | DiskTask::CompactRuns(_)) => {
+                    pulled.push_back(other);
+                }
+            }
+        }
+    }
+
+    fn read(&mut self, read: Read) {
+        let Files { storage, journal, .. } = &mut self.files;
+        let input = match read {
+            Read::Outputs(stream, records) => {
+                Input::Outputs(stream, read::outputs(storage, journal, &records))
+            }
+            Read::Spool(to, question) => {
+                Input::Spool(to, question.number, read::spool(storage, &question))
+            }
+            Read::OrphanEnd(run, end) => {
+                Input::ProcessGone(run, Some(read::orphan_end(storage, run, end)))
+            }
+            Read::Records(from) => Input::Records(read::records(storage, journal, from)),
+            Read::Snapshot(to, index, part) => {
+                match self.parts.read(storage, journal, index, part) {
+                    Some(part) => Input::SnapshotPart(to, part),
+                    // The follower asks again.
+                    None => return,
+                }
+            }
+        };
+        self.report(Ok(input));
+    }
+
+    fn report(&self, result: DiskResult) {
+        self.send(result);
+        self.wake();
+    }
+
+    fn send(&self, result: DiskResult) {
+        // When the event loop has ended, this thread ends at its next turn.
+        let _ = self.done.send(result);
+    }
+
+    fn wake(&self) {
+        let _ = self.waker.wake();
+    }
+}
+
+/// All batches at the head of the queue.
+fn next_group(pulled: &mut VecDeque<DiskTask>) -> Vec<Batch> {
+    let mut group = Vec::new();
+    while let Some(work) = pulled.pop_front() {
+        match work {
+            DiskTask::Commit(batch) => group.push(batch),
+            other @ (DiskTask::Snapshot(..) | DiskTask::Read(_) | DiskTask::CompactRuns(_)) => {
+                pulled.push_front(other);
+                break;
+            }
+        }
+    }
+    group
+}
+
+#[cfg(test)]
+mod tests {
+    use super::datadir::Birth;
+    use super::{datadir, *};
+    use crate::ident::{Epoch, Ticket};
+    use crate::journal::RawRecord;
+
+    #[test]
+    fn tasks_are_done_in_order_and_all_of_them_before_the_end() {
+        let temp = tempfile::tempdir().unwrap();
+        let mut files = datadir::open(temp.path(), Birth::Alone).unwrap().files;
+        let first = files.journal.last().index.0 + 1;
+        let room = Room::open(&mut files.storage, 0);
+        let poll = mio::Poll::new().unwrap();
+        let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).unwrap());
+        let disk = Disk::start(files, room, &waker).unwrap();
+        let done = disk.done.clone();
+        // More than the queue holds, so that the sender has to wait.
+        let count = QUEUE_MAX as u64 + 100;
+        for number in 0..count {
+            let (index, payload) = (Index(first + number), Vec::new());
+            let record = RawRecord { index, epoch: Epoch(0), kind: 1, schema: 1, payload };
+            let ticket = Ticket(number);
+            disk.push(DiskTask::Commit(Batch {
+                ticket,
+                records: vec![record],
+                ..Batch::default()
+            }));
+        }
+        drop(disk);
+        let tickets = done.try_iter().map(|done| match done {
+            Ok(Input::Durable(durable)) => durable.ticket.0,
+            other => panic!("{other:?}"),
+        });
+        assert!(tickets.eq(0..count));
+    }
+}

@@ -1,0 +1,115 @@
+//! Monitors the free disk space, and manages the ballast: a file that is deleted to free space when
+//! the disk is full.
+//!
+//! The disk thread calls this module to check the free space, which is classified as enough, low or
+//! none. The node decides how to react.
+
+use log::warn;
+
+use crate::journal::{Blocks, StorageError};
+use crate::node::DiskSpace;
+
+/// The file's name in the data directory.
+const BALLAST: &str = "ballast";
+
+/// The free space on the disk of one data directory.
+#[derive(Debug)]
+pub(in crate::agent) struct Room {
+    /// Size of the ballast in bytes. The same amount of disk space is kept free in addition. 0
+    /// turns both off.
+    ballast_bytes: u64,
+    has_ballast: bool,
+    /// Whether a ballast may be created: after a failure there is no second attempt.
+    may_make: bool,
+    space: DiskSpace,
+}
+
+impl Room {
+    /// The free space on `disk`, with the ballast that an earlier start has left there.
+    pub(in crate::agent) fn open(disk: &mut dyn Blocks, ballast_bytes: u64) -> Self {
+        let (mut has_ballast, mut may_make) = (false, ballast_bytes > 0);
+        match disk.reserved_bytes(BALLAST) {
+            Ok(bytes) => {
+                has_ballast = bytes == ballast_bytes && may_make;
+                if !has_ballast {
+                    // The existing ballast has the wrong size or is incomplete.
+                    let _ = release(disk);
+                }
+            }
+            Err(StorageError::NotFound) => {}
+            Err(error) => {
+                may_make = false;
+                warn!(why:% = error; "the ballast is not used");
+            }
+        }
+        Self { ballast_bytes, has_ballast, may_make, space: DiskSpace::Enough }
+    }
+
+    /// The result of the last check.
+    pub(in crate::agent) fn space(&self) -> DiskSpace {
+        self.space
+    }
+
+    /// Checks the free space after a successful write. Returns the new classification if it has
+    /// changed.
+    pub(super) fn look(&mut self, disk: &mut dyn Blocks) -> Option<DiskSpace> {
+        // If the free space is unknown, assume that it is enough: a failed write still reports a
+        // full disk.
+        let mut free = disk.free_bytes().unwrap_or(u64::MAX);
+        if !self.has_ballast && self.may_make && leaves_enough(free, self.ballast_bytes) {
+            let made = disk.reserve(BALLAST, self.ballast_bytes);
+            if let Err(error) = &made {
+                release(disk);
+                warn!(why:% = error; "there is no ballast for a full disk");
+            }
+            self.has_ballast = made.is_ok();
+            self.may_make = self.has_ballast;
+            free = disk.free_bytes().unwrap_or(free);
+        }
+        self.change(judge(free, self.ballast_bytes, self.space))
+    }
+
+    /// Deletes the ballast. Returns whether this has freed disk space.
+    pub(super) fn release(&mut self, disk: &mut dyn Blocks) -> bool {
+        std::mem::take(&mut self.has_ballast) && release(disk)
+    }
+
+    /// Records that the disk is full even without the ballast. Returns the new classification if it
+    /// has changed.
+    pub(super) fn exhausted(&mut self) -> Option<DiskSpace> {
+        self.change(DiskSpace::Full)
+    }
+
+    fn change(&mut self, space: DiskSpace) -> Option<DiskSpace> {
+        let before = std::mem::replace(&mut self.space, space);
+        (before != space).then_some(space)
+    }
+}
+
+/// Classifies `free` bytes for a ballast of the given size. The limit is higher while space is low;
+/// otherwise, the result could change with every record.
+fn judge(free: u64, ballast_bytes: u64, before: DiskSpace) -> DiskSpace {
+    let wanted = match before {
+        DiskSpace::Enough => ballast_bytes,
+        DiskSpace::Low | DiskSpace::Full => ballast_bytes.saturating_add(ballast_bytes / 4),
+    };
+    if free >= wanted { DiskSpace::Enough } else { DiskSpace::Low }
+}
+
+/// Whether enough of `free` is left after creating a ballast.
+fn leaves_enough(free: u64, ballast_bytes: u64) -> bool {
+    free >= ballast_bytes.saturating_mul(2).saturating_add(ballast_bytes.div_ceil(2))
+}
+
+/// Deletes the ballast on `disk` to free space. Returns whether a ballast existed. Deletes only a
+/// regular file.
+pub(super) fn release(disk: &mut dyn Blocks) -> bool {
+    let removed = disk.reserved_bytes(BALLAST).is_ok() && disk.remove(BALLAST).is_ok();
+    // Some file systems free the blocks of a deleted file only after this.
+    removed && disk.sync_dir_of(BALLAST).is_ok()
+}
+
+#[cfg(test)]
+mod full;
+#[cfg(test)]
+mod tests;

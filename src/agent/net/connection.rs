@@ -1,0 +1,189 @@
+//! One connection of the API: moves bytes between its socket and the state machine of the protocol.
+
+use std::io::ErrorKind;
+
+use mio::{Interest, Registry, Token};
+
+use super::listener::{AcceptedSocket, ApiAccess};
+use crate::api::{Caller, ForeignPage, Role};
+use crate::http::{BodyPiece, Connection, Request};
+use crate::ident::{RequestId, StreamId};
+use crate::time::{Mono, Now};
+
+/// Maximum number of bytes that are read from one connection in one turn.
+const READ_TURN_BYTES: usize = 128 * 1024;
+
+/// A connection with its socket.
+#[derive(Debug)]
+pub(super) struct Conn {
+    pub(in crate::agent) http: Connection,
+    /// The client, with its role if that is known since the connection was accepted. Else this is
+    /// the caller of the last request.
+    pub(in crate::agent) accepted: AcceptedSocket,
+    /// Whether the caller of the next request is known, although its body may be incomplete.
+    pub(super) is_identified: bool,
+    /// The page of another site that sent the last request.
+    pub(super) page: Option<ForeignPage>,
+    /// Whether the socket may be readable or writable without a new event.
+    pub(in crate::agent) readable: bool,
+    pub(in crate::agent) writable: bool,
+    /// Whether an event will report that the socket has room. A client that reads from a Unix
+    /// socket causes such an event each time, so it is only wanted after the socket was full.
+    pub(super) awaits_room: bool,
+    /// Whether the client has shut down its side.
+    pub(super) is_ended: bool,
+    /// Whether the agent has shut down its side.
+    pub(super) is_shut: bool,
+    /// The request that waits for its answer.
+    pub(in crate::agent) request: Option<RequestId>,
+    /// Whether the node waits for the next piece of the request's body.
+    pub(super) wants_body: bool,
+    /// The stream that is being sent. Kept here because an aborted `http` has forgotten it.
+    pub(super) streaming: Option<StreamId>,
+    /// The deadline of this connection in the timer queue.
+    pub(in crate::agent) armed: Option<Mono>,
+    /// How much memory the connection held when it was last pumped, in bytes, and its group in
+    /// `HELD_MAX_BYTES` at that time.
+    pub(in crate::agent) held: usize,
+    pub(in crate::agent) group: usize,
+}
+
+/// What a connection wants from the node.
+#[derive(Debug)]
+pub(in crate::agent) enum ConnRequest {
+    /// The answer to this request.
+    Answer(RequestId, Caller, Box<Request>),
+    /// Nothing. The connection delivers the piece of the body that the node waits for, or `None` if
+    /// the body was truncated.
+    Body(RequestId, Option<BodyPiece>),
+    /// The next piece of a stream.
+    Piece(Token, StreamId),
+    /// The end of this stream: the client needs no further pieces.
+    Cancel(StreamId),
+}
+
+impl Conn {
+    /// A connection that was just accepted, so that its socket has room.
+    pub(in crate::agent) fn new(http: Connection, accepted: AcceptedSocket) -> Self {
+        Self {
+            http,
+            accepted,
+            is_identified: false,
+            page: None,
+            readable: false,
+            writable: true,
+            awaits_room: false,
+            is_ended: false,
+            is_shut: false,
+            request: None,
+            wants_body: false,
+            streaming: None,
+            armed: None,
+            held: 0,
+            group: 0,
+        }
+    }
+
+    pub(in crate::agent) fn group(&self) -> usize {
+        match self.accepted.caller.role {
+            None => 0,
+            Some(Role::Read | Role::Run | Role::Write) => 1,
+            Some(Role::Admin) => 2,
+        }
+    }
+
+    /// The next request, if the last one is answered.
+    pub(super) fn next_request(&mut self, access: &mut ApiAccess, now: Now) -> Option<Request> {
+        if self.request.is_some() {
+            return None;
+        }
+        let request = self.http.peek_request(now)?;
+        if !self.is_identified {
+            if let Some(caller) = access.caller(request, self.accepted.token_from, now.mono) {
+                self.accepted.caller = caller;
+            }
+            self.page = ForeignPage::of(request, &access.hosts);
+            self.is_identified = true;
+        }
+        // The answer does not depend on the body, which must not take up memory.
+        if self.accepted.caller.role.is_none() {
+            self.http.skip_body();
+        }
+        let request = self.http.poll_request(now)?;
+        self.is_identified = false;
+        Some(request)
+    }
+
+    /// Adds the piece of the body that the node waits for to `wanted`. If the protocol has already
+    /// answered the request because its body was malformed or truncated, returns that request.
+    pub(super) fn bring_body(
+        &mut self,
+        now: Now,
+        wanted: &mut Vec<ConnRequest>,
+    ) -> Option<RequestId> {
+        let request = self.request?;
+        let is_lost = !self.http.is_answering();
+        let piece = if self.wants_body { self.http.poll_body(now) } else { None };
+        // If no body is on its way, the node only waits for the client to end its side. A client
+        // that is gone looks like one that sends nothing more.
+        let is_ended = self.is_ended && !self.http.is_uploading();
+        if self.wants_body && (is_lost || is_ended || piece.is_some()) {
+            self.wants_body = false;
+            wanted.push(ConnRequest::Body(request, piece));
+        }
+        if is_lost { self.request.take() } else { None }
+    }
+
+    /// Reads what has arrived, within the limit of a turn.
+    pub(in crate::agent) fn read(&mut self, buffer: &mut [u8], now: Now) {
+        let mut taken = 0;
+        while self.readable && self.http.wants_read() && taken < READ_TURN_BYTES {
+            match self.accepted.socket.read(buffer) {
+                Ok(0) => {
+                    self.readable = false;
+                    self.http.closed_by_peer(now);
+                }
+                Ok(count) => {
+                    self.http.received(&buffer[..count], now);
+                    taken += count;
+                    // After a short read, a new event will report further bytes. If the end of the
+                    // stream was already reported, no new event follows, so read on.
+                    self.readable = count == buffer.len() || self.is_ended;
+                }
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => {
+                    self.readable = false;
+                    if error.kind() != ErrorKind::WouldBlock {
+                        self.http.abort();
+                    }
+                }
+            }
+        }
+    }
+
+    /// Asks for an event when a full socket has room again, until all output is written.
+    pub(super) fn await_room(&mut self, token: Token, registry: &Registry) {
+        let awaits_room = !self.writable || (self.awaits_room && !self.http.output().is_empty());
+        if awaits_room == self.awaits_room || self.http.is_done() {
+            return;
+        }
+        let interest =
+            if awaits_room { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
+        self.awaits_room = awaits_room;
+        if registry.reregister(&mut self.accepted.socket, token, interest).is_err() {
+            self.http.abort();
+        }
+    }
+
+    pub(in crate::agent) fn write(&mut self, now: Now) {
+        while self.writable && !self.http.output().is_empty() {
+            match self.accepted.socket.write(self.http.output()) {
+                Ok(0) => return self.http.abort(),
+                Ok(count) => self.http.sent(count, now),
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.writable = false,
+                Err(_) => return self.http.abort(),
+            }
+        }
+    }
+}

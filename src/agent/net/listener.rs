@@ -1,0 +1,211 @@
+//! The TCP and Unix sockets of the API, and the roles of their clients.
+
+use std::fmt::Debug;
+use std::io::{self, Read, Write};
+use std::net::{IpAddr, Shutdown, SocketAddr};
+use std::time::Duration;
+
+use mio::event::Source;
+use mio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+
+use crate::api::{Caller, CallerOrigin, HostRule, Role, TokenCheck, TokenRefusal};
+use crate::http::Request;
+use crate::sys::tcp::{self, SocketOwner};
+use crate::sys::{unix_socket, user};
+use crate::time::Mono;
+
+/// How long a client may be unreachable before its connection is closed.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Who may call the API besides root and the user of the agent. The settings name each account as
+/// an [`Account`](crate::agent::Account), which a lookup turns into a [`SocketUser`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Guests<A = SocketUser> {
+    /// The role of everyone who reaches a TCP address.
+    pub anonymous: Option<Role>,
+    /// The roles of users and groups of this host at the Unix sockets.
+    pub of_socket: Vec<(A, Role)>,
+}
+
+impl<A> Default for Guests<A> {
+    fn default() -> Self {
+        Self { anonymous: None, of_socket: Vec::new() }
+    }
+}
+
+/// A user or the members of a group, by number.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SocketUser {
+    /// The user.
+    User(u32),
+    /// The members of the group.
+    Group(u32),
+}
+
+impl Guests {
+    /// The client of a TCP connection from `address` that needs no token. `owner` is the user that
+    /// owns its socket, if the kernel knows.
+    fn network_caller(&self, address: IpAddr, owner: Option<u32>) -> Caller {
+        let admin = owner.filter(|&uid| is_admin(uid)).map(|_| Role::Admin);
+        let who =
+            owner.map_or_else(|| address.to_string(), |uid| format!("uid {uid} from {address}"));
+        Caller { role: self.anonymous.max(admin), who, origin: CallerOrigin::Network }
+    }
+
+    /// The highest role of the client of a Unix socket. `groups` returns its groups.
+    fn role_at_socket(&self, uid: u32, groups: impl FnOnce() -> Vec<u32>) -> Option<Role> {
+        let has_group = |(user, _): &(SocketUser, Role)| matches!(user, SocketUser::Group(_));
+        let groups = if self.of_socket.iter().any(has_group) { groups() } else { Vec::new() };
+        let mine = self.of_socket.iter().filter(|(user, _)| match user {
+            SocketUser::User(user) => *user == uid && user::is_distinct(uid),
+            SocketUser::Group(group) => groups.contains(group) && user::is_distinct(*group),
+        });
+        mine.map(|(_, role)| *role).max()
+    }
+}
+
+/// Who may call the API, and whose pages.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct ApiAccess {
+    pub(in crate::agent) guests: Guests,
+    /// The tokens that clients over TCP must send; `None` if they need none.
+    pub(in crate::agent) tokens: Option<TokenCheck>,
+    pub(in crate::agent) hosts: HostRule,
+}
+
+impl ApiAccess {
+    /// Who sends `request`; `None` if that is known since the connection was accepted.
+    pub(super) fn caller(
+        &mut self,
+        request: &Request,
+        token_from: Option<IpAddr>,
+        now: Mono,
+    ) -> Option<Caller> {
+        Some(self.tokens.as_mut()?.caller(request, token_from?, now))
+    }
+}
+
+/// A listening socket.
+#[derive(Debug)]
+pub(in crate::agent) enum Listener {
+    Tcp(TcpListener),
+    Unix(UnixListener),
+}
+
+/// The socket of a client's connection.
+pub(in crate::agent) trait ClientSocket: Read + Write + Source + Debug {
+    /// Shuts down the sending side, so that the client sees the end of the stream.
+    fn shut_down_sending(&self) -> io::Result<()>;
+}
+
+impl ClientSocket for TcpStream {
+    fn shut_down_sending(&self) -> io::Result<()> {
+        self.shutdown(Shutdown::Write)
+    }
+}
+
+impl ClientSocket for UnixStream {
+    fn shut_down_sending(&self) -> io::Result<()> {
+        self.shutdown(Shutdown::Write)
+    }
+}
+
+/// A connection that was accepted.
+#[derive(Debug)]
+pub(in crate::agent) struct AcceptedSocket {
+    pub(in crate::agent) socket: Box<dyn ClientSocket>,
+    pub(super) caller: Caller,
+    /// The address of a client that must send a token with each request.
+    pub(super) token_from: Option<IpAddr>,
+}
+
+impl Listener {
+    /// Accepts the next waiting connection.
+    pub(in crate::agent) fn accept(&self, access: &ApiAccess) -> io::Result<AcceptedSocket> {
+        let guests = &access.guests;
+        match self {
+            Self::Tcp(listener) => {
+                let (stream, from) = listener.accept()?;
+                let address = from.ip().to_canonical();
+                // Without this option answers are only slower.
+                let _ = stream.set_nodelay(true);
+                // Without this one, a client that vanishes while it waits is never noticed.
+                let _ = tcp::give_up_after(&stream, PATIENCE);
+                let needs_token = access.tokens.is_some();
+                let caller = if needs_token {
+                    let origin = CallerOrigin::WithoutToken(TokenRefusal::Missing);
+                    Caller { role: None, who: address.to_string(), origin }
+                } else {
+                    guests.network_caller(address, owner(&stream, from))
+                };
+                let token_from = needs_token.then_some(address);
+                Ok(AcceptedSocket { socket: Box::new(stream), caller, token_from })
+            }
+            Self::Unix(listener) => {
+                let (stream, _) = listener.accept()?;
+                let uid = unix_socket::peer_uid(&stream).ok();
+                let groups = || unix_socket::peer_groups(&stream).unwrap_or_default();
+                let role = uid.and_then(|uid| {
+                    if is_admin(uid) {
+                        Some(Role::Admin)
+                    } else {
+                        guests.role_at_socket(uid, groups)
+                    }
+                });
+                let who = uid.map_or_else(|| "unknown".to_owned(), |uid| format!("uid {uid}"));
+                let caller = Caller { role, who, origin: CallerOrigin::UnixSocket };
+                Ok(AcceptedSocket { socket: Box::new(stream), caller, token_from: None })
+            }
+        }
+    }
+}
+
+/// The user that owns the client's socket. `None` if the kernel does not know the owner.
+fn owner(stream: &TcpStream, from: SocketAddr) -> Option<u32> {
+    match tcp::owner_of_peer(stream.local_addr().ok()?, from) {
+        Ok(SocketOwner::Uid(uid)) => Some(uid),
+        Ok(SocketOwner::NotFound) => None,
+        Err(error) => {
+            // Other errors mean that the client is on another machine.
+            if error.raw_os_error().is_some() {
+                log::warn!(
+                    why:% = error;
+                    "cannot ask the system which user has connected, so that user has no rights of \
+                     its own; a service needs AF_NETLINK in RestrictAddressFamilies for this"
+                );
+            }
+            None
+        }
+    }
+}
+
+/// Whether this is root or the user that the agent runs as.
+fn is_admin(uid: u32) -> bool {
+    (uid == 0 || uid == user::uid()) && user::is_distinct(uid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_of_the_socket_has_the_highest_of_its_roles() {
+        let of_socket = vec![
+            (SocketUser::User(1_000), Role::Read),
+            (SocketUser::Group(7), Role::Write),
+            (SocketUser::Group(8), Role::Run),
+        ];
+        let guests = Guests { of_socket, ..Guests::default() };
+        for (uid, groups, role) in [
+            (1_000, vec![], Some(Role::Read)),
+            (1_000, vec![8], Some(Role::Run)),
+            (1_001, vec![8, 7], Some(Role::Write)),
+            (1_001, vec![1_000], None),
+            (7, vec![], None),
+        ] {
+            assert_eq!(guests.role_at_socket(uid, || groups.clone()), role, "{uid} {groups:?}");
+        }
+        let nobody = Guests { anonymous: Some(Role::Admin), ..Guests::default() };
+        assert_eq!(nobody.role_at_socket(1_000, || unreachable!("no group has a role")), None);
+    }
+}

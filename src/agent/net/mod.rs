@@ -1,0 +1,12 @@
+//! The sockets of an agent.
+//!
+//! For the API, a `listener` accepts a client and finds its role, with the help of `accounts`; the
+//! `pool` then holds its `connection`. `peers` has the sockets between nodes, and `dns` looks up
+//! the nodes to join.
+
+pub(super) mod accounts;
+pub(super) mod connection;
+pub(super) mod dns;
+pub(super) mod listener;
+pub(super) mod peers;
+pub(super) mod pool;

@@ -1,0 +1,330 @@
+//! The sockets between nodes: one port for datagrams and streams.
+//!
+//! Moves bytes between these sockets and the [`Mesh`], which makes all decisions. No call blocks.
+//! If a socket is not writable, stream data is sent later, and a datagram is dropped, which does no
+//! harm.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read, Write};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use mio::net::{TcpListener, TcpStream, UdpSocket};
+use mio::{Interest, Registry, Token};
+
+use super::dns::NameLookup;
+use crate::agent::Peers;
+use crate::agent::secrets::KeyFiles;
+use crate::ident::NodeId;
+use crate::mesh::seal::{DATAGRAM_MAX_BYTES, RANDOM_BYTES};
+use crate::mesh::{Beginning, LinkId, Mesh};
+use crate::sys::{random, tcp};
+use crate::time::{Mono, Now};
+
+const DATAGRAMS: Token = Token(8);
+const ARRIVALS: Token = Token(9);
+/// Tokens of streams start here, beyond those of the API's connections.
+const FIRST_STREAM: usize = usize::MAX / 2;
+
+/// Limits for one turn: the number of datagrams, the number of new streams, and the bytes of one
+/// stream.
+const DATAGRAMS_PER_TURN: usize = 256;
+const ARRIVALS_PER_TURN: usize = 64;
+const BYTES_PER_TURN: usize = 256 * 1024;
+/// Maximum number of bytes of one read.
+const READ_BYTES: usize = 64 * 1024;
+/// How long accepting pauses when the system has no descriptor or memory left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How long a stream waits for a peer that acknowledges nothing.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Attempts to find a port that is free for both datagrams and streams.
+const PORT_TRIES: usize = 16;
+
+/// The sockets, and the mesh behind them.
+#[derive(Debug)]
+pub(in crate::agent) struct PeerSockets {
+    pub(in crate::agent) mesh: Mesh,
+    /// This node, and the source of its keys.
+    pub(in crate::agent) me: NodeId,
+    pub(in crate::agent) keys: KeyFiles,
+    /// The nodes to join, for the log.
+    pub(in crate::agent) join: String,
+    /// Looks up the names of the nodes to join, if there are any.
+    pub(in crate::agent) names: Option<NameLookup>,
+    /// Whether the other nodes know that this node is leaving.
+    pub(in crate::agent) has_left: bool,
+    /// How this node becomes a member of a cluster, once that is known.
+    pub(in crate::agent) beginning: Option<Beginning>,
+    datagrams: UdpSocket,
+    listener: TcpListener,
+    streams: BTreeMap<LinkId, PeerStream>,
+    /// Sockets that may have more to read although no further event will report it.
+    has_datagrams: bool,
+    has_arrivals: bool,
+    readable: BTreeSet<LinkId>,
+    accept_again_at: Option<Mono>,
+    buffer: Box<[u8]>,
+}
+
+#[derive(Debug)]
+struct PeerStream {
+    tcp: TcpStream,
+    is_connected: bool,
+    /// Whether the socket may be writable.
+    is_writable: bool,
+}
+
+/// The port of a node, open for datagrams and streams.
+#[derive(Debug)]
+pub(in crate::agent) struct Port {
+    datagrams: UdpSocket,
+    listener: TcpListener,
+    /// Its address.
+    pub(in crate::agent) address: SocketAddr,
+}
+
+impl Port {
+    /// Opens `address`; with port 0 the system chooses a port.
+    ///
+    /// # Errors
+    /// Those of bind(2).
+    pub(in crate::agent) fn open(address: SocketAddr) -> io::Result<Self> {
+        let mut tries = if address.port() == 0 { PORT_TRIES } else { 1 };
+        loop {
+            tries -= 1;
+            let listener = TcpListener::bind(address)?;
+            let bound = listener.local_addr()?;
+            match UdpSocket::bind(bound) {
+                Ok(datagrams) => return Ok(Self { datagrams, listener, address: bound }),
+                Err(_) if tries > 0 => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
+
+impl PeerSockets {
+    /// Connects `mesh` to that port.
+    ///
+    /// # Errors
+    /// When the sockets can't be watched.
+    pub(in crate::agent) fn new(
+        port: Port,
+        mesh: Mesh,
+        me: NodeId,
+        settings: &Peers,
+        registry: &Registry,
+    ) -> io::Result<Self> {
+        let Port { mut datagrams, mut listener, .. } = port;
+        registry.register(&mut datagrams, DATAGRAMS, Interest::READABLE)?;
+        registry.register(&mut listener, ARRIVALS, Interest::READABLE)?;
+        Ok(Self {
+            mesh,
+            me,
+            keys: settings.keys.clone(),
+            join: settings.join.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+            names: None,
+            has_left: false,
+            beginning: None,
+            datagrams,
+            listener,
+            streams: BTreeMap::new(),
+            has_datagrams: true,
+            has_arrivals: true,
+            readable: BTreeSet::new(),
+            accept_again_at: None,
+            buffer: vec![0; READ_BYTES].into(),
+        })
+    }
+
+    /// Handles an event. Returns whether it belongs to one of these sockets.
+    pub(in crate::agent) fn event(&mut self, token: Token, readable: bool, writable: bool) -> bool {
+        match token {
+            DATAGRAMS => self.has_datagrams = true,
+            ARRIVALS => self.has_arrivals = true,
+            Token(number) if number >= FIRST_STREAM => {
+                let id = LinkId((number - FIRST_STREAM) as u64);
+                if let Some(stream) = self.streams.get_mut(&id) {
+                    stream.is_writable |= writable;
+                    if readable || writable {
+                        self.readable.insert(id);
+                    }
+                }
+            }
+            Token(_) => return false,
+        }
+        true
+    }
+
+    /// Reads from all readable sockets, and passes the time to the mesh. Afterwards, the caller
+    /// must carry out the actions of the mesh.
+    pub(in crate::agent) fn turn(&mut self, registry: &Registry, now: Now) {
+        if let Some(addresses) = self.names.as_ref().and_then(NameLookup::poll) {
+            self.mesh.set_join(addresses, now.mono);
+        }
+        self.accept(registry, now.mono);
+        self.take_datagrams(now);
+        for id in std::mem::take(&mut self.readable) {
+            self.move_bytes(id, now);
+        }
+        if self.mesh.poll_timeout().is_some_and(|at| at <= now.mono) {
+            self.mesh.tick(now);
+        }
+    }
+
+    /// Sends a datagram. Drops it if the socket's buffer is full: datagrams can get lost on the
+    /// network anyway.
+    pub(in crate::agent) fn send(&self, to: SocketAddr, bytes: &[u8]) {
+        let _ = self.datagrams.send_to(bytes, to);
+    }
+
+    /// When [`PeerSockets::turn`] must be called at the latest.
+    pub(in crate::agent) fn poll_timeout(&self) -> Option<Mono> {
+        if self.has_datagrams || !self.readable.is_empty() {
+            return Some(Mono(0));
+        }
+        [self.mesh.poll_timeout(), self.accept_again_at].into_iter().flatten().min()
+    }
+
+    fn take_datagrams(&mut self, now: Now) {
+        // The additional byte reveals a datagram that is too long.
+        let mut bytes = [0; DATAGRAM_MAX_BYTES + 1];
+        for _ in 0..DATAGRAMS_PER_TURN {
+            if !std::mem::take(&mut self.has_datagrams) {
+                return;
+            }
+            match self.datagrams.recv_from(&mut bytes) {
+                Ok((count, from)) => self.mesh.datagram(from, &mut bytes[..count], now),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
+                // The error reports that a peer has refused an earlier datagram. More datagrams may
+                // be waiting.
+                Err(_) => {}
+            }
+            self.has_datagrams = true;
+        }
+    }
+
+    fn accept(&mut self, registry: &Registry, now: Mono) {
+        if self.accept_again_at.is_some_and(|at| at > now) {
+            return;
+        }
+        self.accept_again_at = None;
+        for _ in 0..ARRIVALS_PER_TURN {
+            if !self.has_arrivals {
+                return;
+            }
+            match self.listener.accept() {
+                Ok((tcp, from)) => {
+                    let id = fresh().and_then(|random| self.mesh.accepted(from, random, now));
+                    if let Some(id) = id {
+                        self.add(id, tcp, true, registry);
+                    }
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    self.has_arrivals = false;
+                }
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+                Err(_) => {
+                    self.accept_again_at = Some(now + ACCEPT_PAUSE);
+                    return;
+                }
+            }
+        }
+        self.accept_again_at = Some(now);
+    }
+
+    pub(in crate::agent) fn connect(&mut self, id: LinkId, to: SocketAddr, registry: &Registry) {
+        match TcpStream::connect(to) {
+            Ok(tcp) => self.add(id, tcp, false, registry),
+            Err(error) => self.not_connected(id, &error),
+        }
+    }
+
+    fn not_connected(&mut self, id: LinkId, error: &io::Error) {
+        self.streams.remove(&id);
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused => self.mesh.connection_refused(id),
+            _ => self.mesh.ended(id),
+        }
+    }
+
+    fn add(&mut self, id: LinkId, mut tcp: TcpStream, is_connected: bool, registry: &Registry) {
+        // Best effort: without these, heartbeats are late, or a dead peer is noticed late.
+        let _ = tcp.set_nodelay(true);
+        let _ = tcp::give_up_after(&tcp, PATIENCE);
+        let token = Token(FIRST_STREAM + id.0 as usize);
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        if registry.register(&mut tcp, token, interest).is_err() {
+            return self.mesh.ended(id);
+        }
+        self.streams.insert(id, PeerStream { tcp, is_connected, is_writable: is_connected });
+    }
+
+    /// Reads and writes, at most one turn's worth.
+    fn move_bytes(&mut self, id: LinkId, now: Now) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        if !stream.is_connected {
+            // An event may come before the connection is established.
+            match (stream.tcp.take_error(), stream.tcp.peer_addr()) {
+                (Ok(None), Ok(_)) => stream.is_connected = true,
+                (Ok(None), Err(error)) if error.kind() == io::ErrorKind::NotConnected => return,
+                (Ok(Some(error)) | Err(error), _) | (_, Err(error)) => {
+                    return self.not_connected(id, &error);
+                }
+            }
+            match fresh() {
+                Some(random) => self.mesh.connected(id, random, now.mono),
+                None => return self.end(id),
+            }
+        }
+        self.write(id);
+        let mut taken = 0;
+        while let Some(stream) = self.streams.get_mut(&id) {
+            match stream.tcp.read(&mut self.buffer) {
+                Ok(0) => return self.end(id),
+                Ok(count) => {
+                    self.mesh.received(id, &self.buffer[..count], now);
+                    taken += count;
+                    if taken >= BYTES_PER_TURN {
+                        self.readable.insert(id);
+                        return;
+                    }
+                }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
+                Err(_) => return self.end(id),
+            }
+        }
+    }
+
+    /// Closes a stream. The mesh gets no further events for it.
+    pub(in crate::agent) fn close(&mut self, id: LinkId) {
+        self.streams.remove(&id);
+    }
+
+    /// Writes as much pending output of the stream as the socket accepts.
+    pub(in crate::agent) fn write(&mut self, id: LinkId) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        while stream.is_writable && !self.mesh.output(id).is_empty() {
+            match stream.tcp.write(self.mesh.output(id)) {
+                Ok(count) => self.mesh.sent(id, count),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    stream.is_writable = false;
+                }
+                Err(_) => return self.end(id),
+            }
+        }
+    }
+
+    fn end(&mut self, id: LinkId) {
+        self.streams.remove(&id);
+        self.mesh.ended(id);
+    }
+}
+
+/// Random bytes for a handshake.
+fn fresh() -> Option<[u8; RANDOM_BYTES]> {
+    let mut bytes = [0; RANDOM_BYTES];
+    random::fill(&mut bytes).ok().map(|()| bytes)
+}

@@ -1,0 +1,353 @@
+//! The connections of the API: each has a socket and the state machine of the protocol.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+use mio::event::Event;
+use mio::{Interest, Registry, Token};
+
+use super::connection::{Conn, ConnRequest};
+use super::listener::{AcceptedSocket, ApiAccess, Listener, SocketUser};
+use crate::agent::secrets::TokenFile;
+use crate::api::{self, Role};
+use crate::http::{Body, Connection, Limits, ListenerSettings, Response};
+use crate::ident::RequestId;
+use crate::time::{Mono, Now};
+use crate::timer::TimerQueue;
+
+/// Maximum number of bytes of one read.
+const READ_BYTES: usize = 16 * 1024;
+/// Maximum number of connections that are accepted in one turn.
+const ACCEPTED_MAX: usize = 64;
+/// Maximum memory for the requests and answers of all clients without a role, of those with one,
+/// and of administrators, in bytes. Above a limit, the connection in this group that holds the most
+/// memory is closed. So nobody can take the memory of those who may do more.
+const HELD_MAX_BYTES: [usize; 3] = [16 * 1024 * 1024, 64 * 1024 * 1024, 64 * 1024 * 1024];
+/// The first token of a connection. No token is used twice.
+pub(in crate::agent) const FIRST_TOKEN: usize = 1 << 20;
+
+/// All connections.
+#[derive(Debug)]
+pub(in crate::agent) struct Conns {
+    settings: Arc<ListenerSettings>,
+    max: usize,
+    access: ApiAccess,
+    conns: BTreeMap<Token, Conn>,
+    requests: BTreeMap<RequestId, Token>,
+    timers: TimerQueue<Mono, Token>,
+    /// The connections that did nothing when there were too many for the last time, each with
+    /// whether its client takes no answer, and since when.
+    idle: BTreeSet<((bool, Mono), Token)>,
+    next_token: usize,
+    next_request: u64,
+    /// The memory that the connections of each group hold, in bytes.
+    held: [usize; HELD_MAX_BYTES.len()],
+    ending: bool,
+    /// How many requests were answered with status codes from 200, 300, 400 and 500 on.
+    pub(in crate::agent) answers: [u64; 4],
+    /// The buffer for all reads.
+    buffer: Box<[u8]>,
+}
+
+impl Conns {
+    /// At most `max` connections.
+    pub(in crate::agent) fn new(settings: ListenerSettings, max: usize, access: ApiAccess) -> Self {
+        let limits = Limits { streamed: Some(api::streamed()), ..settings.limits };
+        Self {
+            settings: Arc::new(ListenerSettings { limits, ..settings }),
+            max,
+            access,
+            conns: BTreeMap::new(),
+            requests: BTreeMap::new(),
+            timers: TimerQueue::new(),
+            idle: BTreeSet::new(),
+            next_token: FIRST_TOKEN,
+            next_request: 0,
+            held: [0; HELD_MAX_BYTES.len()],
+            ending: false,
+            answers: [0; 4],
+            buffer: vec![0; READ_BYTES].into(),
+        }
+    }
+
+    /// Applies a token file, also to open connections, and returns how many tokens are valid. From
+    /// then on, clients over TCP need a token.
+    pub(in crate::agent) fn load_tokens(&mut self, file: &TokenFile) -> usize {
+        let check = self.access.tokens.get_or_insert_default();
+        if file.errors.is_empty() {
+            check.accept_only(file.tokens.clone());
+        } else {
+            check.narrow_to(&file.tokens);
+        }
+        check.count()
+    }
+
+    /// Replaces the roles that new clients of the Unix sockets get.
+    pub(in crate::agent) fn set_socket_roles(&mut self, roles: Vec<(SocketUser, Role)>) {
+        self.access.guests.of_socket = roles;
+    }
+
+    /// Accepts connections that wait at `listener`, and returns whether more may wait: the runs
+    /// that are due come first.
+    ///
+    /// # Errors
+    /// If the system lacks descriptors or memory. Try again later: no event reports when they are
+    /// available again.
+    pub(in crate::agent) fn accept(
+        &mut self,
+        listener: &Listener,
+        registry: &Registry,
+        now: Now,
+        wanted: &mut Vec<ConnRequest>,
+    ) -> io::Result<bool> {
+        for _ in 0..ACCEPTED_MAX {
+            match listener.accept(&self.access) {
+                Ok(accepted) => {
+                    if self.conns.len() >= self.max {
+                        self.make_room(wanted);
+                    }
+                    self.add(accepted, registry, now);
+                }
+                Err(error) => match error.kind() {
+                    ErrorKind::WouldBlock => return Ok(false),
+                    ErrorKind::Interrupted | ErrorKind::ConnectionAborted => {}
+                    _ => return Err(error),
+                },
+            }
+        }
+        Ok(true)
+    }
+
+    /// Notes that a socket is ready.
+    pub(in crate::agent) fn ready(&mut self, event: &Event) {
+        if let Some(conn) = self.conns.get_mut(&event.token()) {
+            conn.readable |= event.is_readable();
+            conn.writable |= event.is_writable();
+            conn.is_ended |= event.is_read_closed();
+            // A response may have to wait for a long time before it continues. Do not wait for a
+            // client that is gone. In all other cases, the next write shows that.
+            if event.is_write_closed() && conn.streaming.is_some() {
+                conn.http.abort();
+            }
+        }
+    }
+
+    /// Moves bytes between a socket and its state machine, and adds to `wanted` what the connection
+    /// wants from the node. Returns whether to call this again in the next turn, without an event.
+    pub(in crate::agent) fn pump(
+        &mut self,
+        token: Token,
+        registry: &Registry,
+        now: Now,
+        wanted: &mut Vec<ConnRequest>,
+    ) -> bool {
+        let Some(conn) = self.conns.get_mut(&token) else { return false };
+        conn.read(&mut self.buffer, now);
+        // Check for a request before and after the write. The write may free the output buffer for
+        // a pipelined request that has waited behind a long answer, and no event reports that.
+        for is_before_write in [true, false] {
+            if let Some(request) = conn.next_request(&mut self.access, now) {
+                self.next_request += 1;
+                let id = RequestId(self.next_request);
+                conn.request = Some(id);
+                self.requests.insert(id, token);
+                let caller = conn.accepted.caller.clone();
+                wanted.push(ConnRequest::Answer(id, caller, Box::new(request)));
+            }
+            if is_before_write {
+                conn.write(now);
+            }
+        }
+        if let Some(request) = conn.bring_body(now, wanted) {
+            self.requests.remove(&request);
+        }
+        if let Some(stream) = conn.http.wants_stream() {
+            wanted.push(ConnRequest::Piece(token, stream));
+        }
+        if conn.http.wants_shutdown() && !conn.is_shut {
+            conn.is_shut = true;
+            // If this fails, the client has already gone.
+            let _ = conn.accepted.socket.shut_down_sending();
+        }
+        conn.await_room(token, registry);
+        let can_write = conn.writable && !conn.http.output().is_empty();
+        let again =
+            (conn.readable && conn.http.wants_read()) || (conn.request.is_none() && can_write);
+        for (sum, count) in self.answers.iter_mut().zip(conn.http.take_answers()) {
+            *sum += count;
+        }
+        self.held[conn.group] -= conn.held;
+        (conn.group, conn.held) = (conn.group(), conn.http.held_bytes());
+        self.held[conn.group] += conn.held;
+        if conn.http.is_done() {
+            self.close(token, wanted);
+            return false;
+        }
+        self.arm(token);
+        self.limit_memory(wanted);
+        again
+    }
+
+    /// Answers a request. Returns the connection, which must then be pumped.
+    pub(in crate::agent) fn answer(
+        &mut self,
+        id: RequestId,
+        response: Response,
+        now: Now,
+        wanted: &mut Vec<ConnRequest>,
+    ) -> Option<Token> {
+        let stream = if let Body::Stream(stream) = response.body { Some(stream) } else { None };
+        let token = self.requests.remove(&id);
+        let conn = token.and_then(|token| self.conns.get_mut(&token));
+        // If the body of a request was malformed, the protocol has already answered.
+        let Some(conn) = conn.filter(|conn| conn.http.is_answering()) else {
+            wanted.extend(stream.map(ConnRequest::Cancel));
+            return None;
+        };
+        conn.request = None;
+        conn.wants_body = false;
+        let response = match &conn.page {
+            Some(page) => page.share(response),
+            None => response,
+        };
+        conn.http.respond(response, now);
+        if self.ending {
+            conn.http.finish(now);
+        }
+        conn.streaming = conn.http.stream_id();
+        if conn.streaming.is_none() {
+            wanted.extend(stream.map(ConnRequest::Cancel));
+        }
+        token
+    }
+
+    /// Asks for the next piece of a request's body. Returns the connection, which must then be
+    /// pumped.
+    pub(in crate::agent) fn read_body(
+        &mut self,
+        id: RequestId,
+        wanted: &mut Vec<ConnRequest>,
+    ) -> Option<Token> {
+        let token = self.requests.get(&id).copied();
+        match token.and_then(|token| self.conns.get_mut(&token)) {
+            Some(conn) => conn.wants_body = true,
+            None => wanted.push(ConnRequest::Body(id, None)),
+        }
+        token
+    }
+
+    /// Sends the next piece of a stream; `done` says whether it is the last.
+    pub(in crate::agent) fn piece(&mut self, token: Token, piece: &[u8], done: bool, now: Now) {
+        if let Some(conn) = self.conns.get_mut(&token) {
+            conn.http.stream(piece, done, now);
+            conn.streaming = conn.streaming.filter(|_| !done);
+        }
+    }
+
+    /// Ends a connection whose stream cannot be completed, so that the client sees it truncated.
+    pub(in crate::agent) fn cut(&mut self, token: Token) {
+        if let Some(conn) = self.conns.get_mut(&token) {
+            conn.http.abort();
+        }
+    }
+
+    /// Acts on the deadlines that have passed. Returns the connections, which must then be pumped.
+    pub(in crate::agent) fn handle_timeouts(&mut self, now: Now) -> Vec<Token> {
+        let mut due = Vec::new();
+        while let Some((deadline, token)) = self.timers.pop_due(now.mono) {
+            let conn = self.conns.get_mut(&token);
+            if let Some(conn) = conn.filter(|conn| conn.armed == Some(deadline)) {
+                conn.armed = None;
+                conn.http.handle_timeout(now);
+                due.push(token);
+            }
+        }
+        due
+    }
+
+    pub(in crate::agent) fn poll_timeout(&self) -> Option<Mono> {
+        self.timers.next_deadline()
+    }
+
+    /// Ends every connection as soon as its client has all answers. Returns the connections, which
+    /// must then be pumped.
+    pub(in crate::agent) fn finish(&mut self, now: Now) -> Vec<Token> {
+        self.ending = true;
+        self.conns.values_mut().for_each(|conn| conn.http.finish(now));
+        self.conns.keys().copied().collect()
+    }
+
+    pub(in crate::agent) fn is_empty(&self) -> bool {
+        self.conns.is_empty()
+    }
+
+    fn add(&mut self, mut accepted: AcceptedSocket, registry: &Registry, now: Now) {
+        let token = Token(self.next_token);
+        self.next_token += 1;
+        // The new connection is dropped if all others have a request that is being answered, or if
+        // the system is short of memory.
+        if self.conns.len() >= self.max
+            || registry.register(&mut accepted.socket, token, Interest::READABLE).is_err()
+        {
+            return;
+        }
+        let conn = Conn::new(Connection::new(Arc::clone(&self.settings), now), accepted);
+        self.conns.insert(token, conn);
+        self.arm(token);
+    }
+
+    /// Closes the connection that has waited longest without a complete request. If there is none,
+    /// closes the one whose client has taken nothing for longest: otherwise a few clients that
+    /// never read could keep all others out.
+    fn make_room(&mut self, wanted: &mut Vec<ConnRequest>) {
+        let rank = |conn: &Conn| {
+            let waiting = conn.http.waiting_since().map(|since| (false, since));
+            waiting.or_else(|| conn.http.stalled_since().map(|since| (true, since)))
+        };
+        // Connections that have become idle since the list was made have waited for a shorter time.
+        let is_idle = |(known, token): &(_, Token)| {
+            self.conns.get(token).and_then(rank).as_ref() == Some(known)
+        };
+        let mut longest = std::iter::from_fn(|| self.idle.pop_first()).find(is_idle);
+        if longest.is_none() {
+            let all = self.conns.iter();
+            self.idle = all.filter_map(|(token, conn)| Some((rank(conn)?, *token))).collect();
+            longest = self.idle.pop_first();
+        }
+        if let Some((_, token)) = longest {
+            self.close(token, wanted);
+        }
+    }
+
+    fn limit_memory(&mut self, wanted: &mut Vec<ConnRequest>) {
+        for (group, max) in HELD_MAX_BYTES.into_iter().enumerate() {
+            while self.held[group] > max {
+                let conns = self.conns.iter().filter(|(_, conn)| conn.group == group);
+                let largest = conns.max_by_key(|(_, conn)| conn.held);
+                let Some(token) = largest.map(|(&token, _)| token) else { return };
+                self.close(token, wanted);
+            }
+        }
+    }
+
+    fn close(&mut self, token: Token, wanted: &mut Vec<ConnRequest>) {
+        let Some(conn) = self.conns.remove(&token) else { return };
+        self.held[conn.group] -= conn.held;
+        wanted.extend(conn.streaming.map(ConnRequest::Cancel));
+        if let Some(request) = conn.request {
+            self.requests.remove(&request);
+            wanted.extend(conn.wants_body.then_some(ConnRequest::Body(request, None)));
+        }
+    }
+
+    fn arm(&mut self, token: Token) {
+        let Some(conn) = self.conns.get_mut(&token) else { return };
+        let Some(deadline) = conn.http.poll_timeout() else { return };
+        // When an earlier timer expires, the connection is armed again.
+        if conn.armed.is_none_or(|armed| deadline < armed) {
+            conn.armed = Some(deadline);
+            self.timers.arm(deadline, token);
+        }
+    }
+}

@@ -1,0 +1,491 @@
+//! The connection to the launcher. The agent reconnects when the connection ends, and starts a
+//! launcher if none is running.
+
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use log::{error, info};
+use mio::net::UnixStream;
+use mio::{Interest, Registry, Token};
+
+use crate::buffer::Buffer;
+use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage};
+use crate::exec::policy::PolicyStatus;
+use crate::launcher::protocol::{self, EventReader};
+use crate::launcher::{self, SpoolLimits};
+use crate::sys::file::{Access, Dir};
+use crate::sys::process::{self, Pid, PidFd, ProcessEnd};
+use crate::sys::signal::FatalSignal;
+use crate::sys::unix_socket;
+use crate::time::{Mono, Now};
+
+/// First and longest wait before the next attempt to connect.
+const RETRY_MIN: Duration = Duration::from_millis(2);
+const RETRY_MAX: Duration = Duration::from_secs(2);
+/// How long a new launcher may take to listen before another one is started.
+const START_WAIT: Duration = Duration::from_secs(5);
+/// Maximum number of bytes read in one turn, so that a busy launcher does not hold up everything
+/// else.
+const READ_MAX_BYTES: usize = 1024 * 1024;
+/// Maximum number of unsent bytes. Above this limit, the connection is closed. The node repeats all
+/// important commands on the next connection.
+const BACKLOG_MAX_BYTES: usize = 64 * 1024 * 1024;
+/// Longest line of the launcher's log that is repeated in the log of the agent.
+const LAST_LINE_MAX_BYTES: i64 = 1_024;
+
+/// The agent's side of the link.
+#[derive(Debug)]
+pub(in crate::agent) struct LauncherLink {
+    dir: Dir,
+    path: PathBuf,
+    token: Token,
+    connection: Option<LauncherStream>,
+    /// The version of the protocol on the next connection.
+    version: u32,
+    connecting: Backoff,
+    /// The last launcher that this agent has started, and the time of its start.
+    started: Option<(Pid, Mono)>,
+    starting: Backoff,
+    /// Whether the launcher was asked to stop.
+    is_stopping: bool,
+    /// Whether this agent has been connected to a launcher.
+    has_met: bool,
+    /// The variables that jobs get from the environment of the agent.
+    job_env: Vec<(String, String)>,
+    spool: SpoolLimits,
+    /// Whether to start a launcher if none is running.
+    pub(in crate::agent) has_own_launcher: bool,
+}
+
+#[derive(Debug)]
+struct LauncherStream {
+    stream: UnixStream,
+    reader: EventReader,
+    out: Buffer,
+    /// The version of the protocol that this agent has asked for.
+    version: u32,
+}
+
+/// Exponential backoff: each pause between two attempts is twice as long as the previous one.
+#[derive(Debug)]
+struct Backoff {
+    next_at: Mono,
+    pause: Duration,
+}
+
+impl Default for Backoff {
+    fn default() -> Self {
+        Self { next_at: Mono(0), pause: RETRY_MIN }
+    }
+}
+
+impl Backoff {
+    /// Whether the next attempt is due. If so, counts the attempt as made.
+    fn is_due(&mut self, now: Mono) -> bool {
+        let is_due = self.next_at <= now;
+        if is_due {
+            self.next_at = now + self.pause;
+            self.pause = (self.pause * 2).min(RETRY_MAX);
+        }
+        is_due
+    }
+}
+
+impl LauncherLink {
+    /// A link to the launcher of the data directory. [`LauncherLink::tend`] connects it.
+    pub(in crate::agent) fn new(
+        dir: Dir,
+        path: PathBuf,
+        token: Token,
+        job_env: Vec<(String, String)>,
+        spool: SpoolLimits,
+    ) -> Self {
+        let (connecting, starting) = (Backoff::default(), Backoff::default());
+        Self {
+            dir,
+            path,
+            token,
+            connection: None,
+            version: protocol::VERSION,
+            connecting,
+            started: None,
+            starting,
+            is_stopping: false,
+            has_met: false,
+            job_env,
+            spool,
+            has_own_launcher: true,
+        }
+    }
+
+    /// Connects to the launcher, or starts one, if an attempt is due. After an error, a later call
+    /// tries again.
+    pub(in crate::agent) fn tend(&mut self, registry: &Registry, now: Mono) {
+        if self.connection.is_some() || !self.connecting.is_due(now) {
+            return;
+        }
+        match launcher::connect(&self.dir) {
+            Ok(stream) => self.connected(stream, registry),
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused
+                ) =>
+            {
+                if !self.is_stopping && self.has_own_launcher {
+                    self.start(now);
+                }
+            }
+            Err(error) => error!(why:% = error; "cannot connect to the launcher"),
+        }
+    }
+
+    /// When [`LauncherLink::tend`] must be called at the latest.
+    pub(in crate::agent) fn poll_timeout(&self) -> Option<Mono> {
+        self.connection.is_none().then_some(self.connecting.next_at)
+    }
+
+    /// Queues a command; without a connection it is dropped. Returns the end of a run whose order
+    /// the launcher could not read.
+    pub(in crate::agent) fn send(
+        &mut self,
+        mut command: LauncherCommand,
+        now: Now,
+    ) -> Option<LauncherEvent> {
+        let LauncherStream { out, version, .. } = self.connection.as_mut()?;
+        if let LauncherCommand::Spawn(order) = &mut command {
+            // The launcher uses the last value of a variable.
+            order.env.splice(..0, self.job_env.iter().cloned());
+            if *version < protocol::SPOOL_VERSION {
+                order.extras.output_limit = None;
+            }
+        }
+        let error = protocol::encode_command(&command, *version, out.end()).err()?;
+        let LauncherCommand::Spawn(order) = command else { return None };
+        let failure = StartFailure { stage: StartStage::Refused, errno: 0, at: now.wall };
+        let text = error.to_string().into_bytes();
+        Some(LauncherEvent::Run(order.run, ListedRun::Explained(failure, text)))
+    }
+
+    /// Asks the connected launcher to end its runs and then itself, unless it is a service of its
+    /// own, and starts no other one. The second time, the launcher kills the runs.
+    pub(in crate::agent) fn stop_launcher(&mut self) {
+        self.is_stopping = true;
+        match &mut self.connection {
+            Some(LauncherStream { out, version, .. }) if *version >= protocol::STOP_VERSION => {
+                protocol::encode_stop(out.end());
+            }
+            Some(_) | None => self.terminate_launcher(),
+        }
+    }
+
+    fn terminate_launcher(&self) {
+        let Some(LauncherStream { stream, .. }) = &self.connection else { return };
+        let stop = || match unix_socket::peer_process(stream)?.map(PidFd::open).transpose()? {
+            Some(Some(launcher)) => launcher.signal(FatalSignal::Terminate).map(drop),
+            Some(None) | None => Ok(()),
+        };
+        if let Err(error) = stop() {
+            error!(why:% = error; "cannot stop the launcher");
+        }
+    }
+
+    /// Sends as much of the queue as the socket accepts. Returns `Gone` if the connection has
+    /// ended.
+    pub(in crate::agent) fn flush(&mut self) -> Option<LauncherEvent> {
+        let LauncherStream { stream, out, .. } = self.connection.as_mut()?;
+        while !out.is_empty() {
+            match stream.write(out.rest()) {
+                Ok(count) if count > 0 => out.consume(count),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error)
+                    if error.kind() == io::ErrorKind::WouldBlock
+                        && out.len() <= BACKLOG_MAX_BYTES =>
+                {
+                    return None;
+                }
+                Ok(_) | Err(_) => return Some(self.gone()),
+            }
+        }
+        None
+    }
+
+    /// Reads events, at most one turn's worth. Returns whether there may be more.
+    pub(in crate::agent) fn read(&mut self, events: &mut Vec<LauncherEvent>) -> bool {
+        let mut buffer = [0; 64 * 1024];
+        let mut taken = 0;
+        while taken < READ_MAX_BYTES {
+            let Some(LauncherStream { stream, reader, .. }) = &mut self.connection else { break };
+            match stream.read(&mut buffer) {
+                Ok(count) if count > 0 => {
+                    taken += count;
+                    reader.push(&buffer[..count]);
+                    match self.take(events) {
+                        Ok(false) => continue,
+                        Ok(true) => {
+                            info!("a launcher of an older version has no runs and is replaced");
+                            self.terminate_launcher();
+                        }
+                        Err(error) => self.refused(error),
+                    }
+                    events.push(self.gone());
+                }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
+                Ok(_) | Err(_) => events.push(self.gone()),
+            }
+        }
+        self.connection.is_some()
+    }
+
+    /// The state of the policy, if [`LauncherLink::read`] has read one since the last call.
+    pub(in crate::agent) fn take_policy(&mut self) -> Option<PolicyStatus> {
+        self.connection.as_mut()?.reader.take_policy()
+    }
+
+    /// Reaps the child `pid` if it is a launcher that was started here and has ended. If it has
+    /// failed, logs why. Returns whether it is a launcher.
+    pub(in crate::agent) fn child_ended(&mut self, pid: Pid) -> bool {
+        if self.started.is_none_or(|(own, _)| own != pid) {
+            return false;
+        }
+        let ended = match process::reap(pid) {
+            Ok(None) => return true,
+            Ok(Some(reaped)) => Some(reaped.ended),
+            Err(_) => None,
+        };
+        self.started = None;
+        match ended {
+            Some(ProcessEnd::Code(0)) | None => {}
+            Some(ProcessEnd::Signal(signal)) => error!(signal; "the launcher was killed"),
+            Some(ProcessEnd::Code(code)) => {
+                let last_line = self.last_words().unwrap_or_default();
+                error!(code, last_line = last_line.as_str(); "the launcher has failed");
+            }
+        }
+        true
+    }
+
+    /// The last line in the log of the launcher.
+    fn last_words(&self) -> io::Result<String> {
+        let mut log = self.dir.file(launcher::LOG, Access::Read)?;
+        let length = i64::try_from(log.metadata()?.len()).unwrap_or(i64::MAX);
+        log.seek(SeekFrom::End(-length.min(LAST_LINE_MAX_BYTES)))?;
+        let mut end = Vec::new();
+        log.read_to_end(&mut end)?;
+        Ok(String::from_utf8_lossy(&end).lines().last().unwrap_or_default().to_owned())
+    }
+
+    /// Reads the events that have arrived. Returns whether the launcher must be replaced.
+    fn take(&mut self, events: &mut Vec<LauncherEvent>) -> Result<bool, protocol::ProtocolError> {
+        let Some(LauncherStream { reader, out, version, .. }) = &mut self.connection else {
+            return Ok(false);
+        };
+        while let Some(event) = reader.next()? {
+            if let LauncherEvent::Welcome { table, .. } = &event {
+                if *version >= protocol::SPOOL_VERSION {
+                    protocol::encode_spool_limits(self.spool, out.end());
+                }
+                let program = std::env::current_exe().ok();
+                let program = program.as_ref().and_then(|path| path.to_str());
+                if let Some(program) = program.filter(|_| *version >= protocol::STOP_VERSION) {
+                    protocol::encode_program(program, out.end());
+                }
+                // Reset the pauses: if this connection ends, the next attempt is due immediately.
+                (self.connecting, self.starting) = (Backoff::default(), Backoff::default());
+                // The node has not seen any launcher yet, so it gives no order that could be lost.
+                let is_first = !std::mem::replace(&mut self.has_met, true);
+                let may_replace = self.has_own_launcher && is_first;
+                // Later versions upgrade themselves.
+                if *version < protocol::STOP_VERSION && table.is_empty() && may_replace {
+                    // The node must see that this launcher has not started the runs that an earlier
+                    // agent had accepted. The next launcher can't know it, and they would be lost.
+                    events.push(event);
+                    return Ok(true);
+                }
+            }
+            events.push(event);
+        }
+        for (run, errno) in reader.take_resisting() {
+            let why = io::Error::from_raw_os_error(errno);
+            error!(run:%, why:%; "cannot end a run; it stays open until its processes have ended");
+        }
+        Ok(false)
+    }
+
+    /// Handles an error in the messages of the launcher. A launcher from before an upgrade of this
+    /// program is asked again in its own version.
+    fn refused(&mut self, error: protocol::ProtocolError) {
+        match error {
+            protocol::ProtocolError::Version { agent, launcher }
+                if (protocol::VERSION_MIN..agent).contains(&launcher) =>
+            {
+                self.version = launcher;
+                self.connecting = Backoff::default();
+            }
+            _ => error!(why:% = error; "the launcher has sent an invalid message"),
+        }
+    }
+
+    fn connected(&mut self, stream: std::os::unix::net::UnixStream, registry: &Registry) {
+        let mut stream = UnixStream::from_std(stream);
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        if let Err(error) = registry.register(&mut stream, self.token, interest) {
+            return error!(why:% = error; "cannot wait for the launcher");
+        }
+        let mut out = Buffer::default();
+        // The launcher after this one may be newer.
+        let version = std::mem::replace(&mut self.version, protocol::VERSION);
+        protocol::encode_hello(version, out.end());
+        let reader = EventReader::default();
+        self.connection = Some(LauncherStream { stream, reader, out, version });
+    }
+
+    fn start(&mut self, now: Mono) {
+        let waiting = self.started.is_some_and(|(_, since)| now.since(since) < START_WAIT);
+        if waiting || !self.starting.is_due(now) {
+            return;
+        }
+        let exe = std::path::Path::new("/proc/self/exe");
+        match launcher::start(exe, &self.path) {
+            Ok(pid) => {
+                self.started = Some((pid, now));
+                self.connecting.pause = RETRY_MIN;
+            }
+            Err(error) => {
+                let why = io::Error::from_raw_os_error(error.errno);
+                error!(step:? = error.step, why:%; "cannot start a launcher");
+            }
+        }
+    }
+
+    fn gone(&mut self) -> LauncherEvent {
+        self.connection = None;
+        LauncherEvent::Gone
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mio::Poll;
+
+    use super::*;
+    use crate::ident::Instance;
+    use crate::launcher::protocol::LauncherReply;
+
+    /// A link to whatever is in a new directory.
+    fn link() -> (LauncherLink, Dir, tempfile::TempDir) {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("data");
+        let dir = Dir::create(&path).unwrap();
+        let spool = SpoolLimits { bytes: None, reserve_bytes: 0 };
+        let link = LauncherLink::new(dir.try_clone().unwrap(), path, Token(0), Vec::new(), spool);
+        (link, dir, temp)
+    }
+
+    fn at(ms: u64) -> Mono {
+        Mono(1_000_000_000 + ms * 1_000_000)
+    }
+
+    /// A launcher of another version, which stays as long as it has runs, closes each connection.
+    #[test]
+    fn a_launcher_that_hangs_up_is_contacted_again_after_a_pause() {
+        let (mut link, dir, _temp) = link();
+        let listener = unix_socket::bind(&dir, "launcher.sock").unwrap();
+        let poll = Poll::new().unwrap();
+        let (mut now, mut asked) = (at(0), 0);
+        while now < at(10_000) && asked < 1_000 {
+            link.tend(poll.registry(), now);
+            if link.connection.is_some() {
+                asked += 1;
+                drop(listener.accept().unwrap());
+                let mut events = Vec::new();
+                assert!(!link.read(&mut events));
+                assert_eq!(events, [LauncherEvent::Gone]);
+            }
+            now = now.max(link.poll_timeout().unwrap());
+        }
+        assert!(asked <= 20, "{asked} times in {} s", now.since(at(0)).as_secs());
+    }
+
+    /// A launcher from before an upgrade knows only its own version.
+    #[test]
+    fn an_older_launcher_is_asked_again_in_its_own_version() {
+        let (mut link, dir, _temp) = link();
+        let listener = unix_socket::bind(&dir, "launcher.sock").unwrap();
+        let poll = Poll::new().unwrap();
+        for wanted in [protocol::VERSION, protocol::VERSION_MIN, protocol::VERSION] {
+            let now = link.poll_timeout().unwrap();
+            link.tend(poll.registry(), now);
+            assert_eq!(link.flush(), None);
+            let (mut stream, _) = listener.accept().unwrap();
+            let mut hello = [0; 9];
+            stream.read_exact(&mut hello).unwrap();
+            assert_eq!(hello[5..], wanted.to_le_bytes());
+            let mut answer = Vec::new();
+            let launcher = protocol::VERSION_MIN;
+            let refusal = LauncherReply::Mismatch { agent: wanted, launcher };
+            if wanted > launcher {
+                protocol::encode_answer(&refusal, &mut answer);
+            }
+            stream.write_all(&answer).unwrap();
+            drop(stream);
+            let mut events = Vec::new();
+            assert!(!link.read(&mut events));
+            assert_eq!(events, [LauncherEvent::Gone]);
+        }
+    }
+
+    #[test]
+    fn an_older_launcher_without_runs_is_replaced_after_the_node_has_seen_its_table() {
+        for (version, meetings, wanted) in [
+            (protocol::VERSION_MIN, 1, true),
+            (protocol::VERSION_MIN, 2, false),
+            (protocol::STOP_VERSION, 1, false),
+            (protocol::VERSION, 1, false),
+        ] {
+            let (mut link, dir, _temp) = link();
+            let _listener = unix_socket::bind(&dir, "launcher.sock").unwrap();
+            let poll = Poll::new().unwrap();
+            let welcome = LauncherEvent::Welcome { instance: Instance(7), table: Vec::new() };
+            let mut is_replaced = false;
+            for _ in 0..meetings {
+                link.gone();
+                (link.version, link.connecting) = (version, Backoff::default());
+                link.tend(poll.registry(), at(0));
+                let mut bytes = Vec::new();
+                for reply in [LauncherReply::Welcome(Instance(7)), LauncherReply::ListedAll] {
+                    protocol::encode_answer(&reply, &mut bytes);
+                }
+                link.connection.as_mut().unwrap().reader.push(&bytes);
+                let mut events = Vec::new();
+                is_replaced = link.take(&mut events).unwrap();
+                assert_eq!(events.as_slice(), std::slice::from_ref(&welcome));
+            }
+            assert_eq!(is_replaced, wanted, "{version}, {meetings} meetings");
+        }
+    }
+
+    /// If the launcher that holds the lock has lost its socket, every other one ends at once.
+    #[test]
+    fn launchers_that_end_at_once_are_started_again_after_a_pause() {
+        let (mut link, _dir, _temp) = link();
+        let poll = Poll::new().unwrap();
+        let (mut now, mut started) = (at(0), 0);
+        while now < at(10_000) && started < 100 {
+            // The program is this test's, which knows no such argument and ends.
+            link.tend(poll.registry(), now);
+            if link.started.is_some_and(|(_, since)| since == now) {
+                started += 1;
+                while let Some((pid, _)) = link.started {
+                    assert!(link.child_ended(pid));
+                    std::thread::yield_now();
+                }
+            }
+            now = now.max(link.poll_timeout().unwrap());
+        }
+        assert!(started > 1, "it is tried again");
+        assert!(started <= 20, "{started} times in {} s", now.since(at(0)).as_secs());
+    }
+}

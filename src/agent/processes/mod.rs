@@ -1,0 +1,8 @@
+//! The agent's side of the processes of jobs.
+//!
+//! `launcher_client` sends orders to the launcher, `orphans` watches the processes whose launcher
+//! is gone, and `output_log` copies their output to logs.
+
+pub(super) mod launcher_client;
+pub(super) mod orphans;
+pub(super) mod output_log;

@@ -1,0 +1,208 @@
+//! Opens the data directory, the listeners and the port for other nodes when an agent starts, and
+//! creates the settings of the node.
+
+use std::io;
+
+use mio::net::{TcpListener, UnixListener};
+use mio::{Interest, Poll, Registry, Token};
+
+use super::disk::datadir;
+use super::disk::datadir::{BootError, OpenDirectory};
+use super::net::dns;
+use super::net::listener::Listener;
+use super::net::peers::{PeerSockets, Port};
+use super::timezone::FileZones;
+use super::timezone::system::system_zone;
+use super::{AgentSettings, KeyFiles, StartupError, secrets};
+use crate::ident::ClusterId;
+use crate::launcher;
+use crate::mesh::gossip::Meta;
+use crate::mesh::seal::NodeIdentity;
+use crate::mesh::{LocalNode, Mesh, Randoms};
+use crate::node::{self, Level, Note};
+use crate::notice::NoticeSettings;
+use crate::sys::file::Dir;
+use crate::sys::{random, tcp, unix_socket};
+use crate::time::Now;
+
+/// The API's Unix socket, in the data directory.
+pub(crate) const API_SOCKET: &str = "api.sock";
+/// How many connections may wait at each listener until they are accepted.
+const WAITING_MAX: i32 = 4_096;
+/// The first token of a listener.
+pub(super) const FIRST_LISTENER: usize = 16;
+
+/// The settings of the node.
+pub(super) fn node_settings(
+    settings: &AgentSettings,
+    zones: &FileZones,
+    seed: u64,
+    mut warnings: Vec<&'static str>,
+) -> Result<node::NodeSettings, String> {
+    if settings.guests.anonymous.is_some() {
+        warnings.push("anonymous");
+    }
+    let peers = settings.peers.as_ref();
+    let default_zone = match &settings.timezone {
+        Some(name) => name.clone(),
+        None => system_zone(zones)?,
+    };
+    Ok(node::NodeSettings {
+        name: settings.node_name.clone(),
+        tags: settings.tags.clone(),
+        address: peers.map_or_else(String::new, |peers| peers.address().to_string()),
+        api_address: settings.http_addrs.first().copied(),
+        server: peers.is_none_or(|peers| peers.server),
+        work: peers.is_none_or(|peers| peers.work),
+        encrypted: peers.is_some_and(|peers| peers.keys != KeyFiles::default()),
+        default_zone,
+        default_run_on: settings.default_run_on,
+        hosts: settings.hosts.clone(),
+        running_max: settings.running_max,
+        waiting_per_node: crate::run::dispatch::WAITING_PER_NODE,
+        stops_jobs: settings.stops_jobs.then_some(settings.leave_timeout),
+        snapshot_bytes: settings.snapshot_bytes,
+        schema: crate::store::SCHEMA,
+        read_at_once: crate::schedule::READ_AT_ONCE,
+        restored_at_once: crate::store::RESTORED_AT_ONCE,
+        seed,
+        warnings,
+        metrics: node::MetricsSettings {
+            jobs_max: settings.metrics_jobs,
+            dkron: settings.metrics_dkron,
+        },
+        notices: notices(settings)?,
+    })
+}
+
+/// The settings for notices, with the password of the mail server.
+fn notices(settings: &AgentSettings) -> Result<NoticeSettings, String> {
+    let mut notices = settings.notices.clone();
+    if let Some(path) = &settings.mail_password_file {
+        notices.set_mail_password(secrets::read_password(path)?);
+    }
+    Ok(notices)
+}
+
+/// Opens the data directory.
+pub(super) fn directory(settings: &AgentSettings) -> Result<OpenDirectory, StartupError> {
+    datadir::open(&settings.data_dir, settings.birth()).map_err(|error| unusable(settings, &error))
+}
+
+/// Lets the own launcher of an agent write output into the folder that the settings name.
+pub(super) fn spool(settings: &AgentSettings, dir: &Dir) -> Result<(), StartupError> {
+    if !settings.has_own_launcher {
+        return Ok(());
+    }
+    let folder = settings.spool_dir.as_deref();
+    let shown = folder.unwrap_or(&settings.data_dir).display();
+    let chosen = launcher::choose_spool(dir, folder);
+    chosen.map_err(|error| StartupError::of(format!("write to {shown}, see spool-dir"), &error))
+}
+
+/// The error of a data directory that cannot be used.
+pub(super) fn unusable(settings: &AgentSettings, error: &BootError) -> StartupError {
+    let dir = settings.data_dir.display();
+    let why = format!("the data directory {dir} cannot be used: {error}");
+    StartupError { why, is_lasting: error.is_lasting() }
+}
+
+/// Opens the port for other nodes, unless the node is to be alone. Writes a port that the system
+/// has chosen into `settings`.
+pub(super) fn peers(
+    settings: &mut AgentSettings,
+    opened: &OpenDirectory,
+    registry: &Registry,
+    now: Now,
+) -> Result<Option<PeerSockets>, StartupError> {
+    let AgentSettings { peers: Some(peers), node_name, .. } = settings else { return Ok(None) };
+    let port = Port::open(peers.bind).map_err(|error| {
+        StartupError::of(format!("listen on {} for other nodes", peers.bind), &error)
+    })?;
+    peers.bind = port.address;
+    let ring = secrets::read(&peers.keys).map_err(|why| StartupError { why, is_lasting: true })?;
+    let cluster = opened.files.hard.cluster;
+    let node::DirectoryIdentity { node, store, found, boot, .. } = opened.found.identity;
+    let meta = Meta {
+        address: peers.address(),
+        name: node_name.clone(),
+        store,
+        cluster,
+        server: peers.server,
+        expect: peers.expect,
+        // The tags in the replicated state decide where jobs run, so the description has no tags.
+        tags: Vec::new(),
+    };
+    let agreed = datadir::agreed(&opened.dir).map_err(|error| error.to_string())?;
+    let identity = NodeIdentity { node, store, found, boot, cluster };
+    let join = dns::exact(&peers.join);
+    let me = LocalNode { identity, meta, ring, join, agreed };
+    let randoms = randoms().map_err(|error| format!("cannot draw random numbers: {error}"))?;
+    let mesh = Mesh::new(me, randoms, now)
+        .map_err(|error| format!("cannot announce this node: its description {error}"))?;
+    let sockets = PeerSockets::new(port, mesh, node, peers, registry);
+    sockets.map(Some).map_err(|error| StartupError::of("wait for other nodes", &error))
+}
+
+fn randoms() -> io::Result<Randoms> {
+    let mut cookies = [0; 32];
+    random::fill(&mut cookies)?;
+    let cluster = ClusterId(random::u64()?.max(1));
+    Ok(Randoms { seed: random::u64()?, salt: random::u64()?, cookies, cluster })
+}
+
+/// Opens every listener and registers it. Writes ports that the system has chosen into `settings`.
+pub(super) fn listen(
+    settings: &mut AgentSettings,
+    dir: &Dir,
+    poll: &Poll,
+) -> Result<Vec<Listener>, StartupError> {
+    let mut listeners = Vec::new();
+    for address in &mut settings.http_addrs {
+        let failed = |error: io::Error| StartupError::of(format!("listen on {address}"), &error);
+        let listener = TcpListener::bind(*address).map_err(failed)?;
+        *address = listener.local_addr().map_err(failed)?;
+        listeners.push(Listener::Tcp(listener));
+    }
+    // This agent holds the lock of the directory, so no other process listens on an existing socket
+    // file.
+    let bound = dir.unlink(API_SOCKET).and_then(|_| unix_socket::bind(dir, API_SOCKET));
+    let socket = bound.map_err(|error| {
+        StartupError::of(format!("listen on {API_SOCKET} in the data directory"), &error)
+    })?;
+    listeners.push(Listener::Unix(UnixListener::from_std(socket)));
+    if let Some(path) = &settings.socket {
+        let failed = |error| StartupError::of(format!("listen on {}", path.display()), &error);
+        let socket = unix_socket::bind_shared(path).map_err(failed)?;
+        listeners.push(Listener::Unix(UnixListener::from_std(socket)));
+    }
+    for (number, listener) in listeners.iter_mut().enumerate() {
+        let token = Token(FIRST_LISTENER + number);
+        let registry = poll.registry();
+        let registered = match listener {
+            Listener::Tcp(listener) => tcp::queue_up_to(WAITING_MAX, listener)
+                .and_then(|()| registry.register(listener, token, Interest::READABLE)),
+            Listener::Unix(listener) => tcp::queue_up_to(WAITING_MAX, listener)
+                .and_then(|()| registry.register(listener, token, Interest::READABLE)),
+        };
+        registered.map_err(|error| StartupError::of("wait for connections", &error))?;
+    }
+    Ok(listeners)
+}
+
+/// The log message with the data directory and the addresses on which the agent listens. It shows
+/// the port that the system has chosen instead of port 0.
+pub(super) fn listening(listeners: &[Listener], settings: &AgentSettings) -> Note {
+    let dir = settings.data_dir.canonicalize().unwrap_or_else(|_| settings.data_dir.clone());
+    let mut fields = vec![("data", dir.display().to_string())];
+    for listener in listeners {
+        if let Listener::Tcp(tcp) = listener {
+            let bound = tcp.local_addr().map(|address| address.to_string());
+            fields.push(("http", bound.unwrap_or_default()));
+        }
+    }
+    let sockets = [dir.join(API_SOCKET)].into_iter().chain(settings.socket.clone());
+    fields.extend(sockets.map(|path| ("socket", path.display().to_string())));
+    fields.extend(settings.peers.as_ref().map(|peers| ("nodes", peers.bind.to_string())));
+    Note { level: Level::Info, message: "listening", fields }
+}

@@ -1,0 +1,177 @@
+//! Why a command failed. Errors of the API are worded here, from their typed parts, in terms of the
+//! command's own options and the user's files.
+
+use std::io;
+
+use super::http::{NoAnswer, REFUSED};
+use crate::api::{ApiError, ErrorCode, Remedy};
+use crate::cli::USAGE;
+use crate::cli::command::CommandLine;
+use crate::text::escape_control;
+
+/// Why a command did not do what it was asked to.
+#[derive(Debug)]
+pub(in crate::cli) struct Failure {
+    /// The exit code.
+    pub(in crate::cli) code: u8,
+    /// One message a line, without full stops; empty if there is nothing to say.
+    pub(in crate::cli) message: String,
+    /// The error, if it comes from the agent.
+    error: Option<Box<ApiError>>,
+}
+
+/// Finds the `FILE:LINE` that an error is about.
+type Locate<'a> = &'a dyn Fn(&ApiError) -> Option<String>;
+
+impl Failure {
+    pub(in crate::cli) fn new(code: u8, message: impl Into<String>) -> Self {
+        Self { code, message: message.into(), error: None }
+    }
+
+    pub(in crate::cli) fn refused(message: impl Into<String>) -> Self {
+        Self::new(REFUSED, message)
+    }
+
+    pub(in crate::cli) fn usage(message: impl Into<String>) -> Self {
+        Self::new(USAGE, message)
+    }
+
+    /// A failed write to standard output. A closed pipe ends the command quietly.
+    pub(in crate::cli) fn write(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::BrokenPipe => Self::new(0, ""),
+            _ => Self::refused(format!("cannot write to standard output: {error}")),
+        }
+    }
+
+    /// The error response to a request of the command `line`.
+    pub(super) fn from_agent(code: u8, error: ApiError, line: &CommandLine) -> Self {
+        Self { code, message: describe(&error, line, &|_| None), error: Some(Box::new(error)) }
+    }
+
+    /// Words an error of the agent about jobs from files, as `FILE:LINE: JOB: FIELD: DETAIL`.
+    pub(in crate::cli) fn located(self, line: &CommandLine, locate: Locate<'_>) -> Self {
+        let Some(error) = &self.error else { return self };
+        Self { message: describe(error, line, locate), ..self }
+    }
+
+    /// Begins the message with the object that the agent has refused to change.
+    pub(in crate::cli) fn about(self, name: &str) -> Self {
+        if self.error.is_none() || self.is(ErrorCode::NotFound) {
+            return self;
+        }
+        Self { message: format!("{}: {}", escape_control(name), self.message), ..self }
+    }
+
+    /// Whether the agent has responded with this code.
+    pub(in crate::cli) fn is(&self, code: ErrorCode) -> bool {
+        self.error.as_ref().is_some_and(|error| error.code == code)
+    }
+
+    /// Succeeds if the only failure is that nobody reads the output.
+    pub(in crate::cli) fn unless_closed_pipe(self) -> Result<(), Self> {
+        if self.code == 0 { Ok(()) } else { Err(self) }
+    }
+}
+
+impl From<NoAnswer> for Failure {
+    fn from(why: NoAnswer) -> Self {
+        Self::new(why.exit_code(), why.to_string())
+    }
+}
+
+/// A line for each refused job, and one for the request.
+fn describe(error: &ApiError, line: &CommandLine, locate: Locate<'_>) -> String {
+    let in_file = |error: &ApiError, place: Option<String>| {
+        let parts = [place, error.job.clone(), error.field.clone(), Some(error.detail.clone())];
+        parts.into_iter().flatten().collect::<Vec<_>>().join(": ")
+    };
+    let own = match locate(error).filter(|_| error.errors.is_empty()) {
+        None => on_command_line(error, line),
+        place => in_file(error, place),
+    };
+    let jobs = error.errors.iter().map(|job| (in_file(job, locate(job)), job.remedy));
+    let lines = jobs.chain([(own, error.remedy)]).map(|(message, remedy)| {
+        let advice = remedy.and_then(|remedy| advice(remedy, line));
+        escape_control(&message) + &advice.unwrap_or_default()
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// The error, with the option in place of the parameter or the field that it stands for.
+fn on_command_line(error: &ApiError, line: &CommandLine) -> String {
+    let detail = &error.detail;
+    let mut given = line.options.iter().map(|(option, _)| option);
+    match (error.parameter.as_deref(), error.field.as_deref()) {
+        (Some("at"), _) => format!("TIME {detail}"),
+        (Some(key), _) => match given.find(|option| option.parameter == Some(key)) {
+            Some(option) => format!("--{} {detail}", option.name),
+            None => format!("{key} {detail}"),
+        },
+        (None, Some(field)) if error.errors.is_empty() => {
+            let (key, part) = field.split_at(field.find(['.', '[']).unwrap_or(field.len()));
+            match given.find(|option| option.job_key == Some(key)) {
+                Some(option) => format!("--{}{part}: {detail}", option.name),
+                None => format!("{field}: {detail}"),
+            }
+        }
+        (None, _) => detail.clone(),
+    }
+}
+
+/// How to apply the remedy; `None` if its option cannot be added to this command line.
+fn advice(remedy: Remedy, line: &CommandLine) -> Option<String> {
+    let (name, rest) = match remedy {
+        Remedy::Force => ("force", "to run the job anyway".to_owned()),
+        Remedy::Adopt => ("adopt", "to take it over".to_owned()),
+        Remedy::Partial => ("partial", "to restore the others".to_owned()),
+        Remedy::DeleteUpTo(count) => ("delete-up-to", format!("{count} if that is meant")),
+    };
+    let option = line.command.options().find(|option| option.name == name)?;
+    let is_excluded = option.excludes.is_some_and(|other| line.has(other));
+    (!is_excluded).then(|| format!("; use --{name} {rest}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::tests::command_line;
+
+    #[test]
+    fn an_error_is_worded_in_the_options_that_the_command_has() {
+        let error = || ApiError::new(ErrorCode::Invalid, "no");
+        let mut several = error().with_remedy(Remedy::Partial);
+        several.errors = vec![
+            error().in_field("schedule").at_line(2).of_job("a"),
+            error().of_job("b\n").with_remedy(Remedy::Adopt),
+        ];
+        for (line, error, wanted) in [
+            ("run a", error().with_remedy(Remedy::Force), "no; use --force to run the job anyway"),
+            ("job enable a", error().with_remedy(Remedy::Force), "no"),
+            (
+                "job apply",
+                error().with_remedy(Remedy::DeleteUpTo(3)),
+                "no; use --delete-up-to 3 if that is meant",
+            ),
+            ("runs -n x", error().in_parameter("_end"), "--count no"),
+            ("why a x", error().in_parameter("at"), "TIME no"),
+            ("add a b --user c d", error().in_field("run_as_user"), "--user: no"),
+            ("add a b --env A=1 d", error().in_field("env.A"), "--env.A: no"),
+            ("add a b c", error().in_field("schedule"), "schedule: no"),
+            (
+                "job apply",
+                several.clone(),
+                "f:2: a: schedule: no\nb\\n: no; use --adopt to take it over\nno",
+            ),
+            (
+                "restore f",
+                several.clone(),
+                "f:2: a: schedule: no\nb\\n: no\nno; use --partial to restore the others",
+            ),
+            ("restore f --replace", several, "f:2: a: schedule: no\nb\\n: no\nno"),
+        ] {
+            let locate = |error: &ApiError| error.line.map(|line| format!("f:{line}"));
+            assert_eq!(describe(&error, &command_line(line), &locate), wanted, "{line}");
+        }
+    }
+}

@@ -1,0 +1,566 @@
+//! A client of the API for the verbs that ask an agent. It finds the agent of this host by itself.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::net::TcpStream;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::agent::secrets;
+use crate::config::World;
+use crate::text::escape_control;
+
+/// The socket of the packaged service.
+const SERVICE_SOCKET: &str = "/run/bellwether/api.sock";
+/// The packaged service, if it is installed.
+const SERVICE_UNIT: &str = "/usr/lib/systemd/system/bellwether.service";
+/// Where an agent without settings listens, in the folder that it was started in and at its port.
+const OTHERS: [&str; 2] = ["./bellwether.data/api.sock", "127.0.0.1:8080"];
+/// The longest head of an answer that is read.
+const HEAD_MAX_BYTES: u64 = 64 * 1024;
+const HEADERS_MAX: usize = 64;
+/// The longest line before a chunk: its size, and extensions that are ignored.
+const CHUNK_LINE_MAX_BYTES: u64 = 1024;
+
+/// The variable that names the file with the user's token. An agent has its own file there.
+const TOKEN_VARIABLE: &str = "BELLWETHER_TOKEN_FILE";
+/// Where this file is without the variable, in the home directory.
+const TOKEN_PLACE: &str = ".config/bellwether/token";
+
+/// The exit code when the agent refuses.
+pub(in crate::cli) const REFUSED: u8 = 1;
+/// The exit code when no agent answers, or the cluster has no leader.
+pub(in crate::cli) const NO_ANSWER: u8 = 3;
+/// The exit code when nobody knows whether a change was made.
+pub(in crate::cli) const UNKNOWN: u8 = 4;
+
+/// An agent that has accepted a connection.
+pub(in crate::cli) struct Client {
+    stream: Stream,
+    /// The socket or the `HOST:PORT`.
+    address: String,
+    /// The value of the `Host` header.
+    host: String,
+    /// The token to send, which the sockets of an agent do not need.
+    token: Option<String>,
+    /// More lines of the head of a request.
+    fields: String,
+}
+
+/// What a request sends after its head.
+pub(in crate::cli) enum RequestBody {
+    Nothing,
+    /// A body of this many bytes.
+    Sized(Box<dyn Read>, u64),
+    /// A body whose length is not known.
+    Stream(Box<dyn Read>),
+}
+
+/// The answer to a request.
+pub(in crate::cli) struct ClientAnswer {
+    pub(in crate::cli) status: u16,
+    /// How many items a list has before it is cut into pages.
+    pub(in crate::cli) total: Option<u64>,
+    /// The number of the runs that the request has started.
+    pub(in crate::cli) group: Option<u64>,
+    /// All header fields.
+    pub(in crate::cli) fields: Vec<(String, String)>,
+    /// The body. Its reader fails with `UnexpectedEof` if the connection ends too early.
+    pub(in crate::cli) body: Box<dyn Read>,
+}
+
+/// Why there is no answer.
+#[derive(Debug)]
+pub(in crate::cli) struct NoAnswer {
+    sentence: String,
+    /// Whether the request may have changed something: it was sent, and nobody has answered.
+    may_have_changed: bool,
+}
+
+enum Stream {
+    Tcp(TcpStream),
+    Unix(UnixStream),
+}
+
+impl Client {
+    /// Connects to the agent at `address`, which is the path of a socket or `HOST:PORT`. Without an
+    /// address, the environment variable `BELLWETHER_ADDR` and then the usual places decide.
+    pub(in crate::cli) fn connect(address: Option<&str>, world: &World) -> Result<Self, NoAnswer> {
+        let variable = world.variable("BELLWETHER_ADDR").filter(|text| !text.is_empty());
+        let places = match address.or(variable.as_deref()) {
+            Some(address) => vec![address],
+            None => [SERVICE_SOCKET].into_iter().chain(OTHERS).collect(),
+        };
+        let mut tried = Vec::new();
+        for place in places {
+            match Self::at(place) {
+                Ok(client) => return client.with_token(world),
+                Err(error) => tried.push(format!("{} ({})", escape_control(place), reason(&error))),
+            }
+        }
+        let hint = match address.is_none() && variable.is_none() {
+            true if Path::new(SERVICE_UNIT).exists() => {
+                "; is it running? systemctl status bellwether"
+            }
+            true => "; to start one: bellwether agent",
+            false => "",
+        };
+        let sentence = format!("no agent answers; tried {}{hint}", tried.join(", "));
+        Err(NoAnswer { sentence, may_have_changed: false })
+    }
+
+    fn at(place: &str) -> io::Result<Self> {
+        if place.contains('/') && !place.starts_with("http://") {
+            let stream = Stream::Unix(UnixStream::connect(place)?);
+            return Ok(Self::of(stream, place, "localhost"));
+        }
+        let host = place.trim_start_matches("http://").trim_end_matches('/');
+        let stream = Stream::Tcp(TcpStream::connect(host)?);
+        Ok(Self::of(stream, place, host))
+    }
+
+    fn of(stream: Stream, address: &str, host: &str) -> Self {
+        Self {
+            stream,
+            address: address.into(),
+            host: host.into(),
+            token: None,
+            fields: String::new(),
+        }
+    }
+
+    /// The address at which the agent was found.
+    pub(in crate::cli) fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Adds header fields to the request.
+    pub(in crate::cli) fn with_fields<'f>(
+        mut self,
+        fields: impl Iterator<Item = (&'f str, &'f str)>,
+    ) -> Self {
+        for (name, value) in fields {
+            self.fields.push_str(&format!("{name}: {value}\r\n"));
+        }
+        self
+    }
+
+    /// Adds the token of the user, if there is one.
+    fn with_token(self, world: &World) -> Result<Self, NoAnswer> {
+        let token = match self.stream {
+            Stream::Tcp(_) => {
+                let refuse = |sentence| NoAnswer { sentence, may_have_changed: false };
+                token_of_user(world).map_err(refuse)?
+            }
+            Stream::Unix(_) => None,
+        };
+        Ok(Self { token, ..self })
+    }
+
+    /// Limits how long the agent may say nothing.
+    pub(in crate::cli) fn with_patience(self, limit: Duration) -> Result<Self, NoAnswer> {
+        let set = match &self.stream {
+            Stream::Tcp(stream) => stream.set_read_timeout(Some(limit)),
+            Stream::Unix(stream) => stream.set_read_timeout(Some(limit)),
+        };
+        set.map(|()| self).map_err(|error| NoAnswer::of(&error, false))
+    }
+
+    /// Sends a request and reads the head of the answer. `target` is a path with an optional query.
+    pub(in crate::cli) fn request(
+        mut self,
+        method: &str,
+        target: &str,
+        sent: RequestBody,
+    ) -> Result<ClientAnswer, NoAnswer> {
+        let host = &self.host;
+        let mut head =
+            format!("{method} {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n");
+        if let Some(token) = &self.token {
+            head.push_str(&format!("Authorization: Bearer {token}\r\n"));
+        }
+        match &sent {
+            RequestBody::Nothing if method == "GET" => {}
+            RequestBody::Nothing => head.push_str("Content-Length: 0\r\n"),
+            RequestBody::Sized(_, length) => {
+                head.push_str(&format!("Content-Length: {length}\r\n"));
+            }
+            RequestBody::Stream(_) => head.push_str("Transfer-Encoding: chunked\r\n"),
+        }
+        let has_type = self.fields.to_ascii_lowercase().contains("content-type: ");
+        if !matches!(sent, RequestBody::Nothing) && !has_type {
+            head.push_str("Content-Type: application/json\r\n");
+        }
+        head.push_str(&self.fields);
+        head.push_str("\r\n");
+        let written = self.stream.write_all(head.as_bytes()).and_then(|()| match sent {
+            RequestBody::Nothing => Ok(()),
+            RequestBody::Sized(body, length) => copy_exactly(body, length, &mut self.stream),
+            RequestBody::Stream(body) => copy_in_chunks(body, &mut self.stream),
+        });
+        // An agent may refuse a long body before it has read it, and its answer says why.
+        ClientAnswer::read(self.stream, method != "HEAD")
+            .map_err(|error| NoAnswer::of(&written.err().unwrap_or(error), is_change(method)))
+    }
+}
+
+impl RequestBody {
+    /// The content of the file at `path`, or standard input for `-`.
+    pub(in crate::cli) fn open(path: &str) -> io::Result<Self> {
+        match path {
+            "-" => Ok(Self::Stream(Box::new(io::stdin()))),
+            path => Self::of_file(File::open(path)?),
+        }
+    }
+
+    /// The content of `file`, whose position must be at its start.
+    pub(in crate::cli) fn of_file(file: File) -> io::Result<Self> {
+        match file.metadata()? {
+            found if found.is_dir() => Err(ErrorKind::IsADirectory.into()),
+            found if found.is_file() => Ok(Self::Sized(Box::new(file), found.len())),
+            _ => Ok(Self::Stream(Box::new(file))),
+        }
+    }
+}
+
+impl ClientAnswer {
+    /// The exit code that says whether the agent did what was asked.
+    pub(in crate::cli) fn exit_code(&self) -> u8 {
+        match self.status {
+            200..400 => 0,
+            503 => NO_ANSWER,
+            504 => UNKNOWN,
+            _ => REFUSED,
+        }
+    }
+
+    /// The next part of the body, as soon as it has arrived; empty at the end.
+    ///
+    /// # Errors
+    /// A sentence, if the connection ends too early.
+    pub(in crate::cli) fn read_some<'b>(
+        &mut self,
+        buffer: &'b mut [u8],
+    ) -> Result<&'b [u8], String> {
+        loop {
+            match self.body.read(buffer) {
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(format!("the answer is not complete: {error}")),
+                Ok(count) => return Ok(&buffer[..count]),
+            }
+        }
+    }
+
+    /// Reads the head of an answer. Some answers tell the length of a body that they do not have.
+    fn read(stream: Stream, may_have_body: bool) -> io::Result<Self> {
+        let mut reader = BufReader::new(stream);
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            let left = HEAD_MAX_BYTES - head.len() as u64;
+            if reader.by_ref().take(left).read_until(b'\n', &mut head)? == 0 {
+                return Err(wrong("the answer has no end of its head"));
+            }
+        }
+        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut parsed = httparse::Response::new(&mut headers);
+        parsed.parse(&head).map_err(|_| wrong("the answer is not HTTP"))?;
+        let header = |name: &str| {
+            let found = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
+            found.and_then(|header| std::str::from_utf8(header.value).ok())
+        };
+        let length = header("Content-Length").and_then(|text| text.parse().ok());
+        let is_chunked = header("Transfer-Encoding").is_some();
+        let total = header("X-Total-Count").and_then(|text| text.parse().ok());
+        let group = header("X-Execution-Group").and_then(|text| text.parse().ok());
+        let status = parsed.code.unwrap_or(0);
+        let field = |header: &httparse::Header<'_>| {
+            (header.name.to_owned(), String::from_utf8_lossy(header.value).into_owned())
+        };
+        let fields = parsed.headers.iter().map(field).collect();
+        let body: Box<dyn Read> = match (is_chunked, length) {
+            _ if !may_have_body || matches!(status, 204 | 304) => Box::new(io::empty()),
+            (true, _) => Box::new(ChunkedBody { reader, left: 0, is_first: true, is_over: false }),
+            (false, Some(left)) => Box::new(SizedBody { reader, left }),
+            (false, None) => Box::new(reader),
+        };
+        Ok(Self { status, total, group, fields, body })
+    }
+}
+
+/// The token of the user; `None` if there is none. It comes from a file, because all users of a
+/// host can read the arguments of a program.
+///
+/// # Errors
+/// When the file cannot be read, when other users can read it, or when it contains something else.
+fn token_of_user(world: &World) -> Result<Option<String>, String> {
+    if let Some(path) = world.variable(TOKEN_VARIABLE).filter(|path| !path.is_empty()) {
+        let text = secrets::read_private(Path::new(&path))?;
+        // Where an agent has its settings in variables, this is the file of the agent.
+        if !is_list(&text) {
+            return read_token(&text, Path::new(&path)).map(Some);
+        }
+    }
+    let Some(home) = world.variable("HOME").filter(|home| !home.is_empty()) else {
+        return Ok(None);
+    };
+    let path = PathBuf::from(home).join(TOKEN_PLACE);
+    match path.symlink_metadata() {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Ok(None)
+        }
+        _ => read_token(&secrets::read_private(&path)?, &path).map(Some),
+    }
+}
+
+/// Whether `text` lists the tokens that an agent accepts.
+fn is_list(text: &str) -> bool {
+    text.split_whitespace().count() > 1
+}
+
+fn read_token(text: &str, path: &Path) -> Result<String, String> {
+    let token = text.trim();
+    if !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        Ok(token.to_owned())
+    } else {
+        Err(format!(
+            "{}: must contain only a token, as bellwether keygen token prints it",
+            escape_control(&path.to_string_lossy())
+        ))
+    }
+}
+
+/// A body whose length was sent.
+struct SizedBody<R> {
+    reader: R,
+    left: u64,
+}
+
+impl<R: Read> Read for SizedBody<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.reader.by_ref().take(self.left).read(buffer)?;
+        self.left -= count as u64;
+        if count == 0 && self.left > 0 && !buffer.is_empty() {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        Ok(count)
+    }
+}
+
+/// A body in chunks, RFC 9112, section 7.1.
+struct ChunkedBody<R> {
+    reader: R,
+    /// Bytes of the current chunk that were not read yet.
+    left: u64,
+    is_first: bool,
+    is_over: bool,
+}
+
+impl<R: BufRead> ChunkedBody<R> {
+    /// Reads the line before the next chunk.
+    fn next(&mut self) -> io::Result<()> {
+        let mut line = Vec::new();
+        // A line end follows each chunk.
+        let lines = if self.is_first { 1 } else { 2 };
+        for _ in 0..lines {
+            line.clear();
+            self.reader.by_ref().take(CHUNK_LINE_MAX_BYTES).read_until(b'\n', &mut line)?;
+        }
+        self.is_first = false;
+        match httparse::parse_chunk_size(&line) {
+            Ok(httparse::Status::Complete((_, size))) => self.left = size,
+            Ok(httparse::Status::Partial) => return Err(ErrorKind::UnexpectedEof.into()),
+            Err(_) => return Err(wrong("the answer has a wrong chunk")),
+        }
+        self.is_over = self.left == 0;
+        Ok(())
+    }
+}
+
+impl<R: BufRead> Read for ChunkedBody<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.left == 0 && !self.is_over {
+            self.next()?;
+        }
+        let mut chunk = SizedBody { reader: &mut self.reader, left: self.left };
+        let count = chunk.read(buffer)?;
+        self.left = chunk.left;
+        Ok(count)
+    }
+}
+
+fn copy_exactly(body: impl Read, length: u64, to: &mut impl Write) -> io::Result<()> {
+    match io::copy(&mut body.take(length), to)? {
+        copied if copied == length => Ok(()),
+        _ => Err(wrong("the file became shorter while it was sent")),
+    }
+}
+
+fn copy_in_chunks(mut body: impl Read, to: &mut impl Write) -> io::Result<()> {
+    let mut buffer = vec![0; 64 * 1024];
+    loop {
+        let count = match body.read(&mut buffer) {
+            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+            other => other?,
+        };
+        write!(to, "{count:x}\r\n")?;
+        to.write_all(&buffer[..count])?;
+        to.write_all(b"\r\n")?;
+        if count == 0 {
+            return Ok(());
+        }
+    }
+}
+
+/// Why a connection failed, in few words.
+fn reason(error: &io::Error) -> String {
+    match error.kind() {
+        ErrorKind::NotFound => "not there".into(),
+        ErrorKind::ConnectionRefused => "refused".into(),
+        ErrorKind::PermissionDenied => "only its owner and its group may use it".into(),
+        _ => error.to_string(),
+    }
+}
+
+fn is_change(method: &str) -> bool {
+    !matches!(method, "GET" | "HEAD" | "OPTIONS")
+}
+
+fn wrong(what: &'static str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, what)
+}
+
+impl NoAnswer {
+    /// The exit code, which tells whether a change may have been made.
+    pub(in crate::cli) fn exit_code(&self) -> u8 {
+        if self.may_have_changed { UNKNOWN } else { NO_ANSWER }
+    }
+
+    fn of(error: &io::Error, may_have_changed: bool) -> Self {
+        let sentence = match error.kind() {
+            ErrorKind::WouldBlock => "the agent does not answer in time".into(),
+            _ => format!("the agent does not answer: {error}"),
+        };
+        let unknown = "; nobody knows whether the change was made";
+        let sentence = if may_have_changed { sentence + unknown } else { sentence };
+        Self { sentence, may_have_changed }
+    }
+}
+
+impl fmt::Display for NoAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.sentence)
+    }
+}
+
+impl Read for Stream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Tcp(stream) => stream.read(buffer),
+            Self::Unix(stream) => stream.read(buffer),
+        }
+    }
+}
+
+impl Write for Stream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::Tcp(stream) => stream.write(bytes),
+            Self::Unix(stream) => stream.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{Permissions, create_dir_all, set_permissions, write};
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    /// The body of an answer that a server sends as `text`.
+    fn body(text: &str) -> io::Result<(u16, String)> {
+        let (mut server, client) = UnixStream::pair().unwrap();
+        server.write_all(text.as_bytes()).unwrap();
+        drop(server);
+        let mut answer = ClientAnswer::read(Stream::Unix(client), true)?;
+        let mut body = String::new();
+        answer.body.read_to_string(&mut body).map(|_| (answer.status, body))
+    }
+
+    #[test]
+    fn an_answer_is_read_to_its_end_and_a_shortened_one_is_noticed() {
+        let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
+        for (text, expected) in [
+            ("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nokmore", Some((200, "ok"))),
+            ("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n", Some((404, ""))),
+            ("HTTP/1.1 304 Not Modified\r\nContent-Length: 9\r\n\r\n", Some((304, ""))),
+            ("HTTP/1.0 200 OK\r\n\r\nto the end", Some((200, "to the end"))),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok", None),
+            (&format!("{chunked}2\r\nok\r\n3;x=y\r\n...\r\n0\r\n\r\n"), Some((200, "ok..."))),
+            (&format!("{chunked}2\r\nok\r\n"), None),
+            (&format!("{chunked}5\r\nok"), None),
+            (&format!("{chunked}x\r\nok\r\n"), None),
+            ("SSH-2.0-OpenSSH_9.2\r\n\r\n", None),
+            ("HTTP/1.1 200 OK\r\n", None),
+            ("", None),
+        ] {
+            let found = body(text).ok();
+            let found = found.as_ref().map(|(status, body)| (*status, body.as_str()));
+            assert_eq!(found, expected, "{text}");
+        }
+        let long = format!("HTTP/1.1 200 OK\r\nX: {}\r\n\r\n", "x".repeat(70_000));
+        assert!(body(&long).is_err());
+    }
+
+    #[test]
+    fn a_body_of_unknown_length_is_sent_in_chunks() {
+        let mut sent = Vec::new();
+        copy_in_chunks(&b"hello"[..], &mut sent).unwrap();
+        assert_eq!(sent, b"5\r\nhello\r\n0\r\n\r\n");
+        assert!(copy_exactly(&b"hello"[..], 6, &mut sent).is_err());
+    }
+
+    #[test]
+    fn the_token_comes_from_a_private_file_that_the_variable_or_the_home_directory_has() {
+        let home = tempfile::tempdir().unwrap();
+        let put = |name: &str, text: &str, mode: u32| {
+            let path = home.path().join(name);
+            create_dir_all(path.parent().unwrap()).unwrap();
+            write(&path, text).unwrap();
+            set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+            path.to_str().unwrap().to_owned()
+        };
+        let home_dir = home.path().to_str().unwrap();
+        let ask = |file: &str| {
+            let variables = [("HOME", home_dir), (TOKEN_VARIABLE, file)];
+            let variables = variables.map(|(name, value)| (name.into(), value.into())).into();
+            token_of_user(&World { variables, ..World::real() })
+        };
+        let found = |token: &str| Ok(Some(token.to_owned()));
+        assert_eq!(ask(""), Ok(None));
+        let of_agent = put("list", "# of an agent\nann read 00\n", 0o600);
+        assert_eq!(ask(&of_agent), Ok(None));
+        put(TOKEN_PLACE, "bw_1\n", 0o600);
+        assert_eq!(ask(""), found("bw_1"));
+        assert_eq!(ask(&of_agent), found("bw_1"));
+        assert_eq!(ask(&put("mine", "bw_2", 0o400)), found("bw_2"));
+        for (text, mode, why) in [
+            ("bw_3", 0o644, "this mends it: chmod 600"),
+            ("bw_3", 0o640, "this mends it: chmod 600"),
+            ("", 0o600, "must contain only a token"),
+            ("b\u{e4}", 0o600, "must contain only a token"),
+        ] {
+            let refused = ask(&put("wrong", text, mode)).unwrap_err();
+            assert!(refused.contains(why) && !refused.contains("bw_3"), "{refused}");
+        }
+        assert!(ask("/nowhere").unwrap_err().starts_with("/nowhere: cannot be read"));
+        put(TOKEN_PLACE, "bw_1\n", 0o604);
+        assert!(ask("").unwrap_err().contains("chmod 600"));
+    }
+}

@@ -1,0 +1,293 @@
+//! The requests of a command to its agent.
+//!
+//! All of them pass [`ApiClient::exchange`], which enforces the command's row in the table: a
+//! command that only reads cannot send a change, and one with `--dry-run` cannot send a real one.
+//!
+//! `http` finds the agent and speaks HTTP with it; `failure` turns its errors into messages and
+//! exit codes.
+
+pub(super) mod failure;
+pub(super) mod http;
+
+use std::cell::{Cell, OnceCell};
+use std::io::{BufReader, Cursor, Read};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::api::{ApiError, ErrorCode};
+use crate::cli::command::{CommandLine, Effect};
+use crate::config::World;
+pub(super) use crate::text::percent_encoded as in_path;
+use crate::text::{escape_control, nearest, quoted};
+use failure::Failure;
+use http::{Client, ClientAnswer, NO_ANSWER, RequestBody};
+
+/// The longest response that is read as a whole. A list is read piece by piece.
+const RESPONSE_MAX_BYTES: u64 = 16 * 1024 * 1024;
+/// How many names are searched for one that is similar to an unknown one.
+const NAMES_MAX: usize = 10_000;
+/// How long the agent may be silent, unless a command sets another time.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Sends the requests of one command to one agent.
+pub(super) struct ApiClient<'a> {
+    line: &'a CommandLine,
+    world: &'a World,
+    pub(super) timeout: Cell<Duration>,
+    /// Where the first connection was accepted. What was checked there holds for no other agent.
+    address: OnceCell<String>,
+    has_dry_runs: OnceCell<bool>,
+}
+
+/// A request that has not been sent yet.
+pub(super) struct Request {
+    method: String,
+    /// The path, with an optional query.
+    target: String,
+    body: RequestBody,
+    header: Option<(&'static str, String)>,
+    may_change: bool,
+    is_dry_run: bool,
+    has_timeout: bool,
+}
+
+impl Request {
+    /// A request that changes nothing.
+    pub(super) fn get(target: &str) -> Self {
+        Self { may_change: false, ..Self::change("GET", target) }
+    }
+
+    /// A request that may change something. The method does not tell: `GET /v1/leave` does.
+    pub(super) fn change(method: &str, target: &str) -> Self {
+        Self {
+            method: method.into(),
+            target: target.into(),
+            body: RequestBody::Nothing,
+            header: None,
+            may_change: true,
+            is_dry_run: false,
+            has_timeout: true,
+        }
+    }
+
+    pub(super) fn post(target: &str) -> Self {
+        Self::change("POST", target)
+    }
+
+    pub(super) fn body(self, body: RequestBody) -> Self {
+        Self { body, ..self }
+    }
+
+    pub(super) fn text(self, body: String) -> Self {
+        let length = body.len() as u64;
+        self.body(RequestBody::Sized(Box::new(Cursor::new(body)), length))
+    }
+
+    pub(super) fn json(self, body: &Value) -> Self {
+        self.text(body.to_string())
+    }
+
+    pub(super) fn header(self, name: &'static str, value: String) -> Self {
+        Self { header: Some((name, value)), ..self }
+    }
+
+    /// Waits for the response however long it takes.
+    pub(super) fn without_timeout(self) -> Self {
+        Self { has_timeout: false, ..self }
+    }
+}
+
+impl<'a> ApiClient<'a> {
+    pub(super) fn new(line: &'a CommandLine, world: &'a World) -> Self {
+        let (address, has_dry_runs) = (OnceCell::new(), OnceCell::new());
+        Self { line, world, timeout: TIMEOUT.into(), address, has_dry_runs }
+    }
+
+    /// Sends a request, and returns the response whatever its status is.
+    pub(super) fn exchange(&self, mut request: Request) -> Result<ClientAnswer, Failure> {
+        if request.may_change {
+            let command = self.line.command;
+            assert!(command.effect == Effect::Changes, "{} must change nothing", command.name);
+            if request.is_dry_run || self.line.is_dry_run() {
+                self.require_support("--dry-run")?;
+                request.target = match request.target.split_once('?') {
+                    Some((path, query)) => format!("{path}?dry-run&{query}"),
+                    None => format!("{}?dry-run", request.target),
+                };
+            }
+        }
+        let address = self.address.get().map(String::as_str).or(self.line.option("addr"));
+        let mut client = Client::connect(address, self.world)?;
+        self.address.get_or_init(|| client.address().to_owned());
+        if request.has_timeout {
+            client = client.with_patience(self.timeout.get())?;
+        }
+        let header = request.header.iter().map(|(name, value)| (*name, value.as_str()));
+        Ok(client.with_fields(header).request(&request.method, &request.target, request.body)?)
+    }
+
+    /// Sends a request, and returns the response unless it is an error.
+    pub(super) fn send(&self, request: Request) -> Result<ClientAnswer, Failure> {
+        self.accepted(self.exchange(request)?)
+    }
+
+    /// Sends a request, and reads the JSON value of the response.
+    pub(super) fn value(&self, request: Request) -> Result<Value, Failure> {
+        self.send(request).and_then(value_of)
+    }
+
+    /// The response to a GET request, whose body can be read while it arrives.
+    pub(super) fn open(&self, target: &str) -> Result<ClientAnswer, Failure> {
+        self.send(Request::get(target))
+    }
+
+    pub(super) fn get(&self, target: &str) -> Result<Value, Failure> {
+        self.value(Request::get(target))
+    }
+
+    /// The response that a change of an existing object would get; `None` if the agent or its
+    /// leader has no dry runs.
+    pub(super) fn preview(&self, request: Request) -> Result<Option<ClientAnswer>, Failure> {
+        if !self.has_dry_runs()? {
+            return Ok(None);
+        }
+        match self.send(Request { is_dry_run: true, ..request }) {
+            // A dry run is forwarded under a path that an older leader does not know.
+            Err(failure) if failure.is(ErrorCode::NotFound) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Refuses an agent from before dry runs and sets. It ignores their parameters, and would
+    /// change more than `option` allows.
+    pub(super) fn require_support(&self, option: &str) -> Result<(), Failure> {
+        if self.has_dry_runs()? {
+            return Ok(());
+        }
+        Err(Failure::refused(format!("the agent does not support {option}; nothing was changed")))
+    }
+
+    /// Whether the agent's description of its API has the parameter `dry-run`.
+    fn has_dry_runs(&self) -> Result<bool, Failure> {
+        if let Some(known) = self.has_dry_runs.get() {
+            return Ok(*known);
+        }
+        let response = self.exchange(Request::get("/v1/openapi.json"))?;
+        let document = match response.status {
+            404 | 501 => Value::Null,
+            _ => value_of(self.accepted(response)?)?,
+        };
+        let mut parameters = items(&document["paths"]["/v1/restore"]["post"]["parameters"]);
+        Ok(*self.has_dry_runs.get_or_init(|| parameters.any(|known| known["name"] == "dry-run")))
+    }
+
+    fn accepted(&self, response: ClientAnswer) -> Result<ClientAnswer, Failure> {
+        let (status, code) = (response.status, response.exit_code());
+        if code == 0 {
+            return Ok(response);
+        }
+        Err(match value_of(response).ok().as_ref().and_then(ApiError::from_json) {
+            Some(error) => Failure::from_agent(code, error, self.line),
+            None => Failure::new(code, format!("the agent responds with status {status}")),
+        })
+    }
+
+    /// The job with exactly this name.
+    pub(super) fn job(&self, name: &str) -> Result<Value, Failure> {
+        self.get(&job_path(name)).map_err(|failure| self.or_unknown(name, failure))
+    }
+
+    /// Whether a job has exactly this name.
+    pub(super) fn has_job(&self, name: &str) -> Result<bool, Failure> {
+        match self.get(&job_path(name)) {
+            Err(failure) if failure.is(ErrorCode::NotFound) => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+
+    /// The whole name of a job. For a request that only reads, the beginning of a name is enough if
+    /// no other name begins so.
+    pub(super) fn full_name(&self, name: &str) -> Result<String, Failure> {
+        if self.has_job(name)? {
+            return Ok(name.to_owned());
+        }
+        match self.names(name)?.as_slice() {
+            [only] => Ok(only.clone()),
+            [] => Err(self.unknown(name)),
+            [first, second, ..] => Err(Failure::refused(format!(
+                "several jobs begin with {}, such as {first} and {second}",
+                quoted(name)
+            ))),
+        }
+    }
+
+    /// The names of the jobs that begin with `prefix`.
+    pub(super) fn names(&self, prefix: &str) -> Result<Vec<String>, Failure> {
+        let jobs =
+            self.get(&format!("/v1/jobs?q={}&fields=name&_end={NAMES_MAX}", in_path(prefix)))?;
+        let names = items(&jobs).map(|job| text(job, "name"));
+        Ok(names.filter(|name| name.starts_with(prefix)).collect())
+    }
+
+    /// The `failure` of a request for the job `name`, with a hint if that does not exist.
+    pub(super) fn or_unknown(&self, name: &str, failure: Failure) -> Failure {
+        let is_unknown = failure.is(ErrorCode::NotFound) && matches!(self.has_job(name), Ok(false));
+        if is_unknown { self.unknown(name) } else { failure }
+    }
+
+    /// Says that there is no job `name`, and that it was deleted or which one may be meant.
+    fn unknown(&self, name: &str) -> Failure {
+        let hint = if self.get(&format!("{}/why", job_path(name))).is_ok() {
+            format!("; it was deleted, see: bellwether why {}", escape_control(name))
+        } else {
+            let names = self.names("").unwrap_or_default();
+            let near = nearest(name, names.iter().map(String::as_str));
+            near.map_or(String::new(), |near| format!("; did you mean {near}?"))
+        };
+        Failure::refused(format!("there is no job {}{hint}", quoted(name)))
+    }
+}
+
+pub(super) fn job_path(name: &str) -> String {
+    format!("/v1/jobs/{}", in_path(name))
+}
+
+/// The JSON value in a response.
+pub(super) fn value_of(response: ClientAnswer) -> Result<Value, Failure> {
+    serde_json::from_reader(BufReader::new(response.body.take(RESPONSE_MAX_BYTES)))
+        .map_err(|error| Failure::new(NO_ANSWER, format!("the response is incomplete: {error}")))
+}
+
+/// The value under `key` as a string without control characters; empty if there is none.
+pub(super) fn text(value: &Value, key: &str) -> String {
+    match &value[key] {
+        Value::String(text) => escape_control(text),
+        Value::Null => String::new(),
+        other => escape_control(&other.to_string()),
+    }
+}
+
+/// The elements of an array; none of any other value.
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// The strings of an array, without control characters.
+pub(super) fn strings(list: &Value) -> impl Iterator<Item = String> {
+    items(list).filter_map(Value::as_str).map(escape_control)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::tests::command_line;
+
+    #[test]
+    #[should_panic = "jobs must change nothing"]
+    fn a_command_that_only_reads_cannot_send_a_change() {
+        let directory = tempfile::tempdir().unwrap();
+        let line = command_line(&format!("jobs --addr {}/api.sock", directory.path().display()));
+        let _ = ApiClient::new(&line, &World::real()).send(Request::post("/v1/pause"));
+    }
+}

@@ -1,0 +1,134 @@
+//! `bellwether job apply`: stores the jobs of files, all of them or none.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use serde_json::Value;
+
+use crate::api::ApiError;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::{Request, text};
+use crate::cli::context::Context;
+use crate::cli::format::report::{Report, confirm_removals};
+use crate::cli::format::table::each;
+use crate::job::file::{FILE_MAX_BYTES, FileJob, FileMistake, parse};
+use crate::text::{escape_control, quoted};
+
+/// The name of a file for standard input.
+const STDIN: &str = "-";
+
+/// Jobs by name, each with the name of its file.
+type Jobs = BTreeMap<String, (String, FileJob)>;
+
+/// Stores the jobs of the files that `--file` names.
+pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let path = cx.line.option("file").ok_or_else(|| Failure::usage("job apply needs -f PATH"))?;
+    let jobs = load(path).map_err(Failure::usage)?;
+    let keys = |(_, job): &(String, FileJob)| {
+        let mut keys = job.keys.clone();
+        if cx.line.has("disabled") {
+            keys.insert("disabled".into(), true.into());
+        }
+        keys
+    };
+    let body: Value = jobs.values().map(keys).collect();
+    let locate = |error: &ApiError| {
+        let (file, job) = jobs.get(error.job.as_ref()?)?;
+        Some(place(file, job, error))
+    };
+    let located = |failure: Failure| failure.located(cx.line, &locate);
+    if cx.line.has("set") {
+        cx.client.require_support("--set")?;
+    }
+    let mut target = cx.with_options("/v1/restore");
+    if cx.line.has("prune") && cx.must_confirm() {
+        let confirmed =
+            confirm_removals(cx, Request::post(&target).json(&body)).map_err(located)?;
+        // The set may have grown while the question was open.
+        if let Some(count) = confirmed.filter(|_| !cx.line.has("delete-up-to")) {
+            target += &format!("&delete-up-to={count}");
+        }
+    }
+    let response = cx.client.send(Request::post(&target).json(&body)).map_err(located)?;
+    let mut report = Report::new(cx);
+    each(response, &mut |result| {
+        let place = jobs.get(&text(result, "name"));
+        let place = place.map(|(file, job)| format!("{file}:{}", job.line));
+        report.add(result, place.as_deref())
+    })?;
+    let is_changed = report.finish()?;
+    Ok(if is_changed && cx.line.has("exit-code") { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+/// Reads the jobs at `path`.
+///
+/// # Errors
+/// A line for each error in any of the files, or that there is no job.
+fn load(path: &str) -> Result<Jobs, String> {
+    let (mut jobs, mut errors) = (Jobs::new(), Vec::new());
+    for file in files(Path::new(path))? {
+        let shown = escape_control(&file.to_string_lossy());
+        let bytes = read(&file).map_err(|error| format!("{shown}: {error}"))?;
+        let found = parse_file(&shown, &bytes).map_err(|lines| errors.push(lines));
+        for job in found.unwrap_or_default() {
+            let name = job.keys.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
+            let line = job.line;
+            if let Some((first, _)) = jobs.insert(name.clone(), (shown.clone(), job)) {
+                errors
+                    .push(format!("{shown}:{line}: {} is in {first}, too", escape_control(&name)));
+            }
+        }
+    }
+    if errors.is_empty() && jobs.is_empty() {
+        errors.push(format!("{} has no job", quoted(path)));
+    }
+    if errors.is_empty() { Ok(jobs) } else { Err(errors.join("\n")) }
+}
+
+/// Parses the content of `file`, and prints its warnings.
+///
+/// # Errors
+/// A line for each error.
+pub(super) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob>, String> {
+    let located = |(line, message): &FileMistake| format!("{file}:{line}: {message}");
+    let jobs =
+        parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))?;
+    Ok(jobs)
+}
+
+/// The `FILE:LINE` of the key that `error` is about, or else of the job.
+pub(in crate::cli) fn place(file: &str, job: &FileJob, error: &ApiError) -> String {
+    let line = error.field.as_deref().and_then(|field| job.line_of(field));
+    format!("{file}:{}", line.unwrap_or(job.line))
+}
+
+/// The files that a path means: itself, or those in a folder that end with `.conf`.
+fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
+    if path == Path::new(STDIN) || !path.is_dir() {
+        return Ok(vec![path.into()]);
+    }
+    let shown = quoted(&path.to_string_lossy());
+    let entries = fs::read_dir(path).map_err(|error| format!("{shown}: {error}"))?;
+    let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
+    files.retain(|file| file.extension().is_some_and(|end| end == "conf"));
+    files.sort();
+    if files.is_empty() {
+        Err(format!("{shown}: no file in it ends with .conf"))
+    } else {
+        Ok(files)
+    }
+}
+
+fn read(path: &Path) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let limit = FILE_MAX_BYTES as u64 + 1;
+    if path == Path::new(STDIN) {
+        std::io::stdin().take(limit).read_to_end(&mut bytes)?
+    } else {
+        fs::File::open(path)?.take(limit).read_to_end(&mut bytes)?
+    };
+    Ok(bytes)
+}

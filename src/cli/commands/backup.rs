@@ -1,0 +1,120 @@
+//! `bellwether backup` and `bellwether restore`: all jobs in one file.
+
+use std::fs::File;
+use std::io::{self, Seek, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use tempfile::NamedTempFile;
+
+use crate::api::ApiError;
+use crate::cli::client::Request;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::{ClientAnswer, RequestBody};
+use crate::cli::context::{Context, count_of_jobs};
+use crate::cli::format::report::{Report, confirm_removals};
+use crate::cli::format::table::{copy, each};
+use crate::text::quoted;
+
+/// The name of a file for standard input or output.
+const STANDARD: &str = "-";
+
+/// Writes all jobs into a file, or to standard output.
+pub(in crate::cli) fn backup(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let path = Some(cx.line.arg(0)).filter(|path| !path.is_empty() && *path != STANDARD);
+    let shown = path.map_or("standard output".into(), quoted);
+    let refuse = |error: io::Error| Failure::refused(format!("{shown}: {error}"));
+    let place = path.map(Path::new).map(place_of).transpose().map_err(refuse)?;
+    let response = cx.client.open("/v1/backup")?;
+    let count = match place {
+        _ if cx.line.is_dry_run() => write_jobs(response, &mut io::sink()),
+        Some(place) => save(response, &place),
+        None => return copy(cx, response).map(|()| ExitCode::SUCCESS),
+    };
+    let count = count.map_err(refuse)?;
+    let (jobs, are) = (count_of_jobs(count), if count == 1 { "is" } else { "are" });
+    let done = format!("{jobs} {are} in {shown}; keep it secret");
+    cx.report(&done, &format!("write {jobs} to {shown}"))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The path of the file itself, if `path` is a link to it.
+fn place_of(path: &Path) -> io::Result<PathBuf> {
+    match path.metadata() {
+        Ok(found) if found.is_file() => path.canonicalize(),
+        Ok(_) => Err(io::Error::other("it is not a file; to write there, use > instead")),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            folder_of(path).metadata()?;
+            Ok(path.to_owned())
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn folder_of(path: &Path) -> &Path {
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    folder.unwrap_or(Path::new("."))
+}
+
+/// Writes a backup to `place` when it is complete. Returns the number of its jobs.
+fn save(response: ClientAnswer, place: &Path) -> io::Result<usize> {
+    // Nobody else can read a temporary file.
+    let mut file = NamedTempFile::new_in(folder_of(place))?;
+    let count = write_jobs(response, &mut file)?;
+    file.as_file().sync_all()?;
+    file.persist(place)?;
+    Ok(count)
+}
+
+/// Copies a backup to `file`. Returns the number of its jobs.
+fn write_jobs(mut response: ClientAnswer, file: &mut impl Write) -> io::Result<usize> {
+    let (mut buffer, mut lines) = (vec![0; 64 * 1024], 0);
+    loop {
+        match response.read_some(&mut buffer).map_err(io::Error::other)? {
+            [] => break,
+            piece => {
+                lines += piece.iter().filter(|byte| **byte == b'\n').count();
+                file.write_all(piece)?;
+            }
+        }
+    }
+    // The first and the last line are about the backup.
+    Ok(lines.saturating_sub(2))
+}
+
+/// Stores the jobs of a backup.
+pub(in crate::cli) fn restore(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let path = cx.line.arg(0);
+    let unreadable = |error| Failure::usage(format!("{}: {error}", quoted(path)));
+    let locate = |error: &ApiError| match error.line {
+        Some(line) => Some(format!("{path}:{line}")),
+        None => error.job.as_ref().map(|_| path.to_owned()),
+    };
+    let located = |failure: Failure| failure.located(cx.line, &locate);
+    let request =
+        |body| Request::post(&cx.with_options("/v1/restore")).body(body).without_timeout();
+    let mut body = RequestBody::open(path).map_err(unreadable)?;
+    if cx.line.has("replace") && cx.must_confirm() {
+        // What is restored must be what was confirmed, and a pipe can be read only once.
+        let copy = temporary_copy(body).map_err(unreadable)?;
+        confirm_removals(cx, request(from_start(&copy).map_err(unreadable)?)).map_err(located)?;
+        body = from_start(&copy).map_err(unreadable)?;
+    }
+    let mut report = Report::new(cx);
+    each(cx.client.send(request(body)).map_err(located)?, &mut |job| report.add(job, None))?;
+    report.finish()?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn temporary_copy(body: RequestBody) -> io::Result<File> {
+    let mut file = tempfile::tempfile()?;
+    if let RequestBody::Sized(mut reader, _) | RequestBody::Stream(mut reader) = body {
+        io::copy(&mut reader, &mut file)?;
+    }
+    Ok(file)
+}
+
+fn from_start(mut file: &File) -> io::Result<RequestBody> {
+    file.rewind()?;
+    RequestBody::of_file(file.try_clone()?)
+}

@@ -1,0 +1,171 @@
+//! `bellwether check-config`: checks configuration files, policy files and token files.
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::ExitCode;
+
+use log::warn;
+
+use crate::agent::{Account, secrets};
+use crate::api::Role;
+use crate::cli::{UsageError, print};
+use crate::config::{World, load, table};
+use crate::exec::policy::UserState;
+use crate::key_value;
+use crate::launcher::{POLICY_KEYS, PolicyFile, parse_policy};
+use crate::text::escape_control;
+
+/// The policy file of the packaged launcher.
+const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum FileKind {
+    Configuration,
+    Policy,
+    Tokens,
+}
+
+/// Checks `file`, or all files of the installation. Prints a line to `out` for each valid file, and
+/// the errors of the others to `err`.
+pub(in crate::cli) fn run(
+    file: Option<&Path>,
+    world: &World,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> ExitCode {
+    let files = match file {
+        Some(path) => vec![(path, kind_of(path, &peek(path, world)))],
+        None => installed(world),
+    };
+    let (mut valid, mut complaints, mut see) = (String::new(), Vec::new(), None);
+    for (path, kind) in files {
+        let name = escape_control(&path.to_string_lossy());
+        let (errors, help) = match kind {
+            FileKind::Configuration => (check_configuration(path, world), "agent"),
+            FileKind::Policy => (check_policy(path, &name, world), "launcher"),
+            FileKind::Tokens => (secrets::read_token_file(path).errors, "keygen"),
+        };
+        if errors.is_empty() {
+            valid += &format!("{name}: OK\n");
+        } else {
+            see.get_or_insert(help);
+        }
+        complaints.extend(errors);
+    }
+    let code = print(&valid, out);
+    if complaints.is_empty() { code } else { UsageError { complaints, see }.report(err) }
+}
+
+/// The files in `/etc/bellwether`. If there are none, the configuration file counts as missing.
+fn installed(world: &World) -> Vec<(&'static Path, FileKind)> {
+    let configuration = (Path::new(table::CONFIG_FILE), FileKind::Configuration);
+    let mut files = vec![configuration, (Path::new(POLICY_FILE), FileKind::Policy)];
+    let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
+    files.retain(|(path, _)| !(world.read_file)(path, 0).is_err_and(is_missing));
+    if files.is_empty() { vec![configuration] } else { files }
+}
+
+/// The content of a regular file. A pipe can be read only once, and only be a configuration file.
+fn peek(path: &Path, world: &World) -> String {
+    let bytes = path.is_file().then(|| (world.read_file)(path, key_value::FILE_MAX_BYTES as u64));
+    String::from_utf8_lossy(&bytes.and_then(Result::ok).unwrap_or_default()).into_owned()
+}
+
+/// The kind of file that most lines of `text` belong to. Without such lines, the name decides.
+fn kind_of(path: &Path, text: &str) -> FileKind {
+    let by_name = match path.file_name().and_then(|name| name.to_str()) {
+        Some("launcher.conf") => FileKind::Policy,
+        Some("tokens") => FileKind::Tokens,
+        _ => FileKind::Configuration,
+    };
+    let kinds: Vec<FileKind> = text.split(['\n', '\r']).filter_map(kind_of_line).collect();
+    let lines = |kind: &FileKind| kinds.iter().filter(|found| *found == kind).count();
+    // Of equal candidates, the last one wins.
+    let candidates = [FileKind::Tokens, FileKind::Policy, FileKind::Configuration, by_name];
+    candidates.into_iter().max_by_key(lines).unwrap_or(by_name)
+}
+
+fn kind_of_line(line: &str) -> Option<FileKind> {
+    let line = line.split('#').next().unwrap_or_default();
+    let mut words = line.split([' ', '\t', '=', ':']).filter(|word| !word.is_empty());
+    let key = words.clone().next()?;
+    let of_token = |word: &str| {
+        let is_hash = word.len() == 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+        is_hash || word.starts_with("bw_") || Role::from_name(word).is_some()
+    };
+    let is_setting = table::find(key).is_some();
+    match (is_setting, POLICY_KEYS.iter().any(|known| known.name == key)) {
+        _ if !line.contains(['=', ':']) && words.any(of_token) => Some(FileKind::Tokens),
+        (true, false) => Some(FileKind::Configuration),
+        (false, true) => Some(FileKind::Policy),
+        (true, true) | (false, false) => None,
+    }
+}
+
+/// The errors in a configuration file, and in the files and accounts that it names.
+fn check_configuration(path: &Path, world: &World) -> Vec<String> {
+    let settings = match load::load_file(path, world) {
+        Ok(settings) => settings,
+        Err(errors) => return errors,
+    };
+    settings.warnings.iter().for_each(|warning| warn!("{warning}"));
+    let name = escape_control(&path.to_string_lossy());
+    let accounts = settings.guests.of_socket.iter();
+    let unknown = accounts.filter_map(|(account, _)| account.resolve(world.find_account).err());
+    let mut errors: Vec<String> = unknown.map(|error| format!("{name}: {error}")).collect();
+    errors.extend(settings.peers.and_then(|peers| secrets::read(&peers.keys).err()));
+    errors
+        .extend(settings.token_file.iter().flat_map(|path| secrets::read_token_file(path).errors));
+    errors.extend(settings.mail_password_file.and_then(|path| secrets::read_password(&path).err()));
+    errors
+}
+
+/// The errors in a policy file, and the users in it as whom no job could run.
+fn check_policy(path: &Path, name: &str, world: &World) -> Vec<String> {
+    let file = PolicyFile { path: path.into() };
+    let mut parsed = file.read();
+    // A draft that does not belong to root yet is checked, too.
+    if let Ok(bytes) = (world.read_file)(path, key_value::FILE_MAX_BYTES as u64 + 1) {
+        let content = parse_policy(name, &bytes);
+        if content != parsed {
+            parsed.errors.extend(content.errors);
+            (parsed.agent_user, parsed.grants) = (content.agent_user, content.grants);
+        }
+    }
+    let agent = parsed.agent_user.is_some().then(|| file.agent(&parsed)).transpose();
+    let mut errors = parsed.errors;
+    errors.extend(agent.as_ref().err().map(ToString::to_string));
+    let agent_uid = agent.ok().flatten().map(|(uid, _)| uid);
+    for user in parsed.grants.names() {
+        let state = match (world.find_account)(&Account::User(user.clone())) {
+            Ok(Some(uid)) => UserState::of_account(user, uid, agent_uid),
+            Ok(None) => UserState::Unknown,
+            Err(error) => error.raw_os_error().map_or(UserState::TimedOut, UserState::Failed),
+        };
+        errors.extend(state.error(user, name));
+    }
+    errors
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_recognized_by_its_lines_even_if_some_are_wrong() {
+        for (name, text, kind) in [
+            ("f", "", FileKind::Configuration),
+            ("f", "spool-dir = /x", FileKind::Configuration),
+            ("f", "anonymous = read\nusers = a", FileKind::Configuration),
+            ("f", "anonymous: read", FileKind::Configuration),
+            ("f", "# tag = a=b\nagent-usr = a\nusers=b\nspool-dir = /x", FileKind::Policy),
+            ("launcher.conf", "usres = a", FileKind::Policy),
+            ("tokens", "# none", FileKind::Tokens),
+            ("f", "ann read", FileKind::Tokens),
+            ("f", "bw_secret", FileKind::Tokens),
+            ("f", &format!("server raed {}", "0".repeat(64)), FileKind::Tokens),
+        ] {
+            assert_eq!(kind_of(Path::new(name), text), kind, "{name}: {text}");
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The commands that pause the cluster and change its nodes.
+
+use std::process::ExitCode;
+
+use serde_json::json;
+
+use crate::api::ErrorCode;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::{Request, in_path, strings};
+use crate::cli::context::Context;
+use crate::ident::check_job_name;
+use crate::text::escape_control;
+
+pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let words = cx.line.args.join(" ");
+    let note = cx.line.option("note");
+    // The first word is enough: `pause nightly until monday` is about one job, too.
+    let first = cx.line.arg(0);
+    if check_job_name(first).is_ok() && cx.client.has_job(first)? {
+        return Err(Failure::usage(format!(
+            "{first} is a job, but pause suspends all jobs; nothing was changed\n\
+             to suspend this job: bellwether job disable {first}\n\
+             to suspend all jobs: bellwether pause --note TEXT"
+        )));
+    }
+    if note.is_some() && !cx.line.args.is_empty() {
+        return Err(Failure::usage("NOTE cannot be used with --note"));
+    }
+    cx.client.send(Request::post("/v1/pause").json(&json!({ "note": note.unwrap_or(&words) })))?;
+    let done = "No job is started by its schedule now. To go on: bellwether unpause";
+    cx.report(done, "suspend the schedules of all jobs")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(in crate::cli) fn unpause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    cx.client.send(Request::post("/v1/unpause"))?;
+    cx.report("Jobs are started by their schedules again.", "resume the schedules of all jobs")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(in crate::cli) fn drain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    change_node(cx, Request::post(&(node_path(cx) + "/drain")), "gets no new runs", "drain")
+}
+
+pub(in crate::cli) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    change_node(cx, Request::post(&(node_path(cx) + "/undrain")), "gets new runs again", "undrain")
+}
+
+pub(in crate::cli) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let name = cx.line.arg(0);
+    let is_voter = || {
+        let voters = cx.client.get("/v1/voters");
+        voters.is_ok_and(|voters| strings(&voters["wanted"]).any(|voter| voter == name))
+    };
+    match change_node(cx, Request::change("DELETE", &node_path(cx)), "was removed", "remove") {
+        Err(failure) if failure.is(ErrorCode::Conflict) && is_voter() => Err(Failure::refused(
+            format!("{name} is a voter; first run: bellwether voters remove {name}"),
+        )),
+        result => result,
+    }
+}
+
+fn node_path(cx: &Context<'_>) -> String {
+    format!("/v1/members/{}", in_path(cx.line.arg(0)))
+}
+
+fn change_node(
+    cx: &Context<'_>,
+    request: Request,
+    done: &str,
+    planned: &str,
+) -> Result<ExitCode, Failure> {
+    cx.client.send(request)?;
+    let name = escape_control(cx.line.arg(0));
+    cx.report(&format!("{name} {done}"), &format!("{planned} {name}"))?;
+    Ok(ExitCode::SUCCESS)
+}

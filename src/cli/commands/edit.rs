@@ -1,0 +1,149 @@
+//! `bellwether job edit`: a job as text in the editor of the user.
+
+use std::ffi::OsString;
+use std::io::Write;
+use std::path::Path;
+use std::process::{Command, ExitCode};
+
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
+
+use super::apply::{parse_file, place};
+use super::selection;
+use crate::agent::FileZones;
+use crate::api::{ApiError, ErrorCode};
+use crate::cli::client::failure::Failure;
+use crate::cli::client::{Request, job_path};
+use crate::cli::context::Context;
+use crate::cli::format::report::Report;
+use crate::config::World;
+use crate::job::{self, FIELDS, RunOn, file};
+use crate::text::escape_control;
+
+/// The variables that name an editor, and the editor of a user without them.
+const VARIABLES: [&str; 2] = ["VISUAL", "EDITOR"];
+const EDITOR: &str = "vi";
+/// Lets a shell split the words of the variable, such as `code --wait`. `$1` is the file.
+const SCRIPT: &str = "\"$1\"";
+
+pub(in crate::cli) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    selection::to_change(cx)?.iter().try_for_each(|job| edit_job(cx, &job.name))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Opens the job `name` in an editor, and stores what the user has made of it.
+fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
+    let job = cx.client.job(name)?;
+    let before = as_file(cx, &job);
+    let refuse = |error| Failure::refused(format!("there is no file for the editor: {error}"));
+    let file = tempfile::Builder::new().prefix(&format!("{name}-")).suffix(".conf").tempfile();
+    let mut file = file.map_err(refuse)?;
+    file.write_all(before.as_bytes()).map_err(refuse)?;
+    run_editor(cx.world, file.path())?;
+    let after = std::fs::read(file.path()).map_err(refuse)?;
+    if after == before.as_bytes() {
+        return cx.report(&format!("{name} was not changed"), &format!("not change {name}"));
+    }
+    let path = escape_control(&file.path().to_string_lossy());
+    let edited = only_job(&path, &after, name).map_err(Failure::usage);
+    let stored = match edited.and_then(|edited| store(cx, &job, &edited, &path)) {
+        Ok(stored) => stored,
+        Err(Failure { code, message, .. }) => {
+            return Err(Failure::new(code, format!("{message}\n{}", keep(file, &path))));
+        }
+    };
+    let changes = changes(&job, &stored);
+    if changes.is_empty() && stored["version"] == job["version"] {
+        return cx.report(&format!("{name} was not changed"), &format!("not change {name}"));
+    }
+    let shown = json!({
+        "name": name, "result": "replaced", "next": stored["next"], "warnings": stored["warnings"],
+        "changes": changes,
+    });
+    Report::new(cx).add(&shown, None)?;
+    if cx.line.is_dry_run() {
+        log::info!("would change {name}; {}", keep(file, &path));
+    }
+    Ok(())
+}
+
+/// Replaces the job `old` by the one from the file at `path`, unless it has changed since.
+fn store(cx: &Context<'_>, old: &Value, new: &file::FileJob, path: &str) -> Result<Value, Failure> {
+    let name = old["name"].as_str().unwrap_or_default();
+    let request = Request::change("PUT", &job_path(name)).json(&new.keys.clone().into());
+    let locate = |error: &ApiError| error.field.as_ref().map(|_| place(path, new, error));
+    match cx.client.value(request.header("If-Match", format!("\"{}\"", old["version"]))) {
+        Err(failure) if failure.is(ErrorCode::VersionMismatch) => Err(Failure::refused(format!(
+            "somebody has changed {name} in the meantime; see: bellwether job show {name}"
+        ))),
+        result => result.map_err(|failure| failure.located(cx.line, &locate)),
+    }
+}
+
+/// The job as a part of a file of jobs.
+pub(super) fn as_file(cx: &Context<'_>, job: &Value) -> String {
+    let zones = FileZones::system();
+    let context = job::Context {
+        zones: &zones,
+        default_zone: "UTC",
+        default_run_on: RunOn::All,
+        now: cx.now.second(),
+        nodes: 0,
+    };
+    file::write(job, &context)
+}
+
+/// Runs the editor of the user, and waits for its end.
+fn run_editor(world: &World, file: &Path) -> Result<(), Failure> {
+    let given = VARIABLES.iter().find_map(|name| world.variable(name).filter(|v| !v.is_empty()));
+    let editor = given.unwrap_or_else(|| EDITOR.to_owned());
+    let script: OsString = format!("{editor} {SCRIPT}").into();
+    let ended = Command::new("/bin/sh").arg("-c").arg(script).arg("editor").arg(file).status();
+    match ended {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => {
+            let sentence =
+                format!("the editor \"{editor}\" failed ({status}); nothing was changed");
+            Err(Failure::refused(sentence))
+        }
+        Err(error) => Err(Failure::refused(format!("cannot run /bin/sh: {error}"))),
+    }
+}
+
+/// The job in the text, which must still be the only one and have its name.
+fn only_job(path: &str, bytes: &[u8], name: &str) -> Result<file::FileJob, String> {
+    let mut jobs = parse_file(path, bytes)?;
+    match (jobs.pop(), jobs.is_empty()) {
+        (Some(mut job), true) if job.keys.get("name").is_some_and(|own| own == name) => {
+            // The agent may have another default for new jobs than the text, which leaves this out.
+            job.keys.entry("run_on").or_insert_with(|| "all".into());
+            Ok(job)
+        }
+        (Some(_), true) => {
+            Err(format!("a job keeps its name: write [{name}], or store the text as a new job"))
+        }
+        _ => Err(format!("the text must have one job, [{name}]")),
+    }
+}
+
+/// Keeps a text that was not stored. Returns a message that says where.
+fn keep(file: NamedTempFile, path: &str) -> String {
+    match file.keep() {
+        Ok(_) => format!("your text is kept; to store it: bellwether job apply -f {path}"),
+        Err(error) => format!("your text is lost: {error}"),
+    }
+}
+
+/// The keys of a definition that differ, with their values. `executor_config` repeats others.
+fn changes(old: &Value, new: &Value) -> Vec<Value> {
+    let keys = FIELDS.iter().map(|field| field.key).filter(|key| *key != "executor_config");
+    let mut all: Vec<Value> = keys
+        .filter(|key| old[*key] != new[*key])
+        .map(|key| json!({ "key": key, "old": old[key], "new": new[key] }))
+        .collect();
+    let key = "executor_config";
+    if all.is_empty() && old[key] != new[key] {
+        all.push(json!({ "key": key, "old": old[key], "new": new[key] }));
+    }
+    all
+}

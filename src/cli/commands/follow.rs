@@ -1,0 +1,484 @@
+//! The verbs that start, follow and end runs: `run`, `output` and `kill`.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
+use std::os::fd::AsFd;
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex};
+use std::thread::{self, sleep};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::selection;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::{ClientAnswer, NO_ANSWER, UNKNOWN};
+use crate::cli::client::{Request, in_path, items, job_path, text};
+use crate::cli::context::Context;
+use crate::cli::format::table::copy;
+use crate::sys::file::wait_readable;
+use crate::sys::random;
+use crate::sys::signal::{Signal, SignalPipe};
+use crate::text::escape_control;
+
+/// The pause between two questions whether a run has ended.
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
+/// How long a retry may take to appear after a run has failed.
+const RETRY_WITHIN: u32 = 50;
+/// How often a run is requested whose start is not known.
+const TRIES: u32 = 25;
+/// Most runs that one start can have: one on each node.
+const RUNS_MAX: usize = 1_100;
+/// Largest `--tail`.
+const TAIL_MAX: u64 = 1_000_000;
+
+/// The exit code when nobody knows how a run has ended, or it never started.
+const NOBODY_KNOWS: u8 = 125;
+/// The exit code for a run that took longer than its timeout, as that of timeout(1).
+const TIMED_OUT: u8 = 124;
+
+/// Waits a moment before the next question.
+fn pause() {
+    sleep(ASK_AGAIN_AFTER);
+}
+
+/// Starts a job, and perhaps follows it to its end.
+pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let request = |name: &str| Request::post(&cx.with_options(&(job_path(name) + "/run")));
+    if cx.line.args.len() > 1 {
+        // Not a dry run: a job that cannot start now must not keep those before it from running.
+        selection::to_change(cx)?;
+    }
+    let mut code = 0;
+    for name in &cx.line.args {
+        let started = start(cx, || request(name));
+        let response =
+            started.map_err(|failure| cx.client.or_unknown(name, failure).about(name))?;
+        if !cx.line.has("follow") || cx.line.is_dry_run() {
+            let done = format!("{name} runs; follow it: bellwether output {name} -f");
+            cx.report(&done, &format!("run {name}"))?;
+            continue;
+        }
+        let last = follow_group(cx, &job_path(name), response.group.unwrap_or(0))?;
+        code = if code == 0 { last } else { code };
+    }
+    Ok(ExitCode::from(code))
+}
+
+/// Requests a run. If nobody knows whether it was started, the same request is sent again, so that
+/// the job runs once.
+fn start(cx: &Context<'_>, request: impl Fn() -> Request) -> Result<ClientAnswer, Failure> {
+    let key = random::u64().map_err(|error| Failure::refused(error.to_string()))?;
+    let mut unknown = None;
+    for _ in 0..TRIES {
+        match cx.client.send(request().header("Idempotency-Key", format!("{key:016x}"))) {
+            Err(failure) if failure.code == UNKNOWN => unknown = Some(failure),
+            // The agent that got the first request may be starting again.
+            Err(failure) if failure.code == NO_ANSWER && unknown.is_some() => {}
+            other => return other,
+        }
+        pause();
+    }
+    Err(unknown.unwrap_or_else(|| Failure::new(UNKNOWN, "the outcome is not known")))
+}
+
+/// Shows the output of all runs that one start has caused, one after the other, and their retries.
+/// Returns the exit code of the first node on which the job did not succeed.
+fn follow_group(cx: &Context<'_>, path: &str, group: u64) -> Result<u8, Failure> {
+    let job = cx.client.get(path)?;
+    let detach = Detach::new();
+    let mut shown: Vec<String> = Vec::new();
+    let mut patience = RETRY_WITHIN;
+    loop {
+        let runs = runs_of(cx, path, group)?;
+        let new = runs.iter().find(|run| !shown.contains(&text(run, "id")));
+        if let Some(run) = new {
+            let id = text(run, "id");
+            log::info!("run {id} on {}", text(run, "node_name"));
+            detach.is_at(&id);
+            shown.push(id.clone());
+            patience = RETRY_WITHIN;
+            let run = follow_run(cx, path, &id, 0)?;
+            cx.end_line();
+            let next = if may_be_retried(&run, &job) { "; it is tried again" } else { "" };
+            log::info!("{}{next}", outcome(&run));
+            continue;
+        }
+        let last = last_attempts(&runs);
+        // A retry appears a moment after the run has failed.
+        if runs.is_empty() || last.iter().any(|run| may_be_retried(run, &job)) {
+            patience = patience.saturating_sub(1);
+            if patience > 0 {
+                pause();
+                continue;
+            }
+        }
+        if last.is_empty() {
+            log::warn!("no run has appeared; see: bellwether why {}", text(&job, "name"));
+            return Ok(NOBODY_KNOWS);
+        }
+        return Ok(conclude(&last));
+    }
+}
+
+/// Whether another attempt follows a run that has ended.
+fn may_be_retried(run: &Value, job: &Value) -> bool {
+    let is_known = matches!(run["state"].as_str(), Some("failed" | "timed_out"));
+    let is_lost = run["state"] == "lost" && job["idempotent"] == true;
+    (is_known || is_lost) && run["attempt"].as_u64() <= job["retries"].as_u64()
+}
+
+/// The runs that decide: those without a later attempt, in order of their nodes. A retry belongs to
+/// the failed run on its node, or if there is none, to one on another.
+fn last_attempts(runs: &[Value]) -> Vec<&Value> {
+    let mut open: Vec<&Value> = Vec::new();
+    let mut attempts: Vec<u64> = runs.iter().filter_map(|run| run["attempt"].as_u64()).collect();
+    attempts.dedup();
+    for attempt in attempts {
+        let new = || runs.iter().filter(|run| run["attempt"] == attempt);
+        let is_before = |run: &&Value| run["attempt"].as_u64() == attempt.checked_sub(1);
+        let mut moved = 0;
+        for run in new() {
+            let same =
+                |before: &&Value| is_before(before) && before["node_name"] == run["node_name"];
+            match open.iter().position(same) {
+                Some(at) => drop(open.remove(at)),
+                None => moved += usize::from(attempt > 1),
+            }
+        }
+        for _ in 0..moved {
+            let failed = |run: &&Value| is_before(run) && run["state"] != "succeeded";
+            if let Some(at) = open.iter().position(failed) {
+                open.remove(at);
+            }
+        }
+        open.extend(new());
+    }
+    open.sort_by_key(|run| run["node_name"].as_str());
+    open
+}
+
+/// Says how the job ended on each node if there are several. Returns the first exit code that is
+/// not 0.
+fn conclude(runs: &[&Value]) -> u8 {
+    let failed: Vec<u8> = runs.iter().map(|run| exit_code(run)).filter(|code| *code != 0).collect();
+    if runs.len() > 1 {
+        let names = runs.iter().map(|run| text(run, "node_name"));
+        let width = names.map(|name| name.chars().count()).max().unwrap_or(0);
+        for run in runs {
+            log::info!("{:width$}  {}", text(run, "node_name"), outcome(run));
+        }
+        match failed.len() {
+            0 => log::info!("succeeded on all {} nodes", runs.len()),
+            count => log::info!("failed on {count} of {} nodes", runs.len()),
+        }
+    }
+    failed.first().copied().unwrap_or(0)
+}
+
+/// Lets Ctrl-C end the program while it follows a run, and says that the run goes on.
+struct Detach(Arc<Mutex<String>>);
+
+impl Detach {
+    fn new() -> Self {
+        let id = Arc::new(Mutex::new(String::new()));
+        let shared = Arc::clone(&id);
+        // Without this, the signal ends the program as usual.
+        if let Ok(signals) = SignalPipe::new() {
+            thread::spawn(move || Self::wait(&signals, &shared));
+        }
+        Self(id)
+    }
+
+    /// Notes which run is being followed.
+    fn is_at(&self, id: &str) {
+        if let Ok(mut current) = self.0.lock() {
+            id.clone_into(&mut current);
+        }
+    }
+
+    fn wait(signals: &SignalPipe, id: &Mutex<String>) {
+        let code = loop {
+            let _ = wait_readable(signals.as_fd(), Duration::from_secs(3_600));
+            match signals.next() {
+                Ok(Some(Signal::Interrupt)) => break 130,
+                Ok(Some(Signal::Terminate)) => break 143,
+                Ok(Some(Signal::Hangup)) => break 129,
+                Ok(_) => {}
+                Err(_) => return,
+            }
+        };
+        let id = id.lock().map_or_else(|_| String::new(), |id| id.clone());
+        log::info!(
+            "the run goes on; watch it: bellwether output {id} -f; end it: bellwether kill {id}"
+        );
+        std::process::exit(code);
+    }
+}
+
+/// The runs that the start with the number `group` has caused.
+fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Value>, Failure> {
+    let query = format!("{path}/executions?state=all&output_size_limit=0&_end={RUNS_MAX}");
+    let all = cx.client.get(&query)?;
+    let all = all.as_array().into_iter().flatten();
+    let mut runs: Vec<Value> = all.filter(|run| run["group"] == group).cloned().collect();
+    runs.sort_by_key(|run| run["attempt"].as_u64());
+    Ok(runs)
+}
+
+/// Shows the output of a run from the byte `offset` until it ends, and returns the run.
+fn follow_run(cx: &Context<'_>, path: &str, id: &str, offset: u64) -> Result<Value, Failure> {
+    let run = format!("{path}/executions/{}", in_path(id));
+    let show = || {
+        let request = Request::get(&format!("{run}/output?follow")).without_timeout();
+        copy_from(cx, cx.client.send(request)?, offset)
+    };
+    let needs_outcome = cx.line.command.name == "run" || cx.line.has("exit-code");
+    let mut is_read = true;
+    loop {
+        match if is_read { show() } else { Ok(()) } {
+            Ok(()) => {}
+            // The reader has gone, but the exit code must still be that of the run.
+            Err(failure) if failure.code == 0 && needs_outcome => is_read = false,
+            Err(failure) if failure.code == 0 => return Err(failure),
+            Err(failure) => {
+                cx.end_line();
+                log::warn!("{}; the run goes on", failure.message);
+            }
+        }
+        let state = cx.client.get(&format!("{run}?output_size_limit=0"))?;
+        if !is_open(&state) {
+            return Ok(state);
+        }
+        pause();
+    }
+}
+
+fn is_open(run: &Value) -> bool {
+    let open = ["claimed", "queued", "starting", "running", "terminating"];
+    run["state"].as_str().is_some_and(|state| open.contains(&state))
+}
+
+/// What became of a run, as a sentence.
+fn outcome(run: &Value) -> String {
+    let (state, reason) = (text(run, "state"), text(run, "reason"));
+    let took = crate::cli::format::table::took(run, "duration_ms");
+    let reason = if reason.is_empty() { reason } else { format!(": {reason}") };
+    let attempt = match run["attempt"].as_u64() {
+        Some(number @ 2..) => format!(" at try {number}"),
+        _ => String::new(),
+    };
+    let took = if took.is_empty() { took } else { format!(" after {took}") };
+    format!("{state}{attempt}{took}{reason}")
+}
+
+/// The exit code that says what became of a run: its own, or that of a shell or timeout(1).
+fn exit_code(run: &Value) -> u8 {
+    let own = run["exit_code"].as_u64().and_then(|code| u8::try_from(code).ok());
+    let signal = run["signal"].as_u64().and_then(|signal| u8::try_from(signal).ok());
+    let errno = run["errno"].as_i64().and_then(|errno| i32::try_from(errno).ok());
+    let error = errno.map(io::Error::from_raw_os_error);
+    match run["state"].as_str() {
+        Some("succeeded") => 0,
+        Some("timed_out") => TIMED_OUT,
+        Some("failed" | "killed") => match (own, signal) {
+            (Some(0) | None, None) if run["state"] == "killed" => NOBODY_KNOWS,
+            // The command could not be started, as a shell says it.
+            (None, None) if error.is_some_and(|error| error.kind() == ErrorKind::NotFound) => 127,
+            (None, None) => 126,
+            (Some(code), _) => code,
+            (None, Some(signal)) => signal.saturating_add(128),
+        },
+        _ => NOBODY_KNOWS,
+    }
+}
+
+/// Shows what a run has printed.
+pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let tail = cx.line.number("tail", TAIL_MAX).map_err(Failure::usage)?;
+    let (path, id) = run_named(cx, cx.line.arg(0))?;
+    let run = format!("{path}/executions/{}", in_path(&id));
+    let open = || cx.client.open(&format!("{run}/output"));
+    let offset = match tail {
+        Some(lines) => tail_offset(open()?.body, lines).map_err(incomplete)?,
+        None => 0,
+    };
+    if cx.line.has("follow") {
+        Detach::new().is_at(&id);
+        let ended = follow_run(cx, &path, &id, offset)?;
+        let code = if cx.line.has("exit-code") { exit_code(&ended) } else { 0 };
+        return Ok(ExitCode::from(code));
+    }
+    copy_from(cx, open()?, offset)?;
+    let code = if cx.line.has("exit-code") {
+        exit_code(&cx.client.get(&format!("{run}?output_size_limit=0"))?)
+    } else {
+        0
+    };
+    Ok(ExitCode::from(code))
+}
+
+/// Where the last `lines` lines of `output` begin. Only offsets are kept, as a line can be huge.
+fn tail_offset(output: impl Read, lines: u64) -> io::Result<u64> {
+    let (mut output, mut starts, mut offset) = (BufReader::new(output), VecDeque::new(), 0);
+    while let length @ 1.. = output.skip_until(b'\n')? {
+        if starts.len() as u64 == lines {
+            starts.pop_front();
+        }
+        starts.push_back(offset);
+        offset += length as u64;
+    }
+    Ok(starts.front().copied().unwrap_or(0))
+}
+
+fn copy_from(cx: &Context<'_>, mut response: ClientAnswer, offset: u64) -> Result<(), Failure> {
+    io::copy(&mut response.body.by_ref().take(offset), &mut io::sink()).map_err(incomplete)?;
+    copy(cx, response)
+}
+
+fn incomplete(error: io::Error) -> Failure {
+    Failure::new(NO_ANSWER, format!("the output is incomplete: {error}"))
+}
+
+/// Ends runs, or all open runs of jobs.
+pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let action = if cx.line.has("forget") { "forget" } else { "kill" };
+    let busy = cx.client.get("/v1/busy?output_size_limit=0")?;
+    let (mut runs, mut idle) = (Vec::new(), Vec::new());
+    for word in &cx.line.args {
+        let before = runs.len();
+        let is_meant = |run: &&Value| run["job_name"] == **word || run["id"] == **word;
+        runs.extend(items(&busy).filter(is_meant).cloned());
+        if runs.len() == before {
+            match run_with_id(cx, word)? {
+                Some(run) => runs.push(run),
+                None => idle.push(text(&cx.client.job(word)?, "name") + " has no open run"),
+            }
+        }
+    }
+    let mut seen = BTreeSet::new();
+    for run in runs.iter().filter(|run| seen.insert(text(run, "id"))) {
+        let (job, id) = (text(run, "job_name"), text(run, "id"));
+        let request =
+            Request::post(&format!("{}/executions/{}/{action}", job_path(&job), in_path(&id)));
+        let after = cx.client.value(request).map_err(|failure| failure.about(&id))?;
+        let planned = if is_open(run) { action } else { "stop no process for the ended run" };
+        let done = format!("{id} of {job}: {}", text(&after, "state"));
+        cx.report(&done, &format!("{planned} {id} of {job}"))?;
+    }
+    // A run that has just ended by itself is no reason to let the others continue.
+    if idle.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Failure::refused(idle.join("\n"))) }
+}
+
+/// Whether a word has the form of the id of a run, such as `8123-db1-2` or `8123-skip`.
+fn is_run(word: &str) -> bool {
+    let mut parts = word.split('-');
+    let is_number = |part: Option<&str>| {
+        part.is_some_and(|part| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit()))
+    };
+    let is_skip = parts.clone().skip(1).eq(["skip"]);
+    is_number(parts.next()) && (is_skip || is_number(parts.next_back()) && parts.next().is_some())
+}
+
+/// The run with this id, whichever job it belongs to; `None` if `id` stands for a job instead.
+pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Value>, Failure> {
+    if !is_run(id) {
+        return Ok(None);
+    }
+    let group = id.split('-').next().and_then(|group| group.parse::<u64>().ok()).unwrap_or(0);
+    let before = group.saturating_add(1);
+    let query =
+        format!("/v1/executions?state=all&output_size_limit=0&before={before}&_end={RUNS_MAX}");
+    let all = cx.client.get(&query)?;
+    let found = items(&all).find(|run| run["id"] == id).cloned();
+    if found.is_none() && !cx.client.has_job(id)? {
+        let id = escape_control(id);
+        return Err(Failure::refused(format!("no run {id} is kept; see: bellwether runs")));
+    }
+    Ok(found)
+}
+
+/// The path of the job and the id of the run that a word means: a run, or the newest of a job.
+fn run_named(cx: &Context<'_>, word: &str) -> Result<(String, String), Failure> {
+    if let Some(run) = run_with_id(cx, word)? {
+        return Ok((job_path(&text(&run, "job_name")), word.to_owned()));
+    }
+    let path = job_path(&cx.client.full_name(word)?);
+    let newest = cx.client.get(&format!("{path}/executions?output_size_limit=0&_end=1"))?;
+    match newest.get(0) {
+        Some(run) => Ok((path, text(run, "id"))),
+        None => Err(Failure::refused(format!("{word} has not run yet"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_exit_code_says_what_became_of_a_run() {
+        for (state, code, signal, errno, wanted) in [
+            ("succeeded", json!(0), json!(null), None, 0),
+            ("failed", json!(3), json!(null), None, 3),
+            ("failed", json!(125), json!(null), None, 125),
+            ("failed", json!(null), json!(15), None, 143),
+            ("failed", json!(null), json!(null), Some(2), 127),
+            ("failed", json!(null), json!(null), Some(13), 126),
+            ("timed_out", json!(null), json!(9), None, 124),
+            ("killed", json!(null), json!(15), None, 143),
+            ("killed", json!(null), json!(null), None, 125),
+            ("lost", json!(null), json!(null), None, 125),
+            ("skipped", json!(null), json!(null), None, 125),
+        ] {
+            let run = json!({"state":state,"exit_code":code,"signal":signal,"errno":errno});
+            assert_eq!(exit_code(&run), wanted, "{run}");
+        }
+    }
+
+    #[test]
+    fn the_last_attempt_on_each_node_decides() {
+        for (runs, wanted) in [
+            (&[("a", 1, 0)][..], &["a1"][..]),
+            (&[("a", 1, 1), ("a", 2, 0)], &["a2"]),
+            (&[("a", 1, 1), ("b", 2, 0)], &["b2"]),
+            (&[("b", 1, 0), ("a", 1, 1), ("a", 2, 1), ("a", 3, 0)], &["a3", "b1"]),
+            (&[("a", 1, 3), ("b", 1, 1), ("b", 2, 0)], &["a1", "b2"]),
+            (&[("a", 1, 3), ("b", 1, 0), ("c", 2, 0)], &["b1", "c2"]),
+            (&[("a", 1, 3), ("b", 1, 3), ("b", 2, 3), ("c", 2, 0)], &["b2", "c2"]),
+        ] {
+            let run = |(node, attempt, code): &(&str, u64, u8)| {
+                let state = if *code == 0 { "succeeded" } else { "failed" };
+                json!({"node_name": node, "attempt": attempt, "state": state, "exit_code": code})
+            };
+            let runs: Vec<Value> = runs.iter().map(run).collect();
+            let last = last_attempts(&runs);
+            let found =
+                last.iter().map(|run| format!("{}{}", text(run, "node_name"), run["attempt"]));
+            assert_eq!(found.collect::<Vec<_>>(), wanted, "{runs:?}");
+        }
+    }
+
+    #[test]
+    fn a_tail_begins_at_the_start_of_a_line() {
+        for (output, lines, wanted) in
+            [("", 1, 0), ("a\nb\n", 1, 2), ("a\nb", 1, 2), ("a\n\n\n", 2, 2), ("a\nb\n", 3, 0)]
+        {
+            assert_eq!(tail_offset(output.as_bytes(), lines).unwrap(), wanted, "{output:?}");
+        }
+    }
+
+    #[test]
+    fn a_run_is_told_from_a_job() {
+        for (word, wanted) in [
+            ("8123-db1-2", true),
+            ("17-web-eu-1-1", true),
+            ("backup", false),
+            ("2-day-report", false),
+            ("7-1", false),
+            ("7-skip", true),
+        ] {
+            assert_eq!(is_run(word), wanted, "{word}");
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! The commands that add, show, export, enable, disable and delete jobs.
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+
+use serde_json::{Map, Value, json};
+
+use super::edit::as_file;
+use super::lists::{cause, job_row};
+use super::selection::{self, Selected};
+use crate::api::ErrorCode;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::REFUSED;
+use crate::cli::client::{Request, items, job_path, strings, text};
+use crate::cli::command::{CommandLine, Kind};
+use crate::cli::context::{Context, named_jobs};
+use crate::cli::format::table::{Format, copy, each};
+use crate::job::file;
+use crate::text::{escape_control, quoted};
+
+pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let job = definition(cx.line).map_err(Failure::usage)?;
+    let name = escape_control(cx.line.arg(0));
+    let exists = || {
+        Failure::refused(format!("there is a job {name} already; see: bellwether job show {name}"))
+    };
+    // Older agents ignore the precondition.
+    if cx.client.has_job(cx.line.arg(0))? {
+        return Err(exists());
+    }
+    let request = Request::post("/v1/jobs").json(&job).header("If-None-Match", "*".into());
+    match cx.client.value(request) {
+        Err(failure) if failure.is(ErrorCode::VersionMismatch) => return Err(exists()),
+        stored => report(cx, &stored?, "was added", "add")?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The job that the arguments and options of `add` define.
+fn definition(line: &CommandLine) -> Result<Value, String> {
+    let mut keys = Map::new();
+    keys.insert("name".into(), line.arg(0).into());
+    keys.insert("schedule".into(), line.arg(1).into());
+    keys.insert("command".into(), command(line.args.get(2..).unwrap_or_default()).into());
+    for (option, value) in &line.options {
+        let Some(key) = option.job_key else { continue };
+        let is_part = option.kind == Kind::Part && !value.starts_with(['{', '[']);
+        let (key, value) = match value.split_once('=') {
+            _ if option.value.is_none() => (key.to_owned(), "true"),
+            Some((part, value)) if is_part => (format!("{key}.{part}"), value),
+            None if is_part && (key, value.as_str()) != ("notify", "none") => {
+                return Err(format!("--{}: {} is not KEY=VALUE", option.name, quoted(value)));
+            }
+            _ => (key.to_owned(), value.as_str()),
+        };
+        file::add(&mut keys, &key, value.to_owned())?;
+    }
+    keys.entry("shell").or_insert(true.into());
+    Ok(keys.into())
+}
+
+/// The words after `--` as one shell command. A single word is the command as it stands.
+fn command(words: &[String]) -> String {
+    let quote = |word: &String| {
+        let is_plain = |c: char| c.is_alphanumeric() || "-_./=:,@%+".contains(c);
+        if !word.is_empty() && word.chars().all(is_plain) {
+            word.clone()
+        } else {
+            format!("'{}'", word.replace('\'', "'\\''"))
+        }
+    };
+    match words {
+        [script] => script.clone(),
+        words => words.iter().map(quote).collect::<Vec<_>>().join(" "),
+    }
+}
+
+/// Reports a stored job, with the warnings of the agent and the next run.
+fn report(cx: &Context<'_>, job: &Value, done: &str, planned: &str) -> Result<(), Failure> {
+    let name = text(job, "name");
+    strings(&job["warnings"]).for_each(|warning| log::warn!("{name}: {warning}"));
+    let next = match cx.time(job, "next") {
+        next if !next.is_empty() => format!("; next run: {next}"),
+        _ if cx.line.is_dry_run() => String::new(),
+        _ => "; it has no next run".to_owned(),
+    };
+    cx.report(&format!("{name} {done}{next}"), &format!("{planned} {name}{next}"))
+}
+
+/// Shows jobs as a file would have them, and their state in comments.
+pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let names = selection::to_read(cx)?;
+    if names.is_empty() {
+        return Err(selection::missing(cx));
+    }
+    for name in names {
+        if Format::of(cx) == Format::Json {
+            copy(cx, cx.client.open(&job_path(&name))?)?;
+            continue;
+        }
+        let job = cx.client.job(&name)?;
+        let [.., next, last, result] = job_row(cx, &job);
+        let mut lines = as_file(cx, &job) + &format!("# next run: {next}\n");
+        if !last.is_empty() {
+            lines += &format!("# last run: {last}, {result}{}\n", cause(cx, &job));
+        }
+        lines.extend(strings(&job["warnings"]).map(|warning| format!("# warning: {warning}\n")));
+        cx.print(lines.as_bytes())?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the selected jobs, or all, as a file of jobs.
+pub(in crate::cli) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let mut print = |job: &Value| cx.print((as_file(cx, job) + "\n").as_bytes());
+    match selection::to_read(cx)?.as_slice() {
+        [] => each(cx.client.open("/v1/jobs")?, &mut print)?,
+        names => names.iter().try_for_each(|name| print(&cx.client.job(name)?))?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(in crate::cli) fn enable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    switch(cx, "enable", "note")
+}
+
+pub(in crate::cli) fn disable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    switch(cx, "disable", "reason")
+}
+
+/// Enables or disables jobs. `option` is sent as the key of the same name in the body.
+fn switch(cx: &Context<'_>, action: &str, option: &str) -> Result<ExitCode, Failure> {
+    let names = selection::names(&selection::to_change(cx)?);
+    let body = cx.line.option(option).map_or(json!({}), |value| json!({ option: value }));
+    let request = |name: &str| Request::post(&format!("{}/{action}", job_path(name))).json(&body);
+    selection::check_all(cx, &names, request)?;
+    for name in &names {
+        let job = cx.client.value(request(name)).map_err(|failure| failure.about(name))?;
+        if cx.line.option("reason").is_some_and(|reason| job["disabled_reason"] != reason) {
+            log::warn!("{name}: the reason is not stored; that needs an upgrade of all servers");
+        }
+        report(cx, &job, &format!("is {action}d"), action)?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(in crate::cli) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let names = deletion_order(&selection::to_change(cx)?).map_err(Failure::refused)?;
+    let request = |name: &str| Request::change("DELETE", &cx.with_options(&job_path(name)));
+    selection::check_all(cx, &names, request)?;
+    if (names.len() > 1 || cx.line.has("set")) && cx.must_confirm() {
+        cx.confirm_deletion(&named_jobs(&names))?;
+    }
+    for name in &names {
+        match cx.client.send(request(name)) {
+            Ok(_) => {}
+            // The child jobs would be gone by now.
+            Err(failure) if cx.line.is_dry_run() && failure.is(ErrorCode::HasDependents) => {}
+            Err(failure) => return Err(failure.about(name)),
+        }
+        cx.report(&format!("{name} was deleted"), &format!("delete {name}"))?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The names of `jobs`, each after those of its child jobs.
+///
+/// # Errors
+/// When a child job is not among them.
+fn deletion_order(jobs: &[Selected]) -> Result<Vec<String>, String> {
+    let mut unvisited: BTreeMap<_, _> = jobs.iter().map(|job| (&job.name, job)).collect();
+    for Selected { name, children } in jobs {
+        let kept = children.iter().filter(|child| !unvisited.contains_key(child));
+        let kept: Vec<String> = kept.cloned().collect();
+        if !kept.is_empty() {
+            let kept = named_jobs(&kept);
+            return Err(format!("{name} is the parent_job of {kept}; delete or change those, too"));
+        }
+    }
+    // Depth first without recursion, because a chain may be long.
+    let mut stack: Vec<_> = jobs.iter().rev().map(|job| (&job.name, false)).collect();
+    let mut order = Vec::new();
+    while let Some((name, is_expanded)) = stack.pop() {
+        if is_expanded {
+            order.push(name.clone());
+        } else if let Some(job) = unvisited.remove(name) {
+            stack.push((name, true));
+            stack.extend(job.children.iter().rev().map(|child| (child, false)));
+        }
+    }
+    Ok(order)
+}
+
+/// Sends a test to each recipient. The exit code is 1 if there is none, or one is not reached.
+pub(in crate::cli) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let mut code = 0;
+    for Selected { name, .. } in selection::to_change(cx)? {
+        let results = cx.client.value(Request::post(&(job_path(&name) + "/notify-test")))?;
+        if results.get(0).is_none() {
+            let rest = format!("about {name}; set notify.mail: bellwether job edit {name}");
+            cx.report(&format!("nobody is told {rest}"), &format!("notify nobody {rest}"))?;
+            code = REFUSED;
+        }
+        for result in items(&results) {
+            let outcome = if result["delivered"] == true || cx.line.is_dry_run() {
+                "delivered".to_owned()
+            } else {
+                code = REFUSED;
+                format!("not delivered: {}", text(result, "reason"))
+            };
+            let to = text(result, "to");
+            cx.report(&format!("{to}: {outcome}"), &format!("send a test to {to}"))?;
+        }
+    }
+    Ok(ExitCode::from(code))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::tests::command_line;
+    use crate::job::FIELDS;
+
+    #[test]
+    fn the_words_after_two_dashes_are_one_command() {
+        for (words, wanted) in [
+            (&["pg_dump shop | gzip > /srv/shop.gz"][..], "pg_dump shop | gzip > /srv/shop.gz"),
+            (&["tar", "-czf", "/srv/a b.tgz", "/home"], "tar -czf '/srv/a b.tgz' /home"),
+            (&["echo", "it's", ""], "echo 'it'\\''s' ''"),
+        ] {
+            let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+            assert_eq!(command(&words), wanted);
+        }
+    }
+
+    #[test]
+    fn options_of_add_are_keys_of_the_job() {
+        for (options, key, wanted) in [
+            ("--timeout 5m", "timeout", json!("5m")),
+            ("--retries=3", "retries", json!(3)),
+            ("--disabled", "disabled", json!(true)),
+            ("--user ann", "run_as_user", json!("ann")),
+            ("--run-as-user ann", "run_as_user", json!("ann")),
+            ("--run_on any", "run_on", json!("any")),
+            ("--shell false", "shell", json!(false)),
+            ("--note a=b", "note", json!("a=b")),
+            ("--env A=1=2 --env.B 3 --env.C=", "env", json!({"A": "1=2", "B": "3", "C": ""})),
+            (r#"--tags {"a":"b=c"}"#, "tags", json!({"a": "b=c"})),
+            ("--notify mail=a@b", "notify", json!({"mail": "a@b"})),
+            ("--notify none", "notify", json!("none")),
+            ("-- df -h --dry-run", "command", json!("df -h --dry-run x")),
+        ] {
+            let job = definition(&command_line(&format!("add a @daily {options} x"))).unwrap();
+            assert_eq!(job[key], wanted, "{options}");
+        }
+        let line = command_line("add a @daily x");
+        let plain = definition(&line).unwrap();
+        for key in FIELDS.iter().map(|field| field.key).filter(|key| plain.get(key).is_none()) {
+            assert!(line.command.options().any(|option| option.job_key == Some(key)), "{key}");
+        }
+    }
+
+    #[test]
+    fn child_jobs_are_deleted_before_their_parents() {
+        for (jobs, wanted) in [
+            ("b a", Some("b a")),
+            ("a>b b", Some("b a")),
+            ("b>c x a>b>d c d", Some("c b x d a")),
+            ("a>b>c b", None),
+        ] {
+            let job = |text: &str| {
+                let mut names = text.split('>').map(str::to_owned);
+                Selected { name: names.next().unwrap(), children: names.collect() }
+            };
+            let order = deletion_order(&jobs.split(' ').map(job).collect::<Vec<_>>());
+            assert_eq!(order.ok().map(|names| names.join(" ")).as_deref(), wanted, "{jobs}");
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! The verbs that show lists and reasons: `jobs`, `runs`, `upcoming`, `nodes` and `why`.
+
+use std::process::ExitCode;
+
+use serde_json::Value;
+
+use super::follow::run_with_id;
+use crate::api::ErrorCode;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::ClientAnswer;
+use crate::cli::client::{in_path, job_path, text, value_of};
+use crate::cli::commands;
+use crate::cli::context::Context;
+use crate::cli::format::table::{Format, Rows, copy, each, names, took};
+use crate::cron;
+use crate::text::quoted;
+
+/// The keys of a job that the list needs.
+const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
+                          failures_in_a_row,timezone,command,run_as_user";
+/// For how many failing jobs of a list the cause is shown, which takes a request each.
+const CAUSES_MAX: usize = 50;
+/// Jobs that are due more often come last in the list of what is next. Otherwise, nobody would see
+/// the others.
+const OFTEN: u64 = 24;
+/// Most characters of a schedule in words, so that a row fits a terminal.
+const WORDS_MAX_CHARS: usize = 32;
+/// How many runs are listed by default.
+const RUNS: &str = "50";
+
+/// Shows the jobs.
+pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    check_words(cx)?;
+    let filter = |word: &String| match word.split_once('=') {
+        Some((key, value)) => format!("metadata[{}]={}&", in_path(key), in_path(value)),
+        None => format!("q={}&", in_path(word)),
+    };
+    let filters: String = cx.line.args.iter().map(filter).collect();
+    let failing = if cx.line.has("failing") { "status=failed&disabled=false&" } else { "" };
+    let open = |fields: &str| {
+        cx.client.open(format!("/v1/jobs?{filters}{failing}{fields}").trim_end_matches('&'))
+    };
+    match Format::of(cx) {
+        Format::Json => copy(cx, open("")?)?,
+        Format::Name => names(cx, open("fields=name")?, "name")?,
+        Format::Columns | Format::Wide => {
+            let response = match open(&format!("fields={JOB_FIELDS},disabled_reason")) {
+                // An older agent refuses a key that it does not have.
+                Err(failure) if failure.is(ErrorCode::BadQuery) => {
+                    open(&format!("fields={JOB_FIELDS}"))
+                }
+                response => response,
+            };
+            job_table(cx, response?)?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Refuses `jobs delete backup`, which would succeed as a search for "delete". On its own, such a
+/// word remains a filter if a job matches it.
+fn check_words(cx: &Context<'_>) -> Result<(), Failure> {
+    let words: Vec<&String> = cx.line.args.iter().filter(|word| !word.contains('=')).collect();
+    let Some((first, others)) = words.split_first() else { return Ok(()) };
+    let as_action = format!("job {first}");
+    let meant = commands()
+        .find(|command| command.is_named(&as_action) || command.guesses.contains(&&*as_action));
+    if let Some(meant) = meant {
+        let message =
+            format!("jobs takes \"{first}\" as a filter; did you mean: bellwether {}", meant.name);
+        let search = format!("/v1/jobs?q={first}&fields=name&_end=1");
+        if !others.is_empty() || cx.client.get(&search)?.get(0).is_none() {
+            return Err(Failure::usage(message));
+        }
+        if meant == cx.line.command {
+            log::warn!("{message}");
+        }
+    }
+    for word in others {
+        log::warn!("{} has no effect: jobs searches for one word only", quoted(word));
+    }
+    Ok(())
+}
+
+fn job_table(cx: &Context<'_>, response: ClientAnswer) -> Result<(), Failure> {
+    let (zone, user, command) =
+        (("TIMEZONE", "timezone"), ("USER", "run_as_user"), ("COMMAND", "command"));
+    let more: &[_] = match Format::of(cx) {
+        Format::Wide if cx.is_terminal => &[zone, user, command],
+        // Programs count columns, so a new one comes last.
+        Format::Wide => &[zone, command, user],
+        _ => &[],
+    };
+    let mut head = vec!["NAME", "SCHEDULE", "NEXT", "LAST", "RESULT"];
+    head.extend(more.iter().map(|(name, _)| name));
+    let empty = if cx.line.args.is_empty() && !cx.line.has("failing") {
+        "there is no job yet; see: bellwether help add"
+    } else {
+        "there is no such job"
+    };
+    let mut rows = Rows::new(cx, &head, empty);
+    let (mut all, mut failing) = (0, 0);
+    each(response, &mut |job| {
+        let is_failing = has_failed(job) && job["disabled"] != true;
+        all += 1;
+        failing += usize::from(is_failing);
+        let mut row = job_row(cx, job);
+        let [.., result] = &mut row;
+        if is_failing && failing <= CAUSES_MAX {
+            result.push_str(&cause(cx, job));
+        }
+        let reason = text(job, "disabled_reason");
+        if !reason.is_empty() {
+            result.extend([if result.is_empty() { "" } else { "; " }, "disabled: ", &reason]);
+        }
+        rows.push(row.into_iter().chain(more.iter().map(|(_, key)| text(job, key))))
+    })?;
+    rows.finish()?;
+    if cx.is_terminal && all > 1 {
+        cx.print(format!("{all} jobs, {failing} failing\n").as_bytes())?;
+    }
+    Ok(())
+}
+
+fn has_failed(job: &Value) -> bool {
+    matches!(job["status"].as_str(), Some("failed" | "partially_failed"))
+}
+
+/// A colon and why the last run of `job` has failed; empty if it has not, or if that is not known.
+pub(in crate::cli) fn cause(cx: &Context<'_>, job: &Value) -> String {
+    let run = has_failed(job).then(|| last_failure(cx, &text(job, "name"))).flatten();
+    run.map_or(String::new(), |run| format!(": {}", text(&run, "reason")))
+}
+
+/// The newest failed run of a job, with the end of its output. `None` also if the request fails:
+/// a list is still useful without this detail.
+pub(super) fn last_failure(cx: &Context<'_>, job: &str) -> Option<Value> {
+    let query = "state=failed,timed_out,killed,lost&output_size_limit=400&_end=1\
+                 &fields=reason,output";
+    cx.client.get(&format!("{}/executions?{query}", job_path(job))).ok()?.get(0).cloned()
+}
+
+/// `target` with the options, and with the zone in which the agent is to read their times.
+fn with_times(cx: &Context<'_>, target: &str) -> String {
+    let has_time = ["since", "until", "for"].into_iter().any(|option| cx.line.has(option));
+    let zone = has_time.then(|| format!("&timezone={}", in_path(cx.zone().name())));
+    cx.with_options(target) + &zone.unwrap_or_default()
+}
+
+/// A schedule in words for people, if they are short; programs get it as it is.
+fn readable(cx: &Context<'_>, schedule: String) -> String {
+    let expression = cx.is_terminal.then(|| cron::parse(&schedule).ok()).flatten();
+    let words = expression.as_ref().and_then(cron::in_few_words);
+    words.filter(|words| words.chars().count() <= WORDS_MAX_CHARS).unwrap_or(schedule)
+}
+
+/// The name of a job, its schedule, the next run, and when and how the last one ended.
+pub(super) fn job_row(cx: &Context<'_>, job: &Value) -> [String; 5] {
+    let parent = text(job, "parent_job");
+    let schedule = if parent.is_empty() {
+        readable(cx, text(job, "schedule"))
+    } else {
+        format!("after {parent}")
+    };
+    let next = match cx.time(job, "next") {
+        next if !next.is_empty() => next,
+        _ if job["disabled"] == true => "disabled".into(),
+        _ if !parent.is_empty() => schedule.clone(),
+        _ if text(job, "schedule") == "@manually" => "by hand".into(),
+        _ => "never".into(),
+    };
+    let last = ["last_success", "last_error"].into_iter().max_by_key(|key| job[*key].as_str());
+    let last = last.map_or(String::new(), |key| cx.time(job, key));
+    let result = match (job["status"].as_str(), job["failures_in_a_row"].as_u64()) {
+        (Some("success"), _) => "succeeded".into(),
+        (Some("partially_failed"), _) => "failed on some nodes".into(),
+        (Some(status), Some(count @ 2..)) => format!("{status}, {count} in a row"),
+        (Some(status), _) => status.to_owned(),
+        (None, _) => String::new(),
+    };
+    [text(job, "name"), schedule, next, last, cx.marked(&result)]
+}
+
+/// Shows the runs of a job, or of all jobs.
+pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let mut target = with_times(cx, "/v1/executions?output_size_limit=0");
+    if !cx.line.has("state") {
+        target += "&state=all";
+    }
+    if !cx.line.has("count") {
+        target += &format!("&_end={RUNS}");
+    }
+    if let Some(name) = cx.line.args.first() {
+        target += &format!("&job={}", in_path(&cx.client.full_name(name)?));
+    }
+    let answer = cx.client.open(&target)?;
+    let format = Format::of(cx);
+    match format {
+        Format::Json => copy(cx, answer)?,
+        Format::Name => names(cx, answer, "id")?,
+        Format::Columns | Format::Wide => {
+            let is_wide = format == Format::Wide;
+            let more = if is_wide { &["TRIGGER", "EXIT"][..] } else { &[] };
+            let head = [&["ID", "JOB", "DUE", "STARTED", "TOOK", "NODE", "RESULT"], more].concat();
+            let mut rows =
+                Rows::new(cx, &head, "there is no such run").optional(&["NODE", "STARTED"]);
+            each(answer, &mut |run| {
+                let state = text(run, "state");
+                let result = match text(run, "reason") {
+                    reason if reason.is_empty() => state,
+                    reason => format!("{state}: {reason}"),
+                };
+                let row = [
+                    text(run, "id"),
+                    text(run, "job_name"),
+                    cx.time(run, "scheduled_for"),
+                    cx.start(run),
+                    took(run, "duration_ms"),
+                    text(run, "node_name"),
+                    cx.marked(&result),
+                ];
+                let more = is_wide.then(|| ["trigger", "exit_code"].map(|key| text(run, key)));
+                rows.push(row.into_iter().chain(more.into_iter().flatten()))
+            })?;
+            rows.finish()?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Shows when the jobs are due next.
+pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let answer = cx.client.open(&with_times(cx, "/v1/upcoming"))?;
+    match Format::of(cx) {
+        Format::Json => return copy(cx, answer).map(|()| ExitCode::SUCCESS),
+        Format::Name => return names(cx, answer, "job_name").map(|()| ExitCode::SUCCESS),
+        Format::Columns | Format::Wide => {}
+    }
+    let mut rows = Rows::new(cx, &["NEXT", "JOB", "TIMES"], "no job is due until then");
+    let mut frequent = Vec::new();
+    each(answer, &mut |job| {
+        let row = [cx.time(job, "next"), text(job, "job_name"), text(job, "count")];
+        if job["count"].as_u64() > Some(OFTEN) {
+            frequent.push(row);
+        } else {
+            return rows.push(row);
+        }
+        Ok(())
+    })?;
+    frequent.into_iter().try_for_each(|row| rows.push(row))?;
+    rows.finish()?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Shows the nodes of the cluster.
+pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let answer = cx.client.open("/v1/members")?;
+    let format = Format::of(cx);
+    match format {
+        Format::Json => copy(cx, answer)?,
+        Format::Name => names(cx, answer, "Name")?,
+        Format::Columns | Format::Wide => {
+            let is_wide = format == Format::Wide;
+            let more = if is_wide { &["VERSION", "TAGS"][..] } else { &[] };
+            let head = [&["NAME", "ROLE", "STATUS", "ADDRESS"], more].concat();
+            let mut rows = Rows::new(cx, &head, "there is no node");
+            each(answer, &mut |node| {
+                let address = match text(node, "Addr") {
+                    address if address.is_empty() => address,
+                    address => format!("{address}:{}", text(node, "Port")),
+                };
+                let status = if node["drained"] == true {
+                    text(node, "statusText") + ", drained"
+                } else {
+                    text(node, "statusText")
+                };
+                let tags = node["Tags"].as_object().into_iter().flatten();
+                let tags = tags.map(|(key, _)| format!("{key}={}", text(&node["Tags"], key)));
+                let more =
+                    is_wide.then(|| [text(node, "version"), tags.collect::<Vec<_>>().join(",")]);
+                let row = [text(node, "Name"), text(node, "role"), status, address];
+                rows.push(row.into_iter().chain(more.into_iter().flatten()))
+            })?;
+            rows.finish()?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Says why a job did or did not run.
+pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let (subject, time) = (cx.line.arg(0), cx.line.args[1..].join(" "));
+    let (name, at) = match run_with_id(cx, subject)? {
+        Some(_) if !time.is_empty() => return Err(Failure::usage("TIME cannot be used with RUN")),
+        Some(run) => (text(&run, "job_name"), subject.to_owned()),
+        None => (subject.to_owned(), time),
+    };
+    let query = if at.is_empty() { at } else { format!("?at={}", in_path(&at)) };
+    let open = |job: &str| cx.client.open(&format!("{}/why{query}", job_path(job)));
+    // A deleted job is known only under its whole name.
+    let answer = match open(&name) {
+        Err(failure) if failure.is(ErrorCode::NotFound) => open(&cx.client.full_name(&name)?)?,
+        response => response?,
+    };
+    if Format::of(cx) == Format::Json {
+        copy(cx, answer)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let reply = value_of(answer)?;
+    let mut lines = cx.wrap(format!("{}: {}", text(&reply, "job_name"), text(&reply, "text")));
+    for (label, key) in [("Hint", "advice"), ("Schedule", "schedule"), ("Next run", "next")] {
+        let value = if key == "next" { cx.time(&reply, key) } else { text(&reply, key) };
+        if !value.is_empty() {
+            lines += &cx.wrap(format!("  {label}: {value}"));
+        }
+    }
+    for run in reply["executions"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        lines += &format!("  Output: bellwether output {run}\n");
+    }
+    cx.print(lines.as_bytes())?;
+    Ok(ExitCode::SUCCESS)
+}

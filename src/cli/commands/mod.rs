@@ -1,0 +1,91 @@
+//! The commands, one file for each or for a few related ones.
+//!
+//! Those that send requests to an agent are [`Handler`]s in the table of commands. `check_config`,
+//! `crontab`, `keygen`, `next` and `reload` send none.
+
+pub(super) mod api;
+pub(super) mod apply;
+pub(super) mod backup;
+pub(super) mod check_config;
+pub(super) mod cluster;
+pub mod crontab;
+pub(super) mod edit;
+pub(super) mod follow;
+pub(super) mod jobs;
+pub mod keygen;
+pub(super) mod lists;
+pub(super) mod next;
+pub mod reload;
+mod selection;
+pub(super) mod status;
+pub(super) mod ui;
+pub(super) mod voters;
+
+use std::cell::{Cell, OnceCell};
+use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+use super::client::ApiClient;
+use super::client::failure::Failure;
+use super::command::CommandLine;
+use super::context::Context;
+use super::format::color;
+use crate::config::World;
+use crate::sys::clock;
+
+/// How long the completion waits for the names of jobs.
+const NAMES_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// The implementation of a command.
+pub(super) type Handler = fn(&Context<'_>) -> Result<ExitCode, Failure>;
+
+/// Runs a command, prints its error, and returns the exit code.
+pub(super) fn run<'a>(
+    handler: Handler,
+    line: &'a CommandLine,
+    world: &'a World,
+    out: &'a mut dyn Write,
+) -> ExitCode {
+    line.warnings.iter().for_each(|warning| log::warn!("{warning}"));
+    let is_terminal = io::stdout().is_terminal();
+    let cx = Context {
+        client: ApiClient::new(line, world),
+        line,
+        world,
+        out: out.into(),
+        is_mid_line: Cell::new(false),
+        now: clock::now().wall,
+        zone: OnceCell::new(),
+        is_terminal,
+        has_colours: is_terminal && color::wants_colours(world),
+    };
+    let result = handler(&cx);
+    if is_terminal && cx.is_mid_line.get() {
+        // Otherwise the prompt would continue the line.
+        let _ = cx.print(b"\n");
+    }
+    result.unwrap_or_else(|failure| {
+        for message in failure.message.lines() {
+            cx.end_line();
+            log::error!("{message}");
+        }
+        ExitCode::from(failure.code)
+    })
+}
+
+/// Prints the names of the jobs for `completion --job-names`. Whoever presses the tab key does not
+/// wait for an agent that is slow or away.
+pub(super) fn print_names(line: CommandLine, world: &World, out: &mut dyn Write) -> ExitCode {
+    let (sender, receiver) = mpsc::channel();
+    let world = World { variables: world.variables.clone(), ..World::real() };
+    thread::spawn(move || {
+        let prefix = line.option("job-names").unwrap_or_default();
+        let _ = sender.send(ApiClient::new(&line, &world).names(prefix));
+    });
+    let names = receiver.recv_timeout(NAMES_TIMEOUT).ok().and_then(Result::ok);
+    let lines = names.unwrap_or_default().into_iter().map(|name| name + "\n");
+    super::print(&lines.collect::<String>(), out)
+}

@@ -1,0 +1,231 @@
+//! `bellwether ui`: the dashboard of an agent for a browser on this host.
+//!
+//! The service listens on a Unix socket, which browsers can't use. So this verb listens on a port
+//! of the loopback device, and passes requests on to the agent as the user who called it. Other
+//! users of the host and pages of other sites reach this port, too. Therefore the agent gets only
+//! the requests that have the secret from the printed address.
+
+use std::io::{self, Cursor, ErrorKind, Read, Write};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use super::keygen::new_token;
+use crate::api::{ANSWER_FIELDS, HostRule, Role, SENT_FIELDS, TokenCheck};
+use crate::api::{check_origin, dashboard_page, read_tokens, token_line};
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::{Client, ClientAnswer, RequestBody};
+use crate::cli::client::in_path;
+use crate::cli::context::Context;
+use crate::config::World;
+use crate::http::{Body, Connection, ListenerSettings, Request, Response};
+use crate::ident::StreamId;
+use crate::sys::clock;
+
+/// Most connections at the same time, each of which has a thread. A browser opens six to a host,
+/// however many tabs it has.
+const CONNECTIONS_MAX: usize = 64;
+/// How long the agent may say nothing.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// The size of the pieces in which an answer is passed on.
+const PIECE_BYTES: usize = 16 * 1024;
+/// The only names by which a browser on this host calls the port, also through `ssh -L`.
+const HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
+/// What the agent gets and sends in addition to [`SENT_FIELDS`] and [`ANSWER_FIELDS`].
+const MORE_SENT: &str = "Range";
+const MORE_ANSWERED: [&str; 2] = ["Accept-Ranges", "Content-Range"];
+
+/// What all connections share.
+struct Gate<'a> {
+    address: Option<&'a str>,
+    world: &'a World,
+    settings: Arc<ListenerSettings>,
+    tokens: Mutex<TokenCheck>,
+    connections: AtomicUsize,
+}
+
+/// Prints the address of the dashboard, and serves it until the program is ended.
+pub(in crate::cli) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let refuse = |why: String| Failure::refused(why);
+    let (address, world) = (cx.line.option("addr"), cx.world);
+    // Without an agent, this verb ends as the others do.
+    Client::connect(address, world)?;
+    let cannot_listen = |error: io::Error| refuse(format!("cannot listen on 127.0.0.1: {error}"));
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(cannot_listen)?;
+    let port = listener.local_addr().map_err(cannot_listen)?.port();
+    let secret = new_token().map_err(refuse)?;
+    let gate = Gate::new(address, world, &secret).map_err(refuse)?;
+    cx.print(format!("http://127.0.0.1:{port}/ui/#t={secret}\n").as_bytes())?;
+    log::info!("open this address in a browser on this host; Ctrl-C ends it");
+    thread::scope(|scope| {
+        // A client that has gone before it was accepted is an error here.
+        for mut stream in listener.incoming().flatten() {
+            let (gate, open) = (&gate, &gate.connections);
+            let serve = move || {
+                // A browser may close a connection at any time.
+                let _ = gate.serve(&mut stream);
+                open.fetch_sub(1, Ordering::Relaxed);
+            };
+            let has_room = open.fetch_add(1, Ordering::Relaxed) < CONNECTIONS_MAX;
+            let started = has_room.then(|| thread::Builder::new().spawn_scoped(scope, serve));
+            if !matches!(started, Some(Ok(_))) {
+                // The client sees that its connection is closed.
+                open.fetch_sub(1, Ordering::Relaxed);
+            }
+        }
+    });
+    Ok(ExitCode::SUCCESS)
+}
+
+impl<'a> Gate<'a> {
+    /// Lets only those in who know `secret`.
+    fn new(address: Option<&'a str>, world: &'a World, secret: &str) -> Result<Self, String> {
+        let mut tokens = TokenCheck::default();
+        let line = token_line("ui", Role::Admin, secret)?;
+        tokens.accept_only(read_tokens(&line).map_err(|error| error.to_string())?);
+        let settings = ListenerSettings { whom: "ui".to_owned(), ..ListenerSettings::default() };
+        let (tokens, connections) = (Mutex::new(tokens), AtomicUsize::new(0));
+        Ok(Self { address, world, settings: Arc::new(settings), tokens, connections })
+    }
+
+    /// Answers the requests of one connection until it ends.
+    fn serve(&self, stream: &mut TcpStream) -> io::Result<()> {
+        let mut http = Connection::new(Arc::clone(&self.settings), clock::now());
+        let mut buffer = vec![0; PIECE_BYTES];
+        stream.set_nodelay(true)?;
+        stream.set_write_timeout(Some(self.settings.limits.stall))?;
+        loop {
+            while let Some(request) = http.poll_request(clock::now()) {
+                self.answer(&request, &mut http, stream)?;
+            }
+            send(&mut http, stream)?;
+            if http.is_done() {
+                return Ok(());
+            }
+            if http.wants_shutdown() {
+                stream.shutdown(Shutdown::Write)?;
+            }
+            let now = clock::now();
+            let wait = http.poll_timeout().map(|at| at.since(now.mono));
+            // The system takes zero for no limit.
+            stream.set_read_timeout(wait.map(|wait| wait.max(Duration::from_millis(1))))?;
+            match stream.read(&mut buffer) {
+                Ok(0) => http.closed_by_peer(clock::now()),
+                Ok(count) => http.received(&buffer[..count], clock::now()),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    http.handle_timeout(clock::now());
+                }
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    fn answer(
+        &self,
+        request: &Request,
+        http: &mut Connection,
+        stream: &mut TcpStream,
+    ) -> io::Result<()> {
+        let mut answer = match self.ask(request, stream) {
+            Ok(answer) => answer,
+            Err(response) => {
+                http.respond(response, clock::now());
+                return Ok(());
+            }
+        };
+        http.respond(head_of(&answer), clock::now());
+        let mut buffer = vec![0; PIECE_BYTES];
+        while http.stream_id().is_some() {
+            let Ok(piece) = answer.read_some(&mut buffer) else {
+                // The browser must see that the answer is not complete.
+                http.abort();
+                return Ok(());
+            };
+            http.stream(piece, piece.is_empty(), clock::now());
+            send(http, stream)?;
+        }
+        Ok(())
+    }
+
+    /// Passes a request on to the agent.
+    ///
+    /// # Errors
+    /// The response, if the agent need not or must not see the request, or does not answer.
+    fn ask(&self, request: &Request, stream: &TcpStream) -> Result<ClientAnswer, Response> {
+        let host = request.host.as_deref().unwrap_or_default();
+        let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
+        if !HOSTS.iter().any(|known| known.eq_ignore_ascii_case(name)) {
+            let sentence = "the address of this dashboard begins with http://127.0.0.1";
+            return Err(Response::error(421, "misdirected", sentence));
+        }
+        if let Some(page) = dashboard_page(request) {
+            return Err(page);
+        }
+        check_origin(&HostRule::default(), request)?;
+        self.check_secret(request, stream)?;
+        let sent = match request.body.len() as u64 {
+            0 => RequestBody::Nothing,
+            length => RequestBody::Sized(Box::new(Cursor::new(request.body.clone())), length),
+        };
+        let fields = request.headers.iter().filter(|(name, _)| {
+            SENT_FIELDS.iter().chain([&MORE_SENT]).any(|known| known.eq_ignore_ascii_case(name))
+        });
+        let client = Client::connect(self.address, self.world);
+        client
+            .and_then(|client| client.with_patience(PATIENCE))
+            .and_then(|client| {
+                client.with_fields(fields).request(request.method.name(), &target(request), sent)
+            })
+            .map_err(|why| Response::error(503, "no_answer", &why.to_string()))
+    }
+
+    fn check_secret(&self, request: &Request, stream: &TcpStream) -> Result<(), Response> {
+        let from = stream.peer_addr().map_or(Ipv4Addr::LOCALHOST.into(), |peer| peer.ip());
+        let mut tokens = self.tokens.lock().unwrap_or_else(PoisonError::into_inner);
+        match tokens.caller(request, from, clock::now().mono).role {
+            Some(_) => Ok(()),
+            None => {
+                let sentence = "open the whole address that bellwether ui has printed";
+                let refused = Response::error(401, "unauthorized", sentence);
+                Err(refused.header("WWW-Authenticate", "Bearer"))
+            }
+        }
+    }
+}
+
+/// Writes all that `http` has to send.
+fn send(http: &mut Connection, stream: &mut TcpStream) -> io::Result<()> {
+    while !http.output().is_empty() {
+        let count = http.output().len();
+        stream.write_all(http.output())?;
+        http.sent(count, clock::now());
+    }
+    Ok(())
+}
+
+/// The path and the query of `request`, as a client writes them.
+fn target(request: &Request) -> String {
+    let pairs = request.query.iter().map(|(key, value)| {
+        if value.is_empty() { in_path(key) } else { format!("{}={}", in_path(key), in_path(value)) }
+    });
+    match pairs.collect::<Vec<_>>().join("&") {
+        query if query.is_empty() => request.path.clone(),
+        query => format!("{}?{query}", request.path),
+    }
+}
+
+/// The response to the browser, whose body follows in pieces.
+fn head_of(answer: &ClientAnswer) -> Response {
+    let mut response = Response::new(answer.status, Body::Stream(StreamId(0)));
+    for (name, value) in &answer.fields {
+        let mut known = ANSWER_FIELDS.iter().chain(&MORE_ANSWERED);
+        if let Some(known) = known.find(|known| known.eq_ignore_ascii_case(name)) {
+            response = response.header(known, value);
+        }
+    }
+    response
+}

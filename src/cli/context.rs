@@ -1,0 +1,130 @@
+//! What the commands that send requests to an agent work with.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::io::{self, BufRead, IsTerminal, Read, Write};
+
+use super::client::ApiClient;
+use super::client::failure::Failure;
+use super::command::CommandLine;
+use crate::agent::{FileZones, system_zone};
+use crate::config::World;
+use crate::cron::{Zone, Zones};
+use crate::text::percent_encoded;
+use crate::time::Wall;
+
+/// Most names in a message or a question.
+const NAMED_MAX: usize = 10;
+/// Most bytes that are read of the reply to a question: a line of a terminal.
+const REPLY_MAX_BYTES: u64 = 4_096;
+
+/// What a command is asked to do, its client, and where it prints.
+pub(super) struct Context<'a> {
+    pub(super) client: ApiClient<'a>,
+    pub(super) line: &'a CommandLine,
+    pub(super) world: &'a World,
+    pub(super) out: RefCell<&'a mut dyn Write>,
+    /// Whether the last line on standard output has no newline yet.
+    pub(super) is_mid_line: Cell<bool>,
+    pub(super) now: Wall,
+    /// The time zone of this host, once it is needed.
+    pub(super) zone: OnceCell<Zone>,
+    /// Whether a person reads the output.
+    pub(super) is_terminal: bool,
+    /// Whether the terminal shows colours.
+    pub(super) has_colours: bool,
+}
+
+impl Context<'_> {
+    /// The zone in which times of day are read and shown.
+    pub(super) fn zone(&self) -> &Zone {
+        self.zone.get_or_init(|| {
+            let zones = FileZones::system();
+            system_zone(&zones).ok().and_then(|name| zones.zone(&name)).unwrap_or_else(|| {
+                log::warn!("the time zone of this host is not known; times are in UTC");
+                Zone::utc()
+            })
+        })
+    }
+
+    /// `target` with the given options that the table marks as query parameters.
+    pub(super) fn with_options(&self, target: &str) -> String {
+        let mut target = target.to_owned();
+        for (option, value) in &self.line.options {
+            let Some(parameter) = option.parameter else { continue };
+            target.extend([if target.contains('?') { "&" } else { "?" }, parameter]);
+            if option.value.is_some() {
+                target.extend(["=", &percent_encoded(value)]);
+            }
+        }
+        target
+    }
+
+    /// Prints text at once. A reader that has gone ends the program quietly.
+    pub(super) fn print(&self, text: &[u8]) -> Result<(), Failure> {
+        if let Some(last) = text.last() {
+            self.is_mid_line.set(*last != b'\n');
+        }
+        let mut out = self.out.borrow_mut();
+        out.write_all(text).and_then(|()| out.flush()).map_err(Failure::write)
+    }
+
+    /// Prints a line about a change: `done`, or in a dry run "would" and `planned`. A reader that
+    /// has gone does not end the command, which would exit with 0 after a part of its changes.
+    pub(super) fn report(&self, done: &str, planned: &str) -> Result<(), Failure> {
+        let (would, text) = if self.line.is_dry_run() { ("would ", planned) } else { ("", done) };
+        self.print(format!("{would}{text}\n").as_bytes()).or_else(Failure::unless_closed_pipe)
+    }
+
+    /// Makes the next message begin a line where both streams meet. Standard output gets no byte
+    /// that a job has not printed.
+    pub(super) fn end_line(&self) {
+        if self.is_mid_line.replace(false) {
+            let _ = io::stderr().write_all(b"\n");
+        }
+    }
+
+    /// Whether a deletion needs confirmation, which only a person at a terminal can give.
+    pub(super) fn must_confirm(&self) -> bool {
+        let is_interactive = io::stdin().is_terminal() && io::stderr().is_terminal();
+        is_interactive && !self.line.has("yes") && !self.line.is_dry_run()
+    }
+
+    /// Asks whether `what` may be deleted.
+    ///
+    /// # Errors
+    /// Unless the reply is yes.
+    pub(super) fn confirm_deletion(&self, what: &str) -> Result<(), Failure> {
+        let mut reply = String::new();
+        let read = write!(io::stderr(), "bellwether: delete {what}? [y/N] ")
+            .and_then(|()| io::stdin().lock().take(REPLY_MAX_BYTES).read_line(&mut reply));
+        if read.is_ok() && ["y", "yes"].contains(&&*reply.trim().to_lowercase()) {
+            return Ok(());
+        }
+        self.is_mid_line.set(!reply.ends_with('\n'));
+        Err(Failure::refused("not confirmed; nothing was changed"))
+    }
+}
+
+/// `1 job` or `2 jobs`.
+pub(super) fn count_of_jobs(count: usize) -> String {
+    format!("{count} job{}", if count == 1 { "" } else { "s" })
+}
+
+/// The number of jobs and the first of their names, as in `2 jobs (a, b)`.
+pub(super) fn named_jobs(names: &[String]) -> String {
+    let (shown, rest) = names.split_at(names.len().min(NAMED_MAX));
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    format!("{} ({}{more})", count_of_jobs(names.len()), shown.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_question_names_a_limited_number_of_jobs() {
+        let names: Vec<String> = (0..NAMED_MAX + 2).map(|number| number.to_string()).collect();
+        assert_eq!(named_jobs(&names[..1]), "1 job (0)");
+        assert_eq!(named_jobs(&names), "12 jobs (0, 1, 2, 3, 4, 5, 6, 7, 8, 9 and 2 more)");
+    }
+}

@@ -1,0 +1,151 @@
+//! Moves the files of a stopped agent into another folder. The verbs that change a data directory
+//! use this instead of deleting data.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::ExitCode;
+
+use crate::agent::LOCK;
+use crate::cli::USAGE;
+use crate::cli::command::CommandLine;
+use crate::sys::file::{self, Access, Dir};
+use crate::sys::{clock, user};
+
+/// The names of an agent's files and folders, and of temporary files that a crash may leave.
+const OURS: [&str; 8] =
+    ["hard", "hard.tmp", "runs", "runs.tmp", "snapshot", "snapshot.tmp", "torn.tmp", "journal"];
+
+/// Whether a command may change a data directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Consent {
+    /// It may.
+    Given,
+    /// The option that confirms the change is missing.
+    Missing,
+    /// It may not, whatever the other options say.
+    DryRun,
+}
+
+impl Consent {
+    pub(in crate::cli) fn of(line: &CommandLine, is_confirmed: bool) -> Self {
+        match (line.is_dry_run(), is_confirmed) {
+            (true, _) => Self::DryRun,
+            (false, true) => Self::Given,
+            (false, false) => Self::Missing,
+        }
+    }
+
+    /// Unless the change may be made, prints its `plan`, and returns the exit code of the command.
+    /// `option` confirms the change.
+    ///
+    /// # Errors
+    /// In a dry run, when the change would fail because `path` belongs to another user.
+    pub(super) fn withheld(
+        self,
+        path: &Path,
+        plan: &str,
+        option: &str,
+    ) -> Result<Option<ExitCode>, String> {
+        match self {
+            Self::Given => Ok(None),
+            Self::Missing => {
+                log::warn!("{plan}; nothing was changed; add {option} to do it");
+                Ok(Some(ExitCode::from(USAGE)))
+            }
+            Self::DryRun => {
+                check_owner(path)?;
+                log::info!("{plan}; nothing was changed");
+                Ok(Some(ExitCode::SUCCESS))
+            }
+        }
+    }
+}
+
+/// Locks the directory as an agent does, for as long as the returned file is open.
+///
+/// # Errors
+/// When an agent has the lock, or when the directory belongs to another user, whose agent could not
+/// use the files that this process would create there.
+pub(in crate::cli) fn lock(path: &Path, dir: &Dir) -> Result<File, String> {
+    let failed = |error: io::Error| format!("cannot lock it: {error}");
+    check_owner(path)?;
+    let lock = dir.file(LOCK, Access::Create).map_err(failed)?;
+    if file::lock_exclusive(&lock).map_err(failed)? { Ok(lock) } else { Err(IN_USE.to_owned()) }
+}
+
+fn check_owner(path: &Path) -> Result<(), String> {
+    let owner = std::fs::metadata(path).map_err(|error| error.to_string())?.uid();
+    if owner != user::uid() {
+        return Err(format!(
+            "it belongs to the user with the id {owner}; do this as that user, as in: sudo -u \
+             '#{owner}' bellwether …"
+        ));
+    }
+    Ok(())
+}
+
+/// The refusal while an agent uses the directory.
+pub(super) const IN_USE: &str = "an agent is using it; stop that first";
+
+/// The names of the agent's files and folders. The order matters if moving them is interrupted: the
+/// identity comes early, because an agent refuses to start without it.
+///
+/// # Errors
+/// When the directory cannot be listed.
+pub(in crate::cli) fn ours(dir: &Dir) -> io::Result<Vec<String>> {
+    let names = dir.list()?.into_iter().filter_map(|name| name.into_string().ok());
+    let (mut torn, mut rest) = (Vec::new(), Vec::new());
+    for name in names {
+        if name.starts_with("torn-") {
+            torn.push(name);
+        } else if OURS.contains(&name.as_str()) {
+            rest.push(name);
+        }
+    }
+    rest.sort_unstable();
+    torn.extend(rest);
+    Ok(torn)
+}
+
+/// An unused name for a folder: `PREFIX-` and the Unix time.
+///
+/// # Errors
+/// When the directory cannot be read.
+pub(super) fn folder_name(dir: &Dir, prefix: &str) -> io::Result<String> {
+    let mut time = clock::now().wall.second().0;
+    loop {
+        let name = format!("{prefix}-{time}");
+        if dir.metadata(&name)?.is_none() {
+            return Ok(name);
+        }
+        time += 1;
+    }
+}
+
+/// Durably moves `names` into the folder, in order. Creates the folder if it does not exist.
+///
+/// # Errors
+/// A sentence that describes the error. Files that were moved before the error are not moved back.
+pub(super) fn move_into(dir: &Dir, folder: &str, names: &[String]) -> Result<(), String> {
+    let made = match dir.make_dir(folder) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        Ok(()) | Err(_) => dir.open_dir(folder),
+    };
+    let into = made.map_err(|error| format!("cannot make the folder {folder}: {error}"))?;
+    for name in names {
+        move_one(dir, name, &into).map_err(|error| format!("cannot move {name}: {error}"))?;
+    }
+    Ok(())
+}
+
+/// Durably moves one file or folder to another directory.
+///
+/// # Errors
+/// Those of the system.
+pub(super) fn move_one(from: &Dir, name: &str, into: &Dir) -> io::Result<()> {
+    from.move_to(name, into)?;
+    into.sync()?;
+    from.sync()
+}

@@ -1,0 +1,126 @@
+//! `bellwether reset`: moves the data of a stopped agent into another folder, so that the agent
+//! next starts with an empty data directory. It can also move only the agreement of a new server to
+//! create a cluster with other servers.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use log::info;
+
+use super::inspect::{is_in_use, open, shown, survey};
+use super::quarantine::Consent;
+use super::{quarantine, recover};
+use crate::agent::{AGREED, GENESIS, UNFINISHED};
+use crate::cli::command::CommandLine;
+use crate::ident::{ClusterId, Index};
+use crate::sys::file::Dir;
+
+/// Which directory to reset, and how.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ResetCommand {
+    dir: PathBuf,
+    what: ResetScope,
+    consent: Consent,
+}
+
+/// Which files are moved into another folder.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum ResetScope {
+    All,
+    /// Everything, from a server that will rejoin its cluster as a new node.
+    ToRejoin,
+    /// Only the agreement of a new server.
+    Agreement,
+}
+
+/// Interprets the command line.
+pub(in crate::cli) fn parse(line: &CommandLine) -> ResetCommand {
+    let what = match (line.has("genesis"), line.has("rejoin")) {
+        (true, _) => ResetScope::Agreement,
+        (false, true) => ResetScope::ToRejoin,
+        (false, false) => ResetScope::All,
+    };
+    let consent = Consent::of(line, line.has("yes") || what == ResetScope::Agreement);
+    ResetCommand { dir: line.arg(0).into(), what, consent }
+}
+
+/// Carries out the command. The exit code is 0, or 2 without `--yes`.
+///
+/// # Errors
+/// Why some or all files were not moved.
+pub(in crate::cli) fn run(command: &ResetCommand) -> Result<ExitCode, String> {
+    let path = &command.dir;
+    let done = match command.what {
+        ResetScope::All => reset(path, command.consent, "the next start begins afresh"),
+        ResetScope::ToRejoin => {
+            let next = "the next start creates a new node, which needs join to find its cluster";
+            reset(path, command.consent, next)
+        }
+        ResetScope::Agreement => disagree(path, command.consent),
+    };
+    done.map_err(|why| format!("{}: {why}", shown(path)))
+}
+
+fn reset(path: &Path, consent: Consent, next: &str) -> Result<ExitCode, String> {
+    let dir = open(path)?;
+    let names = to_move(&dir)?;
+    if names.is_empty() {
+        return Err("it holds no data of an agent".to_owned());
+    }
+    let shown = shown(path);
+    if is_in_use(&dir) {
+        return Err(quarantine::IN_USE.to_owned());
+    }
+    let list = names.join(", ");
+    let plan = format!("{shown}: this would move aside {list}, with all jobs and their history");
+    if let Some(code) = consent.withheld(path, &plan, "--yes")? {
+        return Ok(code);
+    }
+    let _lock = quarantine::lock(path, &dir)?;
+    // List the files again now that the directory is locked, because an agent may have changed them
+    // in the meantime.
+    let names = to_move(&dir)?;
+    let folder = quarantine::folder_name(&dir, "reset").map_err(|error| error.to_string())?;
+    quarantine::move_into(&dir, &folder, &names)?;
+    info!("{shown}: all data was moved into {folder}; {next}");
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Moves only the agreement into another folder. The node must not belong to a cluster yet.
+fn disagree(path: &Path, consent: Consent) -> Result<ExitCode, String> {
+    let dir = open(path)?;
+    if is_in_use(&dir) {
+        return Err(quarantine::IN_USE.to_owned());
+    }
+    // Locking may create a file.
+    let _lock = (consent == Consent::Given).then(|| quarantine::lock(path, &dir)).transpose()?;
+    let found = survey(&dir)?;
+    let is_member = found.hard.is_none_or(|hard| hard.cluster != ClusterId(0));
+    if is_member || found.kept.index > Index(0) {
+        return Err("it belongs to a cluster; see bellwether help reset".to_owned());
+    }
+    if dir.metadata(AGREED).map_err(|error| error.to_string())?.is_none() {
+        return Err("it has not agreed to create a cluster, so there is nothing to undo".to_owned());
+    }
+    let shown = shown(path);
+    let plan = format!("{shown}: this would move its agreement aside");
+    if let Some(code) = consent.withheld(path, &plan, "--yes")? {
+        return Ok(code);
+    }
+    let folder = quarantine::folder_name(&dir, "reset").map_err(|error| error.to_string())?;
+    quarantine::move_into(&dir, &folder, &[AGREED.to_owned()])?;
+    info!("{shown}: its agreement was moved into {folder}; it may create another cluster");
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The names to move. The markers of an unfinished operation come last, so that no agent starts if
+/// moving is interrupted.
+fn to_move(dir: &Dir) -> Result<Vec<String>, String> {
+    let mut names = quarantine::ours(dir).map_err(|error| format!("cannot list it: {error}"))?;
+    for name in [AGREED, recover::BUILT, UNFINISHED, GENESIS] {
+        if dir.metadata(name).map_err(|error| error.to_string())?.is_some() {
+            names.push(name.to_owned());
+        }
+    }
+    Ok(names)
+}

@@ -1,0 +1,80 @@
+//! Marks and colours for the states of runs. A colour never stands alone: the mark and the word say
+//! the same. Both appear only on a terminal.
+
+use crate::cli::context::Context;
+use crate::config::World;
+
+const RED: &str = "31";
+const GREEN: &str = "32";
+const YELLOW: &str = "33";
+const BLUE: &str = "34";
+const NONE: &str = "";
+
+/// The mark of each state, its colour, and the states. The last row is for all others, such as
+/// `killed` and `queued`.
+const MARKS: [(char, &str, &[&str]); 5] = [
+    ('●', GREEN, &["succeeded"]),
+    ('✕', RED, &["failed", "timed_out", "lost"]),
+    ('◇', YELLOW, &["missed", "skipped", "late"]),
+    ('▶', BLUE, &["starting", "running", "terminating"]),
+    ('◔', NONE, &[]),
+];
+
+/// Whether the user allows colours, see <https://no-color.org>.
+pub(in crate::cli) fn wants_colours(world: &World) -> bool {
+    let is_set = world.variable("NO_COLOR").is_some_and(|value| !value.is_empty());
+    !is_set && world.variable("TERM").is_some_and(|terminal| terminal != "dumb")
+}
+
+impl Context<'_> {
+    /// `text`, which begins with a state, with the mark of this state if a person reads it.
+    pub(in crate::cli) fn marked(&self, text: &str) -> String {
+        if !self.is_terminal || text.is_empty() {
+            return text.to_owned();
+        }
+        let is_meant = |states: &&[&str]| {
+            states.is_empty() || states.iter().any(|state| text.starts_with(state))
+        };
+        let found = MARKS.iter().find(|(_, _, states)| is_meant(states));
+        found.map_or_else(String::new, |(mark, ..)| format!("{mark} {text}"))
+    }
+
+    /// `line` with colours, if the terminal shows them. The marked text begins at the character
+    /// `at`, and its mark and first word get the colour.
+    pub(in crate::cli) fn painted(&self, line: String, at: usize) -> String {
+        if self.has_colours { paint(line, at) } else { line }
+    }
+}
+
+fn paint(mut line: String, at: usize) -> String {
+    let mut rest = line.char_indices().skip(at);
+    let Some((start, mark)) = rest.next() else { return line };
+    let colour = MARKS.iter().find(|(known, ..)| *known == mark).map_or(NONE, |found| found.1);
+    if colour != NONE {
+        // The word ends at a blank or a colon; the mark and a blank stand before it.
+        let end = rest.skip(1).find(|(_, c)| !c.is_alphanumeric() && *c != '_');
+        line.insert_str(end.map_or(line.len(), |(end, _)| end), "\x1b[0m");
+        line.insert_str(start, &format!("\x1b[{colour}m"));
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::paint;
+
+    #[test]
+    fn only_the_mark_and_the_word_of_a_state_have_a_colour() {
+        for (line, at, wanted) in [
+            ("a  ✕ failed: it exited", 3, "a  \x1b[31m✕ failed\x1b[0m: it exited"),
+            ("é  ● succeeded", 3, "é  \x1b[32m● succeeded\x1b[0m"),
+            ("a  ✕ timed_out", 3, "a  \x1b[31m✕ timed_out\x1b[0m"),
+            ("a  ◔ queued", 3, "a  ◔ queued"),
+            ("a  -", 3, "a  -"),
+            ("a  ◇", 3, "a  \x1b[33m◇\x1b[0m"),
+            ("a", 3, "a"),
+        ] {
+            assert_eq!(paint(line.to_owned(), at), wanted);
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! How commands print: lists as a `table`, the states of runs in `color`, and the `report` about a
+//! change of several jobs.
+
+pub(super) mod color;
+pub(super) mod report;
+pub(super) mod table;

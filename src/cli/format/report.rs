@@ -1,0 +1,151 @@
+//! Prints what a change of several jobs has done, or would do: a line for each job that is not as
+//! before, the keys that change, and the counts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::table::each;
+use crate::api::ErrorCode;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::{Request, items, strings, text};
+use crate::cli::context::{Context, named_jobs};
+use crate::job::FIELDS;
+use crate::text::escape_control;
+
+/// The results that the API has for a job, each with its mark. Unchanged jobs have none.
+const RESULTS: [(&str, &str); 5] =
+    [("created", "+"), ("replaced", "~"), ("removed", "-"), ("left_out", "!"), ("unchanged", "")];
+
+/// Collects the results of a restore while they arrive.
+pub(in crate::cli) struct Report<'a, 'b> {
+    cx: &'a Context<'b>,
+    counts: BTreeMap<&'static str, usize>,
+}
+
+impl<'a, 'b> Report<'a, 'b> {
+    pub(in crate::cli) fn new(cx: &'a Context<'b>) -> Self {
+        Self { cx, counts: BTreeMap::new() }
+    }
+
+    /// Prints the result of one job. `place` is its file and line, if it comes from one.
+    pub(in crate::cli) fn add(&mut self, job: &Value, place: Option<&str>) -> Result<(), Failure> {
+        let name = text(job, "name");
+        let known = RESULTS.iter().find(|(result, _)| job["result"] == *result);
+        let Some((result, mark)) = known else { return Ok(()) };
+        *self.counts.entry(result).or_default() += 1;
+        strings(&job["warnings"]).for_each(|warning| log::warn!("{name}: {warning}"));
+        if mark.is_empty() {
+            return Ok(());
+        }
+        let change_of = |key: &str| items(&job["changes"]).find(|change| change["key"] == key);
+        let next = match self.cx.time(job, "next") {
+            next if next.is_empty() || change_of("next").is_some() => String::new(),
+            next => format!("next run: {next}"),
+        };
+        let mut out = format!("{mark} {name}");
+        for part in [place.unwrap_or_default(), &text(job, "error"), &next] {
+            out += &if part.is_empty() { String::new() } else { format!("  {part}") };
+        }
+        out.push('\n');
+        for change in items(&job["changes"]) {
+            out += &match text(change, "key").as_str() {
+                "next" => {
+                    let [old, new] = ["old", "new"].map(|key| self.cx.time(change, key).into());
+                    difference("next run", &old, &new)
+                }
+                key => difference(key, &change["old"], &change["new"]),
+            };
+        }
+        self.cx.print(out.as_bytes()).or_else(Failure::unless_closed_pipe)?;
+        if change_of("disabled").is_some_and(|change| change["new"] == false) {
+            let verb = if self.cx.line.is_dry_run() { "would be" } else { "is now" };
+            log::warn!("{name} was disabled, and {verb} enabled");
+        }
+        Ok(())
+    }
+
+    /// Prints the counts. Returns whether anything has changed, or would change.
+    pub(in crate::cli) fn finish(self) -> Result<bool, Failure> {
+        let count = |result: &str| self.counts.get(result).copied().unwrap_or(0);
+        let shown = |result: &&str| *result != "left_out" || count(result) > 0;
+        let results = RESULTS.iter().map(|(result, _)| *result).filter(shown);
+        let counts =
+            results.map(|result| format!("{} {}", count(result), result.replace('_', " ")));
+        let counts = counts.collect::<Vec<_>>().join(", ");
+        self.cx.report(&counts, &format!("be {counts}; nothing was changed"))?;
+        Ok(["created", "replaced", "removed"].into_iter().any(|result| count(result) > 0))
+    }
+}
+
+/// Asks for confirmation if the restore `request` would delete jobs. Returns their number, if the
+/// agent can tell it in advance.
+pub(in crate::cli) fn confirm_removals(
+    cx: &Context<'_>,
+    request: Request,
+) -> Result<Option<usize>, Failure> {
+    let preview = match cx.client.preview(request) {
+        // A dry run has a lower limit than the restore itself.
+        Err(failure) if failure.is(ErrorCode::TooManyJobs) => None,
+        preview => preview?,
+    };
+    let Some(preview) = preview else {
+        return cx.confirm_deletion("the jobs that the input does not have").map(|()| None);
+    };
+    let mut names = Vec::new();
+    each(preview, &mut |job| {
+        names.extend((job["result"] == "removed").then(|| text(job, "name")));
+        Ok(())
+    })?;
+    if !names.is_empty() {
+        cx.confirm_deletion(&named_jobs(&names))?;
+    }
+    Ok(Some(names.len()))
+}
+
+/// A line for a changed key, or for each changed part of an object. Values that may be secret are
+/// left out, because this output often ends up in a log.
+fn difference(key: &str, old: &Value, new: &Value) -> String {
+    // Objects look the same if only their masked secrets differ.
+    if let Some((before, after)) = old.as_object().zip(new.as_object()).filter(|_| old != new) {
+        let parts: BTreeSet<_> = before.keys().chain(after.keys()).collect();
+        let changed = parts.into_iter().filter(|part| old[*part] != new[*part]);
+        let line = |part: &String| difference(&format!("{key}.{part}"), &old[part], &new[part]);
+        return changed.map(line).collect();
+    }
+    let shown = |value: &Value| match value {
+        _ if value.is_null() || value == "" => "none".to_owned(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let is_secret =
+        FIELDS.iter().any(|field| field.is_secret && key.split('.').next() == Some(field.key));
+    let change = match (old, new) {
+        _ if !is_secret => &format!("{} -> {}", shown(old), shown(new)),
+        (Value::Null, _) => "added",
+        (_, Value::Null) => "removed",
+        _ => "changed",
+    };
+    escape_control(&format!("    {key}: {change}")) + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_difference_names_the_parts_that_change_and_no_secret() {
+        for (key, old, new, wanted) in [
+            ("note", json!(""), json!("a\nb"), "note: none -> a\\nb"),
+            ("tags", json!({"a": "1", "b": "2"}), json!({"a": "1"}), "tags.b: 2 -> none"),
+            ("env", json!({"PW": "1"}), json!({"PW": "2"}), "env.PW: changed"),
+            ("env", json!({}), json!({"PW": "2"}), "env.PW: added"),
+            ("env", json!({"PW": "*"}), json!({"PW": "*"}), "env: changed"),
+            ("notify", json!([]), json!([{"webhook": "x"}]), "notify: changed"),
+        ] {
+            assert_eq!(difference(key, &old, &new), format!("    {wanted}\n"));
+        }
+    }
+}

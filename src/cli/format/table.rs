@@ -1,0 +1,359 @@
+//! Prints lists as columns, and reads them from an answer while it still arrives.
+
+use std::fmt;
+
+use serde::de::{Deserializer as _, SeqAccess, Visitor};
+use serde_json::Value;
+
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::{ClientAnswer, NO_ANSWER};
+use crate::cli::client::text;
+use crate::cli::context::Context;
+use crate::cron::{civil, duration};
+use crate::sys::terminal_columns;
+use crate::time::Wall;
+use std::time::Duration;
+
+/// How many rows decide how wide the columns are. Later rows may be wider.
+const SAMPLE: usize = 200;
+/// How many bytes of further rows are printed at once.
+const LINES_BYTES: usize = 32 * 1024;
+/// The columns of a terminal that does not say how many it has.
+const WIDTH: usize = 80;
+/// The width of the last column for which optional columns give way: a state and an exit status.
+const RESULT_WIDTH: usize = 35;
+/// What a line begins with that continues the one before it.
+const INDENT: &str = "    ";
+
+/// How a list is printed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::cli) enum Format {
+    Columns,
+    Wide,
+    /// The answer of the API, byte for byte.
+    Json,
+    Name,
+}
+
+impl Format {
+    pub(in crate::cli) fn of(cx: &Context<'_>) -> Self {
+        match cx.line.option("output") {
+            Some("wide") => Self::Wide,
+            Some("json") => Self::Json,
+            Some("name") => Self::Name,
+            _ => Self::Columns,
+        }
+    }
+}
+
+/// A table whose first rows are kept until the widths of its columns are known.
+pub(in crate::cli) struct Rows<'a, 'b> {
+    cx: &'a Context<'b>,
+    head: Vec<&'static str>,
+    first: Vec<Vec<String>>,
+    /// The width of each column; 0 if it is left out.
+    widths: Option<Vec<usize>>,
+    /// The columns that a narrow terminal does without, the least important first.
+    optional: &'static [&'static str],
+    /// The column with the states of runs.
+    result: Option<usize>,
+    /// What a person reads in the place of an empty table.
+    empty: &'static str,
+    /// The lines after the first ones.
+    lines: Lines,
+}
+
+/// Lines that are printed together, because a long list has many.
+#[derive(Default)]
+pub(super) struct Lines(String);
+
+impl Lines {
+    /// Adds a line, which must have its end.
+    pub(in crate::cli) fn push(&mut self, cx: &Context<'_>, line: &str) -> Result<(), Failure> {
+        self.0.push_str(line);
+        if self.0.len() < LINES_BYTES { Ok(()) } else { self.finish(cx) }
+    }
+
+    /// Prints what is left.
+    pub(in crate::cli) fn finish(&mut self, cx: &Context<'_>) -> Result<(), Failure> {
+        cx.print(std::mem::take(&mut self.0).as_bytes())
+    }
+}
+
+/// Prints the texts under `key` of all objects in a list, a line each.
+pub(in crate::cli) fn names(
+    cx: &Context<'_>,
+    answer: ClientAnswer,
+    key: &str,
+) -> Result<(), Failure> {
+    let mut lines = Lines::default();
+    each(answer, &mut |object| lines.push(cx, &(text(object, key) + "\n")))?;
+    lines.finish(cx)
+}
+
+impl<'a, 'b> Rows<'a, 'b> {
+    pub(in crate::cli) fn new(
+        cx: &'a Context<'b>,
+        head: &[&'static str],
+        empty: &'static str,
+    ) -> Self {
+        let result = head.iter().position(|name| *name == "RESULT");
+        let head = head.to_vec();
+        Self {
+            cx,
+            head,
+            first: Vec::new(),
+            widths: None,
+            optional: &[],
+            result,
+            empty,
+            lines: Lines::default(),
+        }
+    }
+
+    pub(in crate::cli) fn optional(self, optional: &'static [&'static str]) -> Self {
+        Self { optional, ..self }
+    }
+
+    /// Adds a row. An empty text is shown as `-`.
+    pub(in crate::cli) fn push(
+        &mut self,
+        row: impl IntoIterator<Item = String>,
+    ) -> Result<(), Failure> {
+        let or_dash = |text: String| if text.is_empty() { "-".to_owned() } else { text };
+        let row: Vec<String> = row.into_iter().map(or_dash).collect();
+        match &self.widths {
+            Some(widths) => {
+                let line = self.line(&row, widths);
+                self.lines.push(self.cx, &line)
+            }
+            None => {
+                self.first.push(row);
+                if self.first.len() == SAMPLE { self.begin() } else { Ok(()) }
+            }
+        }
+    }
+
+    /// Prints what is left. A table without rows has no head.
+    pub(in crate::cli) fn finish(mut self) -> Result<(), Failure> {
+        self.lines.finish(self.cx)?;
+        match (&self.widths, self.first.is_empty()) {
+            (None, false) => return self.begin(),
+            (None, true) if self.cx.is_terminal => log::info!("{}", self.empty),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self) -> Result<(), Failure> {
+        let mut rows = std::mem::take(&mut self.first);
+        if !self.cx.line.has("no-header") {
+            rows.insert(0, self.head.iter().map(|name| (*name).to_owned()).collect());
+        }
+        let mut widths = vec![0; rows.first().map_or(0, Vec::len)];
+        for row in &rows {
+            for (width, text) in widths.iter_mut().zip(row) {
+                *width = text.chars().count().max(*width);
+            }
+        }
+        for name in self.optional {
+            let (last, others) = widths.split_last().unwrap_or((&0, &[]));
+            let needed = offset_after(others) + RESULT_WIDTH.min(*last);
+            let column = self.head.iter().position(|known| known == name);
+            if let Some(column) = column.filter(|_| needed > self.cx.columns()) {
+                widths[column] = 0;
+            }
+        }
+        let text: String = rows.iter().map(|row| self.line(row, &widths)).collect();
+        self.widths = Some(widths);
+        self.cx.print(text.as_bytes())
+    }
+
+    /// One row. If a terminal is too narrow for a result, its cause follows on lines of its own.
+    fn line(&self, row: &[String], widths: &[usize]) -> String {
+        let mut line = String::new();
+        for (text, width) in row.iter().zip(widths).filter(|(_, width)| **width > 0) {
+            line.push_str(text);
+            line.extend(std::iter::repeat_n(' ', width.saturating_sub(text.chars().count()) + 2));
+        }
+        line.truncate(line.trim_end().len());
+        let Some(column) = self.result else { return self.cx.cut(line) + "\n" };
+        let is_long = line.chars().count() > self.cx.columns();
+        let cause = row[column].trim_end().split_once(": ").filter(|_| is_long);
+        let below = cause.map_or(String::new(), |(_, cause)| {
+            line.truncate(line.len() - cause.len() - 1);
+            self.cx.wrap(format!("{INDENT}{cause}"))
+        });
+        self.cx.painted(self.cx.cut(line), offset_after(&widths[..column])) + "\n" + &below
+    }
+}
+
+/// Where the column after those of these `widths` begins.
+fn offset_after(widths: &[usize]) -> usize {
+    widths.iter().filter(|width| **width > 0).map(|width| width + 2).sum()
+}
+
+/// `line` broken at spaces into lines of at most `columns` characters, as far as its words allow.
+fn wrap(line: &str, columns: usize) -> String {
+    let (mut lines, mut width) = (String::new(), 0);
+    for word in line.split_inclusive(' ') {
+        if width > INDENT.len() && width + word.trim_end().chars().count() > columns {
+            lines.truncate(lines.trim_end().len());
+            lines.extend(["\n", INDENT]);
+            width = INDENT.len();
+        }
+        lines.push_str(word);
+        width += word.chars().count();
+    }
+    lines + "\n"
+}
+
+/// Calls `take` with each value of a list, as soon as it has arrived.
+pub(in crate::cli) fn each(
+    answer: ClientAnswer,
+    take: &mut dyn FnMut(&Value) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    struct Each<'a>(&'a mut dyn FnMut(&Value) -> Result<(), Failure>, &'a mut Option<Failure>);
+
+    impl<'de> Visitor<'de> for Each<'_> {
+        type Value = ();
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a list")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+            while let Some(value) = items.next_element::<Value>()? {
+                if let Err(failure) = (self.0)(&value) {
+                    *self.1 = Some(failure);
+                    return Err(serde::de::Error::custom("it is not needed any more"));
+                }
+            }
+            Ok(())
+        }
+    }
+
+    let mut failure = None;
+    let body = std::io::BufReader::new(answer.body);
+    let read =
+        serde_json::Deserializer::from_reader(body).deserialize_seq(Each(take, &mut failure));
+    match (failure, read) {
+        (Some(failure), _) => Err(failure),
+        (None, Ok(())) => Ok(()),
+        (None, Err(error)) => {
+            Err(Failure::new(NO_ANSWER, format!("the answer is not complete: {error}")))
+        }
+    }
+}
+
+/// Copies the body of an answer to the output, as it arrives.
+pub(in crate::cli) fn copy(cx: &Context<'_>, mut answer: ClientAnswer) -> Result<(), Failure> {
+    let mut buffer = vec![0; 64 * 1024];
+    loop {
+        let read = answer.read_some(&mut buffer);
+        match read.map_err(|sentence| Failure::new(NO_ANSWER, sentence))? {
+            [] => return Ok(()),
+            piece => cx.print(piece)?,
+        }
+    }
+}
+
+impl Context<'_> {
+    /// Most characters in a line. There is no limit in a pipe, or with `-o wide`.
+    fn columns(&self) -> usize {
+        let is_limited = self.is_terminal && Format::of(self) != Format::Wide;
+        if is_limited { terminal_columns().unwrap_or(WIDTH) } else { usize::MAX }
+    }
+
+    /// `line` with a newline, and on a terminal broken to its width.
+    pub(in crate::cli) fn wrap(&self, line: String) -> String {
+        wrap(&line, self.columns())
+    }
+
+    /// `line`, on a terminal not longer than a line there.
+    pub(in crate::cli) fn cut(&self, mut line: String) -> String {
+        if let Some((end, _)) = line.char_indices().nth(self.columns()) {
+            let start = line[..end].char_indices().next_back().map_or(0, |(at, _)| at);
+            line.truncate(start);
+            line.push('…');
+        }
+        line
+    }
+
+    /// Since when something is so: on a terminal how long, such as `for 9h`, elsewhere as it is.
+    pub(in crate::cli) fn since(&self, value: &Value, key: &str) -> String {
+        let text = value[key].as_str().unwrap_or_default();
+        match civil::parse_rfc3339(text).filter(|_| self.is_terminal) {
+            Some(at) => format!("for {}", length(self.now.ms_since(at).unsigned_abs() / 1_000)),
+            None => format!("since {text}"),
+        }
+    }
+
+    /// When a run started: on a terminal how long after its due time, elsewhere the time itself.
+    /// Empty for a run that never started.
+    pub(in crate::cli) fn start(&self, run: &Value) -> String {
+        let at = |key: &str| civil::parse_rfc3339(run[key].as_str()?);
+        match (at("started_at"), at("scheduled_for")) {
+            _ if run["state"] == "missed" || run["state"] == "skipped" => String::new(),
+            (Some(started), Some(due)) if self.is_terminal => {
+                format!("+{}", length(started.ms_since(due).unsigned_abs() / 1_000))
+            }
+            _ => self.time(run, "started_at"),
+        }
+    }
+
+    /// The time under `key`: on a terminal how far away it is, such as `in 4m` or `9h ago`, or with
+    /// `-o wide` the local time; elsewhere as it is.
+    pub(in crate::cli) fn time(&self, value: &Value, key: &str) -> String {
+        let Some(text) = value[key].as_str().filter(|text| !text.starts_with("0001-")) else {
+            return String::new();
+        };
+        match civil::parse_rfc3339(text).filter(|_| self.is_terminal) {
+            Some(at) if Format::of(self) == Format::Wide => {
+                civil::format_in(at.second(), self.zone())
+            }
+            Some(at) => distance(at, self.now),
+            None => text.to_owned(),
+        }
+    }
+}
+
+/// How far `at` is from `now`, in its largest unit.
+fn distance(at: Wall, now: Wall) -> String {
+    let length = length(at.ms_since(now).unsigned_abs().div_ceil(1_000));
+    if at > now { format!("in {length}") } else { format!("{length} ago") }
+}
+
+/// A number of seconds in its largest unit.
+pub(in crate::cli) fn length(seconds: u64) -> String {
+    match seconds {
+        0..=119 => format!("{seconds}s"),
+        120..=7_199 => format!("{}m", seconds / 60),
+        7_200..=172_799 => format!("{}h", seconds / 3_600),
+        _ => format!("{}d", seconds / 86_400),
+    }
+}
+
+/// A number of milliseconds as a duration, such as `1m30s`.
+pub(in crate::cli) fn took(value: &Value, key: &str) -> String {
+    let ms = value[key].as_u64();
+    ms.map_or(String::new(), |ms| duration::format(Duration::from_millis(ms)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_shown_by_its_distance() {
+        for (seconds, text) in [
+            (4, "in 4s"),
+            (-119, "119s ago"),
+            (240, "in 4m"),
+            (-32_400, "9h ago"),
+            (86_400 * 21, "in 21d"),
+        ] {
+            assert_eq!(distance(Wall(1_000 * seconds), Wall(0)), text);
+        }
+    }
+}

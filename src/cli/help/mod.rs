@@ -1,0 +1,256 @@
+//! The help of the daemons, the example of a configuration file, and the lists of options in the
+//! man pages: all made from the table of settings, and from the texts in the folder `help`.
+//!
+//! `usage` has the help of the other commands, and `completion` the scripts for shells.
+
+pub(super) mod completion;
+pub(super) mod usage;
+
+use std::fmt::Write;
+use std::time::Duration;
+
+use crate::config::table;
+use crate::config::types::{Fallback, Setting, Support, ValueKind};
+
+/// Longest line of help, in characters.
+const COLUMNS: usize = 80;
+
+/// Settings that a configuration file can't have, and a key that everybody would know.
+const NOT_IN_EXAMPLE: [&str; 2] = ["config", "encrypt"];
+
+/// The help of `bellwether agent`.
+pub(super) fn agent() -> String {
+    let others = |wanted: fn(&Support) -> bool| {
+        wrapped(&names(table::all().filter(move |setting| wanted(&setting.status))), "  ")
+    };
+    include_str!("agent.txt")
+        .replace("{options}\n", &options(works()))
+        .replace("{ignored}\n", &others(|status| matches!(status, Support::Ignored(_))))
+        .replace("{refused}\n", &others(|status| matches!(status, Support::Refused(_))))
+}
+
+/// The help of `bellwether launcher`.
+pub(super) fn launcher() -> String {
+    include_str!("launcher.txt").replace("{options}\n", &options(table::LAUNCHER.iter()))
+}
+
+/// The settings that have an effect.
+pub(super) fn works() -> impl Iterator<Item = &'static Setting> + Clone {
+    table::all().filter(|setting| setting.status == Support::Works)
+}
+
+fn options(table: impl Iterator<Item = &'static Setting>) -> String {
+    let mut text = String::new();
+    for setting in table {
+        let Setting { name, value, .. } = setting;
+        // A flag takes its value only after `=`, so that the value is optional.
+        let _ = match setting.kind {
+            ValueKind::Flag => writeln!(text, "  --{name}[={value}]"),
+            _ => writeln!(text, "  --{name} {value}"),
+        };
+        text.push_str(&wrapped(&sentences(setting).join(" "), "      "));
+    }
+    text
+}
+
+/// The description of a setting: its help, accepted values, whether it repeats, and the default.
+fn sentences(setting: &Setting) -> Vec<String> {
+    let mut all = vec![setting.help.to_owned()];
+    match &setting.kind {
+        ValueKind::Word(words, _) => all.push(format!("One of {}.", words.join(", "))),
+        ValueKind::Count(range) => all.push(format!("From {} to {}.", range.start(), range.end())),
+        ValueKind::Flag
+        | ValueKind::Text
+        | ValueKind::Name
+        | ValueKind::Host
+        | ValueKind::Origin
+        | ValueKind::Variable
+        | ValueKind::Zone
+        | ValueKind::Path
+        | ValueKind::Address
+        | ValueKind::Peer(_)
+        | ValueKind::PeerOrName(_)
+        | ValueKind::Pair
+        | ValueKind::Tag(_)
+        | ValueKind::SocketRole
+        | ValueKind::Notice(_)
+        | ValueKind::Size(_)
+        | ValueKind::Duration(_)
+        | ValueKind::DurationOrNever => {}
+    }
+    if setting.values_max > 1 {
+        all.push(format!("May be repeated, up to {} values.", setting.values_max));
+    }
+    match setting.fallback {
+        Fallback::Nothing => {}
+        // Omit the full stop, which would look like a part of the value.
+        Fallback::Text(text) => all.push(format!("Default: {text}")),
+        Fallback::Words(text) => all.push(format!("Default: {text}.")),
+    }
+    all
+}
+
+/// A configuration file that sets nothing: each setting is a comment with its default, or with an
+/// example if the default is not one fixed value.
+pub(super) fn example_config() -> String {
+    let mut text = include_str!("example.conf").to_owned();
+    for setting in works().filter(|setting| !NOT_IN_EXAMPLE.contains(&setting.name)) {
+        let value = match setting.fallback {
+            Fallback::Text(text) => text,
+            Fallback::Nothing | Fallback::Words(_) => example(setting),
+        };
+        text.push('\n');
+        text.push_str(&wrapped(&sentences(setting).join(" "), "# "));
+        let _ = writeln!(text, "#{} = {value}", setting.name);
+    }
+    text
+}
+
+/// A value that `setting` accepts.
+fn example(setting: &Setting) -> &'static str {
+    match &setting.kind {
+        ValueKind::Flag => "true",
+        ValueKind::Text | ValueKind::Name | ValueKind::Tag(_) => "alpha",
+        ValueKind::Host => "cron.example.com",
+        ValueKind::Origin => "https://board.example.com",
+        ValueKind::Variable => "LANG",
+        ValueKind::Zone => "Europe/Paris",
+        ValueKind::SocketRole => "group:adm read",
+        ValueKind::Notice(kind) => kind.example(),
+        ValueKind::Path if setting.name == "socket" => "/run/bellwether/api.sock",
+        ValueKind::Path if setting.name == "token-file" => "/etc/bellwether/tokens",
+        ValueKind::Path => "/etc/bellwether/cluster.key",
+        ValueKind::Address => "127.0.0.1:8080",
+        ValueKind::PeerOrName(_) if setting.name == "mail-host" => "mail.example.com",
+        ValueKind::Peer(_) | ValueKind::PeerOrName(_) => "127.0.0.1:8946",
+        ValueKind::Pair => "role=web",
+        ValueKind::Count(_) => "1",
+        ValueKind::Size(_) => "1GiB",
+        ValueKind::Duration(range) if *range.start() > Duration::from_secs(15) => "24h",
+        ValueKind::Duration(_) | ValueKind::DurationOrNever => "15s",
+        ValueKind::Word(words, _) => words.first().copied().unwrap_or_default(),
+    }
+}
+
+/// `text` in lines of at most [`COLUMNS`] characters, each of which begins with `indent`.
+pub(super) fn wrapped(text: &str, indent: &str) -> String {
+    let mut out = String::new();
+    let mut width = 0;
+    for word in text.split_whitespace() {
+        let length = word.chars().count();
+        if width > 0 && width + 1 + length <= COLUMNS {
+            out.push(' ');
+            width += 1 + length;
+        } else {
+            if width > 0 {
+                out.push('\n');
+            }
+            out.push_str(indent);
+            width = indent.len() + length;
+        }
+        out.push_str(word);
+    }
+    out.push('\n');
+    out
+}
+
+/// The options themselves, with blanks between.
+fn names(table: impl Iterator<Item = &'static Setting>) -> String {
+    table.map(|setting| format!("--{}", setting.name)).collect::<Vec<_>>().join(" ")
+}
+
+/// The options of `bellwether agent` as a list of mdoc(7), for bellwether(8).
+#[cfg(test)]
+pub(super) fn man_options() -> String {
+    man_list(works(), |s| match s.kind {
+        ValueKind::Flag => format!("Fl -{} Ns Op Li = Ns Ar {}", s.name, s.value),
+        _ => format!("Fl -{} Ar {}", s.name, s.value),
+    })
+}
+
+/// The options of `bellwether launcher` as a list of mdoc(7), for bellwether(8).
+#[cfg(test)]
+pub(super) fn man_launcher_options() -> String {
+    man_list(table::LAUNCHER.iter(), |s| format!("Fl -{} Ar {}", s.name, s.value))
+}
+
+/// The keys of a policy file as a list of mdoc(7), for bellwether(8).
+#[cfg(test)]
+pub(super) fn man_policy() -> String {
+    let rows = crate::launcher::POLICY_KEYS.iter().map(|key| {
+        let setting = Setting::new(key.name, key.placeholder, ValueKind::Text);
+        setting.up_to(key.values_max).help(key.help)
+    });
+    man_list(rows.collect::<Vec<_>>().iter(), |s| format!("Cm {} Li = Ar {}", s.name, s.value))
+}
+
+/// The keys as a list of mdoc(7), for bellwether.conf(5).
+#[cfg(test)]
+pub(super) fn man_keys() -> String {
+    let keys = works().filter(|setting| setting.name != "config");
+    man_list(keys, |s| format!("Cm {} Li = Ar {}", s.name, s.value))
+}
+
+/// The keys of a job as a list of mdoc(7), for bellwether-job(5).
+#[cfg(test)]
+pub(super) fn man_job_keys() -> String {
+    let mut fields: Vec<_> = crate::job::FIELDS.iter().collect();
+    fields.sort_by_key(|field| field.key);
+    let mut text = String::from(".Bl -tag -width Ds\n");
+    for field in fields {
+        let _ = write!(text, ".It Cm {}\n{}", field.key, man_text(&field.manual()));
+        if !field.example.is_empty() {
+            let example = format!("\"{}\": {}", field.key, field.example);
+            let _ = writeln!(text, ".Dl {}", example.replace('"', "\\(dq").replace('-', "\\-"));
+        }
+    }
+    text.push_str(".El\n");
+    text
+}
+
+/// The names that only Dkron has, for bellwether(8).
+#[cfg(test)]
+pub(super) fn man_dkron() -> String {
+    let others = table::all().filter(|setting| setting.status != Support::Works);
+    let mut text = String::from(".Bl -tag -width Ds\n");
+    for setting in others {
+        let _ = writeln!(text, ".It Fl -{}", setting.name);
+        let what = match setting.status {
+            Support::Ignored(why) => format!("No effect: {why}."),
+            Support::Refused(why) => format!("Refused: {why}."),
+            Support::Works => String::new(),
+        };
+        text.push_str(&man_text(&what));
+    }
+    text.push_str(".El\n");
+    text
+}
+
+#[cfg(test)]
+fn man_list<'a>(
+    table: impl Iterator<Item = &'a Setting>,
+    head: impl Fn(&Setting) -> String,
+) -> String {
+    let mut text = String::from(".Bl -tag -width Ds\n");
+    for setting in table {
+        let _ = writeln!(text, ".It {}", head(setting));
+        text.push_str(&man_text(&sentences(setting).join(" ")));
+    }
+    text.push_str(".El\n");
+    text
+}
+
+/// Puts each sentence on its own line, as mdoc(7) requires, and escapes everything that mdoc(7)
+/// would read as a macro.
+#[cfg(test)]
+pub(super) fn man_text(text: &str) -> String {
+    let mut out = String::new();
+    for sentence in text.replace(". ", ".\n").lines() {
+        let escaped = sentence.replace('\\', "\\e").replace('-', "\\-").replace('\'', "\\(aq");
+        for line in wrapped(&escaped, "").lines() {
+            let guard = if line.starts_with('.') { "\\&" } else { "" };
+            let _ = writeln!(out, "{guard}{line}");
+        }
+    }
+    out
+}

@@ -1,0 +1,49 @@
+//! The configuration file: `key = value` lines, where keys are the names of the flags.
+
+use super::table;
+use super::types::{Complaint, GivenSetting, Setting, SettingSource};
+use crate::key_value::{self, Key};
+use crate::text::{self, quoted};
+
+/// The settings in the file `name`, which contains `bytes`, and all errors in it.
+pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<Complaint>) {
+    let (entries, errors) = key_value::parse(name, bytes, setting);
+    let place = |line, column| SettingSource::File(name.into(), line, column);
+    let given = entries.into_iter().map(|entry| GivenSetting {
+        setting: entry.key,
+        text: entry.value.into(),
+        place: place(entry.line, entry.column),
+    });
+    let errors = errors
+        .into_iter()
+        .map(|error| Complaint { place: place(error.line, error.column), text: error.message });
+    (given.collect(), errors.collect())
+}
+
+impl Key for Setting {
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn placeholder(&self) -> &str {
+        self.value
+    }
+
+    fn is_repeatable(&self) -> bool {
+        self.values_max > 1
+    }
+}
+
+/// The setting of an agent with this key.
+fn setting(key: &str) -> Result<&'static Setting, String> {
+    if key == "config" {
+        return Err("config: a file cannot name another one".into());
+    }
+    table::find(key).ok_or_else(|| {
+        let hint = table::suggest(key, table::all().filter(|setting| setting.name != "config"));
+        let hint = hint.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
+        let unseen = key.chars().find_map(text::deceptive);
+        let unseen = unseen.map(|name| format!("; it has {name}")).unwrap_or_default();
+        format!("{} is not a setting{unseen}{hint}", quoted(key))
+    })
+}

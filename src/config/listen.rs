@@ -1,0 +1,113 @@
+//! Determines the addresses on which the API listens, and who may call there. An address that other
+//! hosts can reach is refused unless the settings explicitly allow it.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use super::types::{Findings, GivenSetting};
+use super::value::{Address, Value, Values};
+use crate::agent::{Account, Guests};
+use crate::api::Role;
+
+/// The default: loopback, and the port of Dkron.
+const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
+
+impl Findings {
+    /// The addresses of the API, where `anonymous` is the role of everyone who can reach them.
+    pub(super) fn http_addrs(
+        &mut self,
+        values: &Values,
+        anonymous: Option<Role>,
+    ) -> Vec<SocketAddr> {
+        let token_file = values.given("token-file");
+        let is_open = anonymous.is_some() || token_file.is_some();
+        let mut addresses = Vec::new();
+        // A setting that cannot be read must not also be reported as missing.
+        let is_broken = ["anonymous", "token-file"].iter().any(|name| values.broken.contains(name));
+        for (given, value) in values.all("http-addr").filter(|_| !is_broken) {
+            let exact = match value {
+                Value::Address(Address::Exact(exact)) => *exact,
+                Value::Address(Address::Port(port)) if is_open => {
+                    (Ipv4Addr::UNSPECIFIED, *port).into()
+                }
+                Value::Address(Address::Port(port)) => {
+                    self.warn(format!(
+                        "{given}: listens on 127.0.0.1:{port} only, because neither token-file nor \
+                         anonymous is set; write 127.0.0.1:{port} to say so"
+                    ));
+                    (Ipv4Addr::LOCALHOST, *port).into()
+                }
+                other => unreachable!("http-addr is no address: {other:?}"),
+            };
+            if exact.port() != 0 && addresses.contains(&exact) {
+                self.complain(given, format_args!("{exact} is given twice"));
+            } else if !is_open && !is_loopback(exact) {
+                self.complain(given, refusal(given, exact));
+            }
+            addresses.push(exact);
+        }
+        if addresses.is_empty() && values.given("socket").is_none() {
+            addresses.push(DEFAULT);
+        }
+        match (token_file, anonymous) {
+            (Some(given), None) => self.warn_of_tokens(given, &addresses),
+            (Some(given), Some(_)) => {
+                let what =
+                    "every request over TCP needs a token then, so anonymous must not be set";
+                self.complain(given, what);
+            }
+            (None, Some(role)) => self.warn_of_everyone(role, &addresses),
+            (None, None) => {}
+        }
+        addresses
+    }
+
+    fn warn_of_tokens(&mut self, given: &GivenSetting, addresses: &[SocketAddr]) {
+        if addresses.is_empty() {
+            self.warn(format!("{given}: has no effect without http-addr"));
+        }
+        if let Some(address) = addresses.iter().find(|address| !is_loopback(**address)) {
+            self.warn(format!(
+                "{given}: tokens travel to {address} in clear text; unless you trust the network, \
+                 listen on 127.0.0.1 behind a proxy with TLS"
+            ));
+        }
+    }
+
+    fn warn_of_everyone(&mut self, role: Role, addresses: &[SocketAddr]) {
+        for address in addresses {
+            let who = if is_loopback(*address) { "every user of this host" } else { "anyone" };
+            let role = role.name();
+            self.warn(format!(
+                "anonymous: {who} who reaches {address} has the role {role}, without a password"
+            ));
+        }
+    }
+}
+
+/// Who may call the API besides root and the user of the agent.
+pub(super) fn guests(values: &Values, anonymous: Option<Role>) -> Guests<Account> {
+    let of_socket = values.all("socket-role").map(|(_, value)| match value {
+        Value::SocketRole(account, role) => (account.clone(), *role),
+        other => unreachable!("socket-role is no role: {other:?}"),
+    });
+    Guests { anonymous, of_socket: of_socket.collect() }
+}
+
+pub(super) fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
+
+/// The message that refuses an address. It suggests settings that would work.
+fn refusal(given: &GivenSetting, address: SocketAddr) -> String {
+    let local = format!("127.0.0.1:{}", address.port());
+    let remedies = given.remedies(&[
+        ("http-addr", &local, "to serve this host only"),
+        (
+            "token-file",
+            "/etc/bellwether/tokens",
+            "in addition, with a line that bellwether keygen token made for each caller",
+        ),
+        ("anonymous", "write", "in addition, to let anyone change and run jobs"),
+    ]);
+    format!("{address} can be reached from other hosts, and nothing tells who may call{remedies}")
+}

@@ -1,0 +1,381 @@
+//! Combines the command line, the environment and the configuration file into the settings of an
+//! agent: flags override variables, variables override the file, and the file overrides defaults.
+//! Overridden values are checked, too, and all errors are reported at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use super::types::{
+    Complaint, Findings, GivenSetting, Setting, SettingSource, Support, VARIABLE_PREFIX, ValueKind,
+};
+use super::value::{Value, Values};
+use super::{World, file, listen, pass_env, table, value};
+use crate::agent::{self, AgentSettings};
+use crate::api::{HostRule, Role};
+use crate::job::RunOn;
+use crate::node::Level;
+use crate::notice::NoticeSettings;
+use crate::text::{escape_control, quoted};
+use crate::{ident, key_value, launcher};
+
+/// Environment variables that have the prefix but are not settings: those that a run gets, the one
+/// that tests use to find their processes, and the address that clients use.
+const NO_SETTINGS: [&str; 8] = [
+    "TEST",
+    "ADDR",
+    "JOB_NAME",
+    "SCHEDULED_FOR",
+    "TRIGGER",
+    "EXECUTION_ID",
+    "ATTEMPT",
+    "OUTPUT_FILE",
+];
+
+/// How long stopping may take.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The same in a container. Docker kills everything after ten seconds.
+const CONTAINER_WAIT: Duration = Duration::from_secs(8);
+
+/// A variable that exists only in the processes of runs.
+const RUN_MARK: &str = "BELLWETHER_EXECUTION_ID";
+
+/// The settings of an agent with the flags `given`.
+///
+/// # Errors
+/// All errors, one clause each.
+pub fn load(given: Vec<GivenSetting>, world: &World) -> Result<AgentSettings, Vec<String>> {
+    Sum::gather(given, world).settle(world).map(|(settings, _)| settings)
+}
+
+/// Runs an agent with the flags `given`, and returns its exit code.
+///
+/// # Errors
+/// Those of [`load`].
+pub(crate) fn run_agent(given: &[GivenSetting], world: &World) -> Result<ExitCode, Vec<String>> {
+    let sum = Sum::gather(given.to_vec(), world);
+    let file = sum.file.clone();
+    let (settings, at_start) = sum.settle(world)?;
+    Ok(agent::run(&settings, &|| {
+        // A pipe can be read only once, and would block the agent.
+        if file.exists() && !file.is_file() {
+            return Ok(Vec::new());
+        }
+        let (_, values) = Sum::gather(given.to_vec(), world).settle(world)?;
+        Ok(at_start.differences(&values))
+    }))
+}
+
+/// The settings that result from the file at `path` alone.
+pub(crate) fn load_file(path: &Path, world: &World) -> Result<AgentSettings, Vec<String>> {
+    let mut sum = Sum::default();
+    sum.add_file(path, world, true);
+    sum.settle(world).map(|(settings, _)| settings)
+}
+
+/// The settings of a launcher with the flags `given`, and the path of its policy file.
+///
+/// # Errors
+/// The first error.
+pub fn launcher(
+    given: Vec<GivenSetting>,
+) -> Result<(launcher::LauncherSettings, Option<PathBuf>), String> {
+    let mut dir = None;
+    let mut idle_exit = Some(launcher::IDLE_EXIT);
+    let (mut policy, mut resume) = (None, None);
+    for given in given {
+        match value::read(&given.setting.kind, &given.text) {
+            Ok(Value::Text(path)) if given.setting.name == "policy" => policy = Some(path.into()),
+            Ok(Value::Text(state)) if given.setting.name == "resume" => {
+                resume = Some(match &*state {
+                    "check" => launcher::Resume::Check,
+                    number => {
+                        let number = number.parse().map_err(|_| format!("{given}: no number"))?;
+                        launcher::Resume::From(number)
+                    }
+                });
+            }
+            Ok(Value::Text(path)) => {
+                // An agent passes the whole path, which may contain any character.
+                if !path.starts_with('/') {
+                    let variable = |name: &str| std::env::var(name).ok();
+                    let checked = value::check_expanded(&path, &variable);
+                    checked.map_err(|why| format!("{given}: {why}"))?;
+                }
+                dir = Some(path.into());
+            }
+            Ok(Value::Duration(time)) => idle_exit = time,
+            Ok(other) => unreachable!("the launcher's table has no {other:?}"),
+            Err(why) => return Err(format!("{given}: {why}")),
+        }
+    }
+    let dir = dir.ok_or("--data-dir: must be given")?;
+    let idle_exit = idle_exit.filter(|_| policy.is_none());
+    Ok((launcher::LauncherSettings { dir, idle_exit, resume }, policy))
+}
+
+/// All given values, with errors and warnings. Flags come first, and the configuration file comes
+/// last.
+#[derive(Default)]
+struct Sum {
+    given: Vec<GivenSetting>,
+    found: Findings,
+    /// The configuration file, which need not exist.
+    file: PathBuf,
+}
+
+impl Sum {
+    /// The flags `given`, the environment and the configuration file.
+    fn gather(given: Vec<GivenSetting>, world: &World) -> Self {
+        let mut sum = Self { given, ..Self::default() };
+        sum.add_variables(&world.variables);
+        // Flags come before variables in this list, so the first match has the highest priority.
+        let named = sum.given.iter().find(|given| given.setting.name == "config");
+        match named.map(|given| given.text.clone()).filter(|path| !path.is_empty()) {
+            Some(path) => sum.add_file(Path::new(&path), world, true),
+            None => sum.add_file(Path::new(table::CONFIG_FILE), world, false),
+        }
+        sum
+    }
+
+    /// Adds variables of the environment. Empty ones are ignored.
+    fn add_variables(&mut self, variables: &[(std::ffi::OsString, std::ffi::OsString)]) {
+        let in_a_job = variables.iter().any(|(name, _)| name == RUN_MARK);
+        for (name, text) in variables {
+            let name = name.to_string_lossy();
+            self.found.warnings.extend(dkron_warning(&name).filter(|_| !text.is_empty()));
+            let Some(short) = name.strip_prefix(VARIABLE_PREFIX) else { continue };
+            // A run gets the name of its node in a variable. An agent that a job starts must not
+            // use this name.
+            let of_the_run = NO_SETTINGS.contains(&short) || (in_a_job && short == "NODE_NAME");
+            if text.is_empty() || of_the_run {
+                continue;
+            }
+            match (table::all().find(|setting| setting.variable() == name), text.to_str()) {
+                (Some(setting), Some(text)) => {
+                    self.given.push(GivenSetting {
+                        setting,
+                        text: text.into(),
+                        place: SettingSource::Variable,
+                    });
+                }
+                (Some(_), None) => {
+                    let text = format!("{name}: is not UTF-8");
+                    self.found.complaints.push(Complaint { place: SettingSource::Variable, text });
+                }
+                (None, _) => {
+                    let near = table::suggest(short, table::all()).and_then(table::find);
+                    let hint = near.map(|near| format!("; did you mean {}?", near.variable()));
+                    let (name, hint) = (escape_control(&name), hint.unwrap_or_default());
+                    self.found.warn(format!("{name}: is not a setting{hint}"));
+                }
+            }
+        }
+    }
+
+    /// Adds the settings in a file. It may be missing unless it `must_exist`.
+    fn add_file(&mut self, path: &Path, world: &World, must_exist: bool) {
+        self.file = path.into();
+        let name = escape_control(&path.to_string_lossy());
+        match (world.read_file)(path, key_value::FILE_MAX_BYTES as u64 + 1) {
+            Ok(bytes) => {
+                let (given, complaints) = file::parse(&name, &bytes);
+                self.given.extend(given);
+                self.found.complaints.extend(complaints);
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound && !must_exist => {}
+            Err(error) => {
+                let text = format!("{name}: cannot be read: {error}");
+                self.found
+                    .complaints
+                    .push(Complaint { place: SettingSource::File(name, 0, 0), text });
+            }
+        }
+    }
+
+    /// The settings, and the values that they are made from.
+    fn settle(mut self, world: &World) -> Result<(AgentSettings, Values), Vec<String>> {
+        let values = self.choose(world);
+        Ok((self.settings(&values, world)?, values))
+    }
+
+    fn settings(mut self, values: &Values, world: &World) -> Result<AgentSettings, Vec<String>> {
+        let http_addrs = self.found.http_addrs(values, role(values));
+        let guests = listen::guests(values, role(values));
+        let timezone = values.text("timezone");
+        if let Some(given) = values.given("timezone").filter(|g| !(world.knows_zone)(&g.text)) {
+            let what = format!("{} is not a time zone of this system", quoted(&given.text));
+            self.found.complain(given, what);
+        }
+        let tags = self.tags(values);
+        let peers = self.found.peers(values);
+        let notices = self.found.notices(values, world);
+        let job_env = pass_env::choose(values, &world.variables, &mut self.found);
+        self.found.unused_proxies(&job_env, world);
+        if let Some(given) = values.given("spool-dir") {
+            if values.flag("own-launcher") == Some(false) {
+                let what = "is for an agent with own-launcher; write it into the policy file";
+                self.found.complain(given, what);
+            }
+        }
+        let usual = if world.is_first_process { CONTAINER_WAIT } else { LEAVE_TIMEOUT };
+        let leave_timeout = values.duration("leave-timeout").unwrap_or(usual);
+        let Findings { warnings, mut complaints } = self.found;
+        if !complaints.is_empty() {
+            // The sort is stable: errors of one source stay in the order in which they were found.
+            complaints.sort_by(|a, b| a.place.cmp(&b.place));
+            return Err(complaints.into_iter().map(|complaint| complaint.text).collect());
+        }
+        let log_level = values.text("log-level").and_then(|level| level.parse().ok());
+        let node_name = values.text("node-name").unwrap_or_else(|| clean_name(&world.hostname));
+        Ok(AgentSettings {
+            data_dir: values.text("data-dir").unwrap_or_default().into(),
+            http_addrs,
+            hosts: HostRule {
+                names: sorted(values.texts("http-host")),
+                origins: sorted(values.texts("cors-origin")),
+            },
+            socket: values.text("socket").map(PathBuf::from),
+            guests,
+            token_file: values.text("token-file").map(PathBuf::from),
+            notices: NoticeSettings { node_name: node_name.clone(), ..notices },
+            mail_password_file: values.text("mail-password-file").map(PathBuf::from),
+            node_name,
+            tags,
+            timezone,
+            default_run_on: match values.text("default-run-on").as_deref() {
+                Some("any") => RunOn::Any,
+                _ => RunOn::All,
+            },
+            log_level: log_level.unwrap_or(Level::Info),
+            log_json: values.text("log-format").as_deref() == Some("json"),
+            job_env,
+            running_max: values.count("max-running") as usize,
+            connections_max: values.count("max-connections") as usize,
+            snapshot_bytes: values.count("snapshot-after"),
+            ballast_bytes: values.count("ballast"),
+            spool_bytes: values.given("spool-bytes").map(|_| values.count("spool-bytes")),
+            spool_dir: values.text("spool-dir").map(PathBuf::from),
+            has_own_launcher: values.flag("own-launcher").unwrap_or(true),
+            stops_jobs: values.flag("stop-jobs").unwrap_or(world.is_first_process),
+            leave_timeout,
+            metrics_jobs: values.count("metrics-jobs") as usize,
+            metrics_dkron: values.flag("metrics-dkron").unwrap_or(false),
+            peers,
+            warnings,
+        })
+    }
+
+    /// Checks all values and picks those that take effect.
+    fn choose(&mut self, world: &World) -> Values {
+        let mut values = Values::default();
+        for given in std::mem::take(&mut self.given) {
+            match given.setting.status {
+                Support::Works => self.add_values(&given, world, &mut values),
+                Support::Ignored(why) => {
+                    let warning = format!("{given}: has no effect: {why}");
+                    if !self.found.warnings.contains(&warning) {
+                        self.found.warn(warning);
+                    }
+                }
+                Support::Refused(why) => {
+                    self.found.complain(&given, format_args!("is refused: {why}"));
+                }
+            }
+        }
+        values
+    }
+
+    fn add_values(&mut self, given: &GivenSetting, world: &World, values: &mut Values) {
+        for given in split(given) {
+            let is_expanded = match given.setting.kind {
+                ValueKind::Path => value::check_expanded(&given.text, &|name| world.variable(name)),
+                _ => Ok(()),
+            };
+            match is_expanded.and_then(|()| value::read(&given.setting.kind, &given.text)) {
+                Ok(value) => {
+                    let max = given.setting.values_max;
+                    if values.add(given.clone(), value) > max {
+                        self.found.complain(&given, format_args!("has more than {max} values"));
+                    }
+                }
+                Err(why) => {
+                    values.broken.push(given.setting.name);
+                    self.found.complain(&given, why);
+                }
+            }
+        }
+    }
+
+    fn tags(&mut self, values: &Values) -> Vec<(String, String)> {
+        let mut tags = BTreeMap::new();
+        for (given, value) in
+            ["tag", "datacenter", "region"].iter().flat_map(|name| values.all(name))
+        {
+            if let Value::Pair(key, value) = value {
+                if tags.insert(key.clone(), value.clone()).is_some() {
+                    let what = format!("the key {} is given twice", quoted(key));
+                    self.found.complain(given, what);
+                }
+            }
+        }
+        tags.into_iter().collect()
+    }
+}
+
+/// The warning for an environment variable that would configure Dkron. It does not show the value,
+/// which may be a secret.
+fn dkron_warning(name: &str) -> Option<String> {
+    let setting = table::suggest(name.strip_prefix("DKRON_")?, table::all()).and_then(table::find);
+    let advice = match setting.map(|setting| (setting, setting.status)) {
+        Some((setting, Support::Works)) => {
+            format!("; set {}, or {} in the configuration file", setting.variable(), setting.name)
+        }
+        Some((_, Support::Ignored(why) | Support::Refused(why))) => format!(": {why}"),
+        None => ": variables of Dkron are not read".to_owned(),
+    };
+    Some(format!("{}: has no effect{advice}", escape_control(name)))
+}
+
+fn sorted(texts: impl Iterator<Item = String>) -> Vec<String> {
+    texts.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// The role of everyone who can reach a TCP address.
+fn role(values: &Values) -> Option<Role> {
+    Role::from_name(&values.text("anonymous")?)
+}
+
+/// Splits a value at its commas. Each part gets its own position.
+fn split(given: &GivenSetting) -> Vec<GivenSetting> {
+    let setting: &'static Setting = given.setting;
+    if setting.values_max == 1 || setting.kind == ValueKind::Text {
+        return vec![given.clone()];
+    }
+    let mut parts = Vec::new();
+    let mut at = 0;
+    for part in given.text.split(',') {
+        let text = part.trim();
+        let blanks = part.len() - part.trim_start().len();
+        let place = match &given.place {
+            SettingSource::File(file, line, column) => {
+                SettingSource::File(file.clone(), *line, column + at + blanks)
+            }
+            place => place.clone(),
+        };
+        parts.push(GivenSetting { setting, text: text.into(), place });
+        at += part.len() + 1;
+    }
+    parts
+}
+
+/// `hostname` as a name that [`ident::check_name`] accepts.
+fn clean_name(hostname: &str) -> String {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
+    let name: String = hostname.chars().map(|c| if allowed(c) { c } else { '-' }).collect();
+    let name: String =
+        name.trim_start_matches(['.', '-']).chars().take(ident::NAME_MAX_BYTES).collect();
+    if name.is_empty() { "node".into() } else { name }
+}

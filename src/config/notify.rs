@@ -1,0 +1,137 @@
+//! The settings for notices: who is told what about jobs without rules of their own, and how.
+//!
+//! Dkron's settings for notifications are among them. They choose recipients and formats, but the
+//! recipients are told once per trouble instead of once per run.
+
+use super::World;
+use super::dkron::SMTP_PORT;
+use super::notify_value::is_url;
+use super::types::{Findings, SettingSource};
+use super::value::{Address, Value, Values};
+use crate::job::notify::kinds;
+use crate::job::{NoticeKind, NoticeRule};
+use crate::notice::{Heartbeat, MailServer, NoticeSettings, OWNER, Template, WebhookFormat};
+
+/// The variables from which curl takes a proxy.
+const PROXY_VARIABLES: [&str; 5] =
+    ["http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
+
+impl Findings {
+    /// The settings of the agent for notices, without the password in `mail-password-file`.
+    pub(super) fn notices(&mut self, values: &Values, world: &World) -> NoticeSettings {
+        let text = |name| values.text(name).unwrap_or_default();
+        let mail_server = self.mail_server(values);
+        let mail_from = match values.text("mail-from") {
+            None if mail_server.is_some() => format!("bellwether@{}", world.hostname),
+            from => from.unwrap_or_default(),
+        };
+        let webhook = format(values, ["webhook-endpoint", "webhook-payload", "webhook-headers"])
+            .or_else(|| format(values, ["webhook-url", "webhook-payload", "webhook-headers"]));
+        let start_webhook =
+            format(values, ["pre-webhook-endpoint", "pre-webhook-payload", "pre-webhook-headers"]);
+        let owner = mail_server.as_ref().map(|_| OWNER.to_owned());
+        let rule = NoticeRule {
+            mail: values.text("notify-mail").or(owner).unwrap_or_default(),
+            command: text("notify-command"),
+            webhook: text("notify-webhook"),
+            on: kinds(&text("notify-on").into()).unwrap_or_default(),
+            after: values.count("notify-after"),
+            remind: values.duration("notify-remind"),
+        };
+        let only = |webhook: &WebhookFormat, on: &[NoticeKind]| {
+            let (mail, command, webhook) = (String::new(), String::new(), webhook.url.clone());
+            NoticeRule { mail, command, webhook, on: on.into(), ..rule.clone() }
+        };
+        let mut rules: Vec<NoticeRule> =
+            webhook.iter().map(|webhook| only(webhook, &rule.on)).collect();
+        rules.extend(start_webhook.iter().map(|webhook| only(webhook, &[NoticeKind::Start])));
+        if [&rule.mail, &rule.command, &rule.webhook].iter().any(|to| !to.is_empty()) {
+            rules.insert(0, rule);
+        }
+        if rules.is_empty() {
+            for name in ["notify-on", "notify-after", "notify-remind"] {
+                if let Some(given) = values.given(name) {
+                    let others = "notify-mail, notify-command or notify-webhook";
+                    self.warn(format!("{given}: has no effect without {others}"));
+                }
+            }
+        }
+        let url = text("notify-url");
+        let url = url.trim_end_matches('/');
+        let heartbeat = values.text("heartbeat").map(|heartbeat| {
+            if is_url(&heartbeat) {
+                Heartbeat::Url(heartbeat)
+            } else {
+                Heartbeat::Command(heartbeat)
+            }
+        });
+        NoticeSettings {
+            rules,
+            mail_from,
+            mail_subject_prefix: text("mail-subject-prefix"),
+            mail_template: values.text("mail-payload").and_then(|text| Template::read(&text).ok()),
+            mail_server,
+            webhook,
+            start_webhook,
+            url: url.strip_suffix("/ui").unwrap_or(url).to_owned(),
+            heartbeat,
+            node_name: String::new(),
+            path: world.variable("PATH").map_or_else(String::new, with_sbin),
+        }
+    }
+
+    /// Warns if the agent's environment names a proxy, and none is among the `passed` variables.
+    pub(super) fn unused_proxies(&mut self, passed: &[(String, String)], world: &World) {
+        let is_set = |name: &&str| world.variable(name).is_some_and(|value| !value.is_empty());
+        let set: Vec<&str> = PROXY_VARIABLES.into_iter().filter(is_set).collect();
+        if !set.is_empty() && !passed.iter().any(|(name, _)| set.contains(&name.as_str())) {
+            self.warn(format!(
+                "{}: webhooks, heartbeats and jobs use no proxy unless pass-env names its variable",
+                set.join(", ")
+            ));
+        }
+    }
+
+    fn mail_server(&mut self, values: &Values) -> Option<MailServer> {
+        if let Some(given) = values.given("mail-password") {
+            if values.given("mail-password-file").is_some() {
+                self.complain(given, "is given beside mail-password-file");
+            } else if given.place == SettingSource::Flag {
+                self.warn(format!(
+                    "{given}: every user of this host can read the password in the list of \
+                     processes; mail-password-file keeps it in a file"
+                ));
+            }
+        }
+        let (given, host) = values.all("mail-host").next()?;
+        // The port of a host with a port counts.
+        let (host, port) = match host {
+            Value::HostPort(host, port) => (host.clone(), *port),
+            Value::Address(Address::Exact(address)) => {
+                let host = address.ip().to_string();
+                (if address.is_ipv6() { format!("[{host}]") } else { host }, address.port())
+            }
+            _ => {
+                self.complain(given, "must be the name or the address of a host");
+                return None;
+            }
+        };
+        let port = if port == SMTP_PORT { values.count("mail-port") as u16 } else { port };
+        let text = |name| values.text(name).unwrap_or_default();
+        let (username, password) = (text("mail-username"), text("mail-password"));
+        Some(MailServer { host, port, username, password })
+    }
+}
+
+/// The format of a webhook, from the settings with these names.
+fn format(values: &Values, [url, template, headers]: [&str; 3]) -> Option<WebhookFormat> {
+    let template = values.text(template).and_then(|text| Template::read(&text).ok());
+    let headers = values.texts(headers).collect();
+    Some(WebhookFormat { url: values.text(url)?, template, headers })
+}
+
+/// `path` with the folder in which sendmail is.
+fn with_sbin(path: String) -> String {
+    const SBIN: &str = "/usr/sbin";
+    if path.split(':').any(|folder| folder == SBIN) { path } else { format!("{path}:{SBIN}") }
+}

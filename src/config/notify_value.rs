@@ -1,0 +1,66 @@
+//! The texts that settings about notices accept.
+
+use crate::job::http;
+use crate::job::notify::{addresses, kinds, program, url};
+use crate::notice::Template;
+use crate::text::quoted;
+
+/// Which texts a setting about notices accepts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum NoticeValue {
+    /// Mail addresses, separated by commas.
+    Addresses,
+    /// A program with its arguments.
+    Command,
+    /// A URL.
+    Url,
+    /// A URL or a program with its arguments.
+    UrlOrCommand,
+    /// Names of events, separated by commas.
+    Events,
+    /// A text with names that stand for values.
+    Template,
+    /// A header of a request.
+    Header,
+}
+
+impl NoticeValue {
+    /// Checks a value, and returns it in its usual form.
+    ///
+    /// # Errors
+    /// A clause that can follow the name of the setting.
+    pub(crate) fn read(self, text: &str) -> Result<String, String> {
+        let text = text.trim();
+        let read = match self {
+            Self::Addresses => addresses(text),
+            Self::Command => program(text),
+            Self::Url | Self::UrlOrCommand if is_url(text) => url(text),
+            Self::Url => Err(format!("{} is no URL for HTTP", quoted(text))),
+            Self::UrlOrCommand => program(text),
+            Self::Events => kinds(&text.into()).map(|_| text.to_owned()),
+            Self::Template => Template::read(text).map(|_| text.to_owned()),
+            // The value may be a secret.
+            Self::Header => http::header(text).ok_or("must be like \"Name: value\"".into()),
+        }?;
+        if read.is_empty() { Err("must not be empty".into()) } else { Ok(read) }
+    }
+
+    /// A value for the example of a configuration file.
+    pub(crate) fn example(self) -> &'static str {
+        match self {
+            Self::Addresses => "ops@example.com",
+            Self::Command => "/usr/share/bellwether/notify/slack",
+            Self::Url => "https://cron.example.com",
+            Self::UrlOrCommand => "https://watch.example.com/ping/bellwether",
+            Self::Events => "failure, recovery",
+            Self::Template => r#"{"text": "{{ .JobName }}: {{ .Success }}"}"#,
+            Self::Header => "Authorization: Bearer SECRET",
+        }
+    }
+}
+
+/// Whether a text begins as a URL for HTTP.
+pub(super) fn is_url(text: &str) -> bool {
+    let scheme = text.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
+    matches!(scheme.as_deref(), Some("http" | "https"))
+}

@@ -1,0 +1,205 @@
+//! Determines how a node communicates with other nodes. Refuses contradictory settings, and an
+//! address that other hosts can reach if there is no key.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use super::listen::is_loopback;
+use super::table::PEERS_PORT;
+use super::types::{Findings, GivenSetting, SettingSource};
+use super::value::{Address, Value, Values};
+use crate::agent::{KeyFiles, KeySource, NodeAddress, Peers, Secret};
+use crate::mesh::seal::{KeyPurpose, Keys};
+
+/// The settings that enable communication with other nodes, whatever their value is.
+const ASKING: [&str; 8] = [
+    "bind-addr",
+    "advertise-addr",
+    "join",
+    "retry-join",
+    "encrypt",
+    "encrypt-file",
+    "server-key",
+    "worker-key",
+];
+
+impl Findings {
+    /// How the node communicates with other nodes; `None` if no setting enables that.
+    pub(super) fn peers(&mut self, values: &Values) -> Option<Peers> {
+        let expect = values.count("bootstrap-expect") as u8;
+        let asked = ASKING.iter().find_map(|name| values.given(name));
+        let asked = asked.or_else(|| values.given("bootstrap-expect").filter(|_| expect > 1));
+        let no = |name| values.given(name).filter(|_| values.flag(name) == Some(false));
+        let asked = asked.or_else(|| no("server")).or_else(|| no("work"))?;
+        // A value that cannot be read must not also be reported as missing.
+        let ours = ["bootstrap-expect", "server", "work", "insecure"].iter().chain(&ASKING);
+        if ours.into_iter().any(|name| values.broken.contains(name)) {
+            return None;
+        }
+        let join = self.join(values);
+        let server = values.flag("server").unwrap_or(expect > 1 || join.is_empty());
+        let work = values.flag("work").unwrap_or(true);
+        let keys = self.keys(values, server);
+        let (bind, advertise) = self.addresses(values, asked, &join, keys.gossip.is_some());
+        let peers = Peers { bind, advertise, join, expect, server, work, keys };
+        self.check_role(values.given("server").unwrap_or(asked), &peers);
+        Some(peers)
+    }
+
+    /// The addresses of nodes to join, without duplicates.
+    fn join(&mut self, values: &Values) -> Vec<NodeAddress> {
+        let mut join = Vec::new();
+        for (given, value) in values.all("join").chain(values.all("retry-join")) {
+            let address = match value {
+                Value::Address(Address::Exact(address)) if can_be_called(*address) => {
+                    NodeAddress::Exact(*address)
+                }
+                Value::HostPort(name, port) => NodeAddress::Name(name.clone(), *port),
+                _ => {
+                    self.complain(given, "is not the address of one node");
+                    continue;
+                }
+            };
+            if !join.contains(&address) {
+                join.push(address);
+            }
+        }
+        join
+    }
+
+    fn check_role(&mut self, given: &GivenSetting, peers: &Peers) {
+        let Peers { expect, server, work, .. } = *peers;
+        if !server && expect > 1 {
+            self.complain(given, "only servers create a cluster, as bootstrap-expect asks for");
+        } else if !server && peers.join.is_empty() {
+            let line = [("join", "ADDRESS", "in addition, with the address of a server")];
+            self.complain(given, format!("a worker needs a cluster{}", given.remedies(&line)));
+        } else if !server && !work {
+            self.complain(given, "a worker with work = false would do nothing");
+        }
+        if expect == 2 {
+            self.warn(
+                "bootstrap-expect: a cluster of two servers starts no jobs while one of them is \
+                 down; add a third one, which may be a witness with work = false"
+                    .into(),
+            );
+        }
+    }
+
+    fn keys(&mut self, values: &Values, server: bool) -> KeyFiles {
+        let path = |name| values.text(name).map(PathBuf::from);
+        let file = path("encrypt-file");
+        let mut gossip = file.map(KeySource::File);
+        if let Some((given, text)) = values.given("encrypt").zip(values.text("encrypt")) {
+            if gossip.is_some() {
+                self.complain(given, "is given beside encrypt-file; write the key into that file");
+            }
+            if let Err(error) = Keys::parse(&text, KeyPurpose::Gossip) {
+                self.complain(given, error.what);
+            }
+            if given.place == SettingSource::Flag {
+                self.warn(format!(
+                    "{given}: every user of this host can read the key in the list of processes; \
+                     encrypt-file keeps it in a file"
+                ));
+            }
+            gossip = Some(KeySource::Setting(Secret(text)));
+        }
+        for (name, for_server, other) in [
+            ("server-key", true, "a worker has a worker-key; if this is a server, say server"),
+            ("worker-key", false, "a server has a server-key"),
+        ] {
+            let Some(given) = values.given(name) else { continue };
+            if for_server != server {
+                self.complain(given, other);
+            } else if gossip.is_none() {
+                let line = [("encrypt-file", "FILE", "in addition, with the key of all nodes")];
+                let remedies = given.remedies(&line);
+                self.complain(
+                    given,
+                    format!("it does not protect the messages of all nodes{remedies}"),
+                );
+            }
+        }
+        KeyFiles { gossip, server: path("server-key"), worker: path("worker-key") }
+    }
+
+    /// The address on which the node listens, and the address that it advertises to other nodes
+    /// instead.
+    fn addresses(
+        &mut self,
+        values: &Values,
+        asked: &GivenSetting,
+        join: &[NodeAddress],
+        has_key: bool,
+    ) -> (SocketAddr, Option<SocketAddr>) {
+        let address = |name| match values.all(name).next() {
+            Some((given, Value::Address(address))) => Some((given, *address)),
+            _ => None,
+        };
+        let advertise = address("advertise-addr").and_then(|(given, address)| match address {
+            Address::Exact(exact) if !exact.ip().is_unspecified() => Some(exact),
+            Address::Exact(_) | Address::Port(_) => {
+                self.complain(given, "must be one address at which others reach this node");
+                None
+            }
+        });
+        let (given, bind) = match address("bind-addr") {
+            Some((given, Address::Exact(exact))) => (given, exact),
+            Some((given, Address::Port(port))) => (given, (Ipv4Addr::UNSPECIFIED, port).into()),
+            None if values.given("advertise-addr").is_some() => {
+                (asked, (Ipv4Addr::UNSPECIFIED, PEERS_PORT).into())
+            }
+            None => (asked, (Ipv4Addr::LOCALHOST, PEERS_PORT).into()),
+        };
+        let told = advertise.unwrap_or(bind);
+        let one =
+            [("advertise-addr", "ADDRESS", "in addition, with the one that others can reach")];
+        let own = [("bind-addr", "ADDRESS", "with an address of this host that others can reach")];
+        if bind.ip().is_unspecified() && values.given("advertise-addr").is_none() {
+            let why = "means all addresses of this host, and others need to know one of them";
+            self.complain(given, format!("{bind} {why}{}", given.remedies(&one)));
+        } else if let Some(far) = join.iter().find(|far| is_far(far) && is_loopback(told)) {
+            let why = format!("{far} is not on loopback, and could not reach this node at {told}");
+            self.complain(asked, format!("{why}{}", asked.remedies(&own)));
+        }
+        let open = [bind, told].into_iter().find(|address| !is_loopback(*address));
+        if let Some(open) = open.filter(|_| !has_key) {
+            if values.flag("insecure") == Some(true) {
+                self.warn(format!(
+                    "insecure: anyone who reaches {open} can run any command on every node"
+                ));
+            } else {
+                self.complain(given, keyless(given, open));
+            }
+        }
+        (bind, advertise)
+    }
+}
+
+/// Whether another host may have this address.
+fn is_far(node: &NodeAddress) -> bool {
+    match node {
+        NodeAddress::Exact(address) => !is_loopback(*address),
+        NodeAddress::Name(..) => true,
+    }
+}
+
+fn can_be_called(address: SocketAddr) -> bool {
+    address.port() != 0 && !address.ip().is_unspecified()
+}
+
+/// The message that refuses an address. It suggests settings that would work.
+fn keyless(given: &GivenSetting, open: SocketAddr) -> String {
+    let local = format!("127.0.0.1:{}", open.port());
+    let remedies = given.remedies(&[
+        (
+            "encrypt-file",
+            "FILE",
+            "in addition, with a key that bellwether keygen made, on each node",
+        ),
+        ("bind-addr", &local, "to meet nodes on this host only"),
+        ("insecure", "true", "in addition, to let anyone who reaches it run commands"),
+    ]);
+    format!("{open} can be reached from other hosts, and without a key anyone can join{remedies}")
+}

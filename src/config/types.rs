@@ -1,0 +1,219 @@
+//! Types for the table of settings, for the given values, and for errors in these values.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use super::notify_value::NoticeValue;
+
+/// The prefix of the environment variables that contain settings.
+pub const VARIABLE_PREFIX: &str = "BELLWETHER_";
+
+/// A row of the table.
+#[derive(PartialEq, Eq, Debug)]
+pub struct Setting {
+    /// The name: `--name` on the command line, `name` in the file.
+    pub name: &'static str,
+    /// The placeholder for the value in help.
+    pub value: &'static str,
+    /// Which values are accepted.
+    pub kind: ValueKind,
+    /// Maximum number of values. If it is above 1, values may also be separated by commas.
+    pub values_max: usize,
+    /// The default.
+    pub fallback: Fallback,
+    /// The description in help and man page, in whole sentences.
+    pub help: &'static str,
+    /// Whether it has an effect.
+    pub status: Support,
+}
+
+/// Which values a setting accepts. Ranges include both bounds.
+#[derive(PartialEq, Eq, Debug)]
+pub enum ValueKind {
+    /// True or false, as Go writes them; true when no value is given.
+    Flag,
+    /// Any text.
+    Text,
+    /// The name of a node.
+    Name,
+    /// A name in the `Host` header, without a port.
+    Host,
+    /// The origin of a web page: `https://HOST` or `http://HOST`, perhaps with a port.
+    Origin,
+    /// The name of an environment variable, or its beginning followed by `*`.
+    Variable,
+    /// The name of a time zone.
+    Zone,
+    /// A path that is not empty.
+    Path,
+    /// `ADDRESS:PORT`.
+    Address,
+    /// `ADDRESS` or `ADDRESS:PORT`. Contains the default port.
+    Peer(u16),
+    /// The same, or the name of a host instead of its address.
+    PeerOrName(u16),
+    /// `KEY=VALUE`.
+    Pair,
+    /// The value of the tag with this key.
+    Tag(&'static str),
+    /// A whole number.
+    Count(RangeInclusive<u64>),
+    /// A number of bytes, with the unit B, KiB, MiB or GiB.
+    Size(RangeInclusive<u64>),
+    /// A duration in the format of Go.
+    Duration(RangeInclusive<Duration>),
+    /// A duration, or `never`.
+    DurationOrNever,
+    /// `user:NAME ROLE` or `group:NAME ROLE`.
+    SocketRole,
+    /// A text for notices.
+    Notice(NoticeValue),
+    /// One of these words, or a synonym for one of them.
+    Word(&'static [&'static str], &'static [(&'static str, &'static str)]),
+}
+
+/// The default of a setting.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fallback {
+    /// There is none.
+    Nothing,
+    /// This value.
+    Text(&'static str),
+    /// A value that these words describe.
+    Words(&'static str),
+}
+
+/// Whether a setting has an effect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Support {
+    /// It has the effect that its help describes.
+    Works,
+    /// It is accepted with a warning and has no effect, for this reason.
+    Ignored(&'static str),
+    /// It is refused, for this reason.
+    Refused(&'static str),
+}
+
+/// A value that was given for a setting.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GivenSetting {
+    /// The setting.
+    pub setting: &'static Setting,
+    /// The value as it was written.
+    pub text: String,
+    /// Where it was given.
+    pub place: SettingSource,
+}
+
+/// Where a value was given. Earlier variants override later ones.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum SettingSource {
+    /// On the command line.
+    Flag,
+    /// In the environment.
+    Variable,
+    /// In a file; line and column from 1.
+    File(String, usize, usize),
+}
+
+/// An error in the settings.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Complaint {
+    /// Where it was given.
+    pub(crate) place: SettingSource,
+    /// The whole message.
+    pub(crate) text: String,
+}
+
+/// The errors in the settings, and the warnings.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(crate) warnings: Vec<String>,
+    pub(crate) complaints: Vec<Complaint>,
+}
+
+impl Findings {
+    /// Adds a warning.
+    pub(crate) fn warn(&mut self, warning: String) {
+        self.warnings.push(warning);
+    }
+
+    /// Adds an error in the value `given`.
+    pub(super) fn complain(&mut self, given: &GivenSetting, why: impl fmt::Display) {
+        let (place, text) = (given.place.clone(), format!("{given}: {why}"));
+        self.complaints.push(Complaint { place, text });
+    }
+}
+
+impl GivenSetting {
+    /// Suggests settings that would work. Each of the `lines` contains a name, a value and an
+    /// effect. The settings are formatted in the same way as this value was given: as flags,
+    /// environment variables or lines of the configuration file.
+    pub(super) fn remedies(&self, lines: &[(&str, &str, &str)]) -> String {
+        let shown = lines.iter().map(|(name, value, what)| {
+            let line = match self.place {
+                // Flags take their values only after `=`.
+                SettingSource::Flag if *value == "true" => format!("--{name}={value}"),
+                SettingSource::Flag => format!("--{name} {value}"),
+                SettingSource::Variable => format!("{}={value}", variable(name)),
+                SettingSource::File(..) => format!("{name} = {value}"),
+            };
+            format!("\n    {line}\n        {what}")
+        });
+        format!("; this would work:{}", shown.collect::<Vec<_>>().join(", or"))
+    }
+}
+
+/// Formats the place and the name of the setting, which begin each message about the value.
+impl fmt::Display for GivenSetting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = self.setting.name;
+        match &self.place {
+            SettingSource::Flag => write!(f, "--{name}"),
+            SettingSource::Variable => f.write_str(&self.setting.variable()),
+            SettingSource::File(file, line, column) => write!(f, "{file}:{line}:{column}: {name}"),
+        }
+    }
+}
+
+impl Setting {
+    /// The name of the variable.
+    pub fn variable(&self) -> String {
+        variable(self.name)
+    }
+
+    /// A setting with an effect, with one value at most and no default.
+    pub(crate) const fn new(name: &'static str, value: &'static str, kind: ValueKind) -> Self {
+        let (fallback, status) = (Fallback::Nothing, Support::Works);
+        Self { name, value, kind, values_max: 1, fallback, help: "", status }
+    }
+
+    /// Sets the text for the help and the man page.
+    pub(crate) const fn help(mut self, help: &'static str) -> Self {
+        self.help = help;
+        self
+    }
+
+    /// Sets the default value.
+    pub(crate) const fn or(mut self, value: &'static str) -> Self {
+        self.fallback = Fallback::Text(value);
+        self
+    }
+
+    /// Sets a description of the default, if it is not a fixed value.
+    pub(crate) const fn or_else(mut self, words: &'static str) -> Self {
+        self.fallback = Fallback::Words(words);
+        self
+    }
+
+    /// Sets the maximum number of values.
+    pub(crate) const fn up_to(mut self, values_max: usize) -> Self {
+        self.values_max = values_max;
+        self
+    }
+}
+
+fn variable(name: &str) -> String {
+    format!("{VARIABLE_PREFIX}{}", name.replace('-', "_").to_uppercase())
+}

@@ -1,0 +1,464 @@
+//! Parses the values of settings according to the table of settings.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use super::table;
+use super::types::{Fallback, GivenSetting, SettingSource, ValueKind};
+use crate::agent::Account;
+use crate::api::Role;
+use crate::cron::duration;
+use crate::job::spec;
+use crate::text::{character, is_invisible, quoted};
+use crate::{cron, ident};
+
+/// Longest path, in bytes: the system's own limit.
+const PATH_MAX_BYTES: usize = 4_095;
+/// Longest name of a host, in bytes, from RFC 1035.
+const HOST_MAX_BYTES: usize = 253;
+
+/// A valid value.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Value {
+    Flag(bool),
+    Text(String),
+    Address(Address),
+    /// The name of a host, and a port.
+    HostPort(String, u16),
+    Pair(String, String),
+    SocketRole(Account, Role),
+    Count(u64),
+    /// `None` means never.
+    Duration(Option<Duration>),
+}
+
+/// An address to listen on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Address {
+    /// As it was written.
+    Exact(SocketAddr),
+    /// Only the port was written.
+    Port(u16),
+}
+
+/// The values that take effect, by name; defaults come from the table.
+#[derive(Default)]
+pub(super) struct Values {
+    chosen: BTreeMap<&'static str, Vec<(GivenSetting, Value)>>,
+    /// Names of settings that have an invalid value.
+    pub(super) broken: Vec<&'static str>,
+}
+
+impl Values {
+    /// Adds a value, unless a source with a higher priority has already given one. Returns the
+    /// number of values that the setting then has.
+    pub(super) fn add(&mut self, given: GivenSetting, value: Value) -> usize {
+        let there = self.chosen.entry(given.setting.name).or_default();
+        let rank = |given: &GivenSetting| match given.place {
+            SettingSource::Flag => 0,
+            SettingSource::Variable => 1,
+            SettingSource::File(..) => 2,
+        };
+        if there.first().is_none_or(|(first, _)| rank(first) == rank(&given)) {
+            there.push((given, value));
+        }
+        there.len()
+    }
+
+    pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &(GivenSetting, Value)> {
+        self.chosen.get(name).into_iter().flatten()
+    }
+
+    pub(super) fn given(&self, name: &str) -> Option<&GivenSetting> {
+        self.all(name).next().map(|(given, _)| given)
+    }
+
+    /// The value, or else the default of the table, if there is one.
+    fn value(&self, name: &str) -> Option<Value> {
+        let chosen = self.all(name).next().map(|(_, value)| value.clone());
+        chosen.or_else(|| {
+            let setting = table::find(name)?;
+            match setting.fallback {
+                Fallback::Text(text) => read(&setting.kind, text).ok(),
+                Fallback::Nothing | Fallback::Words(_) => None,
+            }
+        })
+    }
+
+    /// The names of the settings that have another effect in `other`.
+    pub(super) fn differences(&self, other: &Self) -> Vec<&'static str> {
+        let effective = |values: &Self, name| -> Vec<Value> {
+            let further = values.all(name).skip(1).map(|(_, value)| value.clone());
+            values.value(name).into_iter().chain(further).collect()
+        };
+        let names = table::all().map(|setting| setting.name);
+        names.filter(|name| effective(self, *name) != effective(other, *name)).collect()
+    }
+
+    /// All texts that were given for a setting.
+    pub(super) fn texts(&self, name: &str) -> impl Iterator<Item = String> {
+        self.all(name).filter_map(|(_, value)| match value {
+            Value::Text(text) => Some(text.clone()),
+            _ => None,
+        })
+    }
+
+    /// The text of a setting; `None` if it was not given and has no default.
+    pub(super) fn text(&self, name: &str) -> Option<String> {
+        match self.value(name)? {
+            Value::Text(text) => Some(text),
+            other => unreachable!("{name} is no text: {other:?}"),
+        }
+    }
+
+    /// Whether a flag is set; `None` if it was not given and has no default.
+    pub(super) fn flag(&self, name: &str) -> Option<bool> {
+        match self.value(name)? {
+            Value::Flag(flag) => Some(flag),
+            other => unreachable!("{name} is no flag: {other:?}"),
+        }
+    }
+
+    /// The number of a setting that has a default.
+    pub(super) fn count(&self, name: &str) -> u64 {
+        match self.value(name) {
+            Some(Value::Count(count)) => count,
+            other => unreachable!("{name} is no count: {other:?}"),
+        }
+    }
+
+    /// The duration of a setting; `None` if it was not given.
+    pub(super) fn duration(&self, name: &str) -> Option<Duration> {
+        match self.value(name)? {
+            Value::Duration(time) => time,
+            other => unreachable!("{name} is no duration: {other:?}"),
+        }
+    }
+}
+
+/// Reads `text` as a value of `kind`.
+///
+/// # Errors
+/// A clause that can follow the name of the setting.
+pub(crate) fn read(kind: &ValueKind, text: &str) -> Result<Value, String> {
+    if let Some(c) = text.chars().find(|&c| is_invisible(c)) {
+        return Err(format!("{} has {}, which nobody can see", quoted(text), character(c)));
+    }
+    match kind {
+        ValueKind::Flag => flag(text).map(Value::Flag),
+        ValueKind::Text => Ok(Value::Text(text.into())),
+        ValueKind::Name => checked(ident::check_name, text),
+        ValueKind::Host => host(text).map(Value::Text),
+        ValueKind::Origin => origin(text).map(Value::Text),
+        ValueKind::Variable => variable(text).map(Value::Text),
+        ValueKind::Zone => checked(cron::check_zone_name, text),
+        ValueKind::Path => path(text).map(Value::Text),
+        ValueKind::Address => address(text).map(Value::Address),
+        ValueKind::Peer(port) => peer(text, *port).map(Value::Address),
+        ValueKind::PeerOrName(port) => peer(text, *port)
+            .map(Value::Address)
+            .or_else(|_| host_port(text, *port).map(|(name, port)| Value::HostPort(name, port))),
+        ValueKind::Pair => pair(text).map(|(key, value)| Value::Pair(key, value)),
+        ValueKind::Tag(key) => {
+            pair(&format!("{key}={text}")).map(|(key, value)| Value::Pair(key, value))
+        }
+        ValueKind::SocketRole => {
+            socket_role(text).map(|(account, role)| Value::SocketRole(account, role))
+        }
+        ValueKind::Count(range) => count(text, range).map(Value::Count),
+        ValueKind::Size(range) => size(text, range).map(Value::Count),
+        ValueKind::Duration(range) => time(text, range).map(|time| Value::Duration(Some(time))),
+        ValueKind::DurationOrNever if text == "never" => Ok(Value::Duration(None)),
+        ValueKind::DurationOrNever => match duration::parse(text) {
+            Ok(time) => Ok(Value::Duration(Some(time))),
+            Err(error) => Err(format!("{} {error}, or never", quoted(text))),
+        },
+        ValueKind::Notice(kind) => kind.read(text).map(Value::Text),
+        ValueKind::Word(words, synonyms) => word(text, words, synonyms).map(Value::Text),
+    }
+}
+
+/// Refuses a path that only a shell, or another program, would change into the one that is meant.
+/// `variable` returns the value of an environment variable.
+///
+/// # Errors
+/// A clause that gives the path to write instead, if the variables tell.
+pub(super) fn check_expanded(
+    text: &str,
+    variable: &dyn Fn(&str) -> Option<String>,
+) -> Result<(), String> {
+    let begins_name =
+        |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphabetic() || "_{(".contains(c));
+    let is_template = text.contains("{{") || text.starts_with("%h/") || text.starts_with("%S/");
+    let has_variable = text.split('$').skip(1).any(begins_name);
+    if !is_template && !has_variable && !text.starts_with('~') {
+        return Ok(());
+    }
+    let path = expanded(text, variable).filter(|path| path.starts_with('/') && !is_template);
+    let path = path.unwrap_or_else(|| "the whole path, which begins with /".into());
+    Err(format!("{} is not expanded here; write {path}", quoted(text)))
+}
+
+/// `text` with the home directory and the variables that it names; `None` if one is unknown.
+fn expanded(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Option<String> {
+    let text = match text.strip_prefix('~') {
+        Some(rest) if rest.is_empty() || rest.starts_with('/') => variable("HOME")? + rest,
+        Some(_) => return None,
+        None => text.to_owned(),
+    };
+    let mut parts = text.split('$');
+    let mut path = parts.next()?.to_owned();
+    for part in parts {
+        let is_of_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
+        let end = part.find(|c| !is_of_name(c)).unwrap_or(part.len());
+        let (name, rest) = match part.strip_prefix('{') {
+            Some(inner) => inner.split_once('}')?,
+            None => part.split_at(end),
+        };
+        path.push_str(&variable(name)?);
+        path.push_str(rest);
+    }
+    Some(path)
+}
+
+fn checked(check: fn(&str) -> Result<(), String>, text: &str) -> Result<Value, String> {
+    match check(text) {
+        Ok(()) => Ok(Value::Text(text.into())),
+        Err(why) => Err(format!("{} {why}", quoted(text))),
+    }
+}
+
+/// Go's `strconv.ParseBool`.
+fn flag(text: &str) -> Result<bool, String> {
+    match text {
+        "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
+        "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(false),
+        _ => Err(format!("{} is neither true nor false", quoted(text))),
+    }
+}
+
+fn path(text: &str) -> Result<String, String> {
+    match text.len() {
+        0 => Err("must not be empty".into()),
+        1..=PATH_MAX_BYTES if text.contains('\0') => Err(format!("{} has a NUL", quoted(text))),
+        1..=PATH_MAX_BYTES => Ok(text.into()),
+        bytes => Err(format!("is {bytes} bytes long, at most {PATH_MAX_BYTES} are allowed")),
+    }
+}
+
+fn host(text: &str) -> Result<String, String> {
+    let shown = quoted(text);
+    if text.is_empty() || text.len() > HOST_MAX_BYTES {
+        return Err(format!("{shown} is not 1-{HOST_MAX_BYTES} bytes long"));
+    }
+    let of_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    let bracketed = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    match bracketed {
+        Some(inner) if inner.parse::<std::net::Ipv6Addr>().is_ok() => {}
+        Some(_) => return Err(format!("{shown} is not an IPv6 address in brackets")),
+        None if text.bytes().all(of_name) => {}
+        None if text.parse::<std::net::Ipv6Addr>().is_ok() => {
+            return Err(format!("{shown} needs brackets, as in [{text}]"));
+        }
+        None if text.contains("://") => {
+            return Err(format!("{shown} is a URL; write the name of the host alone"));
+        }
+        None if text.contains(':') => {
+            return Err(format!("{shown} has a port; write the name alone, any port is answered"));
+        }
+        None => return Err(format!("{shown} is not the name of a host")),
+    }
+    Ok(text.to_ascii_lowercase())
+}
+
+/// The origin of a page as browsers send it: in lower case, and without the usual port.
+fn origin(text: &str) -> Result<String, String> {
+    let lower = text.to_ascii_lowercase();
+    let parts = lower.split_once("://").filter(|(scheme, _)| matches!(*scheme, "http" | "https"));
+    let (scheme, place) = parts.ok_or_else(|| {
+        format!("{} is not the origin of a page, as https://board.example.com is", quoted(text))
+    })?;
+    let has_port = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let (name, port) = match place.rsplit_once(':') {
+        Some((name, port)) if has_port(port) => (name, Some(port)),
+        Some(_) | None => (place, None),
+    };
+    if place.contains('/') {
+        return Err(format!("{} has a path; write {scheme}://HOST", quoted(text)));
+    }
+    let name = host(name)?;
+    let usual = if scheme == "https" { "443" } else { "80" };
+    Ok(match port.filter(|port| *port != usual) {
+        Some(port) => format!("{scheme}://{name}:{port}"),
+        None => format!("{scheme}://{name}"),
+    })
+}
+
+/// The name of an environment variable, or its beginning and `*`.
+fn variable(text: &str) -> Result<String, String> {
+    let name = text.strip_suffix('*').unwrap_or(text);
+    if text.is_empty() || name.contains(['=', '*', '$', ' ']) || name.contains(char::is_control) {
+        let shown = quoted(text);
+        return Err(format!("{shown} is not the name of a variable; write NAME, or * for all"));
+    }
+    Ok(text.into())
+}
+
+fn address(text: &str) -> Result<Address, String> {
+    if let Ok(exact) = text.parse() {
+        return Ok(Address::Exact(exact));
+    }
+    let shown = quoted(text);
+    let example = "write ADDRESS:PORT, as in 127.0.0.1:8080";
+    if text.contains("{{") {
+        return Err(format!("{shown} is a template, which is not filled in; {example}"));
+    }
+    if text.starts_with('[') || text.parse::<IpAddr>().is_ok() {
+        return Err(format!("{shown} is not an address with a port; {example} or [::1]:8080"));
+    }
+    let Some((name, port)) = text.rsplit_once(':') else {
+        return Err(format!("{shown} is not an address with a port; {example}"));
+    };
+    // `parse` alone would accept a plus sign.
+    let digits = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
+    let Some(port) = port.parse().ok().filter(|_| digits) else {
+        return Err(format!("{shown} has no port from 0 to 65535; {example}"));
+    };
+    match name {
+        "" => Ok(Address::Port(port)),
+        _ if name.eq_ignore_ascii_case("localhost") => {
+            Ok(Address::Exact((Ipv4Addr::LOCALHOST, port).into()))
+        }
+        _ => Err(format!("{shown} is not an address, and names are not looked up; {example}")),
+    }
+}
+
+/// An address with an optional port, which is `port` by default.
+fn peer(text: &str, port: u16) -> Result<Address, String> {
+    let tries = [text.to_owned(), format!("{text}:{port}"), format!("[{text}]:{port}")];
+    let found = tries.iter().filter(|_| !text.is_empty()).find_map(|text| address(text).ok());
+    found.ok_or_else(|| {
+        format!(
+            "{} is not an address, and names are not looked up; write ADDRESS or ADDRESS:PORT, as \
+             in 192.0.2.1:8946",
+            quoted(text)
+        )
+    })
+}
+
+/// The name of a host with an optional port, which is `port` by default.
+fn host_port(text: &str, port: u16) -> Result<(String, u16), String> {
+    let (name, port) = match text.rsplit_once(':') {
+        Some((name, written)) => (name, written.parse().ok()),
+        None => (text, Some(port)),
+    };
+    // Without this rule a wrong address such as 1.2.3 would be taken for a name.
+    let is_name = name.contains(|c: char| c.is_ascii_alphabetic()) && !name.starts_with('[');
+    match (host(name), port) {
+        (Ok(name), Some(port @ 1..)) if is_name => Ok((name, port)),
+        _ => Err(format!(
+            "{} is neither the address nor the name of a node; write it as 192.0.2.1:8946 or \
+             db1.example:8946",
+            quoted(text)
+        )),
+    }
+}
+
+fn pair(text: &str) -> Result<(String, String), String> {
+    let shown = quoted(text);
+    let Some((key, value)) = text.split_once('=') else {
+        return Err(format!("{shown} has no \"=\"; write KEY=VALUE"));
+    };
+    if key.is_empty() || key.len() > spec::KEY_MAX_BYTES {
+        return Err(format!("the key of {shown} is not 1-{} bytes long", spec::KEY_MAX_BYTES));
+    }
+    if value.len() > spec::VALUE_MAX_BYTES {
+        return Err(format!("the value of {shown} is longer than {} bytes", spec::VALUE_MAX_BYTES));
+    }
+    if text.contains(char::is_control) {
+        return Err(format!("{shown} has a control character"));
+    }
+    if spec::split_tag(value).1.is_some() {
+        let what = "ends like a count, so that no job could ask for it";
+        return Err(format!("the value of {shown} {what}"));
+    }
+    Ok((key.into(), value.into()))
+}
+
+fn socket_role(text: &str) -> Result<(Account, Role), String> {
+    // A name may contain spaces, as many do in Active Directory.
+    let Some((who, role)) = text.trim().rsplit_once(char::is_whitespace) else {
+        return Err(format!("{} is not WHO ROLE, as in user:alice write", quoted(text)));
+    };
+    let account = match who.split_once(':').map(|(kind, name)| (kind, name.trim())) {
+        Some(("user", name)) if !name.is_empty() => Account::User(name.into()),
+        Some(("group", name)) if !name.is_empty() => Account::Group(name.into()),
+        _ => return Err(format!("{} is neither user:NAME nor group:NAME", quoted(who))),
+    };
+    match Role::from_name(role) {
+        Some(role) => Ok((account, role)),
+        None => Err(format!("{} is none of read, run, write, admin", quoted(role))),
+    }
+}
+
+fn count(text: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
+    let bounds = || format!("({}-{})", range.start(), range.end());
+    match whole(text) {
+        Some(number) if range.contains(&number) => Ok(number),
+        Some(_) => Err(format!("{} is out of range {}", quoted(text), bounds())),
+        None => Err(format!("{} is not a whole number {}", quoted(text), bounds())),
+    }
+}
+
+fn size(text: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
+    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    let (number, unit) = text.split_at(end);
+    let factor = UNITS.iter().find(|(name, _)| *name == unit).map(|(_, factor)| *factor);
+    let factor = if unit.is_empty() { Some(1) } else { factor };
+    let bounds = format!("({}-{})", show_size(*range.start()), show_size(*range.end()));
+    let (Some(number), Some(factor)) = (whole(number), factor) else {
+        let units = "a whole number of B, KiB, MiB, GiB or TiB";
+        return Err(format!("{} is not {units} {bounds}", quoted(text)));
+    };
+    match number.checked_mul(factor).filter(|bytes| range.contains(bytes)) {
+        Some(bytes) => Ok(bytes),
+        None => Err(format!("{} is out of range {bounds}", quoted(text))),
+    }
+}
+
+const UNITS: [(&str, u64); 5] =
+    [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
+
+fn show_size(bytes: u64) -> String {
+    let unit = UNITS.iter().find(|(_, factor)| bytes.is_multiple_of(*factor) && bytes >= *factor);
+    unit.map_or("0B".into(), |(name, factor)| format!("{}{name}", bytes / factor))
+}
+
+/// Parses a number that consists of digits only. A number that does not fit in 64 bits becomes the
+/// largest possible value, which is above every limit.
+fn whole(text: &str) -> Option<u64> {
+    let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    digits.then(|| text.parse().unwrap_or(u64::MAX))
+}
+
+fn time(text: &str, range: &RangeInclusive<Duration>) -> Result<Duration, String> {
+    match duration::parse(text) {
+        Ok(time) if range.contains(&time) => Ok(time),
+        Ok(_) => {
+            let [from, to] = [range.start(), range.end()].map(|bound| duration::format(*bound));
+            Err(format!("{} is out of range ({from}-{to})", quoted(text)))
+        }
+        Err(error) => Err(format!("{} {error}", quoted(text))),
+    }
+}
+
+fn word(text: &str, words: &[&str], synonyms: &[(&str, &str)]) -> Result<String, String> {
+    let lower = text.to_ascii_lowercase();
+    let synonym = synonyms.iter().find(|(old, _)| *old == lower).map(|(_, word)| *word);
+    match synonym.unwrap_or(&lower) {
+        word if words.contains(&word) => Ok(word.to_owned()),
+        _ => Err(format!("{} is none of {}", quoted(text), words.join(", "))),
+    }
+}
