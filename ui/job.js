@@ -22,7 +22,7 @@ export function jobView(name, why) {
     isLive: ({ runs }) => runs.some(isOpen),
     load: async () => {
       const [job, runs] = await Promise.all([
-        get(`${own}?fields=${KEYS},note,failures_in_a_row,warnings,undelivered,file`),
+        get(`${own}?fields=${KEYS},note,disabled_reason,failures_in_a_row,warnings,undelivered,file`),
         get(`${own}/executions?state=all&_end=20&${SLIM}`),
       ]);
       if (details.job !== job) {
@@ -61,7 +61,8 @@ export function jobView(name, why) {
 
 function sentence(job) {
   const next = job.next ? ` The next run is ${away(job.next)}.` : "";
-  if (job.disabled) return `. Its schedule is not followed${job.note && `: ${job.note}`}`;
+  const reason = job.disabled_reason || job.note;
+  if (job.disabled) return `. Its schedule is not followed${reason && `: ${reason}`}`;
   const failures = job.failures_in_a_row;
   if (!failures) return `.${next}`;
   const href = `#/runs${query({ job: job.name, state: "failed,timed_out,lost" })}`;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::call::bad_query;
-use super::error::Remedy;
-use super::error::{ApiError, ErrorCode};
+use super::change::Change;
+use super::error::{ApiError, ErrorCode, Remedy};
 use super::params::{FORCE, WAIT};
 use super::shown::Style;
 use super::stream::{ExecutionItem, Items, ResponseStream};
@@ -16,7 +16,7 @@ use crate::job::Spec;
 use crate::job::canonical::CanonicalError;
 use crate::run::dispatch::BY_HAND_MAX;
 use crate::schedule::{NODES_WITHIN, TargetChoice, choose_targets, why_no_node};
-use crate::store::{Claim, FireTrigger, Job, Overlap, Record, State};
+use crate::store::{Claim, FireTrigger, Job, Overlap, State};
 
 /// The header field with the claim of the runs that a request has started.
 const GROUP: &str = "X-Execution-Group";
@@ -30,7 +30,7 @@ pub(super) fn run(call: &Call<'_>) -> Handled {
     let force = call.has(&FORCE);
     let claim = claim_by_hand(call.view, job, force)?;
     let lock = ChangeLock::Job(job.name.to_string());
-    Ok(call.change(lock, claim, OnApplied::Claimed { style: call.job_style() }))
+    Ok(call.change(lock, Change::Claim(claim), OnApplied::Claimed { style: call.job_style() }))
 }
 
 /// How a client waits for the end of a run.
@@ -79,17 +79,13 @@ pub fn runs_of_group(
     (Response::new(status, Body::Empty).header(GROUP, group.to_string()), stream)
 }
 
-/// The record that claims a manual run of `job`.
+/// The claim of a manual run of `job`.
 ///
 /// # Errors
 /// If the cluster is paused and `force` is false; if the job forbids overlapping runs and a run is
 /// open or will be retried; if the queue of the job is full; if too many runs by hand wait; if no
 /// node may run the job; or if too few of these nodes are reachable.
-pub(super) fn claim_by_hand(
-    view: &ApiView<'_>,
-    job: &Job,
-    force: bool,
-) -> Result<Record, ApiError> {
+pub(super) fn claim_by_hand(view: &ApiView<'_>, job: &Job, force: bool) -> Result<Claim, ApiError> {
     let error = |code, message: String| ApiError::new(code, message).of_job(&*job.name);
     if view.state.paused().is_some() && !force {
         return Err(
@@ -141,7 +137,7 @@ pub(super) fn claim_by_hand(
             "another run of the job is open, and as many wait for it as queue_max allows";
         return Err(error(ErrorCode::Overlap, sentence.into()));
     }
-    Ok(Record::Claim(Claim {
+    Ok(Claim {
         job: job.id,
         version: job.version,
         due: None,
@@ -149,7 +145,7 @@ pub(super) fn claim_by_hand(
         trigger: FireTrigger::Manual,
         targets,
         parent: None,
-    }))
+    })
 }
 
 /// The error message for a stored definition that this version can't read.

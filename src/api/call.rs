@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use super::change::{Change, Editor};
 use super::error::{ApiError, ErrorCode};
 use super::guard::Caller;
 use super::keys::key_text;
@@ -13,7 +14,7 @@ use super::{Answer, ApiView, ChangeLock, ChangeRequest, JobStyle, OnApplied, wan
 use crate::cron::moment::{self, Direction, Form, Moment};
 use crate::cron::{Zone, duration};
 use crate::http::{Headers, Request, Response};
-use crate::store::{Job, Record};
+use crate::store::Job;
 use crate::time::Wall;
 
 /// A request whose route is known.
@@ -71,8 +72,8 @@ impl<'a> Call<'a> {
     /// 400 if the value is not a duration.
     pub(super) fn duration(&self, param: &Param) -> Result<Option<Duration>, ApiError> {
         let parse = |text| {
-            duration::parse(text)
-                .map_err(|_| param.invalid("must be a duration such as 90s or 15m"))
+            duration::parse_with_days(text)
+                .ok_or_else(|| param.invalid("must be a duration such as 90s or 15m"))
         };
         self.text(param).map(parse).transpose()
     }
@@ -212,9 +213,14 @@ impl<'a> Call<'a> {
         })
     }
 
+    /// The caller of a route that changes jobs.
+    pub(super) fn editor(&self) -> Editor {
+        Editor::of(self.peer)
+    }
+
     /// A change that settles no due times first.
-    pub(super) fn change(&self, lock: ChangeLock, record: Record, then: OnApplied) -> Answer {
-        let actor = self.peer.who.clone();
+    pub(super) fn change(&self, lock: ChangeLock, change: Change, then: OnApplied) -> Answer {
+        let (record, actor) = (change.into(), self.peer.who.clone());
         let (settle, instead, key) = (None, None, None);
         Answer::Change(Box::new(ChangeRequest { lock, settle, record, instead, actor, key, then }))
     }

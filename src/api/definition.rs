@@ -1,13 +1,17 @@
 //! The definition of a job in requests and answers, as keys or as a job file.
 
+use serde_json::{Map, Value};
+
 use super::error::{ApiError, ErrorCode};
 use super::fields::Fields;
 use super::{ApiView, Call, Handled, job_object};
 use crate::cron::{Zone, Zones};
 use crate::http::Response;
 use crate::job::file::{self, FileJob};
+use crate::job::json;
 use crate::job::write::Object;
-use crate::job::{Context, Draft, Mode};
+use crate::job::{Context, Draft, Mode, Spec};
+use crate::schedule::fits;
 
 /// The key with the job as a job file. Only those get it who name it. A request can have it instead
 /// of all others.
@@ -37,28 +41,59 @@ impl Zones for OldZones<'_> {
     }
 }
 
-/// Reads the definition in the body of `call`, and passes it to `store`.
+/// Reads the definition in the body of `call`, and passes it to `store` with the warnings about
+/// its file.
 ///
 /// # Errors
 /// 400 if it can't be read, and the errors of `store`. If the body has a file, they name the line.
-pub(super) fn read(call: &Call<'_>, mode: Mode, store: impl FnOnce(Draft) -> Handled) -> Handled {
+pub(super) fn read(
+    call: &Call<'_>,
+    mode: Mode,
+    store: impl FnOnce(Draft, Vec<String>) -> Handled,
+) -> Handled {
     let draft = Draft::parse(call.body()).map_err(malformed)?;
-    let Some(text) = draft.file() else { return store(draft) };
+    let Some(text) = draft.file() else { return store(draft, Vec::new()) };
     if mode == Mode::Merge {
-        let sentence = "file: has a whole definition; send it with POST or PUT";
-        return Err(invalid(sentence.into()));
+        return Err(invalid("has a whole definition; send it with POST or PUT").in_field(FILE));
     }
     let job = file::parse_one(text);
     let job = job.map_err(|(line, what)| invalid(what).at_line(line))?;
-    store(Draft::of(job.keys.clone())).map_err(|refused| with_line(refused, &job))
+    let warnings = job.warnings.iter().map(|(line, warning)| format!("line {line}: {warning}"));
+    store(Draft::of(job.keys.clone()), warnings.collect())
+        .map_err(|refused| with_line(refused, &job))
 }
 
-/// Adds the line of the key that an error message is about.
+/// Adds the line of the key that `error` is about.
 fn with_line(error: ApiError, job: &FileJob) -> ApiError {
-    match job.line_of(&error.message) {
+    match error.field.as_deref().map(|field| job.line_of(field)) {
         Some(line) => error.at_line(line),
         None => error,
     }
+}
+
+/// The JSON object in the body of `call`; an empty one if there is no body.
+///
+/// # Errors
+/// 400 if the body is anything else.
+pub(super) fn optional_object(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
+    if call.body().is_empty() {
+        return Ok(Map::new());
+    }
+    json::read_object(call.body())
+        .map_err(|error| malformed(format!("the body is not a valid JSON object: {error}")))
+}
+
+/// A warning if `spec` may run on this node, and its launcher would refuse the user. The policies
+/// of other nodes are not known.
+pub(super) fn user_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
+    let refusal = view.host.refusal_of(&spec.run_as_user)?;
+    let is_target = view.state.member(view.me).is_some_and(|me| fits(me, &spec.tags));
+    is_target.then(|| format!("the job would fail on {}: {refusal}", view.node_name))
+}
+
+/// Says that no job can run after `parent`.
+pub(super) fn ephemeral_parent(parent: &str) -> String {
+    format!("\"{parent}\" is ephemeral, so it is deleted when it has succeeded")
 }
 
 /// Leaves only the wanted keys in the compact JSON object of a job, and adds [`FILE`] if it is one
@@ -129,6 +164,6 @@ pub(super) fn malformed(sentence: String) -> ApiError {
     ApiError::new(ErrorCode::Malformed, sentence)
 }
 
-pub(super) fn invalid(sentence: String) -> ApiError {
-    ApiError::new(ErrorCode::Invalid, sentence)
+pub(super) fn invalid(detail: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::Invalid, detail)
 }

@@ -6,6 +6,7 @@ use std::fmt;
 use serde_json::Value;
 
 use crate::http::Response;
+use crate::job::DefinitionError;
 use crate::job::object::{JsonValue, Maybe, json_object};
 
 /// Why a request failed.
@@ -174,6 +175,11 @@ impl ApiError {
         Self { job: Some(name.into()), ..self }
     }
 
+    /// Names the job among several, and begins the message with `job "NAME": `.
+    pub fn in_job(self, name: &str) -> Self {
+        Self { message: format!("job \"{name}\": {}", self.message), ..self.of_job(name) }
+    }
+
     /// Names the invalid key of a job, and begins the message with `field: `.
     pub fn in_field(self, field: impl Into<String>) -> Self {
         let field = field.into();
@@ -251,7 +257,7 @@ json_object! {
     parameter: Maybe<&String> = Maybe(error.parameter.as_ref());
     /// The query parameter that overrides this error, such as `force` or `delete-up-to=3`.
     remedy: Maybe<String> = Maybe(error.remedy.map(|remedy| remedy.to_string()));
-    /// An object like this one for each job of a restore that is refused.
+    /// An object like this one for each of the first 100 jobs that a restore refuses.
     errors: Maybe<Nested<'_>> = Maybe((!error.errors.is_empty()).then_some(Nested(&error.errors)));
 }
 
@@ -265,6 +271,16 @@ impl JsonValue for Nested<'_> {
 
     fn schema() -> Value {
         serde_json::json!({ "type": "array", "items": { "type": "object" } })
+    }
+}
+
+impl From<DefinitionError> for ApiError {
+    fn from(DefinitionError { field, detail, column }: DefinitionError) -> Self {
+        let error = Self { column, ..Self::new(ErrorCode::Invalid, detail) };
+        match field {
+            Some(field) => error.in_field(field),
+            None => error,
+        }
     }
 }
 

@@ -35,11 +35,10 @@ pub enum ProblemKind {
 }
 
 impl HostStatus {
-    /// The warning for storing a job with this `run_as_user`, if the launcher of this node would
-    /// refuse it. `None` for an empty name, and while the policy is not known.
-    pub fn run_as_user_warning(&self, user: &str) -> Option<String> {
-        let refusal = self.policy.as_ref().filter(|_| !user.is_empty())?.refusal(user)?;
-        Some(format!("the job would fail on this node: {refusal}"))
+    /// Why the launcher of this node would refuse a job with this `run_as_user`. `None` if it would
+    /// not, for an empty name, and while the policy is not known.
+    pub fn refusal_of(&self, user: &str) -> Option<String> {
+        self.policy.as_ref().filter(|_| !user.is_empty())?.refusal(user)
     }
 
     /// Replaces the state of the launcher's policy, and the problems that follow from it.
@@ -126,7 +125,7 @@ mod tests {
         ] {
             let mut host = HostStatus::default();
             host.set_policy(policy.cloned());
-            let warning = host.run_as_user_warning(user);
+            let warning = host.refusal_of(user);
             assert_eq!(warning.is_some(), wanted.is_some(), "{user}: {warning:?}");
             assert!(warning.unwrap_or_default().contains(wanted.unwrap_or_default()), "{user}");
         }

@@ -12,6 +12,7 @@ mod audit;
 mod auth;
 mod by_hand;
 mod call;
+mod change;
 mod cluster;
 mod dashboard;
 mod definition;
@@ -51,6 +52,7 @@ mod routes;
 mod run_query;
 mod runs;
 mod search;
+mod settle;
 mod shown;
 mod sorted;
 mod stream;
@@ -77,10 +79,10 @@ pub use notices::{NoticeTest, NoticeTestResult};
 pub use objects::ReadStep;
 pub use output::{OutputRequest, output_head};
 pub use overview::Overview;
-pub use plan::unlinked;
 pub use reason::{Cause, of_run as why_ended, of_skip as why_skipped, of_start as why_not_started};
 pub use restore::{Restore, streamed};
 pub use search::Search;
+pub use settle::unlinked;
 pub use shown::execution_json;
 pub use stream::{ResponseStream, StreamProgress};
 
@@ -346,7 +348,7 @@ pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: In
 /// # Errors
 /// A sentence that says why the job can't run at the moment.
 pub fn claim_by_hand(view: &ApiView<'_>, job: &Job) -> Result<Record, String> {
-    by_hand::claim_by_hand(view, job, false).map_err(|error| error.message)
+    by_hand::claim_by_hand(view, job, false).map(Record::Claim).map_err(|error| error.message)
 }
 
 /// The response of a node that has left the cluster: the members as this node last knew them.

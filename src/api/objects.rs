@@ -40,6 +40,15 @@ pub(super) struct Place {
     number: Option<usize>,
 }
 
+impl Place {
+    /// Gives `error` the line, and begins its message with the position.
+    pub(super) fn locate(self, mut error: ApiError) -> ApiError {
+        error.message = format!("{self}: {}", error.message);
+        error.line = Some(self.line);
+        error
+    }
+}
+
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.number {
@@ -293,7 +302,7 @@ fn not_one_file() -> ApiError {
 
 /// The 400 response to a text that is malformed at `place`.
 pub(super) fn malformed(place: Place, why: &str) -> ApiError {
-    ApiError::new(ErrorCode::Malformed, format!("{place}: {why}"))
+    place.locate(ApiError::new(ErrorCode::Malformed, why))
 }
 
 #[cfg(test)]

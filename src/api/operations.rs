@@ -5,9 +5,13 @@
 
 use std::time::Duration;
 
+use serde_json::Value;
+
+use super::change::Change;
 use super::cluster::{MemberObject, member_named};
-use super::edit::note;
+use super::definition::{malformed, optional_object};
 use super::error::{ApiError, ErrorCode};
+use super::params::NOTE;
 use super::shown::{Shown, Style};
 use super::{
     Answer, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, executions,
@@ -17,8 +21,8 @@ use crate::ident::{JobId, NodeId, RunId};
 use crate::job::object::{JsonValue, Maybe, json_object};
 use crate::run::launch::{execution_id, node_name};
 use crate::store::{
-    Ending, Execution, FinalState, Finished, Job, Killed, Operation, Paused, Reason, Record,
-    RunState,
+    Ending, Execution, FinalState, Finished, Job, Killed, Operation, PAUSE_NOTE_MAX_BYTES, Paused,
+    Reason, RunState,
 };
 use crate::time::Wall;
 
@@ -36,7 +40,7 @@ pub(super) fn kill(call: &Call<'_>) -> Handled {
     };
     end(call, &is_over, &|execution| {
         execution.run.killed = Killed::OnRequest;
-        Ok(Record::Operation(Operation::Kill(execution.id())))
+        Ok(Change::Operation(Operation::Kill(execution.id())))
     })
 }
 
@@ -57,17 +61,17 @@ pub(super) fn forget(call: &Call<'_>) -> Handled {
         )?;
         let ending = Ending::decided(FinalState::Lost, Reason::Forgotten, call.view.now.wall);
         execution.run.state = RunState::Ended(ending);
-        Ok(Record::Finished(Finished { run, ending, tail: Vec::new() }))
+        Ok(Change::Finish(Finished { run, ending, tail: Vec::new() }))
     })
 }
 
-/// Ends the run that the path names by the record that `decide` returns, or shows the run if it is
+/// Ends the run that the path names by the change that `decide` returns, or shows the run if it is
 /// over. A run that is over stays over, so every server can show it with its output, which the
 /// leader's answer to another node could not contain.
 fn end(
     call: &Call<'_>,
     is_over: &dyn Fn(&Execution) -> bool,
-    decide: &dyn Fn(&mut Execution) -> Result<Record, ApiError>,
+    decide: &dyn Fn(&mut Execution) -> Result<Change, ApiError>,
 ) -> Handled {
     let found = execution(call);
     let over = found.as_ref().ok().filter(|(_, execution)| is_over(execution));
@@ -79,11 +83,11 @@ fn end(
         None if call.view.leads.is_none() => Ok(Answer::Forward),
         None => {
             let (job, mut execution) = found?;
-            let record = decide(&mut execution)?;
+            let change = decide(&mut execution)?;
             let response = shown(call, job, &execution);
             Ok(call.change(
                 ChangeLock::Job(job.name.to_string()),
-                record,
+                change,
                 OnApplied::Fixed(response),
             ))
         }
@@ -100,8 +104,8 @@ pub(super) fn remove_member(call: &Call<'_>) -> Handled {
     }
     check_gone(call.view, (member.id, &member.name), "stop it first")?;
     let body = MemberObject::of(call.view, member).to_json();
-    let record = Record::Operation(Operation::Remove(member.id));
-    Ok(call.change(ChangeLock::Members, record, OnApplied::Fixed(call.json(200, body))))
+    let change = Change::Operation(Operation::Remove(member.id));
+    Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(call.json(200, body))))
 }
 
 /// Drains a node: it gets no new runs.
@@ -154,6 +158,17 @@ pub(super) fn pause(call: &Call<'_>) -> Handled {
     set_paused(call, Operation::Pause(note.unwrap_or_default()), true)
 }
 
+/// The `note` in the body of the request; `None` if there is no body or no note.
+fn note(call: &Call<'_>) -> Result<Option<String>, ApiError> {
+    match optional_object(call)?.remove(NOTE.key) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(note)) if note.len() <= PAUSE_NOTE_MAX_BYTES => Ok(Some(note)),
+        Some(_) => {
+            Err(malformed(format!("note must be a text of at most {PAUSE_NOTE_MAX_BYTES} bytes")))
+        }
+    }
+}
+
 /// Ends the pause of the cluster.
 pub(super) fn unpause(call: &Call<'_>) -> Handled {
     match call.view.state.paused() {
@@ -164,7 +179,7 @@ pub(super) fn unpause(call: &Call<'_>) -> Handled {
 
 fn set_paused(call: &Call<'_>, operation: Operation, paused: bool) -> Handled {
     let response = call.json(200, PauseState { paused, pause: None }.to_json());
-    Ok(call.change(ChangeLock::Pause, Record::Operation(operation), OnApplied::Fixed(response)))
+    Ok(call.change(ChangeLock::Pause, Change::Operation(operation), OnApplied::Fixed(response)))
 }
 
 fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
@@ -175,8 +190,8 @@ fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
     if call.view.state.is_drained(member.id) == drained {
         return Ok(Answer::Now(response));
     }
-    let record = Record::Operation(Operation::Drain(member.id, drained));
-    Ok(call.change(ChangeLock::Members, record, OnApplied::Fixed(response)))
+    let change = Change::Operation(Operation::Drain(member.id, drained));
+    Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(response)))
 }
 
 /// The execution that the path names, with its job. It is a run that may still be alive, even if

@@ -214,7 +214,10 @@ const fn names(key: &'static str, help: &'static str) -> Param {
 }
 
 // Keys of bodies.
-pub(super) const NOTE: Param = text("note", "A note about the change");
+pub(super) const NOTE: Param = text("note", "A note about the pause");
+pub(super) const JOB_NOTE: Param = text("note", "Replaces the note of the job");
+pub(super) const REASON: Param =
+    text("reason", "Why the job is disabled; kept until it is enabled");
 pub(super) const ADD: Param = names("add", "The servers that are to vote, too");
 pub(super) const REMOVE: Param = names("remove", "The voters that are to vote no longer");
 pub(super) const OLD: Param = text("old", "The voter that goes");

@@ -4,37 +4,53 @@
 //!
 //! A job belongs to the set that its metadata name under the key `set`.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use super::call::bad_query;
+use super::change::Editor;
+use super::definition::invalid;
 use super::dry_run::next_of;
-use super::edit;
-use super::error::{ApiError, ErrorCode};
+use super::error::{ApiError, ErrorCode, Remedy};
 use super::params::{ADOPT, DELETE_UP_TO, DRY_RUN, PARTIAL, PRUNE, REPLACE, SET};
 use super::restored::{JobDifference, RestoredJob, UnchangedJobs};
-use super::{ApiView, Call, conflict, job_object};
-use crate::ident::{JobId, check_job_name};
+use super::settle::{CHECKED_AT_ONCE, Link, LinkCheck, Links, Pruned, SetMembers, check_version};
+use super::{ApiView, Call, job_object};
+use crate::ident::check_job_name;
 use crate::job::canonical::peek;
+use crate::job::json::quoted;
 use crate::job::object::JsonValue;
 use crate::job::value::Texts;
 use crate::job::warnings::limited;
-use crate::job::{Spec, differences};
-use crate::store::{ChainError, Job, RestorePart, check_chain};
+use crate::job::{Draft, differences};
+use crate::store::{Job, RestorePart};
 
-/// Most jobs that one restore deletes from its set.
-pub(super) const PRUNED_MAX: usize = 1_000;
-/// Largest answer to a dry run, in bytes.
+/// Largest response to a dry run, and most bytes of differences in that to a restore.
 const ROWS_MAX_BYTES: usize = 32 * 1024 * 1024;
-/// Most unchanged jobs that one step checks again.
-const CHECKED_AT_ONCE: usize = 4_096;
-/// Most jobs that an error message names.
-const NAMED_MAX: usize = 10;
+/// Most jobs whose differences the response to a restore has, unless it is a dry run.
+pub(super) const COMPARED_MAX: usize = 10_000;
+
+/// The next check before the commit.
+#[derive(Debug)]
+enum Step {
+    /// The jobs are still being read.
+    Reading,
+    /// The stored jobs that the definitions or their authorization depend on are as they were.
+    Dependencies,
+    /// The unchanged jobs after this one are as they were.
+    Unchanged(Option<Rc<str>>),
+    /// Finds the jobs to delete among the stored ones after this one.
+    Removals(Option<Rc<str>>, SetMembers),
+    /// The parent jobs will exist.
+    Links(LinkCheck),
+    Done,
+}
 
 /// The plan of a restore that is being read.
 #[derive(Debug)]
 pub(super) struct RestorePlan {
+    pub(super) editor: Editor,
     set: Option<String>,
     /// Whether jobs of other sets, and of none, are taken over.
     adopt: bool,
@@ -43,17 +59,19 @@ pub(super) struct RestorePlan {
     delete_up_to: Option<usize>,
     replace: bool,
     pub(super) is_dry: bool,
-    /// The parent of each job, and whether the job is ephemeral.
-    links: BTreeMap<String, (String, bool)>,
+    /// The jobs so far, if they must be checked before the commit.
+    links: Links,
     /// The jobs that are already as wanted, with their versions.
     unchanged: UnchangedJobs,
-    /// The last of them that was found unchanged again at the end.
-    checked: Option<Rc<str>>,
+    /// The versions of stored jobs that must not change until the commit; `None` for no job.
+    dependencies: BTreeMap<String, Option<u64>>,
+    step: Step,
+    /// What changes in replaced jobs, unless this is a dry run.
+    pub(super) differences: BTreeMap<String, Vec<JobDifference>>,
     /// What a dry run says about each job, as JSON.
     rows: BTreeMap<String, Vec<u8>>,
     rows_bytes: usize,
-    /// The jobs to delete, each after its child jobs.
-    pub(super) pruned: Vec<(Rc<str>, JobId)>,
+    pub(super) pruned: Pruned,
 }
 
 impl RestorePlan {
@@ -83,18 +101,26 @@ impl RestorePlan {
             return Err(bad_query(sentence));
         }
         if let Some(name) = set {
-            check_job_name(name).map_err(|why| bad_query(&format!("set: {why}")))?;
+            check_job_name(name).map_err(|why| SET.invalid(why.to_string()))?;
+        }
+        let editor = call.editor();
+        if replace && !editor.is_admin {
+            let error = ApiError::new(ErrorCode::Forbidden, "needs the role admin");
+            return Err(error.in_parameter(REPLACE.key));
         }
         Ok(Self {
+            editor,
             set: set.map(str::to_owned),
             adopt,
             prune,
             delete_up_to: call.number(&DELETE_UP_TO)?,
             replace,
             is_dry: call.has(&DRY_RUN),
-            links: BTreeMap::new(),
+            links: Links::new(),
             unchanged: UnchangedJobs::new(),
-            checked: None,
+            dependencies: BTreeMap::new(),
+            step: Step::Reading,
+            differences: BTreeMap::new(),
             rows: BTreeMap::new(),
             rows_bytes: 0,
             pruned: Vec::new(),
@@ -106,25 +132,37 @@ impl RestorePlan {
         self.set.is_some()
     }
 
-    /// Makes a job one of the set, if there is one.
+    /// Makes the job `name` one of the set, if there is one.
     ///
     /// # Errors
     /// If the job belongs to another set, or exists without this one.
-    pub(super) fn own(&self, view: &ApiView<'_>, spec: &mut Spec) -> Result<(), String> {
+    pub(super) fn own(
+        &self,
+        view: &ApiView<'_>,
+        name: &str,
+        draft: &mut Draft,
+    ) -> Result<(), ApiError> {
         let Some(set) = &self.set else { return Ok(()) };
-        let given = spec.metadata.insert(SET.key.to_owned(), set.clone());
-        if let Some(other) = given.filter(|other| other != set) {
-            return Err(format!("metadata.set: is \"{other}\", but the request is for \"{set}\""));
+        if let Some(other) = draft.set_label(SET.key, set).filter(|other| other != set) {
+            let detail = format!("is {}, but the request is for \"{set}\"", quoted(&other));
+            return Err(invalid(detail).in_field("metadata.set"));
         }
-        let owner = view.state.job_named(&spec.name).map(set_of).filter(|_| !self.adopt);
+        let owner = view.state.job_named(name).map(set_of).filter(|_| !self.adopt);
         match owner {
             Some(owner) if owner.as_ref() != Some(set) => {
-                let owner =
-                    owner.map_or("no set".to_owned(), |owner| format!("the set \"{owner}\""));
-                Err(format!("it exists and belongs to {owner}; add ?adopt to take it over"))
+                let owner = owner
+                    .map_or("no set".to_owned(), |owner| format!("the set {}", quoted(&owner)));
+                Err(invalid(format!("it exists and belongs to {owner}")).with_remedy(Remedy::Adopt))
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// Makes the restore fail if the stored job `name` is changed, created or deleted before the
+    /// commit.
+    pub(super) fn depend_on(&mut self, view: &ApiView<'_>, name: &str) {
+        let version = view.state.job_named(name).map(|job| job.version);
+        self.dependencies.insert(name.to_owned(), version);
     }
 
     /// Adds a job. Returns whether it must be stored.
@@ -139,17 +177,18 @@ impl RestorePlan {
     ) -> Result<bool, ApiError> {
         let put = &part.put;
         if self.prune || self.is_dry {
-            let link = (put.timing.parent.clone(), put.facts.ends.is_ephemeral());
+            let link = Link {
+                parent: put.timing.parent.clone(),
+                is_ephemeral: put.facts.ends.is_ephemeral(),
+            };
             self.links.insert(put.name.clone(), link);
         }
         let stored = view.state.job_named(&put.name);
-        let is_same = |job: &&Job| {
-            *job.spec == *put.spec && *job.timing == put.timing && job.facts == put.facts
-        };
         // A restore that replaces all jobs deletes those that it does not store.
-        let same = stored.filter(|job| !self.replace && is_same(job));
+        let same = stored.filter(|job| !self.replace && put.leaves_unchanged(job));
         if !self.is_dry {
             self.unchanged.extend(same.map(|job| (Rc::clone(&job.name), (job.id, job.version))));
+            stored.into_iter().for_each(|job| self.compare(job, &put.spec));
             return Ok(same.is_none());
         }
         let definition = (&*put.spec, &*put.timing.timezone);
@@ -177,6 +216,16 @@ impl RestorePlan {
         Ok(false)
     }
 
+    /// Notes how the definition `spec` differs from that of `job`, while there is room.
+    fn compare(&mut self, job: &Job, spec: &[u8]) {
+        let has_room = self.differences.len() < COMPARED_MAX && self.rows_bytes < ROWS_MAX_BYTES;
+        if has_room && *job.spec != *spec {
+            let all = JobDifference::all(differences(&job.spec, spec));
+            self.rows_bytes += all.to_json().len();
+            self.differences.insert(job.name.to_string(), all);
+        }
+    }
+
     fn say(&mut self, job: RestoredJob<'_>) -> Result<(), ApiError> {
         let row = job.to_json();
         self.rows_bytes += row.len();
@@ -190,114 +239,94 @@ impl RestorePlan {
         Ok(())
     }
 
-    /// Whether [`Self::settle`] must be called again.
+    /// Whether [`Self::settle`] has been called, and must be called again.
     pub(super) fn is_settling(&self) -> bool {
-        let last = self.unchanged.last_key_value().map(|(name, _)| name);
-        self.checked.is_some() && self.checked.as_ref() != last
+        !matches!(self.step, Step::Reading | Step::Done)
     }
 
-    /// Does the next step before the jobs take effect: checks that the unchanged jobs have not been
-    /// changed since, and chooses the jobs to delete. Other changes must wait from the first step
-    /// on. Returns whether this was the last step.
+    /// Makes the next checks before the jobs take effect, and chooses the jobs to delete. Other
+    /// changes must wait from the first call on. Returns whether this was the last one.
     ///
     /// # Errors
-    /// 409 if a job was changed at the same time, or if jobs can't be deleted, and 400 if a parent
-    /// job of a dry run is wrong.
+    /// 409 if a job was changed at the same time, or if jobs can't be deleted; 403 if the caller
+    /// may not delete them; and 400 if a parent job is wrong.
     pub(super) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
-        let start = self.checked.clone().map_or(Bound::Unbounded, Bound::Excluded);
-        let next = self.unchanged.range((start, Bound::Unbounded)).take(CHECKED_AT_ONCE);
-        for (name, (id, version)) in next {
-            self.checked = Some(Rc::clone(name));
-            if view.state.job(*id).is_none_or(|job| job.version != *version) {
-                return Err(conflict(&format!(
-                    "the job \"{name}\" was changed at the same moment; nothing was done"
-                )));
+        loop {
+            let step = std::mem::replace(&mut self.step, Step::Done);
+            let before = std::mem::discriminant(&step);
+            self.step = match step {
+                Step::Reading => Step::Dependencies,
+                Step::Dependencies => self.check_dependencies(view)?,
+                Step::Unchanged(last) => self.check_unchanged(view, last)?,
+                Step::Removals(last, members) => self.find_removals(view, last, members)?,
+                Step::Links(mut check) => {
+                    let is_done = check.step(view, &self.links, &self.pruned, self.replace)?;
+                    if is_done { Step::Done } else { Step::Links(check) }
+                }
+                Step::Done => return Ok(true),
+            };
+            if std::mem::discriminant(&self.step) == before {
+                return Ok(false);
             }
         }
-        if self.is_settling() {
-            return Ok(false);
+    }
+
+    fn check_dependencies(&mut self, view: &ApiView<'_>) -> Result<Step, ApiError> {
+        for _ in 0..CHECKED_AT_ONCE {
+            let Some((name, version)) = self.dependencies.pop_first() else {
+                return Ok(Step::Unchanged(None));
+            };
+            check_version(view, &name, version)?;
         }
-        if self.prune {
-            self.pruned = self.choose_pruned(view)?;
+        Ok(Step::Dependencies)
+    }
+
+    fn check_unchanged(
+        &self,
+        view: &ApiView<'_>,
+        mut last: Option<Rc<str>>,
+    ) -> Result<Step, ApiError> {
+        let mut rest = self.unchanged.range((last.take().map_or(Unbounded, Excluded), Unbounded));
+        for (name, (_, version)) in rest.by_ref().take(CHECKED_AT_ONCE) {
+            check_version(view, name, Some(*version))?;
+            last = Some(Rc::clone(name));
         }
+        Ok(match rest.next() {
+            Some(_) => Step::Unchanged(last),
+            None if self.prune || (self.is_dry && self.replace) => {
+                Step::Removals(None, SetMembers::default())
+            }
+            None => Step::Links(LinkCheck::default()),
+        })
+    }
+
+    /// Looks at the stored jobs after `last`, for `prune` or for a dry run with `replace`.
+    fn find_removals(
+        &mut self,
+        view: &ApiView<'_>,
+        last: Option<Rc<str>>,
+        mut members: SetMembers,
+    ) -> Result<Step, ApiError> {
+        let names = view.state.names_in((last.as_deref().map_or(Unbounded, Excluded), Unbounded));
+        let jobs = names.take(CHECKED_AT_ONCE).filter_map(|(_, id)| view.state.job(*id));
+        let jobs: Vec<&Job> = jobs.collect();
+        for job in &jobs {
+            if self.prune && set_of(job) == self.set {
+                members.add(job, &self.links);
+            } else if self.replace && !self.links.contains_key(&*job.name) {
+                self.say(RestoredJob::new(&job.name, "removed"))?;
+            }
+        }
+        if let Some(last) = jobs.get(CHECKED_AT_ONCE - 1) {
+            return Ok(Step::Removals(Some(Rc::clone(&last.name)), members));
+        }
+        let set = self.set.as_deref().unwrap_or_default();
+        let pruned = members.prune(view, self.editor, set, &self.links, self.delete_up_to)?;
         if self.is_dry {
-            self.check_links(view).map_err(|error| unlinked(&error))?;
-            let is_removed = |job: &&Job| self.replace && !self.links.contains_key(&*job.name);
-            let rest = view.state.jobs_by_name().filter(is_removed).map(|job| Rc::clone(&job.name));
-            let rest = rest.chain(self.pruned.iter().map(|(name, _)| Rc::clone(name)));
-            for name in rest.collect::<Vec<_>>() {
-                self.say(RestoredJob::new(&name, "removed"))?;
-            }
+            pruned.iter().try_for_each(|(name, _)| self.say(RestoredJob::new(name, "removed")))?;
         }
-        Ok(true)
-    }
-
-    /// The jobs of the set that the restore does not have, each after its child jobs.
-    fn choose_pruned(&self, view: &ApiView<'_>) -> Result<Vec<(Rc<str>, JobId)>, ApiError> {
-        let is_own = |job: &&Job| set_of(job) == self.set;
-        let own: Vec<&Job> = view.state.jobs_by_name().filter(is_own).collect();
-        let all = own.len();
-        let mut pruned = own;
-        pruned.retain(|job| !self.links.contains_key(&*job.name));
-        let (count, set) = (pruned.len(), self.set.as_deref().unwrap_or_default());
-        let is_most = self.links.is_empty() || 2 * count > all;
-        if count > PRUNED_MAX {
-            return Err(conflict(&format!(
-                "{count} jobs would be deleted, and one restore deletes at most {PRUNED_MAX}; \
-                 delete some of them first"
-            )));
-        }
-        if count > self.delete_up_to.unwrap_or(if is_most { 0 } else { PRUNED_MAX }) {
-            let names = named(pruned.iter().map(|job| &*job.name));
-            return Err(conflict(&format!(
-                "{count} of the {all} jobs in the set \"{set}\" would be deleted: {names}; if that \
-                 is meant, add delete-up-to={count}"
-            )));
-        }
-        let names: BTreeSet<&str> = pruned.iter().map(|job| &*job.name).collect();
-        let kept = |job: &&Job| match self.links.get(&*job.name) {
-            Some((parent, _)) => names.contains(&**parent),
-            None => !names.contains(&*job.name),
-        };
-        let new = self.links.iter().find(|(_, (parent, _))| names.contains(&**parent));
-        let children = pruned.iter().flat_map(|job| view.state.children(&job.name)).filter(kept);
-        let child = children.map(|job| &*job.name).next().or(new.map(|(name, _)| &**name));
-        if let Some(child) = child {
-            let sentence =
-                format!("the parent_job of \"{child}\" would be deleted; change that job first");
-            return Err(ApiError::new(ErrorCode::HasDependents, sentence));
-        }
-        let depth = |job: &&Job| {
-            let parent = |job: &&Job| view.state.job_named(&job.timing.parent);
-            std::iter::successors(Some(*job), parent).count()
-        };
-        pruned.sort_by_cached_key(|job| std::cmp::Reverse(depth(job)));
-        Ok(pruned.into_iter().map(|job| (Rc::clone(&job.name), job.id)).collect())
-    }
-
-    /// Checks the parent jobs as the store does when a restore takes effect.
-    fn check_links(&self, view: &ApiView<'_>) -> Result<(), ChainError> {
-        let stored = |name: &str| view.state.job_named(name).filter(|_| !self.replace);
-        let parent_of = |name: &str| match self.links.get(name) {
-            Some((parent, _)) => Some(&**parent),
-            None => stored(name).map(|job| &*job.timing.parent),
-        };
-        let is_ephemeral = |name: &str| match self.links.get(name) {
-            Some((_, is_ephemeral)) => *is_ephemeral,
-            None => stored(name).is_some_and(|job| job.facts.ends.is_ephemeral()),
-        };
-        let mut sound = BTreeSet::new();
-        for (name, (parent, ephemeral)) in &self.links {
-            if is_ephemeral(parent) {
-                return Err(ChainError::Ephemeral(name.clone(), parent.clone()));
-            }
-            let is_kept = |job: &&Job| !self.replace && !self.links.contains_key(&*job.name);
-            if let Some(child) = view.state.children(name).find(is_kept).filter(|_| *ephemeral) {
-                return Err(ChainError::Ephemeral(child.name.to_string(), name.clone()));
-            }
-            check_chain(name, &parent_of, &mut sound)?;
-        }
-        Ok(())
+        self.pruned = pruned;
+        Ok(Step::Links(LinkCheck::default()))
     }
 
     /// The rows of a dry run, in the order of the names.
@@ -311,23 +340,6 @@ impl RestorePlan {
     }
 }
 
-/// The response to a restore in which the parent job of a job is missing, runs after that job or is
-/// ephemeral.
-pub fn unlinked(error: &ChainError) -> ApiError {
-    let sentence = match error {
-        ChainError::Missing(job, parent) => {
-            format!("job \"{job}\": parent_job: there would be no job named \"{parent}\"")
-        }
-        ChainError::Cycle(job) => {
-            format!("job \"{job}\": parent_job: it would run after itself in the end")
-        }
-        ChainError::Ephemeral(job, parent) => {
-            format!("job \"{job}\": {}", edit::ephemeral_parent(parent))
-        }
-    };
-    ApiError::new(ErrorCode::Invalid, sentence)
-}
-
 /// The set to which a job belongs.
 fn set_of(job: &Job) -> Option<String> {
     let [metadata] = peek(&job.spec, ["metadata"]);
@@ -335,11 +347,4 @@ fn set_of(job: &Job) -> Option<String> {
         return None;
     }
     serde_json::from_slice::<Texts>(metadata).unwrap_or_default().remove(SET.key)
-}
-
-/// The first of `names`, and the number of the others.
-fn named<'n>(names: impl ExactSizeIterator<Item = &'n str>) -> String {
-    let more = names.len().saturating_sub(NAMED_MAX);
-    let shown = names.take(NAMED_MAX).collect::<Vec<_>>().join(", ");
-    if more > 0 { format!("{shown} and {more} more") } else { shown }
 }

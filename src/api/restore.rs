@@ -12,19 +12,19 @@ use std::rc::Rc;
 
 use serde_json::{Map, Value};
 
-use super::definition::{OldZones, context};
-use super::edit;
-use super::error::{ApiError, ErrorCode};
+use super::change::Times;
+use super::definition::{OldZones, context, invalid, user_warning};
+use super::error::{ApiError, ErrorCode, Remedy};
 use super::objects::{ObjectReader, Place, ReadStep, malformed};
 use super::params::{PARTIAL, REPLACE};
 use super::plan::RestorePlan;
-use super::restored::{RefusedJob, RestoreResults};
+use super::restored::RestoreResults;
 use super::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::{Answer, ApiView, Call, Handled, JobStyle, keys};
 use crate::http::{Body, BodyPiece, Response, Streamed};
 use crate::ident::JobId;
 use crate::job::warnings::{lasting, limited};
-use crate::job::{Context, Draft, Kept, Mode, ParsedJob, RunOn};
+use crate::job::{Context, Draft, Kept, Mode, RunOn, Spec};
 use crate::rng::{StableHash, mix};
 use crate::store::{
     BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored, SCHEMA,
@@ -38,6 +38,8 @@ const RESTORE_PATH: &str = "/v1/restore";
 const RESTORE_MAX_BYTES: usize = 1024 * 1024 * 1024;
 /// Most invalid jobs that an answer names, and that a restore leaves out.
 pub(super) const REFUSED_MAX: usize = 1_000;
+/// Most invalid jobs that an error has as objects of their own.
+pub(super) const ERRORS_MAX: usize = 100;
 /// Most characters of the name of an invalid job that an answer shows.
 const NAME_MAX_CHARS: usize = 128;
 /// Most names that one call of [`Restore::free_names`] frees.
@@ -61,7 +63,7 @@ pub struct Restore {
     /// Jobs whose parent job is staged.
     ready: Vec<RestorePart>,
     /// The invalid jobs, at most [`REFUSED_MAX`].
-    refused: Vec<RefusedJob>,
+    refused: Vec<ApiError>,
     /// The number of further invalid jobs.
     refused_more: usize,
     /// Whether invalid jobs are left out.
@@ -178,8 +180,8 @@ impl Restore {
     /// Returns whether the restore can be committed.
     ///
     /// # Errors
-    /// 409 if a job was changed at the same time or can't be deleted, and 400 if a parent job of a
-    /// dry run is wrong.
+    /// 409 if a job was changed at the same time or can't be deleted, 403 if the caller may not
+    /// delete it, and 400 if a parent job is wrong.
     pub fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
         self.plan.settle(view)
     }
@@ -191,13 +193,15 @@ impl Restore {
 
     /// The jobs to delete when the others are in force, each after its child jobs.
     pub fn take_pruned(&mut self) -> Vec<(Rc<str>, JobId)> {
-        std::mem::take(&mut self.plan.pruned)
+        let pruned = std::mem::take(&mut self.plan.pruned).into_iter();
+        pruned.map(|(name, job)| (name, job.into_inner())).collect()
     }
 
     /// Reads the next job as a part of the restore `id`.
     ///
     /// # Errors
-    /// 400 if the body is malformed, or at its end if jobs are invalid, and 409 if there are too
+    /// 400 if the body is malformed; at its end 400 if jobs are invalid, or 403 if the caller may
+    /// not store one; and 409 if there are too
     /// many jobs. The message names the lines.
     pub fn next(
         &mut self,
@@ -224,10 +228,11 @@ impl Restore {
                     self.check_size(view, &part, place)?;
                     self.add(view, part);
                 }
-                Err(why) => {
+                Err(mut error) => {
                     let shown =
                         |name: String| escape_control(&name).chars().take(NAME_MAX_CHARS).collect();
-                    self.refuse(name.map(shown), format!("{place}: {why}"))?;
+                    error.job = name.map(shown);
+                    self.refuse(place.locate(error))?;
                 }
             }
         }
@@ -268,6 +273,7 @@ impl Restore {
             unchanged: self.plan.take_unchanged(),
             warnings: std::mem::take(&mut self.warnings),
             left_out: std::mem::take(&mut self.refused).into_iter(),
+            differences: std::mem::take(&mut self.plan.differences),
         };
         let items = Items::Restored(results);
         let stream = ResponseStream::new(items, self.pretty);
@@ -319,9 +325,9 @@ impl Restore {
     }
 
     /// Counts an invalid job.
-    fn refuse(&mut self, name: Option<String>, why: String) -> Result<(), ApiError> {
+    fn refuse(&mut self, error: ApiError) -> Result<(), ApiError> {
         if self.refused.len() < REFUSED_MAX {
-            self.refused.push(RefusedJob { name, why });
+            self.refused.push(error);
             return Ok(());
         }
         self.refused_more += 1;
@@ -343,7 +349,7 @@ impl Restore {
             format!("there would be no job named \"{parent}\"")
         };
         self.names.remove(&part.put.name);
-        self.refuse(Some(part.put.name), format!("parent_job: {why}"))?;
+        self.refuse(invalid(why).in_field("parent_job").of_job(part.put.name))?;
         Ok(true)
     }
 
@@ -353,20 +359,29 @@ impl Restore {
         if refused == 0 || (self.partial && self.refused_more == 0) {
             return Ok(());
         }
-        let mut sentences: Vec<String> = self.refused.iter().map(RefusedJob::sentence).collect();
         let all = self.names.len() + refused;
-        let (mut jobs, mut hint) = (format!("{refused} of {all} jobs"), "");
-        if self.partial {
+        let jobs = if self.partial {
             // The rest of the body may not have been read.
-            jobs = format!("more than {REFUSED_MAX} jobs");
-        } else if self.refused_more > 0 {
-            sentences.push(format!("and {} more", self.refused_more));
-        } else if all > refused {
-            hint = "; ?partial restores the others";
+            format!("more than {REFUSED_MAX} jobs")
+        } else {
+            format!("{refused} of {all} jobs")
+        };
+        let is_forbidden = self.refused.iter().any(|error| error.code == ErrorCode::Forbidden);
+        let code = if is_forbidden { ErrorCode::Forbidden } else { ErrorCode::Invalid };
+        let mut error = ApiError::new(code, format!("{jobs} can't be restored, so none was"));
+        if self.refused_more == 0 && all > refused {
+            error = error.with_remedy(Remedy::Partial);
         }
-        let sentence =
-            format!("{jobs} can't be restored, so none was{hint}: {}", sentences.join(" | "));
-        Err(ApiError::new(ErrorCode::Invalid, sentence))
+        let named = self.refused.iter().map(|error| match &error.job {
+            Some(name) => error.clone().in_job(name).message,
+            None => error.message.clone(),
+        });
+        let more = (!self.partial && self.refused_more > 0)
+            .then(|| format!("and {} more", self.refused_more));
+        error.message += &format!(": {}", named.chain(more).collect::<Vec<_>>().join(" | "));
+        error.detail = format!("{jobs} can't be stored; nothing was changed");
+        error.errors = self.refused.iter().take(ERRORS_MAX).cloned().collect();
+        Err(error)
     }
 
     /// Notes that a job is there. The jobs that wait for it become ready.
@@ -388,10 +403,10 @@ impl Restore {
         self.staged_bytes += part.staged_bytes();
         if self.names.len() > JOBS_MAX || self.staged_bytes > STAGED_MAX_BYTES {
             let sentence = format!(
-                "{place}: at most {JOBS_MAX} jobs, which take at most {STAGED_MAX_BYTES} bytes, \
-                 are restored at once"
+                "at most {JOBS_MAX} jobs, which take at most {STAGED_MAX_BYTES} bytes, are restored \
+                 at once"
             );
-            return Err(ApiError::new(ErrorCode::TooManyJobs, sentence));
+            return Err(place.locate(ApiError::new(ErrorCode::TooManyJobs, sentence)));
         }
         self.new += usize::from(view.state.job_named(&part.put.name).is_none());
         self.check_count(view)
@@ -405,13 +420,18 @@ impl Restore {
         Err(ApiError::new(ErrorCode::TooManyJobs, sentence))
     }
 
+    /// Validates and authorizes one job.
     fn part(
         &mut self,
         view: &ApiView<'_>,
         id: u64,
         mut object: Map<String, Value>,
-    ) -> Result<RestorePart, String> {
-        let kept = Kept::take(&mut object)?;
+    ) -> Result<RestorePart, ApiError> {
+        let (kept, editor) = (Kept::take(&mut object)?, self.plan.editor);
+        if !editor.is_admin && kept != Kept::default() {
+            let detail = "the run counts and times of a backup need the role admin";
+            return Err(ApiError::new(ErrorCode::Forbidden, detail));
+        }
         // Only a backup says up to when due times are decided.
         let is_old = |_: &str| kept.decided_until.is_some();
         let zones = OldZones { zones: view.zones, is_old: &is_old };
@@ -419,35 +439,40 @@ impl Restore {
         let own = context(view);
         let default_run_on = if self.plan.has_set() { own.default_run_on } else { RunOn::All };
         let context = Context { zones: &zones, default_run_on, ..own };
-        // The restored definition does not depend on a stored job of the same name.
-        let parsed = Draft::of(object).finish(None, Mode::Replace, None, &context)?;
-        let ParsedJob { mut spec, mut canonical, mut warnings, .. } = parsed;
-        if self.plan.has_set() {
-            self.plan.own(view, &mut spec)?;
-            canonical = spec.to_bytes();
+        let mut draft = Draft::of(object);
+        let name = draft.name(None)?.to_owned();
+        self.plan.own(view, &name, &mut draft)?;
+        let repaired = draft.repair_note();
+        // The definition depends on a stored job only for the secrets that it has masks for.
+        let stored = view.state.job_named(&name).filter(|_| draft.has_mask());
+        let stored = stored.and_then(|job| Spec::from_bytes(&job.spec).ok());
+        let job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
+        let times = Times { mark: kept.decided_until, anchor: kept.anchor };
+        let put = editor.put(view, &job, times)?.into_inner();
+        if stored.is_some() || !editor.is_admin {
+            self.plan.depend_on(view, &name);
         }
-        match self.names.entry(spec.name.clone()) {
+        match self.names.entry(name) {
             Entry::Vacant(place) => place.insert(false),
-            Entry::Occupied(_) => return Err(format!("name: \"{}\" is there twice", spec.name)),
+            Entry::Occupied(_) => {
+                return Err(invalid(format!("\"{}\" is there twice", put.name)).in_field("name"));
+            }
         };
-        let canonical = edit::readable(view, &spec, canonical);
+        let more = repaired.into_iter().chain(user_warning(view, job.spec()));
+        self.warn(&put, more.chain(job.warnings).collect());
+        let (created, updated) = (kept.created_at, kept.updated_at);
+        Ok(RestorePart { restore: id, put, counts: kept.counts, created, updated })
+    }
+
+    /// Keeps the `warnings` about `put` that the stored job will not have.
+    fn warn(&mut self, put: &JobPut, mut warnings: Vec<String>) {
         if !warnings.is_empty() {
-            let lasting = lasting(&canonical, &|_| true);
+            let lasting = lasting(&put.spec, &|_| true);
             warnings.retain(|warning| !lasting.contains(warning));
         }
         if !warnings.is_empty() && self.warnings.len() < WARNED_MAX {
-            self.warnings.insert(spec.name.clone(), limited(warnings));
+            self.warnings.insert(put.name.clone(), limited(warnings));
         }
-        let put = JobPut {
-            timing: crate::schedule::timing(&spec),
-            facts: edit::facts(&spec),
-            name: spec.name,
-            spec: canonical,
-            mark: kept.decided_until,
-            anchor: kept.anchor,
-        };
-        let (created, updated) = (kept.created_at, kept.updated_at);
-        Ok(RestorePart { restore: id, put, counts: kept.counts, created, updated })
     }
 }
 
@@ -457,8 +482,7 @@ fn check_schema(view: &ApiView<'_>, part: &RestorePart, place: Place) -> Result<
         return Ok(());
     }
     let name = &part.put.name;
-    let sentence = format!(
-        "{place}: an older server could not read the job \"{name}\"; upgrade all servers first"
-    );
-    Err(ApiError::new(ErrorCode::NotUpgraded, sentence))
+    let sentence =
+        format!("an older server could not read the job \"{name}\"; upgrade all servers first");
+    Err(place.locate(ApiError::new(ErrorCode::NotUpgraded, sentence).of_job(name)))
 }

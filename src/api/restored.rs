@@ -5,8 +5,7 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
-use super::ApiView;
-use super::job_object::{self};
+use super::{ApiError, ApiView, job_object};
 use crate::cron::civil;
 use crate::ident::JobId;
 use crate::job::object::{JsonValue, Maybe, json_object};
@@ -28,8 +27,10 @@ pub(super) struct RestoreResults {
     pub(super) unchanged: UnchangedJobs,
     /// The warnings about what the restore said of them, by name.
     pub(super) warnings: BTreeMap<String, Vec<String>>,
-    /// The jobs that were left out.
-    pub(super) left_out: std::vec::IntoIter<RefusedJob>,
+    /// Why jobs were left out.
+    pub(super) left_out: std::vec::IntoIter<ApiError>,
+    /// What has changed in replaced jobs, by name.
+    pub(super) differences: BTreeMap<String, Vec<JobDifference>>,
 }
 
 impl RestoreResults {
@@ -55,9 +56,9 @@ impl RestoreResults {
             None => self.jobs.next().map(|(name, id, result)| (name, id, word(result))),
         };
         let Some((name, id, result)) = next else {
-            let RefusedJob { name, why } = self.left_out.next()?;
-            let left_out = RestoredJob { error: Some(&why), ..RestoredJob::new("", "left_out") };
-            RestoredJob { name: name.as_deref(), ..left_out }.put(out);
+            let error = self.left_out.next()?;
+            let (name, error) = (error.job.as_deref(), Some(&*error.message));
+            RestoredJob { name, error, ..RestoredJob::new("", "left_out") }.put(out);
             return Some(());
         };
         let job = view.state.job(id);
@@ -67,7 +68,8 @@ impl RestoreResults {
         let about_request = self.warnings.remove(&*name).unwrap_or_default();
         let warnings = limited(lasting.into_iter().chain(about_request));
         let warnings = Some(&warnings).filter(|warnings| !warnings.is_empty());
-        RestoredJob { warnings, ..RestoredJob::new(&name, result) }.put(out);
+        let differences = self.differences.remove(&*name);
+        RestoredJob { warnings, differences, ..RestoredJob::new(&name, result) }.put(out);
         Some(())
     }
 }
@@ -109,11 +111,12 @@ json_object! {
     error: Maybe<&str> = Maybe(job.error);
     /// In a dry run: the next due time.
     next: Maybe<Option<Wall>> = Maybe(job.next);
-    /// In a dry run: what differs from the stored job.
+    /// What differs from the replaced job. Without dry-run, only the first 10,000 jobs have it.
     changes: Maybe<&Vec<JobDifference>> = Maybe(job.differences.as_ref());
 }
 
 /// A value that a restore changes.
+#[derive(Debug)]
 pub(super) struct JobDifference {
     key: String,
     old: Value,
@@ -140,23 +143,4 @@ json_object! {
     old: &Value = &difference.old;
     /// The value after it.
     new: &Value = &difference.new;
-}
-
-/// A job that can't be restored.
-#[derive(Debug)]
-pub(super) struct RefusedJob {
-    /// The name, if it is known.
-    pub(super) name: Option<String>,
-    /// What is wrong, and where.
-    pub(super) why: String,
-}
-
-impl RefusedJob {
-    /// The name and what is wrong.
-    pub(super) fn sentence(&self) -> String {
-        match &self.name {
-            Some(name) => format!("job \"{name}\": {}", self.why),
-            None => self.why.clone(),
-        }
-    }
 }

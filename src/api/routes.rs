@@ -11,10 +11,10 @@ use super::guard::Role;
 use super::operations::{forget, kill};
 use super::params::{
     ACTION, ADD, ADOPT, AT, BEFORE, CLUSTER, COUNT, DELETE_UP_TO, DUE_UNTIL, END, EXPLAIN, FIELDS,
-    FOLLOW, FORCE, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_SORT, KILL, LOCAL_ZONE, MEMBER_SORT, NAME,
-    NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, PAGE, PARTIAL, PRUNE, REACHES, REMOVE,
-    REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START, STATE, STEP, SUBJECT,
-    TIMEZONE, TO, UNTIL, WAIT, WHO,
+    FOLLOW, FORCE, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE,
+    MEMBER_SORT, NAME, NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, PAGE, PARTIAL, PRUNE,
+    REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START,
+    STATE, STEP, SUBJECT, TIMEZONE, TO, UNTIL, WAIT, WHO,
 };
 use super::route::{BodyKind, ReplyBody, Route, changes, local, open, reads};
 use super::{
@@ -55,8 +55,8 @@ fn jobs_routes() -> Vec<Route> {
             .with(BodyKind::Job)
     };
     let merges = |path| stores(Patch, path, edit::merge).with(BodyKind::JobKeys);
-    let sets = |path, handler| {
-        changes(Post, path, Role::Write, ReplyBody::Job, handler).with(BodyKind::Keys(&[NOTE]))
+    let sets = |path, handler, keys| {
+        changes(Post, path, Role::Write, ReplyBody::Job, handler).with(BodyKind::Keys(keys))
     };
     let runs =
         |path| changes(Post, path, Role::Run, ReplyBody::Run, by_hand::run).takes(&[FORCE, WAIT]);
@@ -77,10 +77,10 @@ fn jobs_routes() -> Vec<Route> {
             .takes(&[KILL]),
         runs("/v1/jobs/{job}").does("Run a job now, even a disabled one"),
         runs("/v1/jobs/{job}/run").does("Run a job now"),
-        sets("/v1/jobs/{job}/toggle", edit::toggle)
+        sets("/v1/jobs/{job}/toggle", edit::toggle, &[REASON, JOB_NOTE])
             .does("Enable a disabled job, or disable an enabled one"),
-        sets("/v1/jobs/{job}/enable", edit::enable).does("Enable a job"),
-        sets("/v1/jobs/{job}/disable", edit::disable).does("Disable a job"),
+        sets("/v1/jobs/{job}/enable", edit::enable, &[JOB_NOTE]).does("Enable a job"),
+        sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE]).does("Disable a job"),
         changes(
             Post,
             "/v1/jobs/{job}/notify-test",
@@ -202,7 +202,7 @@ fn cluster_routes() -> Vec<Route> {
 fn data_routes() -> Vec<Route> {
     let restore = |path, handler| Route {
         is_streamed: true,
-        ..changes(Method::Post, path, Role::Admin, ReplyBody::Restored, handler)
+        ..changes(Method::Post, path, Role::Write, ReplyBody::Restored, handler)
     };
     vec![
         restore("/v1/restore", restore::restore)

@@ -6,6 +6,7 @@
 
 mod attention;
 mod auth;
+mod authorization;
 mod backup;
 mod chains;
 mod changes;
@@ -16,6 +17,7 @@ mod guard;
 mod jobs;
 mod keys;
 mod lists;
+mod mistakes;
 mod openapi;
 mod operations;
 mod queries;

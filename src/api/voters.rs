@@ -6,6 +6,7 @@
 
 use serde_json::{Map, Value, json};
 
+use super::change::Change;
 use super::cluster::{self, MemberObject, member_named};
 use super::error::{ApiError, ErrorCode};
 use super::params::{ADD, NEW, OLD, Param, REMOVE, TO};
@@ -14,7 +15,7 @@ use crate::cluster::VOTERS_MAX;
 use crate::ident::NodeId;
 use crate::job::object::{JsonValue, json_object};
 use crate::job::write::Object;
-use crate::store::{Member, MemberState, Record, Servers};
+use crate::store::{Member, MemberState, Servers};
 
 /// Most nodes that each list of a request may name.
 const NAMED_MAX: usize = 16;
@@ -169,9 +170,9 @@ fn want(call: &Call<'_>, add: &[String], remove: &[String]) -> Handled {
     if wanted == servers.wanted {
         return list(call);
     }
-    let record = Record::Config(Servers { wanted, ..servers.clone() });
+    let change = Change::Voters(Servers { wanted, ..servers.clone() });
     let then = OnApplied::Voters { pretty: call.wants_pretty() };
-    Ok(call.change(ChangeLock::Members, record, then))
+    Ok(call.change(ChangeLock::Members, change, then))
 }
 
 /// The server with this name or number.

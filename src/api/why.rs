@@ -14,6 +14,7 @@ use super::{Answer, ApiView, Call, Handled};
 use crate::cron::civil::format_in;
 use crate::cron::{JobTraits, Schedule, Zone};
 use crate::http::{Body, Response};
+use crate::job::canonical::disabled_reason;
 use crate::job::object::JsonValue;
 use crate::schedule::replaced_in_a_row;
 use crate::store::{InterruptionCause, Job, JobTiming, Revision};
@@ -216,7 +217,7 @@ impl WhyQuestion<'_> {
             let is_known = !revisions.is_empty()
                 || job.updated.second() <= self.from
                 || trail.is_some_and(|first| first <= self.from);
-            let note = moment::note(job);
+            let note = disabled_reason(&job.spec);
             let since = revisions.last();
             return is_known.then_some(InForce { timing, disabled, note, since, ended: None });
         };

@@ -46,6 +46,14 @@ impl fmt::Display for DurationError {
 
 impl std::error::Error for DurationError {}
 
+/// Parses a duration that may begin with days of 24 hours, such as `2d` or `1d12h`. `None` for any
+/// other text that [`parse`] refuses.
+pub fn parse_with_days(text: &str) -> Option<Duration> {
+    let Some((days, rest)) = text.split_once('d') else { return parse(text).ok() };
+    let rest = if rest.is_empty() { Duration::ZERO } else { parse(rest).ok()? };
+    Some(Duration::from_secs(u64::from(days.parse::<u32>().ok()?) * 86_400) + rest)
+}
+
 /// Parses a duration in Go's format. A number without a unit is an error, except `0`.
 ///
 /// # Errors

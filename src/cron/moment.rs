@@ -10,7 +10,6 @@
 //! A local time that the clock skips or repeats is resolved as in a schedule.
 
 use std::fmt;
-use std::time::Duration;
 
 use super::civil::{self, FIRST, LAST};
 use super::{Zone, duration};
@@ -108,12 +107,7 @@ fn distance_ms(text: &str) -> Option<i64> {
     if text.eq_ignore_ascii_case("now") {
         return Some(0);
     }
-    let (days, rest) = match text.split_once('d') {
-        Some((days, "")) => (days.parse::<u32>().ok()?, Duration::ZERO),
-        Some((days, rest)) => (days.parse().ok()?, duration::parse(rest).ok()?),
-        None => (0, duration::parse(text).ok()?),
-    };
-    Some(i64::from(days) * DAY_SECONDS * MS_PER_SECOND + i64::try_from(rest.as_millis()).ok()?)
+    i64::try_from(duration::parse_with_days(text)?.as_millis()).ok()
 }
 
 /// Parses a date or the name of a day, and the time that may follow. Days count from 1970.

@@ -9,6 +9,9 @@ use std::borrow::Cow;
 use std::fmt;
 use std::sync::LazyLock;
 
+use serde_json::{Map, Value};
+
+use super::error::DefinitionError;
 use super::json::{self, quoted};
 use super::sent::{CONFIG, SentValues};
 use super::spec::{FIELDS, FIELDS_COUNT, JobField, STORED_DEFAULTS, Spec};
@@ -23,8 +26,8 @@ const SENT: &[u8] = b"\"sent\":";
 pub enum CanonicalError {
     /// The bytes are not a JSON object.
     Json(json::JsonError),
-    /// A value is invalid. The message names its key.
-    Value(String),
+    /// A value is invalid.
+    Value(DefinitionError),
     /// This version does not know the key, so a newer version wrote the definition.
     UnknownKey(String),
     /// The definition is valid but not in its canonical form.
@@ -35,7 +38,7 @@ impl fmt::Display for CanonicalError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Json(error) => write!(f, "is not valid JSON: {error}"),
-            Self::Value(sentence) => write!(f, "has an invalid value: {sentence}"),
+            Self::Value(error) => write!(f, "has an invalid value: {error}"),
             Self::UnknownKey(key) => {
                 let key = quoted(key);
                 write!(f, "has the key {key}, which only a newer version of bellwether knows")
@@ -68,13 +71,15 @@ impl Spec {
         bytes
     }
 
-    /// Reads the canonical form that [`Spec::to_bytes`] returns.
+    /// Reads the canonical form that [`Spec::to_bytes`] returns. A NUL in the note becomes a space,
+    /// see [`repair_note`].
     ///
     /// # Errors
     /// If the bytes are anything else, even another spelling of a valid definition.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, CanonicalError> {
         let mut object = json::read_object(bytes).map_err(CanonicalError::Json)?;
         let mut spec = STORED_DEFAULTS.clone();
+        let stored_note = repair_note(&mut object);
         for field in &FIELDS {
             if let Some(value) = object.remove(field.key) {
                 (field.read)(&mut spec, field.key, &value).map_err(CanonicalError::Value)?;
@@ -87,8 +92,20 @@ impl Spec {
             return Err(CanonicalError::UnknownKey(key.clone()));
         }
         spec.check().map_err(CanonicalError::Value)?;
-        if spec.to_bytes() == bytes { Ok(spec) } else { Err(CanonicalError::Form) }
+        let canonical = match stored_note {
+            Some(note) => Self { note, ..spec.clone() }.to_bytes(),
+            None => spec.to_bytes(),
+        };
+        if canonical == bytes { Ok(spec) } else { Err(CanonicalError::Form) }
     }
+}
+
+/// Replaces each NUL in the `note` of `object` by a space, and returns the note as it was; `None`
+/// if it has no NUL. Version 0.1.0 stored such notes when a job was enabled or disabled.
+pub(super) fn repair_note(object: &mut Map<String, Value>) -> Option<String> {
+    let Value::String(note) = object.get_mut("note")? else { return None };
+    let repaired = note.contains('\0').then(|| note.replace('\0', " "))?;
+    Some(std::mem::replace(note, repaired))
 }
 
 /// Appends the complete definition as a JSON object without the closing brace. `stored` is its
@@ -203,6 +220,13 @@ pub fn masked(stored: &[u8]) -> Cow<'_, [u8]> {
         // This is shown as the name with an error.
         Err(_) => [b"{\"name\":", peek(stored, ["name"])[0], b",0}"].concat().into(),
     }
+}
+
+/// Why the job with the canonical form `stored` is disabled: its `disabled_reason`, or else its
+/// `note`, in which older clients give the reason.
+pub fn disabled_reason(stored: &[u8]) -> String {
+    let [note, reason] = peek(stored, ["note", "disabled_reason"]);
+    serde_json::from_slice(if reason == b"\"\"" { note } else { reason }).unwrap_or_default()
 }
 
 /// The oldest schema of records that has all values of the definition with the canonical form
@@ -416,6 +440,7 @@ mod tests {
             (r#","payload":"x","queue_max":2"#, 3),
             (r#","sent":{"timezone":""}"#, 2),
             (r#","executor":"http""#, 3),
+            (r#","disabled":true,"disabled_reason":"x""#, 6),
             (r#","colour":"red""#, 2),
         ] {
             assert_eq!(schema(format!(r#"{{"name":"a"{more}}}"#).as_bytes()), wanted, "{more}");
@@ -457,7 +482,8 @@ mod tests {
         r#""kill_grace":"10s","start_deadline":"1m0s","catchup":"latest","catchup_window":"","#,
         r#""catchup_max":100,"#,
         r#""retry_backoff":"1s","run_on":"all","queue_max":0,"limits":{},"output_limit":16777216,"#,
-        r#""keep":100,"idempotent":false,"notify":[],"expect":"","warn_after":"","note":"""#,
+        r#""keep":100,"idempotent":false,"notify":[],"expect":"","warn_after":"","note":"","#,
+        r#""disabled_reason":"""#,
     );
 
     #[test]

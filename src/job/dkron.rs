@@ -3,6 +3,7 @@
 
 use serde_json::{Map, Value};
 
+use super::error::DefinitionError;
 use super::json::{kind, quoted};
 use super::spec::SPEC_MAX_BYTES;
 use super::value::Texts;
@@ -38,7 +39,7 @@ pub(super) fn match_keys<'k>(
 pub(super) fn read_old_env(
     object: &mut Map<String, Value>,
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), DefinitionError> {
     if object.get("env").is_some_and(|env| !env.is_null()) {
         return Ok(());
     }
@@ -46,12 +47,15 @@ pub(super) fn read_old_env(
         None | Some(Value::Null) => return Ok(()),
         Some(Value::Array(pairs)) => pairs,
         Some(other) => {
-            return Err(format!("{OLD_ENV}: must be an array of texts, not {}", kind(&other)));
+            let detail = format!("must be an array of texts, not {}", kind(&other));
+            return Err(DefinitionError::new(OLD_ENV, detail));
         }
     };
     let pairs = pairs.iter().map(|pair| match pair {
         Value::String(pair) => Ok(pair.as_str()),
-        other => Err(format!("{OLD_ENV}: must have only texts, not {}", kind(other))),
+        other => {
+            Err(DefinitionError::new(OLD_ENV, format!("must have only texts, not {}", kind(other))))
+        }
     });
     let env = read_pairs(OLD_ENV, pairs.collect::<Result<Vec<_>, _>>()?, warnings);
     object.insert("env".into(), env);
@@ -69,13 +73,14 @@ pub(super) fn variables(
     value: &Value,
     known: [&Texts; 2],
     warnings: &mut Vec<String>,
-) -> Result<Value, String> {
+) -> Result<Value, DefinitionError> {
     let Value::String(text) = value else {
-        return Err(format!("{key}: must be a text, not {}", kind(value)));
+        return Err(DefinitionError::new(key, format!("must be a text, not {}", kind(value))));
     };
     if text.len() > SPEC_MAX_BYTES {
         let length = text.len();
-        return Err(format!("{key}: is {length} bytes long, at most {SPEC_MAX_BYTES} are allowed"));
+        let detail = format!("is {length} bytes long, at most {SPEC_MAX_BYTES} are allowed");
+        return Err(DefinitionError::new(key, detail));
     }
     if let Some(known) = known.into_iter().find(|known| *text == env_text(known)) {
         return Ok(known.iter().map(|(name, value)| (name.clone(), value.clone())).collect());
@@ -116,17 +121,23 @@ pub(super) fn env_text(env: &Texts) -> String {
 ///
 /// # Errors
 /// If the value is not a text in base64.
-pub(super) fn payload(key: &str, value: &Value) -> Result<Value, String> {
+pub(super) fn payload(key: &str, value: &Value) -> Result<Value, DefinitionError> {
     let Value::String(text) = value else {
-        return Err(format!("{key}: must be a text, not {}", kind(value)));
+        return Err(DefinitionError::new(key, format!("must be a text, not {}", kind(value))));
     };
     // Go ignores the ends of lines.
     let bytes = from_base64(&text.replace(['\r', '\n'], ""));
     let bytes = bytes.map_err(|_| {
-        format!("{key}: is not in base64; give plain text under the key payload of the job")
+        DefinitionError::new(
+            key,
+            "is not in base64; give plain text under the key payload of the job",
+        )
     })?;
     String::from_utf8(bytes).map(Value::String).map_err(|_| {
-        format!("{key}: is not text in UTF-8; let the command read other data from a file")
+        DefinitionError::new(
+            key,
+            "is not text in UTF-8; let the command read other data from a file",
+        )
     })
 }
 

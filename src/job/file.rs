@@ -3,15 +3,18 @@
 //! A section `[name]` begins a job. A value is all that stands behind the `=`, without the blanks
 //! around it; there are no quotes and no escapes. A value of several lines, or one that begins or
 //! ends with blanks, stands between `key <<END` and a line with `END`, or any other word. Only a
-//! line that begins with `#` is a comment. A key with a dot, such as `tags.role`, is a part of an
+//! whole line can be a comment, after `#`. A key with a dot, such as `tags.role`, is a part of an
 //! object, which can also be written as JSON.
 
 use std::fmt::Write as _;
 
 use serde_json::{Map, Value};
 
+use super::dkron::is_default_zone;
 use super::json::{self, quoted, shown_name};
+use super::request::ZONE;
 use super::{Context, Draft, FIELDS, JobField, Mode, RunOn, RunTotals, Spec, render};
+use crate::cron;
 use crate::text::{self, nearest};
 
 /// Largest file, in bytes.
@@ -31,16 +34,21 @@ pub struct FileJob {
     pub line: usize,
     /// The line of each key.
     pub places: Vec<(String, usize)>,
+    /// What is valid, but probably not meant.
+    pub warnings: Vec<FileMistake>,
 }
 
 impl FileJob {
-    /// The line that an error message is about, as in `schedule: minute field: …`. A key that is
-    /// missing has the line of the section. `None` if the message is not about a key.
-    pub fn line_of(&self, message: &str) -> Option<usize> {
-        let key = message.split([':', '.', '[']).next()?;
-        let place = self.places.iter().find(|(known, _)| known.split('.').next() == Some(key));
-        let is_key = || FIELDS.iter().any(|field| field.key == key);
-        place.map(|(_, line)| *line).or_else(|| is_key().then_some(self.line))
+    /// The line of `field`, such as `env.PATH`; else that of another part of the same key; else
+    /// that of the section.
+    pub fn line_of(&self, field: &str) -> usize {
+        let key = |field: &str| field.split(['.', '[']).next().map(str::to_owned);
+        // A single rule has no index in a file.
+        let field = field.replace("[0]", "");
+        let exact = self.places.iter().find(|(known, _)| *known == field);
+        let place =
+            exact.or_else(|| self.places.iter().find(|(known, _)| key(known) == key(&field)));
+        place.map_or(self.line, |(_, line)| *line)
     }
 }
 
@@ -68,6 +76,7 @@ pub fn parse_one(text: &str) -> Result<FileJob, FileMistake> {
 }
 
 const NO_NAME: &str = "a job begins with its name, as in [backup]";
+const QUOTES: &str = "the quotes are part of the value; remove them, or write it after <<END";
 
 /// Reads at most `jobs_max` jobs, and adds what is wrong to `mistakes`.
 fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileMistake>) -> Vec<FileJob> {
@@ -84,14 +93,11 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileMistake>) -> Vec<F
             return jobs;
         }
     };
-    // A file from Windows has its own line ends; other files may have a CR in a value.
-    let has_crs = content.lines().count() == content.matches("\r\n").count();
-    let mut lines = content.split('\n').zip(1..).map(|(line, number)| {
-        if has_crs { (line.strip_suffix('\r').unwrap_or(line), number) } else { (line, number) }
-    });
+    let line_end = if content.trim_end().contains('\n') { '\n' } else { '\r' };
+    let mut lines = content.split(line_end).zip(1..);
     while let Some((line, number)) = lines.next().filter(|_| mistakes.len() < MISTAKES_MAX) {
         let trimmed = line.trim();
-        if trimmed.is_empty() || line.starts_with('#') {
+        if trimmed.is_empty() || trimmed.starts_with('#') {
             continue;
         }
         let added = match trimmed.strip_prefix('[').map(|name| name.strip_suffix(']')) {
@@ -102,11 +108,15 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileMistake>) -> Vec<F
             }
             Some(Some(name)) => {
                 let keys = [("name".to_owned(), name.trim().into())].into_iter().collect();
-                jobs.push(FileJob { keys, line: number, places: Vec::new() });
+                jobs.push(FileJob { keys, line: number, places: Vec::new(), warnings: Vec::new() });
                 Ok(())
             }
             None => entry_at(line, &mut lines).and_then(|(key, value)| {
                 let job = jobs.last_mut().ok_or(NO_NAME)?;
+                if matches!(split(line), Ok((_, EntryValue::Plain(value))) if is_quoted(value)) {
+                    let warning = format!("{}: {QUOTES}", shown_name(key));
+                    job.warnings.push((number, warning));
+                }
                 add(&mut job.keys, key, value)?;
                 job.places.push((key.to_owned(), number));
                 Ok(())
@@ -126,16 +136,26 @@ fn entry_at<'a>(
         (key, EntryValue::Plain(value)) => return Ok((key, value.to_owned())),
         (key, EntryValue::Until(end)) => (key, end),
     };
+    // A CR is part of the value unless the first line ends in one, as in a file from Windows.
+    let cr = if line.ends_with('\r') { "\r" } else { "" };
     let mut value = Vec::new();
     loop {
-        match rest.next() {
-            Some((line, _)) if line == end => return Ok((key, value.join("\n"))),
-            Some((line, _)) => value.push(line),
+        match rest.next().map(|(line, _)| line.strip_suffix(cr).unwrap_or(line)) {
+            Some(line) if line == end => return Ok((key, value.join("\n"))),
+            Some(line) => value.push(line),
             None => {
                 return Err(format!("{}: the line {} is missing", shown_name(key), quoted(end)));
             }
         }
     }
+}
+
+/// Whether `value` stands in one pair of quotes, as other formats need.
+fn is_quoted(value: &str) -> bool {
+    ['"', '\''].into_iter().any(|quote| {
+        let inner = value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote));
+        inner.is_some_and(|inner| !inner.contains(quote))
+    })
 }
 
 /// A value, as the first line of an entry has it.
@@ -168,6 +188,10 @@ fn split(line: &str) -> Result<(&str, EntryValue<'_>), String> {
 /// # Errors
 /// If the key is unknown or given twice, or if the value has the wrong type.
 pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<(), String> {
+    if key == ZONE {
+        let is_twice = keys.insert(ZONE.to_owned(), value.into()).is_some();
+        return if is_twice { Err(format!("{ZONE}: is given again")) } else { Ok(()) };
+    }
     let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
     let Some(field) = FIELDS.iter().find(|field| field.key == own) else {
         let near = nearest(own, FIELDS.iter().map(|field| field.key));
@@ -256,7 +280,7 @@ fn shown_again(job: &Value, context: &Context<'_>) -> Option<Value> {
     let name = job["name"].as_str()?.to_owned();
     // A mask stays a mask.
     let mut known = Spec { name: name.clone(), ..Spec::default() };
-    for field in FIELDS.iter().filter(|field| field.is_secret) {
+    for field in FIELDS.iter().filter(|field| field.is_secret || field.key == "executor") {
         let _ = (field.read)(&mut known, field.key, &job[field.key]);
     }
     let keys = changed(job, context.default_run_on);
@@ -312,8 +336,18 @@ fn text_of(job: &Value, run_on: RunOn) -> String {
             },
             value => entry(&mut out, field.key, value),
         }
+        if field.key == "schedule" && has_default_zone(job) {
+            entry(&mut out, ZONE, &job[ZONE]);
+        }
     }
     out
+}
+
+/// Whether the agent has chosen the time zone of the job. Another agent might choose another one.
+fn has_default_zone(job: &Value) -> bool {
+    let schedule = cron::parse(job["schedule"].as_str().unwrap_or_default().trim());
+    let is_default = job["timezone"].as_str().is_some_and(is_default_zone);
+    is_default && job[ZONE].is_string() && schedule.is_ok_and(|parsed| parsed.zone.is_none())
 }
 
 fn names_somebody(rule: &Map<String, Value>) -> bool {
@@ -346,7 +380,7 @@ fn is_plain(key: &str, (part, value): (&String, &Value)) -> bool {
 /// Writes one entry.
 pub fn entry(out: &mut String, key: &str, value: &Value) {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    if text.trim() == text && !text.contains('\n') {
+    if text.trim() == text && !text.contains('\n') && !is_quoted(&text) {
         let _ = writeln!(out, "{key} = {text}");
         return;
     }
@@ -380,6 +414,62 @@ mod tests {
         assert_eq!(jobs[1].keys["shell"], "/bin/bash");
         let windows = text.replace('\n', "\r\n");
         assert_eq!(parse(windows.as_bytes()).expect("valid"), jobs);
+    }
+
+    #[test]
+    fn a_file_is_read_however_it_was_saved() {
+        let text = "# jobs\n[a]\n  # indented\ncommand <<END\ncd /tmp\necho a\nEND";
+        let wanted = parse(text.as_bytes()).expect("valid");
+        assert_eq!(wanted[0].keys["command"], "cd /tmp\necho a");
+        for saved in [
+            text.replace('\n', "\r\n"),
+            text.replace('\n', "\r\n") + "\r",
+            text.replace('\n', "\r\n") + "\n",
+            text.replace('\n', "\r\n").replacen('\r', "", 2),
+            text.replace('\n', "\r"),
+            format!("\u{feff}{text}"),
+        ] {
+            assert_eq!(parse(saved.as_bytes()).as_ref(), Ok(&wanted), "{saved:?}");
+        }
+    }
+
+    #[test]
+    fn quotes_around_a_value_get_a_warning() {
+        for (entry, is_warned) in [
+            ("env.A = \"b\"", true),
+            ("command = 'echo a'", true),
+            ("command = \"/opt/a b\" \"c\"", false),
+            ("note = \"", false),
+            ("env.A <<END\n\"b\"\nEND", false),
+        ] {
+            let job = parse_one(&format!("[a]\n{entry}\n")).expect("valid");
+            let lines: Vec<usize> = job.warnings.iter().map(|(line, _)| *line).collect();
+            assert_eq!(lines, Vec::from_iter(is_warned.then_some(2)), "{entry}");
+        }
+    }
+
+    #[test]
+    fn a_job_keeps_its_time_zone_on_an_agent_in_another_one() {
+        let [paris, utc] =
+            ["Europe/Paris", "UTC"].map(|default_zone| Context { default_zone, ..context() });
+        for (keys, has_zone) in [
+            ("schedule = 0 3 * * *", true),
+            ("schedule = 0 3 * * *\ntimezone = Local", true),
+            ("schedule = 0 3 * * *\ntimezone = Asia/Tokyo", false),
+            ("schedule = CRON_TZ=Asia/Tokyo 0 3 * * *", false),
+            ("parent_job = b", false),
+        ] {
+            let store = |text: &str, context| {
+                let draft = Draft::of(parse_one(text).expect("valid").keys);
+                draft.finish(None, Mode::Replace, None, context).expect("valid").canonical
+            };
+            let (stored, mut shown) =
+                (store(&format!("[a]\ncommand = x\n{keys}"), &paris), Vec::new());
+            render(&stored, &RunTotals::default(), &mut shown);
+            let file = write(&serde_json::from_slice(&shown).expect("JSON"), &utc);
+            assert_eq!(file.contains("\nzone = Europe/Paris\n"), has_zone, "{file}");
+            assert_eq!(store(&file, &utc), stored, "{file}");
+        }
     }
 
     #[test]
@@ -459,14 +549,24 @@ mod tests {
 
     #[test]
     fn every_text_can_be_a_value() {
-        for text in
-            ["END", "a\nEND", "END_\nEND\nEND_x", "a\r\nb\r", "\r\n", "[b]", "# no", "<<", ""]
-        {
+        for text in [
+            "END",
+            "a\nEND",
+            "END_\nEND\nEND_x",
+            "a\r\nb\r",
+            "\r\n",
+            "[b]",
+            "# no",
+            "<<",
+            "",
+            "'a'",
+        ] {
             let mut file = "[a]\n".to_owned();
             entry(&mut file, "note", &text.into());
             entry(&mut file, "owner", &"ann".into());
             let job = parse_one(&file).unwrap_or_else(|why| panic!("{why:?}\n{file}"));
             assert_eq!((&job.keys["note"], &job.keys["owner"]), (&text.into(), &"ann".into()));
+            assert_eq!(job.warnings, []);
         }
     }
 
@@ -486,16 +586,19 @@ mod tests {
     }
 
     #[test]
-    fn an_error_message_has_a_line() {
-        let job = parse_one("[a]\ntags.b = c\nnotify.on = x\nschedule = @daily\n").expect("valid");
-        for (message, line) in [
-            ("tags.b: is long", Some(2)),
-            ("notify[0]: names nobody", Some(3)),
-            ("schedule: minute field: 61 is too much", Some(4)),
-            ("command: is missing", Some(1)),
-            ("the job is at version 3", None),
+    fn each_field_has_a_line() {
+        let text =
+            "[a]\ntags.a = b\ntags.b = c\nnotify.on = x\nnotify.mail = x\nschedule = @daily\n";
+        let job = parse_one(text).expect("valid");
+        for (field, line) in [
+            ("tags", 2),
+            ("tags.b", 3),
+            ("notify[0]", 4),
+            ("notify[0].mail", 5),
+            ("schedule", 6),
+            ("command", 1),
         ] {
-            assert_eq!(job.line_of(message), line, "{message}");
+            assert_eq!(job.line_of(field), line, "{field}");
         }
     }
 }

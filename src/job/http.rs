@@ -9,6 +9,7 @@ use std::ops::Range;
 use regex_lite::{Regex, RegexBuilder};
 
 use super::canonical::peek;
+use super::error::DefinitionError;
 use super::json::quoted;
 use super::process::HEADERS;
 use super::spec::Spec;
@@ -57,14 +58,14 @@ const DETAILS: &str = " over HTTP %{http_version} from %{remote_ip} port %{remot
 /// The options for curl, as its configuration file has them.
 ///
 /// # Errors
-/// A message that begins with the key of an invalid value.
-pub fn options(spec: &Spec) -> Result<String, String> {
+/// If a value is invalid.
+pub fn options(spec: &Spec) -> Result<String, DefinitionError> {
     let text = config(request(spec)?.into_iter().chain(response(spec)?));
     match text.len() {
         ..=OPTIONS_MAX_BYTES => Ok(text),
-        length => Err(format!(
-            "executor_config: the request has {length} bytes, at most {OPTIONS_MAX_BYTES} are \
-             allowed"
+        length => Err(DefinitionError::new(
+            "executor_config",
+            format!("the request has {length} bytes, at most {OPTIONS_MAX_BYTES} are allowed"),
         )),
     }
 }
@@ -98,15 +99,20 @@ fn get<'s>(spec: &'s Spec, key: &str) -> &'s str {
     spec.executor_config.get(key).map_or("", String::as_str)
 }
 
+/// An error in the value that `executor_config` has under `key`.
+fn invalid(key: &str, detail: impl Into<String>) -> DefinitionError {
+    DefinitionError::new(format!("executor_config.{key}"), detail)
+}
+
 /// The options that say what to send.
-fn request(spec: &Spec) -> Result<Vec<CurlOption>, String> {
+fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     let url = get(spec, URL).trim();
     let scheme = url.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
     if !matches!(scheme.as_deref(), Some("http" | "https")) || url.contains(char::is_control) {
         let example = "give one such as \"https://example.com/path\"";
         return Err(match url {
-            "" => format!("executor_config.url: is missing; {example}"),
-            _ => format!("executor_config.url: {} is no URL for HTTP; {example}", quoted(url)),
+            "" => invalid(URL, format!("is missing; {example}")),
+            _ => invalid(URL, format!("{} is no URL for HTTP; {example}", quoted(url))),
         });
     }
     let mut options = vec![
@@ -116,14 +122,14 @@ fn request(spec: &Spec) -> Result<Vec<CurlOption>, String> {
     ];
     let method = get(spec, "method").trim().to_ascii_uppercase();
     if !method.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'-') {
-        return Err(format!("executor_config.method: {} is no method of HTTP", quoted(&method)));
+        return Err(invalid("method", format!("{} is no method of HTTP", quoted(&method))));
     }
     // The standard input is free, because curl gets its options there.
     let body = Some(get(spec, "body")).filter(|body| !body.is_empty()).unwrap_or(&spec.payload);
     let has_body = !body.is_empty() || matches!(&*method, "POST" | "PUT" | "PATCH");
     match &*method {
         "HEAD" if has_body => {
-            return Err("executor_config.body: a request with the method HEAD has no body".into());
+            return Err(invalid("body", "a request with the method HEAD has no body"));
         }
         "HEAD" => options.push(("head", None)),
         "" | "GET" if !has_body => {}
@@ -151,11 +157,11 @@ fn request(spec: &Spec) -> Result<Vec<CurlOption>, String> {
 }
 
 /// The headers in a JSON array, as curl wants them.
-fn headers(json: &str) -> Result<Vec<String>, String> {
+fn headers(json: &str) -> Result<Vec<String>, DefinitionError> {
     if json.trim().is_empty() {
         return Ok(Vec::new());
     }
-    let refused = |why: &str| Err(format!("executor_config.headers: {why}"));
+    let refused = |why: &str| Err(invalid(HEADERS, why));
     let Ok(lines) = serde_json::from_str::<Vec<String>>(json) else {
         return refused("must be a JSON array of texts, such as \"[\\\"Accept: text/plain\\\"]\"");
     };
@@ -184,7 +190,7 @@ pub fn header(line: &str) -> Option<String> {
 }
 
 /// The options that say what to do with the response.
-fn response(spec: &Spec) -> Result<Vec<CurlOption>, String> {
+fn response(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     let mut options = vec![("silent", None), ("show-error", None), ("no-buffer", None)];
     if spec.timeout.is_none() {
         options.push(("max-time", Some(SECONDS_MAX.into())));
@@ -200,8 +206,9 @@ fn response(spec: &Spec) -> Result<Vec<CurlOption>, String> {
         let path = get(spec, key);
         if !path.is_empty() && !path.starts_with('/') {
             let path = quoted(path);
-            return Err(format!(
-                "executor_config.{key}: {path} is not an absolute path; begin it with \"/\""
+            return Err(invalid(
+                key,
+                format!("{path} is not an absolute path; begin it with \"/\""),
             ));
         }
         let path = match name {
@@ -216,7 +223,7 @@ fn response(spec: &Spec) -> Result<Vec<CurlOption>, String> {
     Ok(options)
 }
 
-fn is_on(spec: &Spec, key: &str) -> Result<bool, String> {
+fn is_on(spec: &Spec, key: &str) -> Result<bool, DefinitionError> {
     let (mut flag, text) = (false, get(spec, key));
     if !text.is_empty() {
         value::read(&mut flag, &format!("executor_config.{key}"), &text.into(), &())?;
@@ -232,26 +239,26 @@ fn has_debug(spec: &Spec) -> bool {
 /// Checks the values in `executor_config`.
 ///
 /// # Errors
-/// A message that begins with the key of the invalid value.
-pub(super) fn check(spec: &Spec) -> Result<(), String> {
+/// If a value is invalid.
+pub(super) fn check(spec: &Spec) -> Result<(), DefinitionError> {
     options(spec)?;
     expected_status(spec)?;
     expected_body(spec).map(|_| ())
 }
 
 /// The status codes that the job expects; empty if it names none.
-fn expected_status(spec: &Spec) -> Result<Vec<u16>, String> {
+fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
     let text = get(spec, "expectCode");
     let codes = text.split(',').map(str::trim).filter(|code| !code.is_empty());
     let codes = codes.map(|code| code.parse().ok().filter(|code| (100..1_000).contains(code)));
     codes.collect::<Option<_>>().ok_or_else(|| {
         let text = quoted(text);
-        format!("executor_config.expectCode: must be status codes, such as \"200,204\", not {text}")
+        invalid("expectCode", format!("must be status codes, such as \"200,204\", not {text}"))
     })
 }
 
 /// The expression that the body must match, if there is one.
-fn expected_body(spec: &Spec) -> Result<Option<Regex>, String> {
+fn expected_body(spec: &Spec) -> Result<Option<Regex>, DefinitionError> {
     let text = get(spec, "expectBody");
     if text.is_empty() {
         return Ok(None);
@@ -259,7 +266,7 @@ fn expected_body(spec: &Spec) -> Result<Option<Regex>, String> {
     let built = RegexBuilder::new(text).size_limit(EXPRESSION_MAX_BYTES).build();
     built.map(Some).map_err(|error| {
         let text = quoted(text);
-        format!("executor_config.expectBody: {text} is no expression that can be used: {error}")
+        invalid("expectBody", format!("{text} is no expression that can be used: {error}"))
     })
 }
 
@@ -426,7 +433,7 @@ mod tests {
         for url in ["file:///etc/passwd", "-K/etc/passwd", "a.example", "http://a/\nb", "://"] {
             let why = check(&spec(&[("url", url)])).unwrap_err();
             let sentence = format!("executor_config.url: {} is no URL for HTTP; ", quoted(url));
-            assert!(why.starts_with(&sentence), "{why}");
+            assert!(why.to_string().starts_with(&sentence), "{why}");
         }
     }
 
@@ -453,10 +460,13 @@ mod tests {
             ("body", &"\"".repeat(40_000), "executor_config: the request has 80"),
         ] {
             let why = check(&with(&[(key, value)])).unwrap_err();
-            assert!(why.starts_with(sentence), "{why}");
+            assert!(why.to_string().starts_with(sentence), "{why}");
         }
         let why = check(&with(&[("method", "HEAD"), ("body", &long)])).unwrap_err();
-        assert_eq!(why, "executor_config.body: a request with the method HEAD has no body");
+        assert_eq!(
+            why.to_string(),
+            "executor_config.body: a request with the method HEAD has no body"
+        );
         assert_eq!(
             check(&with(&[("expectBody", "\"status\":\\s*\"(ok|success)\""), ("body", &long)])),
             Ok(())

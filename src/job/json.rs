@@ -119,7 +119,7 @@ pub(super) fn shown(value: &Value) -> String {
 
 /// Quotes a client's text for error messages: it escapes control characters and truncates the text
 /// after 64 characters.
-pub(super) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     format!("\"{}\"", shown_name(text))
 }
 

@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use super::canonical;
 use super::dkron::match_keys;
+use super::error::DefinitionError;
 use super::object::{JsonObject, json_object};
 use super::show::Counts;
 use super::value::{FieldType, read};
@@ -58,8 +59,8 @@ impl Kept {
     /// them.
     ///
     /// # Errors
-    /// If a value has the wrong type: a message that begins with its key.
-    pub fn take(object: &mut Map<String, Value>) -> Result<Self, String> {
+    /// If a value has the wrong type.
+    pub fn take(object: &mut Map<String, Value>) -> Result<Self, DefinitionError> {
         match_keys(object, Counts::KEYS.iter().chain(Self::KEYS).copied());
         // Dkron has this status for a job that is running there. It is not running here.
         if object.get("status").is_some_and(|status| status == "running") {
@@ -88,7 +89,7 @@ fn take<T: FieldType + Default>(
     object: &mut Map<String, Value>,
     key: &str,
     bounds: &T::Bounds,
-) -> Result<T, String> {
+) -> Result<T, DefinitionError> {
     let mut value = T::default();
     if let Some(json) = object.remove(key).filter(|json| !json.is_null()) {
         read(&mut value, key, &json, bounds)?;
@@ -165,7 +166,7 @@ mod tests {
             let read = Kept::take(&mut json::read_object(text.as_bytes()).unwrap());
             match read {
                 Ok(kept) => assert_eq!((kept, sentence), (Kept::default(), ""), "{text}"),
-                Err(refusal) => assert_eq!(refusal, sentence, "{text}"),
+                Err(refusal) => assert_eq!(refusal.to_string(), sentence, "{text}"),
             }
         }
     }

@@ -9,10 +9,12 @@
 
 pub mod canonical;
 mod dkron;
+mod error;
 pub mod file;
 pub mod http;
 pub mod json;
 pub mod kept;
+mod mask;
 pub mod notify;
 pub mod object;
 pub mod policy;
@@ -25,6 +27,7 @@ pub mod sent;
 pub mod show;
 pub mod spec;
 mod spelling;
+mod valid;
 pub mod value;
 pub mod warnings;
 pub mod words;
@@ -33,13 +36,15 @@ pub mod write;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use error::DefinitionError;
 pub use kept::{Kept, render_kept};
 pub use notify::{NoticeKind, NoticeRule};
 pub use policy::{Catchup, Concurrency, RunOn};
 pub use process::{Executor, Shell};
 pub use processors::Processors;
-pub use request::{Context, Draft, ParsedJob, known_keys};
+pub use request::{Context, Draft, known_keys};
 pub use schema::{definition_schema, job_schema};
 pub use show::{Counts, Pretty, RunTotals, Status, UndeliveredNotice, differences, pretty, render};
 pub use spec::{FIELDS, JobField, Spec};
 pub use spelling::Mode;
+pub use valid::ValidJob;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-use super::json::{kind, quoted, shown, shown_name};
+use super::json::{kind, quoted, shown};
 use super::value::{
     FieldType, Invalid, MASK, OptionalDuration, Word, asks_for_nothing, check_text,
 };
@@ -124,13 +124,10 @@ const SECRETS: [[&str; 2]; RULES_MAX] = [
 
 impl NoticeRule {
     /// Reads a rule from its JSON object.
-    ///
-    /// # Errors
-    /// What is wrong, as `.key: why` or `: why`.
-    pub fn from_json(object: &Map<String, Value>) -> Result<Self, String> {
+    fn from_json(object: &Map<String, Value>) -> Result<Self, Invalid> {
         let mut rule = Self::default();
         for (key, value) in object.iter().filter(|(_, value)| !value.is_null()) {
-            let refused = |why: String| format!(".{}: {why}", shown_name(key));
+            let refused = |why: String| Invalid::in_part(key, why);
             let text = || match value {
                 Value::String(text) => Ok(text.trim()),
                 other => Err(refused(format!("must be a text, not {}", kind(other)))),
@@ -156,7 +153,7 @@ impl NoticeRule {
         let names_nobody =
             [&rule.mail, &rule.command, &rule.webhook].iter().all(|to| to.is_empty());
         if names_nobody && !rule.on.is_empty() {
-            Err(": names nobody; give mail, command or webhook".into())
+            Err(Invalid::because("names nobody; give mail, command or webhook"))
         } else {
             Ok(rule)
         }
@@ -271,7 +268,7 @@ impl FieldType for Vec<NoticeRule> {
         let nobody = || NoticeRule { on: Vec::new(), ..NoticeRule::default() };
         let read = |json: &Value| match json {
             Value::Object(object) => NoticeRule::from_json(object),
-            other => Err(format!(": must be an object, not {}", shown(other))),
+            other => Err(Invalid::because(format!("must be an object, not {}", shown(other)))),
         };
         *self = match json {
             Value::String(text) if text.trim() == NONE => vec![nobody()],
@@ -281,14 +278,19 @@ impl FieldType for Vec<NoticeRule> {
                 return self.read(&json, &());
             }
             _ if asks_for_nothing(json) => Self::new(),
-            Value::Object(_) => vec![read(json).map_err(Invalid::Because)?],
+            Value::Object(_) => vec![read(json)?],
             Value::Array(rules) if rules.len() > RULES_MAX => {
-                let why = format!(": has {} rules, at most {RULES_MAX} are allowed", rules.len());
-                return Err(Invalid::Because(why));
+                let why = format!("has {} rules, at most {RULES_MAX} are allowed", rules.len());
+                return Err(Invalid::because(why));
             }
             Value::Array(rules) => {
                 let rules = rules.iter().enumerate().map(|(at, rule)| {
-                    read(rule).map_err(|why| Invalid::Because(format!("[{at}]{why}")))
+                    read(rule).map_err(|invalid| match invalid {
+                        Invalid::Because { part, why } => {
+                            Invalid::Because { part: format!("[{at}]{part}"), why }
+                        }
+                        Invalid::Value => Invalid::Value,
+                    })
                 });
                 rules.collect::<Result<_, _>>()?
             }
@@ -344,7 +346,7 @@ mod tests {
     fn read(json: &Value) -> String {
         let mut rules = Vec::new();
         match FieldType::read(&mut rules, json, &()) {
-            Err(Invalid::Because(why)) => return format!("notify{why}"),
+            Err(Invalid::Because { part, why }) => return format!("notify{part}: {why}"),
             Err(Invalid::Value) => return "invalid".into(),
             Ok(()) => {}
         }

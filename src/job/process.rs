@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 
 use serde_json::{Map, Value, json};
 
-use super::json::{quoted, shown, shown_name};
+use super::error::DefinitionError;
+use super::json::{quoted, shown};
 use super::value::{FieldType, Invalid, Texts, Word, asks_for_nothing, check_text};
 use super::write::{Object, push_text};
 use crate::exec::{NICE_MAX, ProcessLimits};
@@ -51,20 +52,18 @@ pub(super) fn secret_headers(
 /// Checks the user of a job. Dkron also takes a group after a colon.
 ///
 /// # Errors
-/// A message that begins with the key.
-pub(super) fn check_user(name: &str) -> Result<(), String> {
+/// If it is not the name of a user.
+pub(super) fn check_user(name: &str) -> Result<(), DefinitionError> {
     let is_strange = |c: char| !c.is_alphanumeric() && !"_.-@$\\".contains(c);
-    match name.split_once(':') {
-        Some((user, _)) => Err(format!(
-            "run_as_user: a job cannot choose its group; write {} to give it the groups of that \
-             user",
+    let detail = match name.split_once(':') {
+        Some((user, _)) => format!(
+            "a job cannot choose its group; write {} to give it the groups of that user",
             quoted(user)
-        )),
-        None if name.contains(is_strange) => {
-            Err(format!("run_as_user: {} is not the name of a user", quoted(name)))
-        }
-        None => Ok(()),
-    }
+        ),
+        None if name.contains(is_strange) => format!("{} is not the name of a user", quoted(name)),
+        None => return Ok(()),
+    };
+    Err(DefinitionError::new("run_as_user", detail))
 }
 
 /// The shell that runs the command of a job.
@@ -97,8 +96,7 @@ impl FieldType for Shell {
         let mut is_wanted = false;
         *self = match json {
             Value::String(path) if path.starts_with('/') => {
-                check_text(path, PATH_MAX_BYTES)
-                    .map_err(|why| Invalid::Because(format!(": {why}")))?;
+                check_text(path, PATH_MAX_BYTES).map_err(Invalid::because)?;
                 Self::At(path.clone())
             }
             _ => match is_wanted.read(json, &()) {
@@ -155,7 +153,7 @@ impl FieldType for ProcessLimits {
             return Ok(());
         };
         for (key, value) in object {
-            let refused = |why| Invalid::Because(format!(".{}: {why}", shown_name(key)));
+            let refused = |why: String| Invalid::in_part(key, why);
             let Some((_, place, range)) = LIMITS.iter().find(|(name, ..)| name == key) else {
                 return Err(refused(format!("is no limit; the limits are {}", names())));
             };
@@ -168,7 +166,9 @@ impl FieldType for ProcessLimits {
             number.read(&size.map_or_else(|| value.clone(), Value::from), range).map_err(|_| {
                 let (value, bounds) = (shown(value), u64::describe(range));
                 if key == MEMORY {
-                    refused(format!("must be a size of 1MiB to 1PiB, not {value}"))
+                    refused(format!(
+                        "must be a size of 1MiB to 1PiB, such as \"512MiB\", not {value}"
+                    ))
                 } else {
                     refused(format!("must be {bounds}, not {value}"))
                 }
@@ -206,30 +206,37 @@ fn names() -> String {
     names.join(", ")
 }
 
-/// The units of a size. Like Dkron, this takes `KB` for `KiB`.
-const UNITS: [(&str, &str, u64); 6] = [
-    ("PiB", "PB", 1 << 50),
-    ("TiB", "TB", 1 << 40),
-    ("GiB", "GB", 1 << 30),
-    ("MiB", "MB", 1 << 20),
-    ("KiB", "KB", 1 << 10),
-    ("B", "", 1),
+/// The units of a size.
+const UNITS: [(&str, u64); 6] = [
+    ("PiB", 1 << 50),
+    ("TiB", 1 << 40),
+    ("GiB", 1 << 30),
+    ("MiB", 1 << 20),
+    ("KiB", 1 << 10),
+    ("B", 1),
 ];
 
-/// The number of bytes that a text such as `256MiB` stands for.
+/// The number of bytes that a string such as `256MiB` or `1.5g` stands for, rounded down. `M`, `Mi`
+/// and `MB` mean `MiB` in any letter case, as in systemd, Kubernetes and Dkron.
 fn parse_size(text: &str) -> Option<u64> {
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
     let unit = unit.trim_start();
-    let is_unit = |(name, other, _): &&(&str, &str, u64)| {
-        unit.eq_ignore_ascii_case(name) || unit.eq_ignore_ascii_case(other)
+    let is_unit = |(name, _): &&(&str, u64)| {
+        let short = name.trim_end_matches('B');
+        let forms = [name, short, &name[..1], &name.replace('i', "")];
+        forms.iter().any(|form| !form.is_empty() && unit.eq_ignore_ascii_case(form))
     };
-    number.parse::<u64>().ok()?.checked_mul(UNITS.iter().find(is_unit)?.2)
+    let factor = u128::from(UNITS.iter().find(is_unit)?.1);
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+    let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let [whole, fraction] = [whole, fraction].map(|digits| digits.parse::<u64>().ok());
+    (u128::from(whole?) * factor + u128::from(fraction?) * factor / scale).try_into().ok()
 }
 
 /// The text for a number of bytes, with the largest unit that needs no fraction.
 pub(super) fn show_size(bytes: u64) -> String {
     let unit = UNITS.iter().find(|(.., factor)| bytes.is_multiple_of(*factor));
-    unit.map_or_else(String::new, |(name, _, factor)| format!("{}{name}", bytes / factor))
+    unit.map_or_else(String::new, |(name, factor)| format!("{}{name}", bytes / factor))
 }
 
 #[cfg(test)]
@@ -245,7 +252,15 @@ mod tests {
             ("3KB", Some(3 << 10), "3KiB"),
             ("2TB", Some(2 << 40), "2TiB"),
             ("99999999999PiB", None, ""),
-            ("1.5GiB", None, ""),
+            ("512M", Some(512 << 20), "512MiB"),
+            ("512Mi", Some(512 << 20), "512MiB"),
+            ("1g", Some(1 << 30), "1GiB"),
+            ("1.5GiB", Some(3 << 29), "1536MiB"),
+            ("0.3GB", Some(322_122_547), "322122547B"),
+            ("1.GiB", None, ""),
+            ("1.2.3GiB", None, ""),
+            ("1iB", None, ""),
+            ("1MBB", None, ""),
             ("MiB", None, ""),
             ("-1MiB", None, ""),
             ("1é", None, ""),

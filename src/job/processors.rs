@@ -9,7 +9,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::json::{kind, quoted, shown_name};
+use super::json::{kind, quoted};
 use super::process::PATH_MAX_BYTES;
 use super::value::{FieldType, Invalid, asks_for_nothing};
 use super::write::Object;
@@ -80,9 +80,8 @@ impl FieldType for Processors {
                 // This is the stored form.
                 Value::Bool(true) if place.is_some() => {}
                 other => {
-                    let (name, kind) = (shown_name(name), kind(other));
-                    let why = format!(".{name}: must be an object, not {kind}");
-                    return Err(Invalid::Because(why));
+                    let why = format!("must be an object, not {}", kind(other));
+                    return Err(Invalid::in_part(name, why));
                 }
             }
             if let Some(place) = place {

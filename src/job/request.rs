@@ -9,19 +9,23 @@ use std::borrow::Cow;
 
 use serde_json::{Map, Value};
 
+use super::canonical::repair_note;
 use super::dkron::{self, is_default_zone, match_keys, memory_limit, payload, variables};
+use super::error::DefinitionError;
 use super::http;
 use super::json::{self, kind, quoted};
+use super::mask::unmask_password;
 use super::policy::{Concurrency, RunOn};
 use super::process::{Executor, Shell};
 use super::processors;
 use super::schema::read_only_keys;
-use super::sent::SentValues;
-use super::spec::{FIELDS, FIELDS_COUNT, JobField, NEW_JOB, SPEC_MAX_BYTES, Spec};
+use super::spec::{FIELDS, FIELDS_COUNT, JobField, NEW_JOB, Spec};
 use super::spelling::{FieldValues, GivenValues, Mode, is_config_text, sent_values};
-use super::value::asks_for_nothing;
+use super::valid::ValidJob;
+use super::value::{MASK, asks_for_nothing};
 use super::warnings::{self, limited};
-use crate::cron::{self, JobTraits, Zones, civil};
+use crate::cron::moment::{self, Direction};
+use crate::cron::{self, Expression, JobTraits, Zone, Zones, civil};
 use crate::exec::ProcessLimits;
 use crate::ident::check_job_name;
 use crate::time::Second;
@@ -32,7 +36,9 @@ pub const IGNORED_MAX: usize = 32;
 pub const IGNORED_MAX_CHARS: usize = 64;
 
 /// The key of the time zone that the agent has chosen.
-const ZONE: &str = "zone";
+pub(super) const ZONE: &str = "zone";
+/// The keys whose values are times.
+const TIMES: [&str; 2] = ["starts_at", "expires_at"];
 
 /// The data that the validation of a definition needs.
 #[derive(Clone, Copy)]
@@ -47,21 +53,6 @@ pub struct Context<'a> {
     pub now: Second,
     /// The number of nodes that run jobs.
     pub nodes: usize,
-}
-
-/// A valid definition, with the notes for the response.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ParsedJob {
-    /// The definition.
-    pub spec: Spec,
-    /// Its canonical form, at most [`SPEC_MAX_BYTES`] long.
-    pub canonical: Vec<u8>,
-    /// At most [`IGNORED_MAX`] unknown keys, for a response header. They have only visible ASCII
-    /// characters and no commas.
-    pub ignored: Vec<String>,
-    /// Warnings for the user, including those about the command that
-    /// [`lasting`](super::warnings::lasting) also gives.
-    pub warnings: Vec<String>,
 }
 
 /// A JSON object that is not yet checked as a definition.
@@ -94,27 +85,55 @@ impl Draft {
         value.as_str().filter(|_| key.eq_ignore_ascii_case("file"))
     }
 
+    /// The names under the read-only key `dependent_jobs`.
+    pub fn dependent_jobs(&self) -> impl Iterator<Item = &str> {
+        let names = self.object.get("dependent_jobs").and_then(Value::as_array);
+        names.into_iter().flatten().filter_map(Value::as_str)
+    }
+
+    /// Whether a value has the mask of a secret, which stands for the stored value.
+    pub fn has_mask(&self) -> bool {
+        self.object.values().any(has_mask)
+    }
+
+    /// Sets the label `key` in `metadata`, and returns the string that it had.
+    pub fn set_label(&mut self, key: &str, value: &str) -> Option<String> {
+        let metadata = self.object.entry("metadata").or_insert(Value::Null);
+        if is_unset(metadata) {
+            *metadata = Map::new().into();
+        }
+        let old = metadata.as_object_mut()?.insert(key.to_owned(), value.into())?;
+        old.as_str().map(str::to_owned)
+    }
+
+    /// Replaces each NUL in the note by a space, and returns a warning if there was one. Version
+    /// 0.1.0 stored such notes, so its backups may have them.
+    pub fn repair_note(&mut self) -> Option<String> {
+        repair_note(&mut self.object).map(|_| "note: each NUL is replaced by a space".into())
+    }
+
     /// The name of the job, from the body or the path. If both have a name, the two must be equal.
     ///
     /// # Errors
     /// If the name is missing or invalid, or if the two names differ.
-    pub fn name<'n>(&'n self, path_name: Option<&'n str>) -> Result<&'n str, String> {
+    pub fn name<'n>(&'n self, path_name: Option<&'n str>) -> Result<&'n str, DefinitionError> {
+        let invalid = |detail: String| DefinitionError::new("name", detail);
         let body_name = match self.object.get("name") {
             None | Some(Value::Null) => None,
             Some(Value::String(name)) => Some(name.as_str()),
-            Some(other) => return Err(format!("name: must be a text, not {}", kind(other))),
+            Some(other) => return Err(invalid(format!("must be a text, not {}", kind(other)))),
         };
         if let (Some(body), Some(path)) = (body_name, path_name) {
             if body != path {
                 let (body, path) = (quoted(body), quoted(path));
-                return Err(format!("name: {body} differs from {path} in the path"));
+                return Err(invalid(format!("{body} differs from {path} in the path")));
             }
         }
         let Some(name) = body_name.or(path_name) else {
             let near = misspelt("name", &self.object);
-            return Err(format!("name: is missing; every job needs one{near}"));
+            return Err(invalid(format!("is missing; every job needs one{near}")));
         };
-        check_job_name(name).map_err(|why| format!("name: {why}"))?;
+        check_job_name(name).map_err(|why| invalid(why.to_string()))?;
         Ok(name)
     }
 
@@ -122,14 +141,14 @@ impl Draft {
     /// caller must check whether the parent job exists.
     ///
     /// # Errors
-    /// A message that begins with the key of the invalid field.
+    /// The first invalid value.
     pub fn finish(
         self,
         stored: Option<&Spec>,
         mode: Mode,
         path_name: Option<&str>,
         context: &Context<'_>,
-    ) -> Result<ParsedJob, String> {
+    ) -> Result<ValidJob, DefinitionError> {
         let name = self.name(path_name)?.to_owned();
         let Self { mut object } = self;
         // Only a job object that was received has a version.
@@ -138,6 +157,7 @@ impl Draft {
         let stored = stored.filter(|stored| stored.name == name);
         if let Some(stored) = stored {
             stored.sent.unmask(&mut object);
+            keep_stored_note(&mut object, stored);
         }
         let mut spec = match (mode, stored) {
             (Mode::Merge, Some(stored)) => stored.clone(),
@@ -146,13 +166,18 @@ impl Draft {
         let run_on_given = object.get("run_on").is_some_and(|value| !is_unset(value));
         let mut warnings = Vec::new();
         let base = (stored.unwrap_or(&NEW_JOB), is_copy);
+        let local_times = take_local_times(&mut object, context);
         let given = read_fields(&mut spec, base, &mut object, &mut warnings)?;
+        unmask_password(&mut spec, base.0)?;
         if spec.concurrency == Concurrency::Queue {
             spec.queue_max = spec.queue_max.max(1);
         }
         spec.check()?;
 
-        warnings.extend(check_schedule(&mut spec, stored, context, &object)?);
+        let expression = check_schedule(&mut spec, stored, context, &object)?;
+        read_local_times(&mut spec, &local_times, context)?;
+        warnings
+            .extend(expression.iter().flat_map(|parsed| about_due_times(&spec, parsed, context)));
         check_parent(&spec)?;
         check_command(&spec, &object)?;
         if spec.executor == Executor::Shell {
@@ -170,19 +195,10 @@ impl Draft {
         }
         let changed = stored.filter(|_| mode == Mode::Merge);
         spec.sent = sent_values(given, changed, &spec);
-        let mut canonical = spec.to_bytes();
-        if canonical.len() > SPEC_MAX_BYTES && !spec.sent.is_empty() {
-            spec.sent = SentValues::default();
-            canonical = spec.to_bytes();
-        }
-        if canonical.len() > SPEC_MAX_BYTES {
-            return Err(format!(
-                "the job is {} bytes long as it is stored, at most {SPEC_MAX_BYTES} are allowed",
-                canonical.len()
-            ));
-        }
-        let ignored = object.keys().take(IGNORED_MAX).map(|key| header_text(key)).collect();
-        Ok(ParsedJob { spec, canonical, ignored, warnings: limited(warnings) })
+        let mut job = ValidJob::new(spec, stored)?;
+        job.ignored = object.keys().take(IGNORED_MAX).map(|key| header_text(key)).collect();
+        job.warnings = limited(warnings.into_iter().chain(job.warnings));
+        Ok(job)
     }
 }
 
@@ -209,7 +225,7 @@ fn read_fields(
     base: (&Spec, bool),
     object: &mut Map<String, Value>,
     warnings: &mut Vec<String>,
-) -> Result<GivenValues, String> {
+) -> Result<GivenValues, DefinitionError> {
     let zone = take_zone(object);
     dkron::read_old_env(object, warnings)?;
     warnings.extend(processors::warnings(object));
@@ -221,7 +237,8 @@ fn read_fields(
         }
         Some(Value::Object(config)) => (config, true),
         Some(other) => {
-            return Err(format!("executor_config: must be an object, not {}", kind(&other)));
+            let detail = format!("must be an object, not {}", kind(&other));
+            return Err(DefinitionError::new("executor_config", detail));
         }
     };
     let dkron_keys = FIELDS.iter().filter_map(|field| field.dkron);
@@ -275,7 +292,7 @@ fn read_field(
     spec: &mut Spec,
     (base, is_copy): (&Spec, bool),
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), DefinitionError> {
     // An empty `cwd` is not a missing value: it means the user's home directory.
     let is_set = |value: &&Value| {
         !is_unset(value) && !is_old_nothing(field, value) || field.key == "cwd" && value.is_string()
@@ -325,7 +342,58 @@ fn read_field(
         (field.swap)(spec, &mut other);
     } else if !(field.is_same)(spec, &other) && !(field.is_same)(&other, base) && !is_unused(&other)
     {
-        return Err(format!("{}: differs from {key}; give one of them", field.key));
+        return Err(DefinitionError::new(
+            field.key,
+            format!("differs from {key}; give one of them"),
+        ));
+    }
+    Ok(())
+}
+
+fn has_mask(value: &Value) -> bool {
+    match value {
+        Value::String(text) => text.contains(MASK),
+        Value::Array(values) => values.iter().any(has_mask),
+        Value::Object(values) => values.values().any(has_mask),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
+}
+
+/// Lets a client send back a stored note with a NUL, see [`repair_note`]. A new one stays invalid.
+fn keep_stored_note(object: &mut Map<String, Value>, stored: &Spec) {
+    if let Some(sent) = repair_note(object).filter(|_| object["note"] != stored.note) {
+        object.insert("note".into(), sent.into());
+    }
+}
+
+/// Removes the times that only [`moment`] can read, because they need the job's time zone or the
+/// current time, and returns them with their fields.
+fn take_local_times(
+    object: &mut Map<String, Value>,
+    context: &Context<'_>,
+) -> Vec<(&'static JobField, String)> {
+    let mut take = |key: &str| {
+        let text = object.get(key).filter(|value| !is_unset(value))?.as_str()?.to_owned();
+        let field = FIELDS.iter().find(|field| field.key == key)?;
+        (field.read)(&mut Spec::default(), key, &object[key]).err()?;
+        moment::parse(&text, context.now.wall(), &Zone::utc(), Direction::Future).ok()?;
+        object.remove(key).map(|_| (field, text))
+    };
+    TIMES.into_iter().filter_map(&mut take).collect()
+}
+
+/// Stores the times that [`take_local_times`] has returned.
+fn read_local_times(
+    spec: &mut Spec,
+    times: &[(&JobField, String)],
+    context: &Context<'_>,
+) -> Result<(), DefinitionError> {
+    for (field, text) in times {
+        let zone = if spec.timezone.is_empty() { context.default_zone } else { &spec.timezone };
+        let zone = context.zones.zone(zone).unwrap_or_else(Zone::utc);
+        let time = moment::parse(text, context.now.wall(), &zone, Direction::Future);
+        let time = time.map_err(|error| DefinitionError::new(field.key, error.to_string()))?;
+        (field.read)(spec, field.key, &civil::format_utc(time.at).into())?;
     }
     Ok(())
 }
@@ -342,7 +410,8 @@ fn is_old_nothing(field: &JobField, value: &Value) -> bool {
     has_other_type && (field.schema)(b"0") > 1 && asks_for_nothing(value)
 }
 
-/// Checks the schedule with its time zone, sets the zone in `spec`, and returns warnings. A zone at
+/// Checks the schedule with its time zone, sets the zone in `spec`, and returns both, unless
+/// the job has no schedule. A zone at
 /// the beginning of the schedule takes precedence over `timezone`. If `timezone` has a different
 /// value, the request is refused, unless that value is the stored one, which the client only sent
 /// back.
@@ -351,7 +420,7 @@ fn check_schedule(
     stored: Option<&Spec>,
     context: &Context<'_>,
     unknown: &Map<String, Value>,
-) -> Result<Vec<String>, String> {
+) -> Result<Option<(Expression, Zone)>, DefinitionError> {
     let is_child = !spec.parent_job.is_empty();
     let is_blank = spec.schedule.trim().is_empty();
     spec.timezone = spec.timezone.trim().to_owned();
@@ -361,7 +430,7 @@ fn check_schedule(
     if is_blank && !is_child {
         let near = misspelt("schedule", unknown);
         let example = "give one, such as \"@hourly\" or \"30 4 * * *\"";
-        return Err(format!("schedule: is missing; {example}{near}"));
+        return Err(DefinitionError::new("schedule", format!("is missing; {example}{near}")));
     }
     if !spec.timezone.is_empty() && context.zones.zone(&spec.timezone).is_none() {
         let zone = quoted(&spec.timezone);
@@ -369,56 +438,66 @@ fn check_schedule(
             Some(_) => "give a name such as \"Europe/Paris\" or \"UTC\"",
             None => "this system has only \"UTC\"; install tzdata for others",
         };
-        return Err(format!("timezone: {zone} is not a known time zone; {example}"));
+        let detail = format!("{zone} is not a known time zone; {example}");
+        return Err(DefinitionError::new("timezone", detail));
     }
     if is_blank {
         spec.schedule.clear();
-        return Ok(Vec::new());
+        return Ok(None);
     }
     spec.schedule = spec.schedule.trim().to_owned();
-    let expression = cron::parse(&spec.schedule).map_err(|error| format!("schedule: {error}"))?;
-    if let Some(zone) = expression.zone {
+    let expression =
+        cron::parse(&spec.schedule).map_err(|error| DefinitionError::at("schedule", &error))?;
+    if let Some(zone) = expression.zone.clone() {
         let is_given = !spec.timezone.is_empty() && spec.timezone != zone;
         if is_given && stored.is_none_or(|stored| stored.timezone != spec.timezone) {
             let (given, zone) = (quoted(&spec.timezone), quoted(&zone));
             let why = format!("differs from {zone}, with which schedule begins; give one of them");
-            return Err(format!("timezone: {given} {why}"));
+            return Err(DefinitionError::new("timezone", format!("{given} {why}")));
         }
         spec.timezone = zone;
     } else if spec.timezone.is_empty() {
         spec.timezone = context.default_zone.to_owned();
     }
     let Some(zone) = context.zones.zone(&spec.timezone) else {
-        return Err(format!(
-            "schedule: the time zone {} is not known here",
-            quoted(&spec.timezone)
-        ));
+        let detail = format!("the time zone {} is not known here", quoted(&spec.timezone));
+        return Err(DefinitionError::new("schedule", detail));
     };
-    if is_child {
+    Ok(Some((expression, zone)))
+}
+
+/// The warnings about the valid schedule of `spec`.
+fn about_due_times(
+    spec: &Spec,
+    (expression, zone): &(Expression, Zone),
+    context: &Context<'_>,
+) -> Vec<String> {
+    if !spec.parent_job.is_empty() {
         let parent = quoted(&spec.parent_job);
         let why = format!("it is not followed, because the job runs after {parent}");
-        return Ok(vec![format!("schedule: {why}")]);
+        return vec![format!("schedule: {why}")];
     }
     let mut warnings: Vec<String> =
         expression.warnings.iter().map(|warning| format!("schedule: {warning}")).collect();
     warnings.extend(warnings::about_schedule(&spec.schedule));
-    let traits = JobTraits { zone: &zone, name: &spec.name, anchor: context.now };
-    let schedule = expression.schedule;
+    let traits = JobTraits { zone, name: &spec.name, anchor: context.now };
+    let schedule = &expression.schedule;
     let after = spec.starts_at.map_or(context.now, |at| context.now.max(at.second().plus(-1)));
     let is_in_time = |due: &Second| spec.expires_at.is_none_or(|expires| *due <= expires.second());
     if !schedule.is_manual() && schedule.next_after(after, &traits).filter(is_in_time).is_none() {
         warnings.push("schedule: it never fires from now on".into());
     }
-    Ok(warnings)
+    warnings
 }
 
-fn check_parent(spec: &Spec) -> Result<(), String> {
+fn check_parent(spec: &Spec) -> Result<(), DefinitionError> {
     if spec.parent_job.is_empty() {
         return Ok(());
     }
-    check_job_name(&spec.parent_job).map_err(|why| format!("parent_job: {why}"))?;
+    let invalid = |detail: String| DefinitionError::new("parent_job", detail);
+    check_job_name(&spec.parent_job).map_err(|why| invalid(why.to_string()))?;
     if spec.parent_job == spec.name {
-        Err("parent_job: a job can't run after itself; name another".into())
+        Err(invalid("a job can't run after itself; name another".into()))
     } else {
         Ok(())
     }
@@ -431,22 +510,26 @@ fn misspelt(key: &str, unknown: &Map<String, Value>) -> String {
     near.map_or(String::new(), |near| format!("; the body has {} instead", quoted(near)))
 }
 
-fn check_command(spec: &Spec, unknown: &Map<String, Value>) -> Result<(), String> {
+fn check_command(spec: &Spec, unknown: &Map<String, Value>) -> Result<(), DefinitionError> {
     if spec.executor == Executor::Http {
         return http::check(spec);
     }
     if spec.command.trim().is_empty() {
         let near = misspelt("command", unknown);
-        return Err(format!("command: is missing; give the program to run{near}"));
+        let detail = format!("is missing; give the program to run{near}");
+        return Err(DefinitionError::new("command", detail));
     }
-    spec.argv().map(|_| ()).map_err(|why| format!("command: {why}"))
+    spec.argv().map(|_| ()).map_err(|why| DefinitionError::at("command", &why))
 }
 
-fn check_times(spec: &Spec) -> Result<(), String> {
+fn check_times(spec: &Spec) -> Result<(), DefinitionError> {
     match (spec.starts_at, spec.expires_at) {
         (Some(starts), Some(expires)) if expires <= starts => {
             let starts = civil::format_utc(starts);
-            Err(format!("expires_at: must be later than starts_at, {starts}"))
+            Err(DefinitionError::new(
+                "expires_at",
+                format!("must be later than starts_at, {starts}"),
+            ))
         }
         _ => Ok(()),
     }
@@ -454,17 +537,16 @@ fn check_times(spec: &Spec) -> Result<(), String> {
 
 /// Checks that a job has only one limit on its number of nodes. If a tag has a count, `run_on` must
 /// be "all".
-fn check_targets(spec: &mut Spec, run_on_given: bool, anew: bool) -> Result<(), String> {
+fn check_targets(spec: &mut Spec, run_on_given: bool, anew: bool) -> Result<(), DefinitionError> {
     let Some((key, count)) = spec.counted_tag() else { return Ok(()) };
     let key = quoted(key);
     if !run_on_given && anew {
         spec.run_on = RunOn::All;
     }
     if spec.run_on != RunOn::All {
-        return Err(format!(
-            "run_on: must be \"all\" beside the tag {key}, whose count {count} says how many nodes \
-             run it"
-        ));
+        let why = format!("whose count {count} says how many nodes run it");
+        let detail = format!("must be \"all\" beside the tag {key}, {why}");
+        return Err(DefinitionError::new("run_on", detail));
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::error::DefinitionError;
 use super::json::{quoted, shown_name};
 use super::notify::NoticeRule;
 use super::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
@@ -21,8 +22,9 @@ use crate::ident::{JOB_NAME_MAX_CHARS, check_job_name};
 use crate::text::Diagnostic;
 use crate::time::Wall;
 
-/// Largest stored form of a definition, in bytes. An API response contains `command`, `env` and
-/// `payload` twice, and all defaults, so it is at most about two and a half times as long.
+/// Largest stored form of a definition without `disabled`, `disabled_reason` and `note`, in bytes.
+/// An API response contains `command`, `env` and `payload` twice, and all defaults, so it is at
+/// most about two and a half times as long.
 pub const SPEC_MAX_BYTES: usize = 64 << 10;
 /// Longest name of a job, in bytes. The limit in characters is lower.
 const NAME_MAX_BYTES: usize = 4 * JOB_NAME_MAX_CHARS;
@@ -30,6 +32,10 @@ const NAME_MAX_BYTES: usize = 4 * JOB_NAME_MAX_CHARS;
 pub const LABEL_MAX_BYTES: usize = 256;
 /// Longest `note`, in bytes.
 pub const NOTE_MAX_BYTES: usize = 4_096;
+/// Longest `disabled_reason`, in bytes.
+pub const REASON_MAX_BYTES: usize = 4_096;
+/// The oldest schema of records with which servers can read `disabled_reason`.
+pub(super) const DISABLED_REASON_SCHEMA: u16 = 6;
 /// Most keys in each of `tags`, `metadata` and `executor_config`.
 pub const KEYS_MAX: usize = 64;
 /// Longest key in `tags`, `metadata` and `executor_config`, in bytes.
@@ -74,9 +80,9 @@ pub struct JobField {
     pub(super) label: &'static str,
     /// Appends the value as JSON. Appends nothing for an unsupported field.
     pub(super) write: fn(&Spec, &mut Vec<u8>),
-    /// Sets the value from JSON. The text is the key that the request uses for the field; an error
-    /// message begins with it.
-    pub(super) read: fn(&mut Spec, &str, &Value) -> Result<(), String>,
+    /// Sets the value from JSON. The string is the key that the request uses for the field; an
+    /// error names it.
+    pub(super) read: fn(&mut Spec, &str, &Value) -> Result<(), DefinitionError>,
     /// Sets the value to the default of new jobs.
     pub(super) reset: fn(&mut Spec),
     /// Whether two definitions have the same value.
@@ -85,7 +91,8 @@ pub struct JobField {
     pub(super) swap: fn(&mut Spec, &mut Spec),
     /// The JSON Schema of the values that a request should have. Others are accepted, too.
     pub(super) json_schema: fn() -> Value,
-    texts: fn(&mut Spec) -> Vec<(&str, &mut String)>,
+    /// The strings of the value, with their names.
+    pub(super) texts: fn(&mut Spec) -> Vec<(&str, &mut String)>,
     describe: fn() -> String,
 }
 
@@ -176,7 +183,8 @@ job_fields! {
         schema = |json| if json.starts_with(b"\"") { 2 } else { 1 }, example = r#""/bin/bash""#;
     /// The person or team responsible for the job; for information only.
     owner: String = String::new(), LABEL_MAX_BYTES, EMPTY, example = r#""Shop team""#;
-    /// The mail addresses of the owner; for information only.
+    /// The mail addresses of the owner. They get the notifications about a job without `notify`,
+    /// if the agent has the setting `mail-host` and no `notify-mail`.
     owner_email: String = String::new(), 1_024, EMPTY, example = r#""shop@example.com""#;
     /// The user that the job runs as. The launcher must run as root and have a policy file that
     /// names the user, see bellwether(8).
@@ -276,6 +284,9 @@ job_fields! {
         example = r#""45m""#;
     /// Any text about the job; for information only.
     note: String = String::new(), NOTE_MAX_BYTES, EMPTY, example = r#""See the wiki""#;
+    /// Why the job is disabled; it is removed when the job is enabled.
+    disabled_reason: String = String::new(), REASON_MAX_BYTES, EMPTY,
+        schema = |_| DISABLED_REASON_SCHEMA, example = r#""Until the disk is replaced""#;
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new
@@ -305,7 +316,7 @@ impl JobField {
     ///
     /// # Errors
     /// If `stored` has no text under that name.
-    pub(super) fn unmask(&self, spec: &mut Spec, stored: &Spec) -> Result<(), String> {
+    pub(super) fn unmask(&self, spec: &mut Spec, stored: &Spec) -> Result<(), DefinitionError> {
         if !self.is_secret {
             return Ok(());
         }
@@ -320,7 +331,7 @@ impl JobField {
             let Some((_, old)) = old.iter_mut().find(|(old, _)| *old == name) else {
                 let name = shown_name(name);
                 let why = "has the mask for its value, and no older value to keep";
-                return Err(format!("{}.{name}: {why}", self.key));
+                return Err(DefinitionError::new(format!("{}.{name}", self.key), why));
             };
             text.clone_from(old);
         }
@@ -349,31 +360,32 @@ impl Spec {
     /// definition.
     ///
     /// # Errors
-    /// A message that begins with the key of the invalid field.
-    pub(super) fn check(&self) -> Result<(), String> {
-        check_job_name(&self.name).map_err(|why| format!("name: {why}"))?;
+    /// The first rule that is broken.
+    pub(super) fn check(&self) -> Result<(), DefinitionError> {
+        check_job_name(&self.name).map_err(|why| DefinitionError::new("name", why.to_string()))?;
         if !self.cwd.is_empty() && !self.cwd.starts_with('/') {
-            let path = quoted(&self.cwd);
-            return Err(format!("cwd: {path} is not an absolute path; begin it with \"/\""));
+            let why = "is not an absolute path; begin it with \"/\"";
+            return Err(DefinitionError::new("cwd", format!("{} {why}", quoted(&self.cwd))));
         }
         check_user(&self.run_as_user)?;
         let config = &self.executor_config;
         let is_doubled =
             |field: &&JobField| field.dkron.is_some_and(|key| config.contains_key(key));
         if let Some(JobField { key, .. }) = FIELDS.iter().find(is_doubled) {
-            return Err(format!("executor_config.{key}: belongs under the key {key}"));
+            let why = format!("belongs under the key {key}");
+            return Err(DefinitionError::new(format!("executor_config.{key}"), why));
         }
         // Dkron's `executor_config` separates variables by commas, so a name with a comma is
         // ambiguous.
         if let Some(name) = self.env.keys().find(|name| name.contains(['=', ','])) {
             let why = "the name of a variable must not hold \"=\" or \",\"";
-            return Err(format!("env.{}: {why}", shown_name(name)));
+            return Err(DefinitionError::new(format!("env.{}", shown_name(name)), why));
         }
         let is_wrong =
             |tag: &str| split_tag(tag).1.is_some_and(|n| !(1..=TARGETS_MAX).contains(&n));
         if let Some((key, tag)) = self.tags.iter().find(|(_, tag)| is_wrong(tag)) {
-            let (key, tag) = (shown_name(key), quoted(tag));
-            return Err(format!("tags.{key}: the count in {tag} is out of range 1-{TARGETS_MAX}"));
+            let why = format!("the count in {} is out of range 1-{TARGETS_MAX}", quoted(tag));
+            return Err(DefinitionError::new(format!("tags.{}", shown_name(key)), why));
         }
         Ok(())
     }
@@ -392,19 +404,6 @@ impl Spec {
             Some(program) if !program.is_empty() => Ok(words),
             Some(_) | None => Err(Diagnostic::new(0, 0, "names no program")),
         }
-    }
-
-    /// The definition with [`MASK`] instead of secrets, for clients that may not see them. A client
-    /// can send it back without changing the stored secrets.
-    pub fn masked(&self) -> Self {
-        let mut shown = self.clone();
-        for field in FIELDS.iter().filter(|field| field.is_secret) {
-            for (_, text) in (field.texts)(&mut shown) {
-                *text = MASK.into();
-            }
-        }
-        shown.sent = self.sent.masked();
-        shown
     }
 
     /// Whether the job runs on every matching node.

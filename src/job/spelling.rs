@@ -68,7 +68,8 @@ fn may_differ(field: &JobField, value: &Value, is_change: bool) -> bool {
     };
     match field.key {
         // These texts are stored unchanged.
-        "command" | "displayname" | "env" | "note" | "owner" | "owner_email" | "payload" => false,
+        "command" | "disabled_reason" | "displayname" | "env" | "note" | "owner"
+        | "owner_email" | "payload" => false,
         "timezone" => true,
         _ if is_change => true,
         "schedule" => text.trim() != text,

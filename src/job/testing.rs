@@ -102,8 +102,12 @@ pub(crate) fn random_spec(rng: &mut Rng) -> Spec {
         notify: (0..rng.below(3)).map(|_| random_rule(rng)).collect(),
         expect: rng.chance(1, 3).then(|| seconds(rng, 90_000) + Duration::from_secs(60)),
         warn_after: rng.chance(1, 3).then(|| seconds(rng, 90_000)),
+        disabled_reason: String::new(),
         sent: SentValues::default(),
     };
+    if spec.disabled {
+        spec.disabled_reason = random_text(rng, 8);
+    }
     if spec.schedule.starts_with("CRON_TZ") {
         spec.timezone = "Asia/Tokyo".into();
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::error::DefinitionError;
 use super::json::{kind, quoted, shown, shown_name};
 use super::write::{push_number, push_text, push_texts, push_time};
 use crate::cron::{civil, duration};
@@ -29,13 +30,13 @@ pub type Texts = BTreeMap<String, String>;
 /// Stores the JSON value of `key` in `place`.
 ///
 /// # Errors
-/// A message that begins with the key.
+/// If the value is invalid. The field of the error is `key`, or a part of it.
 pub(super) fn read<T: FieldType>(
     place: &mut T,
     key: &str,
     json: &Value,
     bounds: &T::Bounds,
-) -> Result<(), String> {
+) -> Result<(), DefinitionError> {
     let read = match place.read(json, bounds) {
         // A value from a file or another program may end in a line end. Only texts keep it.
         Err(Invalid::Value) => match json.as_str().map(str::trim) {
@@ -45,8 +46,11 @@ pub(super) fn read<T: FieldType>(
         read => read,
     };
     read.map_err(|invalid| match invalid {
-        Invalid::Value => format!("{key}: must be {}, not {}", T::describe(bounds), shown(json)),
-        Invalid::Because(why) => format!("{key}{why}"),
+        Invalid::Value => {
+            let detail = format!("must be {}, not {}", T::describe(bounds), shown(json));
+            DefinitionError::new(key, detail)
+        }
+        Invalid::Because { part, why } => DefinitionError::new(format!("{key}{part}"), why),
     })
 }
 
@@ -54,8 +58,20 @@ pub(super) fn read<T: FieldType>(
 pub(super) enum Invalid {
     /// The value does not fit the description that [`FieldType::describe`] returns.
     Value,
-    /// Another reason. The text follows the key in the error message: `: why` or `.inner: why`.
-    Because(String),
+    /// Another reason. `part` follows the key, as in `.PATH` or `[0].mail`, and may be empty.
+    Because { part: String, why: String },
+}
+
+impl Invalid {
+    /// The whole value is refused because of `why`.
+    pub(super) fn because(why: impl Into<String>) -> Self {
+        Self::Because { part: String::new(), why: why.into() }
+    }
+
+    /// The value that an object has under `name` is refused because of `why`.
+    pub(super) fn in_part(name: &str, why: impl Into<String>) -> Self {
+        Self::Because { part: format!(".{}", shown_name(name)), why: why.into() }
+    }
 }
 
 /// A type of job fields.
@@ -88,7 +104,7 @@ impl FieldType for String {
 
     fn read(&mut self, json: &Value, max_bytes: &usize) -> Result<(), Invalid> {
         let Value::String(text) = json else { return Err(Invalid::Value) };
-        check_text(text, *max_bytes).map_err(|why| Invalid::Because(format!(": {why}")))?;
+        check_text(text, *max_bytes).map_err(Invalid::because)?;
         self.clone_from(text);
         Ok(())
     }
@@ -164,12 +180,12 @@ impl FieldType for u64 {
 impl FieldType for Duration {
     type Bounds = RangeInclusive<Self>;
 
-    /// Accepts a duration in Go's format, or a number of seconds.
+    /// Accepts a duration in Go's format, which may begin with days, or a number of seconds.
     fn read(&mut self, json: &Value, range: &Self::Bounds) -> Result<(), Invalid> {
         let read = match json {
             Value::String(text) => match text.parse::<u64>() {
                 Ok(seconds) => duration::from_seconds(seconds as f64),
-                Err(_) => duration::parse(text).ok(),
+                Err(_) => duration::parse_with_days(text),
             },
             Value::Number(number) => {
                 duration::from_seconds(number.as_f64().unwrap_or(f64::INFINITY))
@@ -243,7 +259,8 @@ impl FieldType for Option<Wall> {
             Value::Null => None,
             Value::String(text) if text.is_empty() || text == ZERO_TIME => None,
             Value::String(text) if text.len() <= TIME_MAX_BYTES => {
-                let full = if text.len() == MINUTES { format!("{text}:00Z") } else { text.clone() };
+                let is_dkron = text.len() == MINUTES && !text.contains(' ');
+                let full = if is_dkron { format!("{text}:00Z") } else { text.clone() };
                 let at = civil::parse_rfc3339(&full);
                 Some(at.filter(|at| (Wall(0)..=TIME_MAX).contains(at)).ok_or(Invalid::Value)?)
             }
@@ -281,9 +298,9 @@ impl FieldType for Texts {
     fn read(&mut self, json: &Value, limits: &TextsLimits) -> Result<(), Invalid> {
         let Value::Object(object) = json else { return Err(Invalid::Value) };
         for (key, value) in object {
-            let inner = |why| Invalid::Because(format!(".{}: {why}", shown_name(key)));
+            let inner = |why: String| Invalid::in_part(key, why);
             if key.is_empty() {
-                return Err(Invalid::Because(": has an empty key; give it a name".into()));
+                return Err(Invalid::because("has an empty key; give it a name"));
             }
             check_text(key, limits.key_max_bytes).map_err(|why| inner(format!("its key {why}")))?;
             match value {
@@ -299,7 +316,7 @@ impl FieldType for Texts {
         }
         if self.len() > limits.count_max {
             let (len, max) = (self.len(), limits.count_max);
-            return Err(Invalid::Because(format!(": has {len} keys, at most {max} are allowed")));
+            return Err(Invalid::because(format!("has {len} keys, at most {max} are allowed")));
         }
         Ok(())
     }

@@ -34,8 +34,9 @@ use crate::time::Wall;
 /// have former names of nodes and skips because of an overlap. Schema 3 has jobs that queue or
 /// replace their runs, and [`Record::HistoryCleared`]. Schema 4 has [`Record::Interruption`]; the
 /// state then keeps its past: former schedules, deleted jobs, interruptions and the audit trail.
-/// Schema 5 has [`Record::Notices`], and jobs with recipients of notices.
-pub const SCHEMA: u16 = 5;
+/// Schema 5 has [`Record::Notices`], and jobs with recipients of notices. Schema 6 has jobs with
+/// `disabled_reason`.
+pub const SCHEMA: u16 = 6;
 /// The oldest schema with which servers can read notices.
 pub const NOTICES_SCHEMA: u16 = 5;
 /// Maximum length of an actor's name, in bytes.

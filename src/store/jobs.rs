@@ -291,6 +291,13 @@ pub(super) struct Definition {
     pub(super) anchor: Option<Second>,
 }
 
+impl JobPut {
+    /// Whether `job` has this definition already.
+    pub fn leaves_unchanged(&self, job: &Job) -> bool {
+        *job.spec == *self.spec && *job.timing == self.timing && job.facts == self.facts
+    }
+}
+
 impl State {
     /// The first job from `first` on that may have runs to show, in order of id. It may be deleted.
     pub fn next_with_runs(&self, first: JobId) -> Option<&Job> {

@@ -10,7 +10,7 @@ use super::facts::JobTiming;
 use super::jobs::{Job, Revision};
 
 use crate::ident::JobId;
-use crate::job::canonical::peek;
+use crate::job::canonical::disabled_reason;
 use crate::text::shortened;
 use crate::time::Wall;
 
@@ -25,11 +25,10 @@ const DELETED_KEEP: u16 = 10;
 /// Maximum length of the note in a revision, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
 
-/// The note of a disabled job, shortened; empty if it is enabled.
+/// Why a job is disabled, shortened; empty if it is enabled.
 pub(super) fn note_of(disabled: bool, spec: &[u8]) -> String {
-    let [note] = if disabled { peek(spec, ["note"]) } else { [&b""[..]] };
-    let note: String = serde_json::from_slice(note).unwrap_or_default();
-    shortened(&note, NOTE_MAX_BYTES).to_owned()
+    let reason = if disabled { disabled_reason(spec) } else { String::new() };
+    shortened(&reason, NOTE_MAX_BYTES).to_owned()
 }
 
 impl State {

@@ -3,7 +3,7 @@
 use super::zones::{RULES, zone};
 use bellwether::cron::Zone;
 use bellwether::job::spec::SPEC_MAX_BYTES;
-use bellwether::job::{Context, Draft, Mode, ParsedJob, RunTotals, Spec, file, render};
+use bellwether::job::{Context, Draft, Mode, RunTotals, Spec, ValidJob, file, render};
 use bellwether::time::Second;
 use std::collections::BTreeMap;
 
@@ -31,18 +31,20 @@ fn check_refusal(refusal: &str) {
 pub(crate) fn file_read(bytes: &[u8]) {
     let zones = zones();
     let context = context(&zones);
-    let read = |text: &str| -> Result<ParsedJob, String> {
+    let read = |text: &str| -> Result<ValidJob, String> {
         let job = file::parse_one(text).map_err(|(_, what)| what)?;
-        Draft::of(job.keys).finish(None, Mode::Replace, None, &context)
+        Draft::of(job.keys)
+            .finish(None, Mode::Replace, None, &context)
+            .map_err(|error| error.to_string())
     };
     match read(&String::from_utf8_lossy(bytes)) {
         Err(refusal) => check_refusal(&refusal),
         Ok(parsed) => {
             let mut shown = Vec::new();
-            render(&parsed.canonical, &RunTotals::default(), &mut shown);
+            render(parsed.canonical(), &RunTotals::default(), &mut shown);
             let written = file::write(&serde_json::from_slice(&shown).expect("JSON"), &context);
             let again = read(&written).unwrap_or_else(|why| panic!("{why}\n{written}"));
-            assert_eq!(again.spec, parsed.spec, "{written}");
+            assert_eq!(again.spec(), parsed.spec(), "{written}");
         }
     }
 }
@@ -52,8 +54,9 @@ pub(crate) fn file_read(bytes: &[u8]) {
 pub(crate) fn job_read(bytes: &[u8]) {
     let zones = zones();
     let context = context(&zones);
-    let read =
-        |stored: Option<&Spec>, mode| Draft::parse(bytes)?.finish(stored, mode, None, &context);
+    let read = |stored: Option<&Spec>, mode| {
+        Draft::parse(bytes)?.finish(stored, mode, None, &context).map_err(|error| error.to_string())
+    };
     let _ = Spec::from_bytes(bytes);
     for mode in [Mode::Replace, Mode::Merge] {
         let parsed = match read(None, mode) {
@@ -63,11 +66,13 @@ pub(crate) fn job_read(bytes: &[u8]) {
                 continue;
             }
         };
-        assert!(parsed.canonical.len() <= SPEC_MAX_BYTES);
-        let stored = Spec::from_bytes(&parsed.canonical).expect("a stored job is read again");
-        assert_eq!(stored, parsed.spec);
-        assert_eq!(stored.to_bytes(), parsed.canonical);
+        let (note, disabled_reason) = Default::default();
+        let counted = Spec { disabled: false, note, disabled_reason, ..parsed.spec().clone() };
+        assert!(counted.to_bytes().len() <= SPEC_MAX_BYTES);
+        let stored = Spec::from_bytes(parsed.canonical()).expect("a stored job is read again");
+        assert_eq!(&stored, parsed.spec());
+        assert_eq!(stored.to_bytes(), parsed.canonical());
         let again = read(Some(&stored), mode).expect("the same job again");
-        assert_eq!(again.spec, parsed.spec);
+        assert_eq!(again.spec(), parsed.spec());
     }
 }

@@ -316,7 +316,7 @@ fn enabling_and_disabling_return_the_job() {
         ("POST /v1/jobs/a/disable", "200 | ~ \"disabled\":true | ~ for the move"),
         ("POST /v1/jobs/a/enable\n\n{\"note\":\"\",\"color\":1}", "200 | ~ \"note\":\"\""),
         ("POST /v1/jobs/a/enable\n\n{\"note\":null}", "200 | ~ \"disabled\":false"),
-        ("POST /v1/jobs/a/enable\n\n{\"note\":1}", "400 | ~ note must be a text"),
+        ("POST /v1/jobs/a/enable\n\n{\"note\":1}", "400 | ~ note: must be a text"),
         ("POST /v1/jobs/a/enable\n\nx", "400 | ~ malformed"),
     ]);
     let long = format!("POST /v1/jobs/a/enable\n\n{{\"note\":\"{}\"}}", "x".repeat(4_097));

@@ -60,7 +60,7 @@ fn what_is_wrong_in_a_file_has_its_line() {
 #[test]
 fn an_answer_has_the_file_of_a_job_if_fields_names_it() {
     let mut world = upgraded();
-    let file = json!({ "file": FILE });
+    let file = json!({ "file": FILE.replace("@daily\n", "@daily\nzone = UTC\n") });
     world.talk(&[
         (&send("POST /v1/jobs?dry-run&fields=file", FILE), &format!("201 | = {file}")),
         ("GET /v1/jobs/a?fields=file", "404"),
@@ -92,7 +92,7 @@ fn the_file_of_a_job_has_no_more_secrets_than_the_job() {
     for (role, line) in [(Role::Read, "env.KEY = ********\n"), (Role::Write, "env.KEY = abc\n")] {
         world.peer = peer(Some(role));
         let shown = world.body("GET /v1/jobs/a?fields=file", 200);
-        let wanted = format!("[a]\nschedule = @manually\ncommand = true\n{line}");
+        let wanted = format!("[a]\nschedule = @manually\nzone = UTC\ncommand = true\n{line}");
         assert_eq!(shown["file"], wanted, "{role:?}");
     }
 }

@@ -163,7 +163,7 @@ fn a_set_takes_and_deletes_only_what_belongs_to_it() {
         ("set=shop&replace", &jobs, 400, "set and replace exclude each other"),
         ("set=shop&prune&partial", &jobs, 400, "prune and partial exclude each other"),
         ("replace&partial", &jobs, 400, "replace and partial exclude each other"),
-        ("set=a%20b", &jobs, 400, "set: "),
+        ("set=a%20b", &jobs, 400, "set has ' ' at column 2"),
         ("set=shop", &[job("hand", "")], 400, "belongs to no set; add ?adopt"),
         ("set=shop", &[job("other", "")], 400, "belongs to the set \"other\"; add ?adopt"),
         ("set=shop", &[job("x", r#""metadata":{"set":"y"}"#)], 400, "is \"y\", but"),
@@ -201,7 +201,7 @@ fn a_dry_run_finds_wrong_parent_jobs() {
 
 #[test]
 fn the_deleted_jobs_and_the_answer_of_a_dry_run_are_limited() {
-    use crate::api::plan::PRUNED_MAX;
+    use crate::api::settle::PRUNED_MAX;
     let mut world = World::new();
     world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
     world.body(&put("j", r#""metadata":{"set":"shop"}"#), 201);

@@ -100,7 +100,7 @@ fn a_backup_restores_jobs_and_their_counts_in_an_empty_cluster() {
                 name: spec.name.clone(),
                 spec: spec.to_bytes(),
                 timing: crate::schedule::timing(&spec),
-                facts: edit::facts(&spec),
+                facts: change::facts(&spec),
                 mark: Some(ahead(rng).max(start)),
                 anchor: Some(NOON.second().plus(-(rng.below(1 << 20) as i64))),
             }));

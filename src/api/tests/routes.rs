@@ -52,7 +52,7 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
     ("GET /v1/pause", "read", 200, "GET, HEAD, POST"),
     ("POST /v1/pause", "write", 200, ""),
     ("POST /v1/unpause", "write", 200, "POST"),
-    ("POST /v1/restore\n\n[]", "admin", 200, "POST"),
+    ("POST /v1/restore\n\n[]", "write", 200, "POST"),
     ("GET /v1/backup", "admin", 200, "GET, HEAD"),
     ("GET /v1/audit", "write", 200, "GET, HEAD"),
     ("GET /v1/voters", "read", 200, "GET, HEAD, POST"),

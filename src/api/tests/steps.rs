@@ -1,9 +1,11 @@
-//! Tests that reading requests divide their work into turns, and that they end.
+//! Tests that requests divide their work into turns, and that they end.
 
 use serde_json::{Value, json};
 
 use super::*;
 use crate::api::due_counter::WORK_MAX;
+use crate::api::plan::COMPARED_MAX;
+use crate::api::settle::CHECKED_AT_ONCE;
 use crate::job::Spec;
 use crate::store::{Facts, JobPut};
 
@@ -221,4 +223,31 @@ fn a_dropped_list_is_freed_in_steps() {
         !world.overview.has_garbage()
     });
     assert!(steps > Some(2), "{steps:?}");
+}
+
+#[test]
+fn a_large_restore_is_checked_in_steps_and_compares_a_limited_number_of_jobs() {
+    const JOBS: usize = 3 * CHECKED_AT_ONCE;
+    let metadata = || [("set".to_owned(), "s".to_owned())].into();
+    let world = world_of(JOBS + 1, |_| Spec { metadata: metadata(), ..scheduled("@daily") });
+    let request = request("POST /v1/restore?set=s&prune");
+    let Answer::Restore(mut restore) = handle(world.view(), &request, &peer(Some(Role::Write)))
+    else {
+        panic!("it is allowed")
+    };
+    let job = |number| json!({ "name": name(number), "schedule": "@daily", "command": "x" });
+    let bytes = (0..JOBS).map(job).collect::<Value>().to_string().into();
+    restore.feed(&BodyPiece { bytes, is_last: true });
+    let mut replaced = Vec::new();
+    while let ReadStep::Item(part) = restore.next(&world.view(), 1).unwrap() {
+        assert_eq!(restore.needs(&world.view(), &part), Ok(true));
+        let job = world.state.job_named(&part.put.name).unwrap();
+        replaced.push((job.name.clone(), job.id, store::Restored::Replaced));
+    }
+    let steps = (1..100).find(|_| restore.settle(&world.view()).unwrap());
+    assert!(steps.is_some_and(|steps| steps > 3 * 2), "three checks of all jobs: {steps:?}");
+    let pruned: Vec<String> = restore.take_pruned().iter().map(|job| job.0.to_string()).collect();
+    assert_eq!(pruned, [name(JOBS)]);
+    let body = String::from_utf8(world.read(&mut restore.answer(replaced).1)).unwrap();
+    assert_eq!(body.matches("\"changes\"").count(), COMPARED_MAX);
 }

@@ -6,7 +6,6 @@ use super::super::shown::Shown;
 use super::super::{ApiError, ApiView, Call};
 use crate::cron::moment::{self, Direction, Form, Moment};
 use crate::cron::{self, JobTraits, Schedule, Zone, civil};
-use crate::job::canonical::peek;
 use crate::store::{Job, JobTiming};
 use crate::time::Second;
 
@@ -73,12 +72,6 @@ pub(super) fn schedule(view: &ApiView<'_>, timing: &JobTiming) -> Option<(Schedu
 pub(super) fn zone_of(view: &ApiView<'_>, timing: &JobTiming) -> Zone {
     let own = schedule(view, timing).map(|(_, zone)| zone);
     own.or_else(|| view.zones.zone(view.default_zone)).unwrap_or_else(Zone::utc)
-}
-
-/// The note of a job.
-pub(super) fn note(job: &Job) -> String {
-    let [note] = peek(&job.spec, ["note"]);
-    serde_json::from_slice(note).unwrap_or_default()
 }
 
 /// The last due time before `at`; `None` if there is none in the four years before.

@@ -96,13 +96,16 @@ pub(super) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob>, Strin
     let located = |(line, message): &FileMistake| format!("{file}:{line}: {message}");
     let jobs =
         parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))?;
+    jobs.iter()
+        .flat_map(|job| &job.warnings)
+        .for_each(|warning| log::warn!("{}", located(warning)));
     Ok(jobs)
 }
 
 /// The `FILE:LINE` of the key that `error` is about, or else of the job.
 pub(in crate::cli) fn place(file: &str, job: &FileJob, error: &ApiError) -> String {
-    let line = error.field.as_deref().and_then(|field| job.line_of(field));
-    format!("{file}:{}", line.unwrap_or(job.line))
+    let line = error.field.as_deref().map_or(job.line, |field| job.line_of(field));
+    format!("{file}:{line}")
 }
 
 /// The files that a path means: itself, or those in a folder that end with `.conf`.

@@ -128,7 +128,7 @@ fn the_page_about_jobs_has_valid_examples_and_all_keys() {
     let job = br#"{"name":"a","schedule":"@daily","command":"true"}"#;
     let job = Draft::parse(job).unwrap().finish(None, Mode::Replace, None, &context()).unwrap();
     let mut shown = Vec::new();
-    render(&job.canonical, &RunTotals::default(), &mut shown);
+    render(job.canonical(), &RunTotals::default(), &mut shown);
     let words: BTreeSet<&str> = page.split_whitespace().collect();
     for key in json::read_object(&shown).unwrap().keys() {
         assert!(words.contains(key.as_str()), "{key}");

@@ -3,8 +3,8 @@ use std::time::Duration;
 use super::super::process::Shell;
 use super::super::processors::Processors;
 use super::super::sent::SentValues;
+use super::super::spec::SPEC_MAX_BYTES;
 use super::super::testing::{context, random_hot, random_spec, random_text};
-use super::super::value::MASK;
 use super::super::{Pretty, RunTotals, pretty, render, spec};
 use super::*;
 use crate::rng::Rng;
@@ -16,8 +16,8 @@ fn read(
     mode: Mode,
     path_name: Option<&str>,
     context: &Context<'_>,
-) -> Result<ParsedJob, String> {
-    Draft::parse(body)?.finish(stored, mode, path_name, context)
+) -> Result<ValidJob, String> {
+    Draft::parse(body)?.finish(stored, mode, path_name, context).map_err(|error| error.to_string())
 }
 
 /// A short valid job. `more` has further keys.
@@ -26,7 +26,7 @@ fn job(more: &str) -> String {
     format!(r#"{{"name":"a","schedule":"@hourly","command":"run"{comma}{more}}}"#)
 }
 
-fn parsed(body: &str, stored: Option<&Spec>, mode: Mode) -> ParsedJob {
+fn parsed(body: &str, stored: Option<&Spec>, mode: Mode) -> ValidJob {
     match read(body.as_bytes(), stored, mode, None, &context()) {
         Ok(parsed) => parsed,
         Err(why) => panic!("{body}\nrefused: {why}"),
@@ -215,9 +215,9 @@ fn invalid_objects_zones_and_times_get_an_error_message() {
              \"Europe/Paris\" or \"UTC\"",
         ),
         (
-            r#""starts_at":"tomorrow""#,
+            r#""starts_at":"someday""#,
             "starts_at: must be a time of the years 1970-9999, such as \"2030-01-31T08:00:00Z\", \
-             not \"tomorrow\"",
+             not \"someday\"",
         ),
         (
             r#""starts_at":5"#,
@@ -314,9 +314,12 @@ fn values_that_ask_for_nothing_are_accepted() {
         ),
         (
             r#""executor_config":{"mem_limit":"1 sack"}"#,
-            "executor_config.mem_limit.memory: must be a size of 1MiB to 1PiB, not \"1 sack\"",
+            "executor_config.mem_limit.memory: must be a size of 1MiB to 1PiB, such as \"512MiB\", not \"1 sack\"",
         ),
-        (r#""limits":{"memory":1000}"#, "limits.memory: must be a size of 1MiB to 1PiB, not 1000"),
+        (
+            r#""limits":{"memory":1000}"#,
+            "limits.memory: must be a size of 1MiB to 1PiB, such as \"512MiB\", not 1000",
+        ),
         (r#""limits":{"nice":-5}"#, "limits.nice: must be a whole number 0-19, not -5"),
         (
             r#""limits":{"cores":1}"#,
@@ -879,7 +882,7 @@ fn a_received_job_keeps_its_meaning_and_spelling_everywhere() {
 fn the_name_comes_from_the_body_or_the_path() {
     let name = |body: &str, path: Option<&str>| {
         let draft = Draft::parse(body.as_bytes()).unwrap();
-        draft.name(path).map(str::to_owned)
+        draft.name(path).map(str::to_owned).map_err(|error| error.to_string())
     };
     assert_eq!(name("{}", Some("b")), Ok("b".into()));
     assert_eq!(name(r#"{"name":null}"#, Some("b")), Ok("b".into()));

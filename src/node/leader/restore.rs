@@ -255,8 +255,9 @@ impl Leader {
             }
             if !core.has_undecided_due_times() && !core.log.affects_any_job(&core.state) {
                 let Restoring { request, restore, phase, .. } = restoring;
-                if !restore.settle(&core.view(Some(self)))? || restore.is_dry() {
-                    return Ok(restore.is_dry());
+                let is_settled = restore.settle(&core.view(Some(self)))?;
+                if !is_settled || restore.is_dry() {
+                    return Ok(is_settled);
                 }
                 let commit = restore.commit(&core.view(Some(self)), request.0)?;
                 let key = restore.key.clone().filter(|_| !restore.prunes());
@@ -390,6 +391,17 @@ mod tests {
             let names: Vec<&str> = node.state().jobs_by_name().map(|job| &*job.name).collect();
             assert_eq!(names.join(" "), left, "{query}");
         }
+    }
+
+    #[test]
+    fn a_dry_run_is_answered_after_its_last_check() {
+        let mut node = leading(&every_second(), 0);
+        sync(&mut node);
+        let mut jobs: Vec<String> = (0..5_000).map(|number| job(&format!("j{number}"))).collect();
+        jobs.push(job("z").replace("\"note\":\"new\"", "\"parent_job\":\"y\""));
+        jobs.push(job("y").replace("\"note\":\"new\"", "\"ephemeral\":true"));
+        ask(&mut node, Method::Post, "/v1/restore?dry-run", &format!("[{}]", jobs.join(",")));
+        assert_eq!(statuses(&finish(&mut node)), [400]);
     }
 
     /// The record that ended the pause was not durable yet, so no due time seemed to be undecided.

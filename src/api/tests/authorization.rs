@@ -1,0 +1,167 @@
+//! Tests of who may change which job, for each route in the table and each role.
+
+use std::rc::Rc;
+
+use super::changes::upgraded;
+use super::routes::ROUTES;
+use super::*;
+use crate::job::Spec;
+
+/// The users of jobs, and whether the role `write` may change their jobs.
+const USERS: [(&str, bool); 3] = [("", true), ("www-data", true), ("root", false)];
+
+/// Requests that change the job `a`, beside those that the table of routes has.
+const MORE: [&str; 6] = [
+    "PATCH /v1/jobs/a\n\n{\"run_as_user\":null,\"command\":\"x\"}",
+    "POST /v1/jobs\n\n{\"name\":\"a\",\"schedule\":\"@manually\",\"command\":\"x\"}",
+    "PUT /v1/jobs/a\n\n{\"file\":\"[a]\\nschedule = @manually\\ncommand = x\"}",
+    "POST /v1/restore\n\n[{\"name\":\"a\",\"schedule\":\"@manually\",\"command\":\"x\"}]",
+    "POST /v1/restore?set=s&prune&delete-up-to=1\n\n[]",
+    "POST /v1/restore?set=t&adopt\n\n[{\"name\":\"a\",\"schedule\":\"@daily\",\"command\":\"x\"}]",
+];
+
+/// The job `a` of the set `s` with the ended run 5 and the open run 7.
+fn world_with(user: &str, disabled: bool) -> World {
+    let mut world = upgraded();
+    let keys = format!(r#""run_as_user":"{user}","disabled":{disabled},"metadata":{{"set":"s"}}"#);
+    world.talk(&[(&put("a", &keys), "201"), ("POST /v1/jobs/a/run", "200")]);
+    world.end(5, 1, FinalState::Succeeded, b"");
+    world.talk(&[("POST /v1/jobs/a/run", "200 | X-Execution-Group: 7")]);
+    world
+}
+
+/// What only an editor of `a` may change: its definition and its ended runs.
+fn protected(world: &World) -> Option<(Rc<[u8]>, u64)> {
+    world.state.job_named("a").map(|job| (Rc::clone(&job.spec), job.counts().success_count))
+}
+
+#[test]
+fn one_rule_holds_for_every_change_of_a_job() {
+    let requests =
+        ROUTES.iter().map(|row| row.0).chain(MORE).map(|text| text.replace("/4-", "/7-"));
+    let mut changing = BTreeSet::new();
+    for text in requests.filter(|text| !text.starts_with("GET ")) {
+        for ((user, is_open), disabled) in
+            USERS.into_iter().flat_map(|user| [(user, false), (user, true)])
+        {
+            let effect = |role: Role, text: &str| {
+                let mut world = world_with(user, disabled);
+                let before = protected(&world);
+                world.peer = peer(Some(role));
+                let status = world.ask(text).status;
+                (status, protected(&world) != before)
+            };
+            let (status, changes) = effect(Role::Admin, &text);
+            changing.extend(changes.then(|| text.clone()));
+            let (line, body) = text.split_at(text.find('\n').unwrap_or(text.len()));
+            let dry = format!("{line}{}dry-run{body}", if line.contains('?') { '&' } else { '?' });
+            for role in [Role::Read, Role::Run, Role::Write] {
+                let what = format!("{text} by {role:?} on a job of {user:?}");
+                let (got, got_dry) = (effect(role, &text), effect(role, &dry));
+                assert!(!got_dry.1 && (changes || !got.1), "{what}");
+                if changes {
+                    let wanted =
+                        if role == Role::Write && is_open { (status, true) } else { (403, false) };
+                    assert_eq!((got, got_dry.0), (wanted, wanted.0), "{what}");
+                }
+            }
+        }
+    }
+    assert_eq!(changing.len(), 8 + MORE.len(), "{changing:#?}");
+}
+
+#[test]
+fn the_new_definition_is_authorized_too() {
+    for (user, is_open) in USERS {
+        let keys =
+            format!(r#"{{"name":"a","schedule":"@daily","command":"x","run_as_user":"{user}"}}"#);
+        for (route, status) in [
+            ("POST /v1/jobs", 201),
+            ("PUT /v1/jobs/a", 201),
+            ("PATCH /v1/jobs/a", 201),
+            ("POST /v1/restore", 200),
+        ] {
+            for mut world in [upgraded(), world_with("", false)] {
+                world.peer = peer(Some(Role::Write));
+                let wanted = if is_open {
+                    status.to_string()
+                } else {
+                    "403 | ~ \"field\":\"run_as_user\"".into()
+                };
+                world.talk(&[(&format!("{route}\n\n{keys}"), &wanted)]);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_backup_and_replace_need_the_role_admin() {
+    let mut world = world_with("", false);
+    let backup = body_text(&world.ask("GET /v1/backup"));
+    world.peer = peer(Some(Role::Write));
+    world.talk(&[
+        (&format!("POST /v1/restore\n\n{backup}"), "403 | ~ of a backup need the role admin"),
+        ("POST /v1/restore?replace\n\n[]", "403 | ~ replace needs the role admin"),
+    ]);
+}
+
+/// The jobs of a restore are authorized when they are read, long before they take effect.
+#[test]
+fn a_restore_fails_if_a_job_was_given_to_another_user_meanwhile() {
+    for mut world in [upgraded(), world_with("", false)] {
+        let (request, writer) = (request("POST /v1/restore"), peer(Some(Role::Write)));
+        let Answer::Restore(mut restore) = handle(world.view(), &request, &writer) else {
+            panic!("it is allowed")
+        };
+        let bytes = br#"[{"name":"a","schedule":"@daily","command":"x"}]"#.to_vec();
+        restore.feed(&BodyPiece { bytes, is_last: true });
+        assert!(matches!(restore.next(&world.view(), 1), Ok(ReadStep::Item(_))));
+        world.talk(&[(&put("a", r#""run_as_user":"root""#), "201")]);
+        assert_eq!(
+            restore.settle(&world.view()).map_err(|error| error.code),
+            Err(ErrorCode::Conflict)
+        );
+    }
+}
+
+#[test]
+fn only_an_admin_replaces_or_deletes_a_job_that_cannot_be_read() {
+    for (text, status) in [(put("a", ""), "201"), ("DELETE /v1/jobs/a".to_owned(), "200")] {
+        let (mut world, spec) = (upgraded(), Spec { name: "a".into(), ..Spec::default() });
+        world.apply(Record::JobPut(store::JobPut {
+            name: "a".into(),
+            spec: br#"{"name":"a","colour":"red"}"#.into(),
+            timing: crate::schedule::timing(&spec),
+            facts: change::facts(&spec),
+            mark: None,
+            anchor: None,
+        }));
+        world.peer = peer(Some(Role::Write));
+        world.talk(&[(&text, "403 | ~ only a newer version")]);
+        world.peer = peer(Some(Role::Admin));
+        world.talk(&[(&text, status)]);
+    }
+}
+
+#[test]
+fn what_a_reader_exports_has_no_secret_and_can_be_applied() {
+    let mut world = upgraded();
+    let job = r#"{"name":"a","schedule":"@daily","executor":"http","env":{"PW":"secret"},
+        "notify":{"webhook":"http://h/secret"},
+        "executor_config":{"url":"http://u:secret@h/","headers":"[\"K: secret\"]"}}"#;
+    world.body(&format!("POST /v1/jobs\n\n{job}"), 201);
+    world.peer = peer(Some(Role::Read));
+    for path in ["/v1/jobs", "/v1/jobs/a", "/v1/jobs/a?fields=file"] {
+        world.talk(&[(&format!("GET {path}"), "200 | ~ http://u:********@h/ | ! secret")]);
+    }
+    let file = world.body("GET /v1/jobs/a?fields=file", 200);
+    let keys = crate::job::file::parse_one(file["file"].as_str().unwrap()).unwrap().keys;
+    let apply = format!("POST /v1/restore\n\n{}", serde_json::Value::from(keys));
+    world.peer = peer(Some(Role::Write));
+    world.talk(&[
+        (&apply, r#"200 | = [{"name":"a","result":"unchanged"}]"#),
+        (&format!("PUT /v1/jobs/a\n\n{file}"), "201 | X-Unchanged: true"),
+        ("DELETE /v1/jobs/a", "200"),
+        (&apply, "400 | ~ has the mask"),
+    ]);
+}

@@ -1,0 +1,119 @@
+//! A definition that may be stored. Only this module can make one, so that no change of a job can
+//! skip validation.
+
+use serde_json::{Map, Value};
+
+use super::canonical::peek;
+use super::error::DefinitionError;
+use super::processors::Processors;
+use super::sent::SentValues;
+use super::spec::{DISABLED_REASON_SCHEMA, FIELDS, SPEC_MAX_BYTES, Spec};
+
+/// The keys that enabling and disabling a job changes, in the order of [`FIELDS`]. No other key
+/// depends on them, and they do not count towards [`SPEC_MAX_BYTES`]. So every job can be disabled.
+const ANNOTATIONS: [&str; 3] = ["disabled", "note", "disabled_reason"];
+
+/// A valid definition, with the remarks for the response.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ValidJob {
+    pub(super) spec: Spec,
+    pub(super) canonical: Vec<u8>,
+    /// At most [`IGNORED_MAX`](super::request::IGNORED_MAX) unknown keys, for a response header.
+    /// They have only visible ASCII characters and no commas.
+    pub ignored: Vec<String>,
+    /// Warnings for the user, including those about the command that
+    /// [`lasting`](super::warnings::lasting) also gives.
+    pub warnings: Vec<String>,
+}
+
+impl ValidJob {
+    /// The last step of validation, for a `spec` whose values are checked. `stored` is the job that
+    /// it replaces.
+    ///
+    /// # Errors
+    /// If the definition is too large.
+    pub(super) fn new(mut spec: Spec, stored: Option<&Spec>) -> Result<Self, DefinitionError> {
+        let warnings = clear_reason(&mut spec, stored);
+        let mut canonical = spec.to_bytes();
+        if excess_size(&canonical).is_some() && !spec.sent.is_empty() {
+            spec.sent = SentValues::default();
+            canonical = spec.to_bytes();
+        }
+        match excess_size(&canonical) {
+            None => Ok(Self { spec, canonical, ignored: Vec::new(), warnings }),
+            Some(size) => Err(DefinitionError::of_whole(format!(
+                "the job is {size} bytes long as it is stored, at most {SPEC_MAX_BYTES} are allowed"
+            ))),
+        }
+    }
+
+    /// The `stored` job with the values that `keys` has for `disabled`, `note` and
+    /// `disabled_reason`. Null keeps a value. The other keys of the job are not checked again: it
+    /// must be possible to disable a job that would be refused today.
+    ///
+    /// # Errors
+    /// If one of these values is invalid.
+    pub fn annotated(stored: &Spec, keys: &Map<String, Value>) -> Result<Self, DefinitionError> {
+        let mut spec = stored.clone();
+        for field in FIELDS.iter().filter(|field| ANNOTATIONS.contains(&field.key)) {
+            if let Some(value) = keys.get(field.key).filter(|value| !value.is_null()) {
+                (field.read)(&mut spec, field.key, value)?;
+            }
+        }
+        let warnings = clear_reason(&mut spec, Some(stored));
+        Ok(Self { canonical: spec.to_bytes(), spec, ignored: Vec::new(), warnings })
+    }
+
+    /// The definition.
+    pub fn spec(&self) -> &Spec {
+        &self.spec
+    }
+
+    /// The canonical form of the definition.
+    pub fn canonical(&self) -> &[u8] {
+        &self.canonical
+    }
+
+    /// The canonical form to store while the oldest server reads records of `schema`. What is not
+    /// essential is left out if that server could not read it: the reason for disabling, the effect
+    /// of processors, and values as the client sent them.
+    pub fn canonical_for(&self, schema: u16) -> Vec<u8> {
+        let has_reason = !self.spec.disabled_reason.is_empty();
+        if schema >= DISABLED_REASON_SCHEMA || (schema > 2 && !has_reason) {
+            return self.canonical.clone();
+        }
+        let mut older = Spec { disabled_reason: String::new(), ..self.spec.clone() };
+        if schema < 3 {
+            older.processors = Processors::default();
+        }
+        if schema < 2 {
+            older.sent = SentValues::default();
+        }
+        older.to_bytes()
+    }
+}
+
+/// Removes the reason for disabling from an enabled job. Returns a warning if the reason is new.
+fn clear_reason(spec: &mut Spec, stored: Option<&Spec>) -> Vec<String> {
+    if spec.disabled || spec.disabled_reason.is_empty() {
+        return Vec::new();
+    }
+    let reason = std::mem::take(&mut spec.disabled_reason);
+    let is_new = stored.is_none_or(|stored| stored.disabled_reason != reason);
+    Vec::from_iter(
+        is_new.then(|| "disabled_reason: is not stored, because the job is enabled".into()),
+    )
+}
+
+/// The size of a definition without its [`ANNOTATIONS`], if that exceeds [`SPEC_MAX_BYTES`].
+fn excess_size(canonical: &[u8]) -> Option<usize> {
+    if canonical.len() <= SPEC_MAX_BYTES {
+        return None;
+    }
+    let fields = FIELDS.iter().filter(|field| ANNOTATIONS.contains(&field.key));
+    let stored = fields.zip(peek(canonical, ANNOTATIONS));
+    let stored = stored.filter(|(field, value)| *value != field.stored_default.as_bytes());
+    let annotations: usize =
+        stored.map(|(field, value)| ",".len() + field.label.len() + value.len()).sum();
+    Some(canonical.len() - annotations).filter(|size| *size > SPEC_MAX_BYTES)
+}
