@@ -24,6 +24,7 @@ mod frames;
 mod jobs;
 mod meaning;
 mod mixed;
+mod notes;
 #[path = "../survival/observer.rs"]
 #[allow(dead_code, reason = "the trial of one node uses the rest")]
 mod observer;
