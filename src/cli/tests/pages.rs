@@ -136,9 +136,18 @@ fn the_page_about_jobs_has_valid_examples_and_all_keys() {
 }
 
 #[test]
-fn the_chapter_about_jobs_has_every_key() {
-    let chapter = include_str!("../../../docs/jobs.md");
+fn the_man_page_has_every_job_key_and_the_chapter_only_real_ones() {
+    let page = include_str!("../../../man/bellwether-job.5");
     for field in &FIELDS {
-        assert!(chapter.contains(&format!("`{}`", field.key)), "{}", field.key);
+        assert!(page.contains(&format!("\n.It Cm {}\n", field.key)), "{}", field.key);
+    }
+    let chapter = include_str!("../../../docs/jobs.md");
+    let (_, section) = chapter.split_once("## Common keys").unwrap();
+    let rows = section.split("\n## ").next().unwrap().lines();
+    let cells = rows.filter_map(|row| row.strip_prefix("| `")?.split("` |").next());
+    let keys: Vec<&str> = cells.flat_map(|cell| cell.split("`, `")).collect();
+    assert!(keys.len() >= 10, "{keys:?}");
+    for key in keys {
+        assert!(FIELDS.iter().any(|field| field.key == key), "{key}");
     }
 }
