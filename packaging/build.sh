@@ -1,14 +1,15 @@
 #!/bin/sh
 # Makes the packages: build.sh deb|rpm|dist. These variables change what it does:
 #
-# CARGO_TARGET_DIR   where to build; packages for this machine come into its folder `packages`
+# CARGO_TARGET_DIR   where to build; packages for this machine go into its directory `packages`
 # VERSION            the version of the packages; default: the one in Cargo.toml
-# MAINTAINER         whom users of the packages write to
+# MAINTAINER         the contact for users of the packages
 # ARCHS              the architectures for dist; default: amd64 arm64
 # PROGRAM            a program that is built already, for this machine
 # SOURCE_DATE_EPOCH  the time of every file; default: that of the last commit
 #
-# The same source and the same compilers make the same bytes in every folder and at every time.
+# The same source and the same compilers produce the same bytes in every directory and at every
+# time.
 set -eu
 umask 022
 
@@ -69,7 +70,7 @@ program() {
     echo "$target/$triple/release/bellwether"
 }
 
-# licenses: prints those of all crates in the program, which ask for this.
+# licenses: prints those of all crates in the program, as they require.
 licenses() {
     "${CARGO:-cargo}" tree --locked --edges normal --prefix none --format '{p}' |
         awk 'NR > 1 { print $1 "-" substr($2, 2) }' | sort -u | while read -r crate; do
@@ -83,7 +84,7 @@ licenses() {
     done
 }
 
-# stage ARCH: installs what both packages have into the folder $stage.
+# stage ARCH: installs what both packages have into the directory $stage.
 stage() {
     stage=$target/stage
     doc=$stage/usr/share/doc/bellwether
@@ -143,7 +144,7 @@ make_rpm() {
         -D 'clamp_mtime_to_source_date_epoch 1' packaging/rpm/bellwether.spec
 }
 
-# make_dist: the packages of a release and their checksums, in the folder dist.
+# make_dist: the packages of a release and their checksums, in the directory dist.
 make_dist() {
     rm -rf dist "$target"/*.deb "$target"/*.rpm
     mkdir dist

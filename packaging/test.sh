@@ -63,7 +63,7 @@ lint() {
     rpmlint --config packaging/rpm/rpmlint.toml "$work"/*.rpm >&2 || fail rpmlint
 }
 
-# From another folder, at another time, with another umask, and without a network.
+# From another directory, at another time, with another umask, and without a network.
 second_build() {
     step "a build from vendored crates without a network makes the same bytes"
     mkdir "$work/elsewhere"

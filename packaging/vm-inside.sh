@@ -1,7 +1,7 @@
 #!/bin/bash
 # The package as a service of a real systemd: it survives an upgrade, mistakes and a reboot. Runs in
-# the machine of machine.sh, whose argument is the number of reboots so far. The folder has new.deb,
-# and old.deb with a lower version.
+# the machine of machine.sh, whose argument is the number of reboots so far. The directory has
+# new.deb, and old.deb with a lower version.
 set -euo pipefail
 conf=/etc/bellwether/bellwether.conf
 policy=/etc/bellwether/launcher.conf
@@ -134,7 +134,7 @@ token_faults() {
 }
 
 first_boot() {
-    # A refused system call ends the process here, so that nobody overlooks it.
+    # A denied system call kills the process here, so that it cannot be overlooked.
     local drop_ins=/etc/systemd/system/bellwether.service.d
     mkdir -p $drop_ins
     printf '[Service]\nSystemCallErrorNumber=kill\n' >$drop_ins/test.conf

@@ -30,7 +30,7 @@ has() { ask api "$1" | grep -q "$2"; }
 trap '$docker rm -f "$name" >/dev/null; $docker volume rm "$name" >/dev/null || :' EXIT
 $docker run -d --name "$name" --read-only -v "$name:/data" "$@" bellwether >/dev/null
 until_true "the agent is ready, on a read-only file system" ask status --quiet
-$docker exec "$name" bellwether api /v1 | grep -q '"leader"' || failed "the API answers"
+$docker exec "$name" bellwether api /v1 | grep -q '"leader"' || failed "the API responds"
 job='{"name": "a", "schedule": "* * * * * *", "timezone": "Asia/Tokyo",
     "command": "bellwether version"}'
 ask api /v1/jobs -d "$job" >/dev/null || failed "a job of another time zone is taken"

@@ -25,7 +25,7 @@ tests:
   - eval_time: 8m
     alertname: BellwetherJobSuccessOverdue
     exp_alerts: [{exp_labels: {severity: warning, job_name: backup}, exp_annotations: {summary: "backup has not succeeded in time, 4m 40s late"}}]
-# Nobody leads from minute 2 on.
+# There is no leader from minute 2 on.
 - interval: 15s
   input_series:
   - {series: 'bellwether_leader{instance="a"}', values: '1x7 0x40'}

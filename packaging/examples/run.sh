@@ -28,7 +28,7 @@ find_program() {
     }
 }
 
-# api METHOD PATH [BODY]: sends one request; fails unless the status of the answer is 2xx.
+# api METHOD PATH [BODY]: sends one request; fails unless the status of the response is 2xx.
 api() {
     if command -v curl >/dev/null 2>&1; then
         curl -sS --fail --max-time 5 --unix-socket "$socket" -X "$1" \
