@@ -1,16 +1,16 @@
-// Asks the API of the agent. All paths are relative, so that a proxy can add any prefix.
+// The API client. All paths are relative, so that a proxy can add any prefix.
 
 const TIMEOUT_MS = 30_000;
 const KNOWN_MAX = 40;
 // The Date header has whole seconds, so smaller differences between the clocks mean nothing.
 const CLOCK_TOLERANCE_MS = 1_500;
 
-// The last answer to each request, with its entity tag.
+// The last response to each request, with its entity tag.
 const known = new Map();
 // How far the clock of the server is ahead of that of the browser, in milliseconds.
 let ahead = 0;
 
-/** The time by the clock of the server, in milliseconds. That of the reader may be wrong. */
+/** The time by the clock of the server, in milliseconds. The browser's may be wrong. */
 export const now = () => Date.now() + ahead;
 
 // The token is kept for this tab only, and is never a part of a URL that is sent.
@@ -20,13 +20,13 @@ export const setToken = (value) => {
   known.clear();
 };
 
-const refusal = (status, sentence) => Object.assign(new Error(sentence), { status });
+const failure = (status, message) => Object.assign(new Error(message), { status });
 
-/** Sends a request. An error has the `status`; 0 means no answer. */
-export async function ask(method, path, { body, headers, timeout = TIMEOUT_MS } = {}) {
-  let answer;
+/** Sends a request. An error has the `status`; 0 means no response. */
+export async function request(method, path, { body, headers, timeout = TIMEOUT_MS } = {}) {
+  let response;
   try {
-    answer = await fetch("../v1" + path, {
+    response = await fetch("../v1" + path, {
       method,
       body: JSON.stringify(body),
       headers: { ...(token() && { Authorization: `Bearer ${token()}` }), ...headers },
@@ -34,16 +34,16 @@ export async function ask(method, path, { body, headers, timeout = TIMEOUT_MS } 
       signal: AbortSignal.timeout(timeout),
     });
   } catch {
-    throw refusal(0, "The agent does not answer.");
+    throw failure(0, "The agent does not respond.");
   }
-  const difference = Date.parse(answer.headers.get("Date")) - Date.now();
+  const difference = Date.parse(response.headers.get("Date")) - Date.now();
   if (Math.abs(difference - ahead) > CLOCK_TOLERANCE_MS) ahead = difference;
-  if (!answer.ok && answer.status !== 304) {
-    const { error } = await answer.json().catch(() => ({}));
-    const sentence = error ?? `The answer has the status ${answer.status}.`;
-    throw refusal(answer.status, sentence[0].toUpperCase() + sentence.slice(1));
+  if (!response.ok && response.status !== 304) {
+    const { error } = await response.json().catch(() => ({}));
+    const message = error ?? `The request failed with status ${response.status}.`;
+    throw failure(response.status, message[0].toUpperCase() + message.slice(1));
   }
-  return answer;
+  return response;
 }
 
 /**
@@ -52,11 +52,11 @@ export async function ask(method, path, { body, headers, timeout = TIMEOUT_MS } 
  */
 export async function get(path) {
   const last = known.get(path);
-  const answer = await ask("GET", path, { headers: last && { "If-None-Match": last.tag } });
-  if (answer.status === 304) return last.value;
-  const tag = answer.headers.get("ETag");
-  const total = Number(answer.headers.get("X-Total-Count"));
-  const value = Object.assign(await answer.json(), { tag, total });
+  const response = await request("GET", path, { headers: last && { "If-None-Match": last.tag } });
+  if (response.status === 304) return last.value;
+  const tag = response.headers.get("ETag");
+  const total = Number(response.headers.get("X-Total-Count"));
+  const value = Object.assign(await response.json(), { tag, total });
   if (known.size > KNOWN_MAX) known.clear();
   if (tag) known.set(path, { tag, value });
   return value;

@@ -1,9 +1,9 @@
-// Makes and updates elements. Nothing here parses HTML: a text stays a text, whoever wrote it.
+// Makes and updates elements. Nothing here parses HTML: a string is always shown as text.
 
 const SVG = ["svg", "g", "rect", "text", "title"];
 const EVENTS = ["onclick", "oninput", "onsubmit", "onblur"];
 
-// Control characters, and those that let a text seem to say something else than it does.
+// Control characters, and those that can disguise the content of a string.
 const HIDDEN = /[\0-\x08\x0b-\x1f\x7f\u202a-\u202e\u2066-\u2069]/g;
 // The Unicode block with a symbol for each ASCII control character.
 const CONTROL_PICTURES = 0x2400;
@@ -24,7 +24,7 @@ export function h(tag, ...children) {
   const [name, ...classes] = tag.split(".");
   const space = SVG.includes(name) ? "http://www.w3.org/2000/svg" : "http://www.w3.org/1999/xhtml";
   const node = document.createElementNS(space, name);
-  // What somebody edits keeps all characters.
+  // Editable values keep all characters.
   const shown = name === "input" || name === "textarea" ? String : visible;
   if (classes.length) node.setAttribute("class", classes.join(" "));
   for (const [key, value] of Object.entries(props)) {
@@ -39,7 +39,7 @@ export function h(tag, ...children) {
 
 export const section = (title, ...children) => h("section", h("h2", title), children);
 
-/** A field of a form. Its label stands in it while it is empty. */
+/** A field of a form. Its label is also its placeholder. */
 export const input = (name, label, value, more) =>
   h("input",
     { name, value, autocomplete: "off", "aria-label": label, placeholder: label, ...more });
@@ -52,7 +52,7 @@ export const form = (submit, ...children) => h("form.tools", {
   },
 }, children);
 
-/** Links of which the reader has chosen one: each a text, an address, and whether it is that. */
+/** A group of links with one selected: each is a label, a URL, and whether it is selected. */
 export const choices = (label, links) => h("nav.filters", { "aria-label": label },
   links.map(([text, href, isHere]) => h("a", { href, "aria-current": isHere && "true" }, text)));
 
@@ -99,7 +99,7 @@ function change(old, fresh, isByTimer) {
   }
   for (const name of [...old.getAttributeNames(), ...fresh.getAttributeNames()]) {
     const value = fresh.getAttribute(name);
-    // The reader opens and closes what has this one.
+    // The user toggles this attribute.
     if (name === "open" || old.getAttribute(name) === value) continue;
     if (value === null) old.removeAttribute(name);
     else old.setAttribute(name, value);

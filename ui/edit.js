@@ -1,6 +1,6 @@
 // The form for a job. The agent checks each change while it is typed, and says what it would do.
 
-import { ask, get, path, query } from "./api.js";
+import { get, path, query, request } from "./api.js";
 import { h, section, table } from "./dom.js";
 import { $, draw, notice } from "./page.js";
 import { count, ownZone, short, time } from "./text.js";
@@ -26,7 +26,7 @@ export function editView(name, from) {
   let typingTimer = 0;
   let pendingCheck = null;
   const lists = { timezone: Intl.supportedValuesOf("timeZone") };
-  // An error waits until the reader has seen its field.
+  // An error waits until the user has visited its field.
   const seen = new Set();
 
   const isFile = () => "file" in texts;
@@ -35,8 +35,8 @@ export function editView(name, from) {
     const body = isFile() ? texts : Object.fromEntries(
       changed().map((key) => [key, valueOf(key, texts[key], base[key])]));
     return name
-      ? ask(isFile() ? "PUT" : "PATCH", path("jobs", name) + more, { body, headers })
-      : ask("POST", `/jobs${more}`, { body, headers: { "If-None-Match": "*" } });
+      ? request(isFile() ? "PUT" : "PATCH", path("jobs", name) + more, { body, headers })
+      : request("POST", `/jobs${more}`, { body, headers: { "If-None-Match": "*" } });
   };
 
   const isComplete = () => Boolean(texts.file || name || (texts.name && texts.command));
@@ -48,7 +48,7 @@ export function editView(name, from) {
     const plan = `?dry-run${isFile() ? "" : "&fields=next,warnings,file"}`;
     const [times, job] = await Promise.allSettled([
       schedule && get(`/schedule/next${query({ schedule, timezone, name, count: 5, explain: 1 })}`),
-      isWhole && store(plan).then((answer) => answer.json()),
+      isWhole && store(plan).then((response) => response.json()),
     ]);
     if (texts !== typed) return;
     preview = { ...times.value, job: job.value };
@@ -129,7 +129,7 @@ export function editView(name, from) {
     // An older server does not know every key.
     keys.filter((key) => key in schema && isOwn(texts, key)).map(field));
 
-  // Somebody else has changed the job. Only what both have changed is in dispute.
+  // Another user has changed the job. Only keys that both have changed conflict.
   const compare = () => {
     const mine = changed();
     const other = textsOf(theirs);
@@ -140,11 +140,11 @@ export function editView(name, from) {
       theirs = null;
       check();
     };
-    return section("Somebody has changed this job meanwhile",
+    return section("This job was changed concurrently",
       table(["", "Yours", "Stored now"], Object.keys(other)
         .filter((key) => mine.includes(key) || other[key] !== base[key])
         .map((key) => [key, key, mine.includes(key) ? texts[key] : "–", other[key]])),
-      h("button", { onclick: keep }, "Keep my changes, and take the others"));
+      h("button", { onclick: keep }, "Merge, keeping my changes"));
   };
 
   return {
@@ -251,7 +251,7 @@ function textOf(value) {
   return isSingleRule && text === "on=" ? "none" : text;
 }
 
-/** The value for the API, which reads numbers from texts. Null stands for the default. */
+/** The value for the API, which accepts numbers as strings. Null stands for the default. */
 function valueOf(key, text, before) {
   if (!isObject(key) || !/[[{=]/.test(text)) return text || null;
   const value = partsOf(text);

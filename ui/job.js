@@ -1,4 +1,4 @@
-// One job: how it is, why it did not run, what it did, and when it runs next.
+// One job: its status, why it did not run, its history, and its next due times.
 
 import { get, path, query } from "./api.js";
 import { form, h, input, section } from "./dom.js";
@@ -62,7 +62,7 @@ export function jobView(name, why) {
 function sentence(job) {
   const next = job.next ? ` The next run is ${away(job.next)}.` : "";
   const reason = job.disabled_reason || job.note;
-  if (job.disabled) return `. Its schedule is not followed${reason && `: ${reason}`}`;
+  if (job.disabled) return `. Its schedule is suspended${reason && `: ${reason}`}`;
   const failures = job.failures_in_a_row;
   if (!failures) return `.${next}`;
   const href = `#/runs${query({ job: job.name, state: "failed,timed_out,lost" })}`;
@@ -78,7 +78,7 @@ function runButton(name) {
     const [run] = await get(`${own}/executions?_end=1&fields=id,job_name`);
     if (run) location.hash = runPath(run);
   };
-  return action("Run", `bellwether run ${name} -f`, `${name} runs.`, `${own}/run`,
+  return action("Run", `bellwether run ${name} -f`, `${name} was started.`, `${own}/run`,
     { then, attributes: { "data-key": "r" } });
 }
 
@@ -88,7 +88,7 @@ function toggle({ name, disabled }) {
     path("jobs", name, verb));
 }
 
-// Nothing is sent before the time to undo it is over.
+// The request is sent only after the undo period.
 function remove(name) {
   const command = `bellwether job delete ${name}`;
   const timer = setTimeout(() => {

@@ -1,6 +1,6 @@
 // The list of jobs, with a search box and filters. The URL has all of them.
 
-import { ask, get, path, query } from "./api.js";
+import { get, path, query, request } from "./api.js";
 import { choices, h, input, table } from "./dom.js";
 import { noJobs } from "./now.js";
 import { may, notice, refresh } from "./page.js";
@@ -19,7 +19,7 @@ const FILTERS = [
   ["Disabled", { disabled: "true" }],
 ];
 
-/** The parameters of the API for what stands in the search box, such as "backup team=shop". */
+/** The parameters of the API for the content of the search box, such as "backup team=shop". */
 function search(text) {
   const labels = {};
   const q = text.replace(/(tags\.)?(\S+?)=(\S+)/g, (_, isTag, key, value) => {
@@ -66,7 +66,7 @@ export function jobsView({ q = "", start = 0, sort = "", ...chosen }) {
         ])),
         may("write") && h("a.button", { href: "#/new" }, "New job")),
       jobs.length > 0 && list(jobs, here),
-      !jobs.length && (typed || query(chosen) ? h("p", "No job is like this.") : noJobs()),
+      !jobs.length && (typed || query(chosen) ? h("p", "No matching jobs.") : noJobs()),
       h("div.tools.last.selected", "Selected jobs:", ["run", "enable", "disable"].map((verb) =>
         may(verb === "run" ? verb : "write") && h("button", { onclick: () => doAll(verb) }, verb))),
       pages(jobs.total, Number(start), here),
@@ -74,10 +74,10 @@ export function jobsView({ q = "", start = 0, sort = "", ...chosen }) {
   };
 }
 
-// Does the same with all selected jobs, and says for each how it went.
+// Applies an action to all selected jobs, and reports each result.
 async function doAll(verb) {
   const boxes = [...document.querySelectorAll("td :checked")];
-  const lines = await Promise.all(boxes.map(({ name }) => ask("POST", path("jobs", name, verb))
+  const lines = await Promise.all(boxes.map(({ name }) => request("POST", path("jobs", name, verb))
     .then(() => `${name}: done`, ({ message }) => `${name}: ${message}`)));
   const command = `bellwether ${verb === "run" ? "" : "job "}${verb}`;
   const names = boxes.map(({ name }) => name).join(" ");
@@ -102,7 +102,7 @@ const list = (jobs, here) => table(
 export function stateOf(job) {
   if (job.disabled) return ["disabled"];
   if (!job.status) return job.open_runs ? ["running"] : ["", "never ran"];
-  return job.status === "success" ? ["succeeded", "fine"] : [job.status];
+  return job.status === "success" ? ["succeeded", "healthy"] : [job.status];
 }
 
 export const scheduleOf = (job) =>

@@ -43,16 +43,16 @@ function route() {
 function setTheme(theme) {
   localStorage.theme = theme;
   document.documentElement.style.colorScheme = theme;
-  $("theme").textContent = `Colours: ${theme || "as the system"}`;
+  $("theme").textContent = `Theme: ${theme || "system"}`;
 }
 
-// The foot of the page has the command for the view, or for the button under the pointer.
+// The footer shows the command for the view, or for the button under the pointer.
 function showCommand(event) {
   const command = event.target.closest?.("[data-command]")?.dataset.command;
   if (command) $("command").textContent = command;
 }
 
-// A key does what its link or button does, so that nobody needs the keys.
+// A shortcut only activates a link or a button, so no action requires one.
 let before = "";
 function press(event) {
   const { key, target } = event;

@@ -18,7 +18,7 @@ export function nodesView() {
       return { nodes: await get("/members?cluster"), isPaused: paused === "true" };
     },
     render: ({ nodes, isPaused }) => [
-      table(["State", "Node", "Role", "Last heard", "Version", "Tags", ""],
+      table(["State", "Node", "Role", "Last seen", "Version", "Tags", ""],
         nodes.map((node) => [node.id,
           mark(node.drained && node.statusText === "alive" ? "drained" : node.statusText),
           h("span.name", node.Name),
@@ -48,16 +48,16 @@ function changeNode({ Name: name, statusText, drained }) {
       `${name} gets ${drained ? "new runs again" : "no new runs"}.`, path("members", name, verb)),
     statusText === "failed" && action("Remove", `bellwether node remove ${name}`,
       `${name} is removed.`, path("members", name),
-      { method: "DELETE", asks: `Remove ${name} for good?` })];
+      { method: "DELETE", asks: `Remove ${name} permanently?` })];
 }
 
 function changePause(isPaused) {
   if (isPaused) {
     return h("p",
-      action("Unpause", "bellwether unpause", "All schedules are followed again.", "/unpause"));
+      action("Unpause", "bellwether unpause", "All schedules are resumed.", "/unpause"));
   }
   const pause = (body) =>
     send(`bellwether pause ${quote(body.note)}`, "All schedules are paused.", "/pause", { body });
-  return form(pause, input("note", "Why, for the others"),
+  return form(pause, input("note", "Reason"),
     h("button", "Pause all schedules"));
 }

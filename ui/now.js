@@ -1,4 +1,4 @@
-// The first view: what needs somebody, what runs, and the 24 hours around now.
+// The first view: jobs that need attention, open runs, and the 24 hours around now.
 
 import { get, now, query } from "./api.js";
 import { h, section, table } from "./dom.js";
@@ -16,7 +16,7 @@ export const nowView = () => ({
   },
   render: (summary) => [
     needs(summary),
-    summary.nodes_failed > 0 && h("p", mark("failed", "No answer from "),
+    summary.nodes_failed > 0 && h("p", mark("failed", "No response from "),
       h("a", { href: "#/nodes" }, count(summary.nodes_failed, "node")), "."),
     undelivered(summary),
     summary.open_runs > 0 && section(
@@ -32,9 +32,9 @@ export const nowView = () => ({
 function needs({ jobs, attention, unstarted, next, leader }) {
   if (!jobs) return noJobs();
   if (attention.length || unstarted.length) {
-    return section("Needs you", table(null, attention.map(trouble)), runTable(unstarted));
+    return section("Needs attention", table(null, attention.map(trouble)), runTable(unstarted));
   }
-  return leader && h("p", mark("succeeded", "All jobs are fine."),
+  return leader && h("p", mark("succeeded", "All jobs are healthy."),
     next && [" Next: ", jobLink(next.job_name), ` ${away(next.next)}.`]);
 }
 
@@ -47,12 +47,13 @@ function trouble(job) {
   return row("running", "long", "should have ended ", time(job.long_since));
 }
 
-/** Says who has not been told what has happened. */
+/** Lists the notifications that could not be delivered. */
 export const undelivered = ({ undelivered: notices }) => notices?.map(({ to, since, job_name }) =>
-  h("p", mark("missed", `${to} cannot be told about ${job_name} since ${short(since)}.`)));
+  h("p", mark("missed",
+    `Notification to ${to} about ${job_name} failed; undelivered since ${short(since)}.`)));
 
-export const noJobs = () => h("p", "There is no job yet. ",
-  h("a", { href: "#/new" }, "Make one"), ", or take yours over: ",
+export const noJobs = () => h("p", "There are no jobs yet. ",
+  h("a", { href: "#/new" }, "Create one"), ", or import a crontab: ",
   h("code", "bellwether import crontab"), ".");
 
 // Counting takes the agent some time, and a minute changes little.
@@ -91,7 +92,7 @@ function openFrequent() {
 const HEIGHT = 48;
 const sum = (counts) => Object.values(counts).reduce((one, other) => one + other, 0);
 
-/** The line for an answer of /v1/timeline, which may be about one job. */
+/** The line for a response of /v1/timeline, which may be about one job. */
 export function line({ steps }, job) {
   const columns = steps.map(({ at, ...counts }, number) =>
     ({ at, counts, x: `${(100 * number) / steps.length}%`, end: steps[number + 1]?.at }));

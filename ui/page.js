@@ -1,9 +1,9 @@
 // Shows one view at a time and keeps it up to date.
 //
-// A view is an object: `load` asks the API, and `render` makes elements of what that returned. The
+// A view is an object: `load` queries the API, and `render` builds elements from the result. The
 // `command` shows the same in a terminal. If `isLive` returns true, the view is loaded again soon.
 
-import { ask, get, now, setToken } from "./api.js";
+import { get, now, request, setToken } from "./api.js";
 import { form, h, input, update } from "./dom.js";
 import { mark, short } from "./text.js";
 
@@ -36,26 +36,26 @@ const isLive = () => shown.view === view && view.isLive?.(shown.data);
 /** Loads the data of the view, and schedules the next refresh. */
 export async function refresh(isByTimer) {
   clearTimeout(timer);
-  const asked = view;
+  const requested = view;
   $("bar").hidden = false;
   try {
     ({ agent } = await get(""));
-    const data = await asked.load(agent);
+    const data = await requested.load(agent);
     const pause = agent.paused === "true" && await get("/pause");
-    if (asked !== view) return;
-    const isNew = shown.view !== asked;
-    shown = { view: asked, data, at: now() };
+    if (requested !== view) return;
+    const isNew = shown.view !== requested;
+    shown = { view: requested, data, at: now() };
     update($("trouble"), [!agent.leader && leaderless(), pause && paused(pause)]);
     if (isNew) $("main").replaceChildren();
     draw(isByTimer);
     if (isNew) arrive();
-  } catch (refusal) {
-    // Others are mistakes of the page.
-    if (refusal.status === undefined) throw refusal;
-    if (asked !== view) return;
-    update($("trouble"), [refusal.status === 401 ? askToken(refusal) : complain(refusal)]);
+  } catch (failure) {
+    // Other errors are bugs in the page.
+    if (failure.status === undefined) throw failure;
+    if (requested !== view) return;
+    update($("trouble"), [failure.status === 401 ? askToken(failure) : complain(failure)]);
   } finally {
-    if (asked === view) {
+    if (requested === view) {
       $("bar").hidden = true;
       const wait = $("trouble").firstChild || isLive() ? LIVE_MS : QUIET_MS;
       if (!document.hidden) timer = setTimeout(() => refresh(true), wait);
@@ -78,14 +78,14 @@ function arrive() {
 }
 
 const leaderless = () => h("p", mark("lost", "The cluster has no leader."),
-  " Nothing starts meanwhile; what is due is caught up.");
+  " No jobs start until one is elected; missed due times are then caught up.");
 
 const paused = ({ note, since }) => h("p",
   mark("paused", "All schedules are paused"), ` since ${short(since)}${note && `: ${note}`}`);
 
 const complain = ({ message }) => h("p",
-  mark("lost", message), shown.view === view && ` What you see is from ${short(shown.at)}.`, " ",
-  h("button", { onclick: () => refresh() }, "Try again"));
+  mark("lost", message), shown.view === view && ` Last updated: ${short(shown.at)}.`, " ",
+  h("button", { onclick: () => refresh() }, "Retry"));
 
 function askToken({ message }) {
   const enter = ({ token }) => {
@@ -96,7 +96,7 @@ function askToken({ message }) {
     h("button", "Continue"));
 }
 
-/** Says what has happened, with the command that does the same. Returns what takes it away. */
+/** Shows a message with the equivalent command. Returns a function that dismisses it. */
 export function notice(text, command, more) {
   const close = () => note.remove();
   const note = h("p.notice", h("span", text), h("code", command), more,
@@ -106,14 +106,14 @@ export function notice(text, command, more) {
   return close;
 }
 
-/** Sends a change, and says how it went. Returns the answer; null if it was refused. */
+/** Sends a change, and reports the result. Returns the response, or null after an error. */
 export async function send(command, done, path, { method = "POST", body } = {}) {
   try {
-    const answer = await (await ask(method, path, { body })).json();
+    const response = await (await request(method, path, { body })).json();
     notice(done, command);
-    return answer;
-  } catch (refusal) {
-    notice(refusal.message, command);
+    return response;
+  } catch (failure) {
+    notice(failure.message, command);
     return null;
   } finally {
     refresh();
@@ -124,19 +124,19 @@ export async function send(command, done, path, { method = "POST", body } = {}) 
 let question = null;
 
 /**
- * A button that sends a change. The foot of the page shows the command that does the same. If the
- * change cannot be undone, the button `asks` first. `then` gets the answer of the API.
+ * A button that sends a change. The footer shows the equivalent command. If the change cannot be
+ * undone, the button `asks` first. `then` gets the response of the API.
  */
 export function action(label, command, done, path, { asks, then, attributes, ...options } = {}) {
   const isAsked = asks && question === asks;
   const click = async ({ detail }) => {
-    // The second click of a double click is no answer.
+    // The second click of a double click is not a confirmation.
     if (detail > 1) return;
     question = isAsked ? null : asks;
     draw();
     if (question) return;
-    const answer = await send(command, done, path, options);
-    if (answer) then?.(answer);
+    const response = await send(command, done, path, options);
+    if (response) then?.(response);
   };
   const forget = () => {
     question = null;
@@ -152,7 +152,7 @@ document.addEventListener("visibilitychange", () => {
   if (document.hidden) clearTimeout(timer);
   else refresh(true);
 });
-// Durations go on between two answers.
+// Durations advance between two responses.
 setInterval(() => {
   if (!document.hidden && isLive()) draw(true);
 }, TICK_MS);

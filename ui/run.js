@@ -1,7 +1,7 @@
 // One run: how it ended, and what it printed. Only a part of the output is on the page, so that a
 // run may print any amount.
 
-import { ask, get, path, token } from "./api.js";
+import { get, path, request, token } from "./api.js";
 import { h, visible } from "./dom.js";
 import { duration, isOpen, killButton, reasonOf } from "./runs.js";
 import { full, mark, runPath, span } from "./text.js";
@@ -39,14 +39,14 @@ export function runView(name, id) {
 
 function facts(run) {
   const rows = [
-    ["Took", duration(run)],
+    ["Duration", duration(run)],
     ["Node", run.node_name],
     ["Due", full(run.scheduled_for)],
     ["Started", full(run.started_at)],
-    ["Because of", run.trigger],
+    ["Trigger", run.trigger],
     ["Exit code", run.exit_code?.toString()],
     ["Signal", run.signal],
-    ["Processor", run.cpu_ms > 0 && span(run.cpu_ms)],
+    ["CPU time", run.cpu_ms > 0 && span(run.cpu_ms)],
     ["Memory", run.max_rss_bytes && `${Math.ceil(run.max_rss_bytes / MIB)} MiB`],
   ];
   return h("dl", rows.filter(([, value]) => value)
@@ -57,7 +57,7 @@ function neighbours(run, others) {
   const at = others.findIndex((other) => other.id === run.id);
   if (at < 0) return null;
   const link = (other, text) => other && h("a.button", { href: runPath(other) }, text);
-  return [link(others[at + 1], "Run before"), link(others[at - 1], "Run after")];
+  return [link(others[at + 1], "Previous run"), link(others[at - 1], "Next run")];
 }
 
 /** How many bytes are read at once. */
@@ -82,9 +82,10 @@ function followOutput(path) {
 
   /** Adds a range of the output, at the end or before the others. Returns whether it was all. */
   const add = async (range, isBefore) => {
-    const answer = await ask("GET", `${path}/output`, { headers: { Range: `bytes=${range}` } });
-    const from = Number(answer.headers.get("Content-Range")?.match(/\d+/) ?? 0);
-    const bytes = new Uint8Array(await answer.arrayBuffer());
+    const headers = { Range: `bytes=${range}` };
+    const response = await request("GET", `${path}/output`, { headers });
+    const from = Number(response.headers.get("Content-Range")?.match(/\d+/) ?? 0);
+    const bytes = new Uint8Array(await response.arrayBuffer());
     // One byte may be there already. Otherwise the piece begins with a whole line.
     let cut = 0;
     if (from === end - 1) cut = 1;
@@ -116,8 +117,8 @@ function followOutput(path) {
     // A link cannot send a token.
     if (!token()) return;
     event.preventDefault();
-    const answer = await ask("GET", `${path}/output`, { timeout: DOWNLOAD_TIMEOUT_MS });
-    const href = URL.createObjectURL(await answer.blob());
+    const response = await request("GET", `${path}/output`, { timeout: DOWNLOAD_TIMEOUT_MS });
+    const href = URL.createObjectURL(await response.blob());
     h("a", { href, download: "output.txt" }).click();
     setTimeout(() => URL.revokeObjectURL(href), SAVE_MS);
   };
@@ -125,33 +126,33 @@ function followOutput(path) {
 
   return {
     async follow(run) {
-      // Nothing moves for a reader who has scrolled up.
+      // The output does not scroll while the user has scrolled up.
       const isAtEnd = box.scrollTop + box.clientHeight > box.scrollHeight - 20;
       if (isOver || !run.node_name || !isAtEnd) return;
       const isSmall = end - start < SHOWN_MAX && box.childElementCount < PARTS_MAX;
       problem = "";
       try {
-        // An empty range would be an error, so the last byte is asked for again.
+        // An empty range would be an error, so the last byte is requested again.
         const isNext = end && isSmall && await add(`${end - 1}-${end + PIECE}`);
         if (!isNext && (run.output_bytes || isOpen(run))) await addEnd();
         isOver = !isOpen(run);
       } catch ({ message }) {
         problem = message;
-        // The history has the last lines, even if the node is away.
+        // The history has the last lines, even if the node is unreachable.
         if (!end) box.textContent = visible((await get(path)).output);
       }
     },
     render: () => [
       h("div.tools", h("h2", "Output"),
-        h("a", { href: `../v1${path}/output`, download: "output.txt", onclick: save }, "Save all"),
-        start > 0 && h("button", { onclick: addStart }, "Show what comes before")),
+        h("a", { href: `../v1${path}/output`, download: "output.txt", onclick: save }, "Download"),
+        start > 0 && h("button", { onclick: addStart }, "Show earlier output")),
       problem && h("p.absent", problem),
-      box.firstChild || !isOver ? box : h("p", "It has printed nothing."),
+      box.firstChild || !isOver ? box : h("p", "No output."),
     ],
   };
 }
 
-/** Adds a text, with the colours of a terminal as classes. Returns the last of them. */
+/** Appends text, with the colours of a terminal as classes. Returns the last of them. */
 function paint(node, text, colour) {
   // A line that was written again and again, such as a progress bar, counts once.
   const lines = text.replaceAll("\r\n", "\n").split("\n");

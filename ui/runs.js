@@ -17,11 +17,11 @@ const STATES = [
   ["Succeeded", "succeeded"],
   ["Open", OPEN],
 ];
-const FIELDS = [["job", "Job"], ["node", "Node"], ["since", "Since, as in 2d"], ["until", "Until"]];
+const FIELDS = [["job", "Job"], ["node", "Node"], ["since", "Since, e.g. 2d"], ["until", "Until"]];
 
 export function runsView({ state = "all", before, ...filters }) {
   const here = (more) => `#/runs${query({ state, ...filters, ...more })}`;
-  // The newest run on the page. Newer ones wait until the reader wants them.
+  // The newest run on the page. Newer ones wait until the user requests them.
   let newest = null;
   const showNewer = () => {
     newest = null;
@@ -46,7 +46,7 @@ export function runsView({ state = "all", before, ...filters }) {
           && h("button", { onclick: showNewer }, count(fresh.length, "new run"))),
         runs.length
           ? runTable(runs.filter((run) => run.group <= newest))
-          : h("p", "No run is like this."),
+          : h("p", "No matching runs."),
         h("nav.tools", { "aria-label": "Pages" },
           before && h("a", { href: here({}) }, "Newest"), " ",
           runs.length === PAGE && h("a", { href: here({ before: runs.at(-1).id }) }, "Older")),
@@ -92,6 +92,6 @@ export function reasonOf(run) {
 }
 
 export const killButton = (run) => isOpen(run) && !run.kill_at && may("run") && action("Kill",
-  `bellwether kill ${run.id}`, `The run of ${run.job_name} is asked to end.`,
+  `bellwether kill ${run.id}`, `The run of ${run.job_name} is being killed.`,
   path("jobs", run.job_name, "executions", run.id, "kill"),
   { asks: `Kill the run on ${run.node_name}?` });

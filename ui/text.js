@@ -1,4 +1,4 @@
-// Times, durations and states as people read them.
+// Formats times, durations and states for display.
 
 import { now, path } from "./api.js";
 import { h } from "./dom.js";
@@ -21,7 +21,7 @@ export function span(ms, units = 2) {
 /** The time of the API in milliseconds; null if it is missing, or Go's zero time. */
 export const moment = (at) => (!at || /^0001/.test(at) ? null : new Date(at).getTime());
 
-/** How far a time is away, such as "in 4 min". */
+/** A relative time, such as "in 4 min". */
 export function away(at) {
   const ms = moment(at) - now();
   if (Math.abs(ms) < SECOND) return "now";
@@ -60,7 +60,7 @@ export const stamp = (at, zone) =>
 
 /**
  * A short time: "03:00", "Tue 03:00" or "3 Mar 2027". If the clocks of the zone differ from those
- * of the reader, it names the zone.
+ * of the browser, it names the zone.
  */
 export function short(at, zone = ownZone) {
   const clock = { hour: "2-digit", minute: "2-digit" };
@@ -78,7 +78,7 @@ export function short(at, zone = ownZone) {
 export const time = (at, job = {}) => moment(at) !== null && h("time",
   { title: full(at, zoneOf(job)) }, away(at), " ", h("small", short(at, zoneOf(job))));
 
-// Shape, word and colour: nobody needs to see colours.
+// Shape, word and colour: colour is never the only cue.
 const FAMILIES = [
   { name: "fine", sign: "●", states: ["succeeded", "success", "alive"] },
   { name: "broken", sign: "✕", states: ["failed", "timed_out", "lost", "partially_failed"] },
@@ -111,7 +111,7 @@ export function strip(recent) {
     words.map((word) => h(`i.${family(word).name}`)));
 }
 
-/** A word for a shell. What somebody typed must not become a command. */
+/** Quotes a word for a shell. User input must not become a command. */
 export const quote = (word) =>
   (/^[\w.:=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 

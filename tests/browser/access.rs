@@ -21,7 +21,7 @@ fn every_control_has_a_name_and_every_text_enough_contrast() {
     let tab = open(&browser, &agent, "");
     let mut found = Vec::new();
     for (view, text) in [
-        ("#/", "Needs you"),
+        ("#/", "Needs attention"),
         ("#/jobs", "good"),
         ("#/jobs/bad", "Definition"),
         ("#/runs", "failed"),

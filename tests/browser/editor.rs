@@ -87,7 +87,7 @@ fn a_new_job_can_be_pasted_as_text() {
     fill(&tab, "file", &file.replace("b=c", "d"));
     agent.unix().request("PATCH", "/v1/jobs/backup", Some(r#"{"owner":"ann"}"#)).expect(201);
     click(&tab, "Save");
-    tab.sees("Somebody has changed this job meanwhile");
+    tab.sees("This job was changed concurrently");
     tab.eval("document.querySelector('section button').click()");
     tab.wait("!document.body.innerText.includes('meanwhile')");
     click(&tab, "Save");

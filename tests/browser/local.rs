@@ -130,7 +130,7 @@ fn the_printed_address_shows_the_dashboard() {
     let local = Local::start(&agent);
     let tab = browser.tab();
     tab.load(&local.address);
-    tab.sees("There is no job yet");
+    tab.sees("There are no jobs yet");
     assert!(!tab.eval("location.href").to_string().contains(local.secret()));
     assert_eq!(tab.complaints(), Vec::<serde_json::Value>::new());
 }

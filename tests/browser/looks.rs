@@ -25,7 +25,7 @@ fn every_view_fits_its_page_and_says_nothing_on_the_console() {
     let tab = open(&browser, &agent, "");
     let mut found = Vec::new();
     for (name, view, text) in [
-        ("now", "#/", "Needs you"),
+        ("now", "#/", "Needs attention"),
         ("jobs", "#/jobs", "backup"),
         ("job", "#/jobs/backup", "backup"),
         ("run", &format!("#/jobs/backup/runs/{run}"), "hi"),

@@ -53,7 +53,7 @@ fn a_first_job_is_made_and_its_output_seen_by_keyboard_alone() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
     let tab = open(&browser, &agent, "");
-    tab.sees("There is no job yet");
+    tab.sees("There are no jobs yet");
     tab.focus("a[href='#/new']");
     tab.press("Enter");
     tab.wait("document.activeElement.name === 'name'");

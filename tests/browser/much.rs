@@ -51,7 +51,7 @@ fn every_view_stays_small_with_many_jobs() {
         (&format!("#/jobs/nightly-backup/runs/{run}"), "finished"),
         ("#/runs", "nightly-backup"),
         ("#/nodes", "leader"),
-        ("#/", "All jobs are fine"),
+        ("#/", "All jobs are healthy"),
     ] {
         tab.load("about:blank");
         received(&tab);
@@ -142,7 +142,7 @@ fn a_million_lines_are_read_in_parts() {
     let before = length();
     tab.eval(
         "[...document.querySelectorAll('button')].find((one) =>
-        one.textContent === 'Show what comes before').click()",
+        one.textContent === 'Show earlier output').click()",
     );
     tab.wait(&format!("{output}.length > {before}"));
     assert!(length() < OUTPUT_MAX, "{} characters", length());

@@ -18,10 +18,10 @@ fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
     let tab = browser.tab();
     tab.load(proxy.address().trim_end_matches("ui/"));
     for (view, text) in [
-        ("#/", "All jobs are fine"),
+        ("#/", "All jobs are healthy"),
         ("#/jobs", "backup"),
         ("#/jobs/backup", "Definition"),
-        ("#/runs", "No run is like this"),
+        ("#/runs", "No matching runs"),
         ("#/nodes", "leader"),
         ("#/new", "schedule"),
         ("#/jobs", "backup"),
@@ -31,7 +31,7 @@ fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
     tab.wait("document.activeElement.name === 'q'");
     tab.write("bac");
     agent.kill9();
-    tab.wait(&format!("{TROUBLE}.includes('does not answer')"));
+    tab.wait(&format!("{TROUBLE}.includes('does not respond')"));
     tab.sees("backup");
     agent.restart();
     proxy.lead_to(&agent);
@@ -62,7 +62,7 @@ fn the_page_says_who_could_not_be_told() {
     tab.eval(UNDELIVERED);
     tab.resize(360, false);
     for view in ["#/", "#/jobs/backup"] {
-        tab.go(view, "ops@example.com cannot be told about backup since");
+        tab.go(view, "ops@example.com about backup failed; undelivered since");
         let is_fitting = "document.documentElement.scrollWidth <= 360";
         assert_eq!(tab.eval(is_fitting), true, "{view}");
     }
@@ -88,7 +88,7 @@ fn the_second_of_two_editors_sees_what_the_first_has_saved() {
     save(&first);
     first.wait("location.hash === '#/jobs/backup'");
     save(&second);
-    second.sees("Somebody has changed this job meanwhile");
+    second.sees("This job was changed concurrently");
     second.sees("ann");
     let owner = || agent.get("/v1/jobs/backup").json()["owner"].clone();
     assert_eq!(owner(), "ann");
@@ -117,7 +117,7 @@ fn what_a_role_may_not_do_is_not_on_the_page() {
         tab.wait("document.activeElement.name === 'token'");
         tab.load("about:blank");
         tab.load(&format!("{}#t={}", address(&agent), role.name()));
-        tab.sees("All jobs are fine");
+        tab.sees("All jobs are healthy");
         tab.go("#/jobs/backup", "Definition");
         let shown = tab.eval(
             "[...document.querySelectorAll('main > .tools button, main > .tools a')]
