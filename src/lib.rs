@@ -72,11 +72,15 @@ pub mod schedule;
 pub mod run;
 // What a monitoring system learns.
 pub mod metrics;
-// Who leads and what is committed; how nodes connect; HTTP; the API.
+// Who leads and what is committed; how nodes connect; HTTP.
 pub mod cluster;
 pub mod http;
 pub mod mesh;
 
+// The table of settings, and their values.
+pub mod settings;
+
+// The routes of the API.
 pub mod api;
 // Who is told that something went wrong.
 pub mod notice;

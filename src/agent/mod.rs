@@ -35,10 +35,9 @@ use std::time::Duration;
 use ::log::{error, info, warn};
 
 use crate::api::HostRule;
-use crate::job::RunOn;
 use crate::mesh::Beginning;
-use crate::node::Level;
 use crate::notice::NoticeSettings;
+use crate::settings::Settings;
 use crate::sys::{process, service};
 use disk::datadir;
 use event_loop::AgentExit;
@@ -50,61 +49,28 @@ pub(crate) const RELOAD_SOCKET: &str = "agent.reload";
 /// start, or all errors.
 pub type ChangedSettings<'a> = &'a dyn Fn() -> Result<Vec<&'static str>, Vec<String>>;
 
-/// The settings of an agent. The command line creates and checks them.
+/// The settings of an agent. [`crate::config`] creates and checks them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AgentSettings {
-    /// Where all data is kept; created if it does not exist.
-    pub data_dir: PathBuf,
+    /// The settings that stand by themselves. The other fields are combined from several.
+    pub values: Settings,
     /// Where the API listens, in addition to the Unix socket `api.sock` in the data directory.
     pub http_addrs: Vec<SocketAddr>,
     /// Further names that requests to the API may contain.
     pub hosts: HostRule,
-    /// A Unix socket on which every user can call the API, in addition to `api.sock`.
-    pub socket: Option<PathBuf>,
     /// Who may call the API besides root and the user of the agent.
     pub guests: Guests<Account>,
-    /// The file with the tokens that clients over TCP must send. If `None`, they need none.
-    pub token_file: Option<PathBuf>,
     /// The node's name.
     pub node_name: String,
     /// Its tags, sorted by key.
     pub tags: Vec<(String, String)>,
-    /// The time zone of jobs that name none; `None` is the time zone of the system.
-    pub timezone: Option<String>,
-    /// The `run_on` of new jobs that set neither this key nor `tags`.
-    pub default_run_on: RunOn,
-    /// Messages of this level and more severe ones are logged.
-    pub log_level: Level,
-    /// Whether log lines are JSON objects.
-    pub log_json: bool,
     /// The variables of the agent's environment that jobs get, sorted by name. Those of a job
     /// override them.
     pub job_env: Vec<(String, String)>,
-    /// Maximum number of running processes.
-    pub running_max: usize,
-    /// Maximum number of connections to the API.
-    pub connections_max: usize,
-    /// The node takes a snapshot when the journal has grown by this many bytes, or by the size of
-    /// the last snapshot if that is larger.
-    pub snapshot_bytes: u64,
-    /// Size of the ballast in bytes. The same amount of disk space is kept free in addition, for
-    /// records of runs. 0 turns both off.
-    pub ballast_bytes: u64,
-    /// Maximum size of the output of runs on the disk, in bytes; a tenth of the file system if
-    /// `None`.
-    pub spool_bytes: Option<u64>,
-    /// The folder for this output; that in the data directory if `None`.
-    pub spool_dir: Option<PathBuf>,
-    /// Whether the agent starts a launcher if none is running.
-    pub has_own_launcher: bool,
     /// Whether the jobs end when the agent stops, so that it waits for them.
     pub stops_jobs: bool,
     /// How long a graceful shutdown may take. After that, the agent ends immediately.
     pub leave_timeout: Duration,
-    /// How many jobs have metrics of their own at most.
-    pub metrics_jobs: usize,
-    /// Whether these include the metrics of Dkron.
-    pub metrics_dkron: bool,
     /// Who is told of the trouble of jobs, and how.
     pub notices: NoticeSettings,
     /// The file with the password for [`NoticeSettings::mail_server`], if the settings have none.
@@ -164,7 +130,7 @@ impl AgentSettings {
 pub fn run(settings: &AgentSettings, changed: ChangedSettings<'_>) -> ExitCode {
     // Best effort: on older kernels jobs start later while the machine is busy.
     let _ = process::ask_for_short_slices();
-    log::start(settings.log_level.to_level_filter(), settings.log_json);
+    log::start(settings.values.log_level.to_level_filter(), settings.values.log_format == "json");
     for warning in &settings.warnings {
         warn!(warning; "setting");
     }

@@ -43,11 +43,12 @@ pub(super) fn node_settings(
         warnings.push("anonymous");
     }
     let peers = settings.peers.as_ref();
-    let default_zone = match &settings.timezone {
+    let default_zone = match &settings.values.timezone {
         Some(name) => name.clone(),
         None => system_zone(zones)?,
     };
     Ok(node::NodeSettings {
+        values: settings.values.clone(),
         name: settings.node_name.clone(),
         tags: settings.tags.clone(),
         address: peers.map_or_else(String::new, |peers| peers.address().to_string()),
@@ -56,21 +57,14 @@ pub(super) fn node_settings(
         work: peers.is_none_or(|peers| peers.work),
         encrypted: peers.is_some_and(|peers| peers.keys != KeyFiles::default()),
         default_zone,
-        default_run_on: settings.default_run_on,
         hosts: settings.hosts.clone(),
-        running_max: settings.running_max,
         waiting_per_node: crate::run::dispatch::WAITING_PER_NODE,
         stops_jobs: settings.stops_jobs.then_some(settings.leave_timeout),
-        snapshot_bytes: settings.snapshot_bytes,
         schema: crate::store::SCHEMA,
         read_at_once: crate::schedule::READ_AT_ONCE,
         restored_at_once: crate::store::RESTORED_AT_ONCE,
         seed,
         warnings,
-        metrics: node::MetricsSettings {
-            jobs_max: settings.metrics_jobs,
-            dkron: settings.metrics_dkron,
-        },
         notices: notices(settings)?,
     })
 }
@@ -86,23 +80,24 @@ fn notices(settings: &AgentSettings) -> Result<NoticeSettings, String> {
 
 /// Opens the data directory.
 pub(super) fn directory(settings: &AgentSettings) -> Result<OpenDirectory, StartupError> {
-    datadir::open(&settings.data_dir, settings.birth()).map_err(|error| unusable(settings, &error))
+    datadir::open(&settings.values.data_dir, settings.birth())
+        .map_err(|error| unusable(settings, &error))
 }
 
 /// Lets the own launcher of an agent write output into the folder that the settings name.
 pub(super) fn spool(settings: &AgentSettings, dir: &Dir) -> Result<(), StartupError> {
-    if !settings.has_own_launcher {
+    if !settings.values.has_own_launcher {
         return Ok(());
     }
-    let folder = settings.spool_dir.as_deref();
-    let shown = folder.unwrap_or(&settings.data_dir).display();
+    let folder = settings.values.spool_dir.as_deref();
+    let shown = folder.unwrap_or(&settings.values.data_dir).display();
     let chosen = launcher::choose_spool(dir, folder);
     chosen.map_err(|error| StartupError::of(format!("write to {shown}, see spool-dir"), &error))
 }
 
 /// The error of a data directory that cannot be used.
 pub(super) fn unusable(settings: &AgentSettings, error: &BootError) -> StartupError {
-    let dir = settings.data_dir.display();
+    let dir = settings.values.data_dir.display();
     let why = format!("the data directory {dir} cannot be used: {error}");
     StartupError { why, is_lasting: error.is_lasting() }
 }
@@ -171,7 +166,7 @@ pub(super) fn listen(
         StartupError::of(format!("listen on {API_SOCKET} in the data directory"), &error)
     })?;
     listeners.push(Listener::Unix(UnixListener::from_std(socket)));
-    if let Some(path) = &settings.socket {
+    if let Some(path) = &settings.values.socket {
         let failed = |error| StartupError::of(format!("listen on {}", path.display()), &error);
         let socket = unix_socket::bind_shared(path).map_err(failed)?;
         listeners.push(Listener::Unix(UnixListener::from_std(socket)));
@@ -193,7 +188,11 @@ pub(super) fn listen(
 /// The log message with the data directory and the addresses on which the agent listens. It shows
 /// the port that the system has chosen instead of port 0.
 pub(super) fn listening(listeners: &[Listener], settings: &AgentSettings) -> Note {
-    let dir = settings.data_dir.canonicalize().unwrap_or_else(|_| settings.data_dir.clone());
+    let dir = settings
+        .values
+        .data_dir
+        .canonicalize()
+        .unwrap_or_else(|_| settings.values.data_dir.clone());
     let mut fields = vec![("data", dir.display().to_string())];
     for listener in listeners {
         if let Listener::Tcp(tcp) = listener {
@@ -201,7 +200,7 @@ pub(super) fn listening(listeners: &[Listener], settings: &AgentSettings) -> Not
             fields.push(("http", bound.unwrap_or_default()));
         }
     }
-    let sockets = [dir.join(API_SOCKET)].into_iter().chain(settings.socket.clone());
+    let sockets = [dir.join(API_SOCKET)].into_iter().chain(settings.values.socket.clone());
     fields.extend(sockets.map(|path| ("socket", path.display().to_string())));
     fields.extend(settings.peers.as_ref().map(|peers| ("nodes", peers.bind.to_string())));
     Note { level: Level::Info, message: "listening", fields }

@@ -22,7 +22,7 @@ pub(super) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
     Context {
         zones: view.zones,
         default_zone: view.default_zone,
-        default_run_on: view.default_run_on,
+        default_run_on: view.settings.default_run_on,
         now: view.now.wall.second(),
         nodes: view.state.members().filter(|member| member.work).count(),
     }

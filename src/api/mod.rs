@@ -95,10 +95,11 @@ use route::ReplyBody;
 use crate::cron::Zones;
 use crate::http::{Body, Request, Response};
 use crate::ident::{Epoch, Index, JobId, NodeId};
-use crate::job::{NoticeRule, RunOn};
+use crate::job::NoticeRule;
 use crate::run::dispatch::Dispatch;
 use crate::run::session::Sessions;
 use crate::schedule::Scheduler;
+use crate::settings::Settings;
 use crate::store::{Job, KeyedRecord, Record, RequestKey, State};
 use crate::time::Now;
 
@@ -142,8 +143,8 @@ pub struct ApiView<'a> {
     pub zones: &'a dyn Zones,
     /// The time zone of jobs that don't set one.
     pub default_zone: &'a str,
-    /// The `run_on` of new jobs that set neither this key nor `tags`.
-    pub default_run_on: RunOn,
+    /// The settings that stand by themselves.
+    pub settings: &'a Settings,
     /// Who is told about jobs that have no rules of their own.
     pub notice_rules: &'a [NoticeRule],
     /// This node.

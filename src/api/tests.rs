@@ -54,6 +54,7 @@ struct World {
     dispatch: Dispatch,
     sessions: Sessions,
     zones: BTreeMap<String, Zone>,
+    settings: Settings,
     hosts: HostRule,
     host: HostStatus,
     notice_rules: Vec<NoticeRule>,
@@ -73,6 +74,7 @@ impl World {
     fn new() -> Self {
         let mut world = Self {
             state: State::new(),
+            settings: Settings::default(),
             overview: Overview::default(),
             scheduler: Scheduler::default(),
             dispatch: Dispatch::default(),
@@ -139,7 +141,7 @@ impl World {
             leads: self.established.then_some(leads),
             zones: &self.zones,
             default_zone: "UTC",
-            default_run_on: RunOn::All,
+            settings: &self.settings,
             notice_rules: &self.notice_rules,
             me: node(1),
             node_name: "n1",

@@ -2,8 +2,9 @@
 
 use getopts::{Fail, HasArg, Occur, Options};
 
-use crate::config::table;
-use crate::config::types::{GivenSetting, Setting, SettingSource, ValueKind};
+use crate::config::given::{GivenSetting, SettingSource};
+use crate::settings;
+use crate::settings::types::{Setting, ValueKind};
 use crate::text::quoted;
 
 /// The parsed arguments after a verb.
@@ -64,7 +65,8 @@ fn complaint(
             short_option(&name, table, words)
         }
         Fail::UnrecognizedOption(name) => {
-            let hint = table::suggest(&name, table).map(|near| format!("; did you mean --{near}?"));
+            let hint =
+                settings::suggest(&name, table).map(|near| format!("; did you mean --{near}?"));
             format!("{} is not an option{}", quoted(&format!("--{name}")), hint.unwrap_or_default())
         }
     }
@@ -88,7 +90,7 @@ fn short_option(
     if name.chars().count() < 2 {
         return format!("{shown} is not an option");
     }
-    let long = if name == "help" { Some("help") } else { table::suggest(name, table) };
+    let long = if name == "help" { Some("help") } else { settings::suggest(name, table) };
     let hint = long.map(|long| format!(", as in --{long}")).unwrap_or_default();
     format!("{shown} is not an option; options are written with two dashes{hint}")
 }

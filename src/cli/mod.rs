@@ -31,10 +31,10 @@ use std::process::ExitCode;
 
 use log::{Level, LevelFilter, Log, Metadata, Record, error, warn};
 
-use crate::config::types::GivenSetting;
-use crate::config::{World, load, table as flags};
+use crate::config::given::GivenSetting;
+use crate::config::{World, load};
 use crate::text::{escape_control, quoted};
-use crate::{agent, launcher};
+use crate::{agent, launcher, settings};
 use command::{Command, CommandLine};
 use commands::{check_config, crontab, keygen, next, reload};
 use datadir::{journal, reset};
@@ -277,7 +277,7 @@ impl fmt::Display for UsageError {
 }
 
 fn agent_action(words: &[String]) -> Result<Invocation, String> {
-    let parsed = args::parse(flags::all(), words)?;
+    let parsed = args::parse(settings::all(), words)?;
     match parsed.free.first() {
         _ if parsed.wants_help => Ok(Invocation::Help(Some("agent"))),
         Some(word) => Err(format!("{} is not an option; an option starts with --", quoted(word))),
@@ -286,7 +286,7 @@ fn agent_action(words: &[String]) -> Result<Invocation, String> {
 }
 
 fn launcher_action(words: &[String]) -> Result<Invocation, String> {
-    let parsed = args::parse(flags::LAUNCHER.iter(), words)?;
+    let parsed = args::parse(settings::LAUNCHER.iter(), words)?;
     match parsed.free.first() {
         _ if parsed.wants_help => Ok(Invocation::Help(Some("launcher"))),
         Some(word) => Err(format!("{} is not an option", quoted(word))),

@@ -12,7 +12,8 @@ mod table;
 
 use super::*;
 use crate::agent::{Account, AgentSettings};
-use crate::config::{load, table as flags};
+use crate::config::load;
+use crate::settings;
 use std::cell::RefCell;
 use std::path::Path;
 
@@ -62,7 +63,7 @@ fn world(variables: &[(&str, &str)]) -> World {
         hostname: "alpha.example".into(),
         is_first_process: false,
         read_file: |path, max_bytes| {
-            if path == Path::new(flags::CONFIG_FILE) {
+            if path == Path::new(settings::CONFIG_FILE) {
                 return Err(io::ErrorKind::NotFound.into());
             }
             (World::real().read_file)(path, max_bytes)

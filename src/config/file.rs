@@ -1,9 +1,9 @@
 //! The configuration file: `key = value` lines, where keys are the names of the flags.
 
-use super::table;
-use super::types::{Complaint, GivenSetting, Setting, SettingSource};
-use crate::key_value::{self, Key};
-use crate::text::{self, quoted};
+use super::given::{Complaint, GivenSetting, SettingSource};
+use crate::settings::types::Setting;
+use crate::text::quoted;
+use crate::{key_value, settings, text};
 
 /// The settings in the file `name`, which contains `bytes`, and all errors in it.
 pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<Complaint>) {
@@ -20,27 +20,14 @@ pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<Complai
     (given.collect(), errors.collect())
 }
 
-impl Key for Setting {
-    fn name(&self) -> &str {
-        self.name
-    }
-
-    fn placeholder(&self) -> &str {
-        self.value
-    }
-
-    fn is_repeatable(&self) -> bool {
-        self.values_max > 1
-    }
-}
-
 /// The setting of an agent with this key.
 fn setting(key: &str) -> Result<&'static Setting, String> {
     if key == "config" {
         return Err("config: a file cannot name another one".into());
     }
-    table::find(key).ok_or_else(|| {
-        let hint = table::suggest(key, table::all().filter(|setting| setting.name != "config"));
+    settings::find(key).ok_or_else(|| {
+        let hint =
+            settings::suggest(key, settings::all().filter(|setting| setting.name != "config"));
         let hint = hint.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
         let unseen = key.chars().find_map(text::deceptive);
         let unseen = unseen.map(|name| format!("; it has {name}")).unwrap_or_default();

@@ -3,7 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use super::types::{Findings, GivenSetting};
+use super::given::{Findings, GivenSetting};
 use super::value::{Address, Value, Values};
 use crate::agent::{Account, Guests};
 use crate::api::Role;

@@ -8,18 +8,16 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::types::{
-    Complaint, Findings, GivenSetting, Setting, SettingSource, Support, VARIABLE_PREFIX, ValueKind,
-};
+use super::given::{Complaint, Findings, GivenSetting, SettingSource};
 use super::value::{Value, Values};
-use super::{World, file, listen, pass_env, table, value};
-use crate::agent::{self, AgentSettings};
+use super::{World, file, listen, pass_env, value};
+use crate::agent::AgentSettings;
 use crate::api::{HostRule, Role};
-use crate::job::RunOn;
-use crate::node::Level;
 use crate::notice::NoticeSettings;
+use crate::settings::Settings;
+use crate::settings::types::{Setting, Support, VARIABLE_PREFIX, ValueKind};
 use crate::text::{escape_control, quoted};
-use crate::{ident, key_value, launcher};
+use crate::{agent, ident, key_value, launcher, settings};
 
 /// Environment variables that have the prefix but are not settings: those that a run gets, the one
 /// that tests use to find their processes, and the address that clients use.
@@ -135,7 +133,7 @@ impl Sum {
         let named = sum.given.iter().find(|given| given.setting.name == "config");
         match named.map(|given| given.text.clone()).filter(|path| !path.is_empty()) {
             Some(path) => sum.add_file(Path::new(&path), world, true),
-            None => sum.add_file(Path::new(table::CONFIG_FILE), world, false),
+            None => sum.add_file(Path::new(settings::CONFIG_FILE), world, false),
         }
         sum
     }
@@ -153,7 +151,7 @@ impl Sum {
             if text.is_empty() || of_the_run {
                 continue;
             }
-            match (table::all().find(|setting| setting.variable() == name), text.to_str()) {
+            match (settings::all().find(|setting| setting.variable() == name), text.to_str()) {
                 (Some(setting), Some(text)) => {
                     self.given.push(GivenSetting {
                         setting,
@@ -166,7 +164,7 @@ impl Sum {
                     self.found.complaints.push(Complaint { place: SettingSource::Variable, text });
                 }
                 (None, _) => {
-                    let near = table::suggest(short, table::all()).and_then(table::find);
+                    let near = settings::suggest(short, settings::all()).and_then(settings::find);
                     let hint = near.map(|near| format!("; did you mean {}?", near.variable()));
                     let (name, hint) = (escape_control(&name), hint.unwrap_or_default());
                     self.found.warn(format!("{name}: is not a setting{hint}"));
@@ -204,7 +202,6 @@ impl Sum {
     fn settings(mut self, values: &Values, world: &World) -> Result<AgentSettings, Vec<String>> {
         let http_addrs = self.found.http_addrs(values, role(values));
         let guests = listen::guests(values, role(values));
-        let timezone = values.text("timezone");
         if let Some(given) = values.given("timezone").filter(|g| !(world.knows_zone)(&g.text)) {
             let what = format!("{} is not a time zone of this system", quoted(&given.text));
             self.found.complain(given, what);
@@ -228,41 +225,22 @@ impl Sum {
             complaints.sort_by(|a, b| a.place.cmp(&b.place));
             return Err(complaints.into_iter().map(|complaint| complaint.text).collect());
         }
-        let log_level = values.text("log-level").and_then(|level| level.parse().ok());
         let node_name = values.text("node-name").unwrap_or_else(|| clean_name(&world.hostname));
         Ok(AgentSettings {
-            data_dir: values.text("data-dir").unwrap_or_default().into(),
+            values: Settings::read(values),
             http_addrs,
             hosts: HostRule {
                 names: sorted(values.texts("http-host")),
                 origins: sorted(values.texts("cors-origin")),
             },
-            socket: values.text("socket").map(PathBuf::from),
             guests,
-            token_file: values.text("token-file").map(PathBuf::from),
             notices: NoticeSettings { node_name: node_name.clone(), ..notices },
             mail_password_file: values.text("mail-password-file").map(PathBuf::from),
             node_name,
             tags,
-            timezone,
-            default_run_on: match values.text("default-run-on").as_deref() {
-                Some("any") => RunOn::Any,
-                _ => RunOn::All,
-            },
-            log_level: log_level.unwrap_or(Level::Info),
-            log_json: values.text("log-format").as_deref() == Some("json"),
             job_env,
-            running_max: values.count("max-running") as usize,
-            connections_max: values.count("max-connections") as usize,
-            snapshot_bytes: values.count("snapshot-after"),
-            ballast_bytes: values.count("ballast"),
-            spool_bytes: values.given("spool-bytes").map(|_| values.count("spool-bytes")),
-            spool_dir: values.text("spool-dir").map(PathBuf::from),
-            has_own_launcher: values.flag("own-launcher").unwrap_or(true),
             stops_jobs: values.flag("stop-jobs").unwrap_or(world.is_first_process),
             leave_timeout,
-            metrics_jobs: values.count("metrics-jobs") as usize,
-            metrics_dkron: values.flag("metrics-dkron").unwrap_or(false),
             peers,
             warnings,
         })
@@ -328,7 +306,8 @@ impl Sum {
 /// The warning for an environment variable that would configure Dkron. It does not show the value,
 /// which may be a secret.
 fn dkron_warning(name: &str) -> Option<String> {
-    let setting = table::suggest(name.strip_prefix("DKRON_")?, table::all()).and_then(table::find);
+    let setting =
+        settings::suggest(name.strip_prefix("DKRON_")?, settings::all()).and_then(settings::find);
     let advice = match setting.map(|setting| (setting, setting.status)) {
         Some((setting, Support::Works)) => {
             format!("; set {}, or {} in the configuration file", setting.variable(), setting.name)

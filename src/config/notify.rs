@@ -4,13 +4,13 @@
 //! recipients are told once per trouble instead of once per run.
 
 use super::World;
-use super::dkron::SMTP_PORT;
+use super::given::{Findings, SettingSource};
 use super::notify_value::is_url;
-use super::types::{Findings, SettingSource};
 use super::value::{Address, Value, Values};
 use crate::job::notify::kinds;
 use crate::job::{NoticeKind, NoticeRule};
 use crate::notice::{Heartbeat, MailServer, NoticeSettings, OWNER, Template, WebhookFormat};
+use crate::settings::dkron::SMTP_PORT;
 
 /// The variables from which curl takes a proxy.
 const PROXY_VARIABLES: [&str; 5] =

@@ -3,26 +3,8 @@
 use crate::job::http;
 use crate::job::notify::{addresses, kinds, program, url};
 use crate::notice::Template;
+use crate::settings::types::NoticeValue;
 use crate::text::quoted;
-
-/// Which texts a setting about notices accepts.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum NoticeValue {
-    /// Mail addresses, separated by commas.
-    Addresses,
-    /// A program with its arguments.
-    Command,
-    /// A URL.
-    Url,
-    /// A URL or a program with its arguments.
-    UrlOrCommand,
-    /// Names of events, separated by commas.
-    Events,
-    /// A text with names that stand for values.
-    Template,
-    /// A header of a request.
-    Header,
-}
 
 impl NoticeValue {
     /// Checks a value, and returns it in its usual form.

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use super::types::{Findings, VARIABLE_PREFIX};
+use super::given::Findings;
 use super::value::Values;
+use crate::settings::types::VARIABLE_PREFIX;
 use crate::text::quoted;
 
 /// Most variables that jobs get from the agent. Together with the variables of a job, they stay

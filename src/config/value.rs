@@ -5,14 +5,14 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::table;
-use super::types::{Fallback, GivenSetting, SettingSource, ValueKind};
+use super::given::{GivenSetting, SettingSource};
 use crate::agent::Account;
 use crate::api::Role;
 use crate::cron::duration;
 use crate::job::spec;
+use crate::settings::types::{Fallback, ValueKind};
 use crate::text::{character, is_invisible, quoted};
-use crate::{cron, ident};
+use crate::{cron, ident, settings};
 
 /// Longest path, in bytes: the system's own limit.
 const PATH_MAX_BYTES: usize = 4_095;
@@ -76,10 +76,10 @@ impl Values {
     }
 
     /// The value, or else the default of the table, if there is one.
-    fn value(&self, name: &str) -> Option<Value> {
+    pub(super) fn value(&self, name: &str) -> Option<Value> {
         let chosen = self.all(name).next().map(|(_, value)| value.clone());
         chosen.or_else(|| {
-            let setting = table::find(name)?;
+            let setting = settings::find(name)?;
             match setting.fallback {
                 Fallback::Text(text) => read(&setting.kind, text).ok(),
                 Fallback::Nothing | Fallback::Words(_) => None,
@@ -93,7 +93,7 @@ impl Values {
             let further = values.all(name).skip(1).map(|(_, value)| value.clone());
             values.value(name).into_iter().chain(further).collect()
         };
-        let names = table::all().map(|setting| setting.name);
+        let names = settings::all().map(|setting| setting.name);
         names.filter(|name| effective(self, *name) != effective(other, *name)).collect()
     }
 

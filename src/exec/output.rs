@@ -44,6 +44,8 @@ pub struct OutputPart {
 fields!(OutputQuestion { number, run, offset, looks_around });
 fields!(OutputPart { wanted, start, bytes, kept, looked_around });
 
+/// The largest spool, however large its file system is: as many full files as its table has.
+pub const SPOOL_MAX_BYTES: u64 = 32 << 30;
 /// Most lines of the output of a run that go to a log.
 pub const LINES_MAX: usize = 200;
 /// Longest text in a [`LoggedRun`], in bytes.

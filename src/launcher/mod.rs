@@ -30,9 +30,9 @@ mod users;
 pub use grants::Grants;
 pub use policy_file::{POLICY_KEYS, ParsedPolicy, PolicyFile, PolicyKey, parse_policy};
 pub use reload::ReloadReport;
+pub use spool::SpoolLimits;
 pub use spool::folders::choose_spool;
 pub use spool::reading::{read_output, read_output_end, spool_bytes};
-pub use spool::{SPOOL_MAX_BYTES, SpoolLimits};
 
 use std::ffi::CString;
 use std::io;

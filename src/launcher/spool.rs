@@ -18,6 +18,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::rights::FileRights;
+use crate::exec::output::SPOOL_MAX_BYTES;
 use crate::ident::RunId;
 use crate::sys::clock;
 use crate::sys::file::{Access, Dir};
@@ -30,8 +31,6 @@ use layout::{SpoolFile, SpoolLayout, SpoolPlace};
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long one turn of the launcher may write output before it does everything else again.
 const WRITE_MAX: Duration = Duration::from_millis(5);
-/// The largest spool, however large its file system is: as many full files as its table has.
-pub const SPOOL_MAX_BYTES: u64 = 32 << 30;
 
 /// How much disk space the spool may use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

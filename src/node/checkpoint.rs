@@ -59,7 +59,7 @@ impl Node {
         let core = &mut self.core;
         let logs = &mut core.checkpoints;
         (logs.journal_bytes, logs.outputs_old) = (disk.journal_bytes, disk.outputs_old);
-        let due = core.settings.snapshot_bytes.max(disk.snapshot_bytes).max(logs.not_below);
+        let due = core.settings.values.snapshot_bytes.max(disk.snapshot_bytes).max(logs.not_below);
         let is_due = disk.journal_bytes > due && logs.taking.is_none();
         if let Some(leader) = self.leader.as_mut().filter(|_| is_due) {
             if leader.checkpoint <= core.state.applied() {
@@ -134,7 +134,7 @@ impl Core {
                 let logs = &mut self.checkpoints;
                 logs.taking = None;
                 // The cause, such as a full disk, rarely disappears at once.
-                logs.not_below = logs.journal_bytes + self.settings.snapshot_bytes;
+                logs.not_below = logs.journal_bytes + self.settings.values.snapshot_bytes;
             }
         }
     }

@@ -41,15 +41,6 @@ const NOTICES: Metric = Metric::counter(
     "Notices about jobs by result since this node became the leader.",
 );
 
-/// Which jobs have metrics of their own.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct MetricsSettings {
-    /// How many jobs have them at most.
-    pub jobs_max: usize,
-    /// Whether these include the metrics of Dkron.
-    pub dkron: bool,
-}
-
 /// A response that is being produced.
 #[derive(Debug)]
 pub(super) struct Scrape {
@@ -143,7 +134,8 @@ impl Node {
 
     fn scrape_on(&mut self, scrape: &mut Scrape, buf: &mut Vec<u8>) -> Produced {
         let Self { core, leader } = self;
-        let MetricsSettings { jobs_max, dkron } = core.settings.metrics;
+        let (jobs_max, dkron) =
+            (core.settings.values.metrics_jobs, core.settings.values.metrics_dkron);
         // A node that ceases to lead in the meantime leaves out the rest.
         let Some(leader) = leader else {
             if let ScrapeStep::Node(text) = &mut scrape.step {

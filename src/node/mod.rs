@@ -33,7 +33,6 @@ pub use effect::{
     Batch, DirectoryIdentity, DiskSpace, Durable, Effect, Input, Level, Note, PeerMessage,
     Produced, RecoveredData, SnapshotNews, SnapshotPart, SnapshotWork,
 };
-pub use metrics::MetricsSettings;
 pub use wire::{CHUNK_BYTES, FrameContent, PART_BYTES};
 
 use core::net::SocketAddr;
@@ -46,7 +45,6 @@ use crate::cron::Zones;
 use crate::exec::order::{LauncherEvent, ListedRun};
 use crate::http::Request;
 use crate::ident::{Index, NodeId, RequestId, RunId, StreamId, Ticket};
-use crate::job::RunOn;
 use crate::mesh::Starts;
 use crate::metrics::Histogram;
 use crate::notice::{NoticeSettings, Outbox};
@@ -54,6 +52,7 @@ use crate::run::runs_log::RunsRecord;
 use crate::run::session::{self, LeaderSession};
 use crate::run::worker::Worker;
 use crate::schedule::Scheduler;
+use crate::settings::Settings;
 use crate::store::{State, Unapplied};
 use crate::time::{Mono, Now, Wall};
 
@@ -80,6 +79,8 @@ const OUTCOME_WAIT: Duration = Duration::from_secs(10);
 
 /// The settings of a node.
 pub struct NodeSettings {
+    /// The settings that stand by themselves. The other fields are derived, or replaced in tests.
+    pub values: Settings,
     /// The name of the node.
     pub name: String,
     /// The address at which other nodes reach it; empty without a network.
@@ -96,20 +97,13 @@ pub struct NodeSettings {
     pub tags: Vec<(String, String)>,
     /// The time zone of jobs that don't specify one.
     pub default_zone: String,
-    /// The `run_on` of new jobs that set neither this key nor `tags`.
-    pub default_run_on: RunOn,
     /// Which `Host` headers of requests are accepted.
     pub hosts: HostRule,
-    /// The maximum number of processes that run at the same time.
-    pub running_max: usize,
     /// How many runs may wait for each node on average: [`crate::run::dispatch::WAITING_PER_NODE`],
     /// except in tests with few jobs.
     pub waiting_per_node: usize,
     /// Whether its jobs end when it stops, and how long the stop may then take.
     pub stops_jobs: Option<Duration>,
-    /// A snapshot is due when the journal has more bytes than this, and more than the last
-    /// snapshot.
-    pub snapshot_bytes: u64,
     /// The newest record schema that it can read: [`crate::store::SCHEMA`], except in tests of
     /// clusters with several versions.
     pub schema: u16,
@@ -123,8 +117,6 @@ pub struct NodeSettings {
     pub seed: u64,
     /// The warnings that `/ready` always shows, as codes.
     pub warnings: Vec<&'static str>,
-    /// Which jobs have metrics of their own.
-    pub metrics: MetricsSettings,
     /// Who is told what goes wrong.
     pub notices: NoticeSettings,
 }
@@ -261,7 +253,7 @@ impl Node {
         let mut log = Unapplied::default();
         records.into_iter().for_each(|entry| log.push(entry, &state));
         let seed = settings.seed.rotate_left(32);
-        let mut worker = Worker::new(settings.running_max);
+        let mut worker = Worker::new(settings.values.running_max);
         runs.into_iter().for_each(|record| worker.restore(record));
         let core = Core {
             clock: ClockGuard::new(newest, now),

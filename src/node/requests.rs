@@ -78,7 +78,7 @@ impl Core {
             leads,
             zones: &*self.zones,
             default_zone: &self.settings.default_zone,
-            default_run_on: self.settings.default_run_on,
+            settings: &self.settings.values,
             notice_rules: &self.settings.notices.rules,
             me: self.identity.node,
             node_name: &self.settings.name,

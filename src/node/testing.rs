@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    DirectoryIdentity, Durable, Effect, FrameContent, Input, MetricsSettings, Node, NodeSettings,
-    PeerMessage, RELEASE, RecoveredData,
+    DirectoryIdentity, Durable, Effect, FrameContent, Input, Node, NodeSettings, PeerMessage,
+    RELEASE, RecoveredData,
 };
 use crate::api::{Caller, HostRule, Role};
 use crate::cluster::Promise;
@@ -13,6 +13,7 @@ use crate::cron::Zone;
 use crate::http::{Body, Headers, Method, Request, Response};
 use crate::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId, RequestId, StoreId};
 use crate::job::Spec;
+use crate::settings::Settings;
 use crate::store::{Entry, Facts, JobPut, Member, MemberState, Record, Servers, State};
 use crate::time::{Mono, Now};
 
@@ -89,6 +90,12 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
         checkpoint: None,
     };
     let settings = NodeSettings {
+        values: Settings {
+            running_max: 1,
+            snapshot_bytes: u64::MAX,
+            metrics_jobs: 2,
+            ..Settings::default()
+        },
         name: "n".into(),
         tags: Vec::new(),
         address: String::new(),
@@ -96,18 +103,14 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
         server: true,
         work: true,
         default_zone: "UTC".into(),
-        default_run_on: crate::job::RunOn::All,
         hosts: HostRule::default(),
-        running_max: 1,
         waiting_per_node: 100,
         stops_jobs: None,
-        snapshot_bytes: u64::MAX,
         schema: crate::store::SCHEMA,
         read_at_once: 2,
         restored_at_once: 2,
         seed: 0x5eed_5eed_5eed_5eed,
         warnings: Vec::new(),
-        metrics: MetricsSettings { jobs_max: 2, dkron: false },
         notices: crate::notice::NoticeSettings::default(),
         encrypted: false,
     };

@@ -6,7 +6,7 @@ use crate::{Complaint, complain};
 /// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
 /// operating system, 3 the programs. In layers 1 and 3 a module uses only those above it in this
 /// list.
-const MODULES: [(&str, u8); 29] = [
+const MODULES: [(&str, u8); 30] = [
     ("time", 0),
     ("timer", 0),
     ("ident", 0),
@@ -27,6 +27,7 @@ const MODULES: [(&str, u8); 29] = [
     ("cluster", 1),
     ("mesh", 1),
     ("http", 1),
+    ("settings", 1),
     ("api", 1),
     ("notice", 1),
     ("node", 1),

@@ -11,7 +11,7 @@ const MAIN_LINES_MAX: usize = 40;
 /// The functions that may sleep, and their files: one of the tests, and one of the client, which no
 /// event tells that a run has ended.
 const SLEEPERS: [(&str, &str); 2] =
-    [("tests/common/mod.rs", "wait_until"), ("src/cli/verbs/follow.rs", "pause")];
+    [("tests/common/mod.rs", "wait_until"), ("src/cli/commands/follow.rs", "pause")];
 
 /// Code that asks whether there is one voter. A cluster of one goes the same way as a cluster of
 /// seven, or the way of seven is never walked in daily use. Compared without white space.

@@ -62,7 +62,7 @@ impl<'a> Agent<'a> {
             sockets.names = names.map_err(failed("start a thread"))?;
         }
         let mut files = opened.files;
-        let room = Room::open(&mut files.storage, settings.ballast_bytes);
+        let room = Room::open(&mut files.storage, settings.values.ballast_bytes);
         let disk = Disk::start(files, room, &waker).map_err(failed("start a thread"))?;
         let zones = Rc::new(FileZones::system());
         let seed = random::u64().map_err(failed("draw a random number"))?;
@@ -92,7 +92,7 @@ impl<'a> Agent<'a> {
             peers,
             accounts: accounts.map_err(failed("start a thread"))?,
             changed_settings,
-            token_file: settings.token_file.clone(),
+            token_file: settings.values.token_file.clone(),
             mail_password_file: settings.mail_password_file.clone(),
             zones,
             publisher: Publisher::default(),
@@ -129,12 +129,12 @@ fn watch(poll: &Poll, token: Token, source: &impl AsFd) -> io::Result<()> {
 
 /// The link to the launcher that serves `dir`.
 fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink> {
-    let (path, env) = (settings.data_dir.clone(), settings.job_env.clone());
+    let (path, env) = (settings.values.data_dir.clone(), settings.job_env.clone());
     // The ballast is made again when two and a half times its size is free.
-    let reserve_bytes = settings.ballast_bytes.saturating_mul(3);
-    let spool = SpoolLimits { bytes: settings.spool_bytes, reserve_bytes };
+    let reserve_bytes = settings.values.ballast_bytes.saturating_mul(3);
+    let spool = SpoolLimits { bytes: settings.values.spool_bytes, reserve_bytes };
     let mut link = LauncherLink::new(dir.try_clone()?, path, LAUNCHER, env, spool);
-    link.has_own_launcher = settings.has_own_launcher;
+    link.has_own_launcher = settings.values.has_own_launcher;
     if link.has_own_launcher {
         // If the launcher is killed, its jobs become children of this process, which then learns
         // how they end. Best effort: newer kernels also tell this in another way.
@@ -147,13 +147,13 @@ fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink
 /// the descriptors that are not reserved.
 fn connections(settings: &AgentSettings, descriptors: u64) -> Conns {
     let room = usize::try_from(descriptors.saturating_sub(DESCRIPTORS_KEPT) / 2);
-    let max = settings.connections_max.min(room.unwrap_or(usize::MAX)).max(1);
+    let max = settings.values.connections_max.min(room.unwrap_or(usize::MAX)).max(1);
     let http = http::ListenerSettings {
         whom: settings.node_name.clone(),
         ..http::ListenerSettings::default()
     };
     // No token and no account is accepted until the event loop has read them.
     let guests = Guests { anonymous: settings.guests.anonymous, of_socket: Vec::new() };
-    let tokens = settings.token_file.as_ref().map(|_| TokenCheck::default());
+    let tokens = settings.values.token_file.as_ref().map(|_| TokenCheck::default());
     Conns::new(http, max, ApiAccess { guests, tokens, hosts: settings.hosts.clone() })
 }

@@ -9,11 +9,11 @@ use log::warn;
 use crate::agent::{Account, secrets};
 use crate::api::Role;
 use crate::cli::{UsageError, print};
-use crate::config::{World, load, table};
+use crate::config::{World, load};
 use crate::exec::policy::UserState;
-use crate::key_value;
 use crate::launcher::{POLICY_KEYS, PolicyFile, parse_policy};
 use crate::text::escape_control;
+use crate::{key_value, settings};
 
 /// The policy file of the packaged launcher.
 const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
@@ -58,7 +58,7 @@ pub(in crate::cli) fn run(
 
 /// The files in `/etc/bellwether`. If there are none, the configuration file counts as missing.
 fn installed(world: &World) -> Vec<(&'static Path, FileKind)> {
-    let configuration = (Path::new(table::CONFIG_FILE), FileKind::Configuration);
+    let configuration = (Path::new(settings::CONFIG_FILE), FileKind::Configuration);
     let mut files = vec![configuration, (Path::new(POLICY_FILE), FileKind::Policy)];
     let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
     files.retain(|(path, _)| !(world.read_file)(path, 0).is_err_and(is_missing));
@@ -93,7 +93,7 @@ fn kind_of_line(line: &str) -> Option<FileKind> {
         let is_hash = word.len() == 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
         is_hash || word.starts_with("bw_") || Role::from_name(word).is_some()
     };
-    let is_setting = table::find(key).is_some();
+    let is_setting = settings::find(key).is_some();
     match (is_setting, POLICY_KEYS.iter().any(|known| known.name == key)) {
         _ if !line.contains(['=', ':']) && words.any(of_token) => Some(FileKind::Tokens),
         (true, false) => Some(FileKind::Configuration),
@@ -114,8 +114,9 @@ fn check_configuration(path: &Path, world: &World) -> Vec<String> {
     let unknown = accounts.filter_map(|(account, _)| account.resolve(world.find_account).err());
     let mut errors: Vec<String> = unknown.map(|error| format!("{name}: {error}")).collect();
     errors.extend(settings.peers.and_then(|peers| secrets::read(&peers.keys).err()));
-    errors
-        .extend(settings.token_file.iter().flat_map(|path| secrets::read_token_file(path).errors));
+    errors.extend(
+        settings.values.token_file.iter().flat_map(|path| secrets::read_token_file(path).errors),
+    );
     errors.extend(settings.mail_password_file.and_then(|path| secrets::read_password(&path).err()));
     errors
 }

@@ -6,8 +6,8 @@ use std::fmt::Write;
 use crate::cli::command::{Command, Kind, Opt};
 use crate::cli::parser::{action_list, actions};
 use crate::cli::{commands, help, table};
-use crate::config::table as flags;
-use crate::config::types::{Setting, ValueKind};
+use crate::settings;
+use crate::settings::types::{Setting, ValueKind};
 
 /// A shell with a completion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -92,7 +92,7 @@ fn scope(command: &Command) -> Scope {
         subcommands: if kind == Kind::Command { first_words() } else { action_words(command.name) },
         options: match command.name {
             "agent" => help::works().map(option_of).collect(),
-            "launcher" => flags::LAUNCHER.iter().map(option_of).collect(),
+            "launcher" => settings::LAUNCHER.iter().map(option_of).collect(),
             _ => command.options().copied().collect(),
         },
         args: candidates(kind),

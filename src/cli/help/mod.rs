@@ -9,8 +9,8 @@ pub(super) mod usage;
 use std::fmt::Write;
 use std::time::Duration;
 
-use crate::config::table;
-use crate::config::types::{Fallback, Setting, Support, ValueKind};
+use crate::settings;
+use crate::settings::types::{Fallback, Setting, Support, ValueKind};
 
 /// Longest line of help, in characters.
 const COLUMNS: usize = 80;
@@ -21,7 +21,7 @@ const NOT_IN_EXAMPLE: [&str; 2] = ["config", "encrypt"];
 /// The help of `bellwether agent`.
 pub(super) fn agent() -> String {
     let others = |wanted: fn(&Support) -> bool| {
-        wrapped(&names(table::all().filter(move |setting| wanted(&setting.status))), "  ")
+        wrapped(&names(settings::all().filter(move |setting| wanted(&setting.status))), "  ")
     };
     include_str!("agent.txt")
         .replace("{options}\n", &options(works()))
@@ -31,12 +31,12 @@ pub(super) fn agent() -> String {
 
 /// The help of `bellwether launcher`.
 pub(super) fn launcher() -> String {
-    include_str!("launcher.txt").replace("{options}\n", &options(table::LAUNCHER.iter()))
+    include_str!("launcher.txt").replace("{options}\n", &options(settings::LAUNCHER.iter()))
 }
 
 /// The settings that have an effect.
 pub(super) fn works() -> impl Iterator<Item = &'static Setting> + Clone {
-    table::all().filter(|setting| setting.status == Support::Works)
+    settings::all().filter(|setting| setting.status == Support::Works)
 }
 
 fn options(table: impl Iterator<Item = &'static Setting>) -> String {
@@ -171,7 +171,7 @@ pub(super) fn man_options() -> String {
 /// The options of `bellwether launcher` as a list of mdoc(7), for bellwether(8).
 #[cfg(test)]
 pub(super) fn man_launcher_options() -> String {
-    man_list(table::LAUNCHER.iter(), |s| format!("Fl -{} Ar {}", s.name, s.value))
+    man_list(settings::LAUNCHER.iter(), |s| format!("Fl -{} Ar {}", s.name, s.value))
 }
 
 /// The keys of a policy file as a list of mdoc(7), for bellwether(8).
@@ -211,7 +211,7 @@ pub(super) fn man_job_keys() -> String {
 /// The names that only Dkron has, for bellwether(8).
 #[cfg(test)]
 pub(super) fn man_dkron() -> String {
-    let others = table::all().filter(|setting| setting.status != Support::Works);
+    let others = settings::all().filter(|setting| setting.status != Support::Works);
     let mut text = String::from(".Bl -tag -width Ds\n");
     for setting in others {
         let _ = writeln!(text, ".It Fl -{}", setting.name);

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::config::file::parse;
-use crate::config::types;
 use crate::key_value::{FILE_MAX_BYTES, LINE_MAX_BYTES, lines};
 use crate::rng::Rng;
 
@@ -13,7 +12,7 @@ fn read(text: &[u8]) -> Result<String, Vec<String>> {
         return Err(complaints.into_iter().map(|complaint| complaint.text).collect());
     }
     let show = |given: &GivenSetting| match &given.place {
-        types::SettingSource::File(_, line, column) => {
+        crate::config::given::SettingSource::File(_, line, column) => {
             format!("{}={}@{line}:{column}", given.setting.name, given.text)
         }
         place => panic!("{place:?}"),
@@ -134,14 +133,14 @@ fn arbitrary_bytes_never_panic_and_places_are_inside() {
         let lines: Vec<&[u8]> = lines(&text).collect();
         let (given, complaints) = parse("f", &text);
         for given in given {
-            let types::SettingSource::File(_, line, column) = given.place else {
+            let crate::config::given::SettingSource::File(_, line, column) = given.place else {
                 panic!("seed {seed}")
             };
             let rest = &lines[line - 1][column - 1..];
             assert!(rest.starts_with(given.text.as_bytes()), "seed {seed}: {text:?}");
         }
         for complaint in complaints {
-            let types::SettingSource::File(_, line, column) = complaint.place else {
+            let crate::config::given::SettingSource::File(_, line, column) = complaint.place else {
                 panic!("{seed}")
             };
             if line == 0 {

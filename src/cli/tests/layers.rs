@@ -3,13 +3,14 @@
 use super::*;
 use crate::agent::Guests;
 use crate::api::{HostRule, Role};
-use crate::config::types::{Setting, Support};
-use crate::config::{file, load, table as flags};
-use crate::ident;
+use crate::config::{file, load};
 use crate::job::RunOn;
 use crate::node::Level;
 use crate::notice::NoticeSettings;
 use crate::rng::Rng;
+use crate::settings::Settings;
+use crate::settings::types::{Setting, Support};
+use crate::{ident, settings};
 use std::time::Duration;
 
 /// A file that is gone with the value, and its path.
@@ -25,35 +26,39 @@ fn no_notices(node_name: &str) -> NoticeSettings {
 }
 
 #[test]
+#[allow(clippy::needless_update, reason = "a new setting need not be listed here")]
 fn nothing_given_is_a_node_on_loopback() {
     let settings = load(&[], &[]).unwrap();
     assert_eq!(
         settings,
         AgentSettings {
-            data_dir: "./bellwether.data".into(),
+            values: Settings {
+                data_dir: "./bellwether.data".into(),
+                socket: None,
+                token_file: None,
+                timezone: None,
+                default_run_on: RunOn::All,
+                log_level: Level::Info,
+                log_format: "text".into(),
+                running_max: 4_096,
+                connections_max: 4_096,
+                snapshot_bytes: 64 << 20,
+                ballast_bytes: 16 << 20,
+                spool_bytes: None,
+                spool_dir: None,
+                has_own_launcher: true,
+                metrics_jobs: 1_000,
+                metrics_dkron: false,
+                ..Settings::default()
+            },
             http_addrs: vec!["127.0.0.1:8080".parse().unwrap()],
             hosts: HostRule::default(),
-            socket: None,
             guests: Guests::default(),
-            token_file: None,
             node_name: "alpha.example".into(),
             tags: Vec::new(),
-            timezone: None,
-            default_run_on: RunOn::All,
-            log_level: Level::Info,
-            log_json: false,
             job_env: Vec::new(),
-            running_max: 4_096,
-            connections_max: 4_096,
-            snapshot_bytes: 64 << 20,
-            ballast_bytes: 16 << 20,
-            spool_bytes: None,
-            spool_dir: None,
-            has_own_launcher: true,
             stops_jobs: false,
             leave_timeout: Duration::from_secs(15),
-            metrics_jobs: 1_000,
-            metrics_dkron: false,
             notices: no_notices("alpha.example"),
             mail_password_file: None,
             peers: None,
@@ -63,6 +68,7 @@ fn nothing_given_is_a_node_on_loopback() {
 }
 
 #[test]
+#[allow(clippy::needless_update, reason = "a new setting need not be listed here")]
 fn everything_given_arrives() {
     let (_file, path) = file(
         "data-dir = /data\nnode-name = beta\ntag = z=1, a=2\ntag = m=\ntimezone = Europe/Paris\n\
@@ -79,7 +85,25 @@ fn everything_given_arrives() {
     assert_eq!(
         settings,
         AgentSettings {
-            data_dir: "/data".into(),
+            values: Settings {
+                data_dir: "/data".into(),
+                socket: None,
+                token_file: None,
+                timezone: Some("Europe/Paris".into()),
+                default_run_on: RunOn::Any,
+                log_level: Level::Debug,
+                log_format: "json".into(),
+                running_max: 7,
+                connections_max: 9,
+                snapshot_bytes: 1 << 20,
+                ballast_bytes: 0,
+                spool_bytes: Some(64 << 20),
+                spool_dir: Some("/spool".into()),
+                has_own_launcher: true,
+                metrics_jobs: 0,
+                metrics_dkron: true,
+                ..Settings::default()
+            },
             http_addrs: ["127.0.0.1:0", "127.0.0.1:0", "[::1]:5"]
                 .map(|a| a.parse().unwrap())
                 .into(),
@@ -87,27 +111,12 @@ fn everything_given_arrives() {
                 names: ["a.example", "b.example"].map(String::from).into(),
                 origins: ["http://c.example:81", "https://d.example"].map(String::from).into(),
             },
-            socket: None,
             guests: Guests::default(),
-            token_file: None,
             node_name: "beta".into(),
             tags: vec![pair("a", "2"), pair("m", ""), pair("z", "1")],
-            timezone: Some("Europe/Paris".into()),
-            default_run_on: RunOn::Any,
-            log_level: Level::Debug,
-            log_json: true,
             job_env: Vec::new(),
-            running_max: 7,
-            connections_max: 9,
-            snapshot_bytes: 1 << 20,
-            ballast_bytes: 0,
-            spool_bytes: Some(64 << 20),
-            spool_dir: Some("/spool".into()),
-            has_own_launcher: true,
             stops_jobs: false,
             leave_timeout: Duration::from_secs(60),
-            metrics_jobs: 0,
-            metrics_dkron: true,
             notices: no_notices("beta"),
             mail_password_file: None,
             peers: None,
@@ -234,7 +243,7 @@ fn unknown_variables_are_warned_of() {
 
 #[test]
 fn every_name_of_dkron_works_or_warns_or_is_refused() {
-    for setting in flags::all().filter(|setting| setting.status != Support::Works) {
+    for setting in settings::all().filter(|setting| setting.status != Support::Works) {
         let result = load(&[&format!("--{}=1", setting.name)], &[]);
         check_dkron(setting, result);
     }
@@ -337,7 +346,7 @@ fn with_tokens_an_address_may_be_open_and_one_warning_says_that_they_are_not_enc
         let settings = load(&flags, &[]).unwrap();
         let got: Vec<String> = settings.http_addrs.iter().map(ToString::to_string).collect();
         assert_eq!((got.join(" ").as_str(), settings.warnings), (addresses, warnings), "{flags:?}");
-        assert_eq!(settings.token_file.as_deref(), Some(Path::new("/t")));
+        assert_eq!(settings.values.token_file.as_deref(), Some(Path::new("/t")));
     }
     let both = load(&["--token-file", "/t", "--anonymous", "read"], &[]).unwrap_err();
     let why = "every request over TCP needs a token then, so anonymous must not be set";
@@ -537,7 +546,7 @@ fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
     );
     let settings = settings.unwrap();
     assert_eq!(settings.http_addrs, []);
-    assert_eq!(settings.socket.as_deref(), Some(Path::new("/run/a.sock")));
+    assert_eq!(settings.values.socket.as_deref(), Some(Path::new("/run/a.sock")));
     let roles = [
         (Account::User("alice".into()), Role::Write),
         (Account::Group("domain admins".into()), Role::Run),

@@ -3,9 +3,11 @@
 use super::super::help;
 use super::*;
 use crate::cli::help::{completion, usage};
-use crate::config::{load, table as flags, types};
+use crate::config::load;
 use crate::job::testing::context;
 use crate::job::{Draft, FIELDS, Mode, RunTotals, json, render};
+use crate::settings;
+use crate::settings::types;
 use std::collections::BTreeSet;
 
 /// Set to write the man pages anew instead of comparing them.
@@ -32,7 +34,7 @@ fn help_and_completions_name_every_setting_and_verb() {
     let has = |text: &str, word: &str| {
         text.split(|c: char| c.is_whitespace() || "\"'[=:*".contains(c)).any(|w| w == word)
     };
-    for setting in flags::all() {
+    for setting in settings::all() {
         let flag = format!("--{}", setting.name);
         assert!(has(&help, &flag), "{flag}");
         for text in &shells {
@@ -79,7 +81,7 @@ fn the_example_of_a_configuration_sets_nothing_and_each_of_its_lines_can_be_used
         let loaded = load::load_file(file.path(), &world);
         assert_eq!(loaded.map(|settings| settings.warnings), Ok(Vec::new()), "{line}");
     }
-    let known = flags::all().filter(|setting| setting.status == types::Support::Works);
+    let known = settings::all().filter(|setting| setting.status == types::Support::Works);
     let missing: Vec<&str> = known.map(|s| s.name).filter(|name| !names.contains(name)).collect();
     assert_eq!(missing, ["config", "encrypt"]);
 }

@@ -1,14 +1,15 @@
 //! The table of settings and its values.
 
 use super::*;
-use crate::config::types::{Fallback, Setting, Support, ValueKind};
 use crate::config::value::{Address, Value, read};
-use crate::config::{dkron, table as flags};
+use crate::settings;
+use crate::settings::dkron;
+use crate::settings::types::{Fallback, Setting, Support, ValueKind};
 use std::collections::BTreeSet;
 
 #[test]
 fn names_are_unique_and_well_formed() {
-    for table in [flags::all().collect::<Vec<_>>(), flags::LAUNCHER.iter().collect()] {
+    for table in [settings::all().collect::<Vec<_>>(), settings::LAUNCHER.iter().collect()] {
         let mut names = BTreeSet::new();
         for setting in table {
             let name = setting.name;
@@ -29,7 +30,7 @@ fn names_are_unique_and_well_formed() {
 #[test]
 fn every_default_is_a_value_of_its_kind() {
     let with_default = |setting: &&Setting| matches!(setting.fallback, Fallback::Text(_));
-    for setting in flags::all().chain(flags::LAUNCHER).filter(with_default) {
+    for setting in settings::all().chain(settings::LAUNCHER).filter(with_default) {
         let Fallback::Text(text) = setting.fallback else { unreachable!() };
         assert!(read(&setting.kind, text).is_ok(), "{}: {text}", setting.name);
     }
@@ -37,12 +38,12 @@ fn every_default_is_a_value_of_its_kind() {
 
 #[test]
 fn the_table_says_the_defaults_that_are_made_elsewhere() {
-    let Fallback::Words(words) = flags::find("http-addr").unwrap().fallback else {
+    let Fallback::Words(words) = settings::find("http-addr").unwrap().fallback else {
         panic!("no default")
     };
     let settings = load(&[], &[]).unwrap();
     assert_eq!(words, format!("{}, or none if socket is set", settings.http_addrs[0]));
-    let Fallback::Text(time) = flags::LAUNCHER[1].fallback else { panic!("no default") };
+    let Fallback::Text(time) = settings::LAUNCHER[1].fallback else { panic!("no default") };
     assert_eq!(
         read(&ValueKind::DurationOrNever, time),
         Ok(Value::Duration(Some(launcher::IDLE_EXIT)))
@@ -52,13 +53,13 @@ fn the_table_says_the_defaults_that_are_made_elsewhere() {
 #[test]
 fn each_name_of_dkron_0_7_leads_to_one_of_today() {
     for (old, new) in dkron::RENAMED {
-        assert!(flags::find(new).is_some(), "{new}");
-        assert_eq!(flags::suggest(old, flags::all()), Some(new));
+        assert!(settings::find(new).is_some(), "{new}");
+        assert_eq!(settings::suggest(old, settings::all()), Some(new));
     }
 }
 
 fn kind(name: &str) -> &'static ValueKind {
-    &flags::all().chain(flags::LAUNCHER).find(|setting| setting.name == name).unwrap().kind
+    &settings::all().chain(settings::LAUNCHER).find(|setting| setting.name == name).unwrap().kind
 }
 
 #[test]

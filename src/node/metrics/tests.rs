@@ -250,7 +250,7 @@ fn the_worst_jobs_have_series_first() {
             (3_720, 3, &["a", "fails", "long"]),
         ] {
             node.core.now = at(seconds);
-            node.core.settings.metrics.jobs_max = max;
+            node.core.settings.values.metrics_jobs = max;
             assert_eq!(shown(&mut node), wanted, "{seconds}, {max}, {is_scraped_before}");
         }
     }

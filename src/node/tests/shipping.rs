@@ -12,9 +12,10 @@ use crate::journal::LogPosition;
 use crate::journal::RawRecord;
 use crate::node::testing::wired;
 use crate::node::{
-    DirectoryIdentity, Durable, Effect, Input, MetricsSettings, Node, NodeSettings, PeerMessage,
-    RELEASE, RecoveredData, SnapshotNews, SnapshotPart, SnapshotWork,
+    DirectoryIdentity, Durable, Effect, Input, Node, NodeSettings, PeerMessage, RELEASE,
+    RecoveredData, SnapshotNews, SnapshotPart, SnapshotWork,
 };
+use crate::settings::Settings;
 use crate::store::{Entry, Record, SCHEMA, Servers, State};
 use crate::time::{Mono, Now};
 
@@ -71,6 +72,12 @@ fn server(me: u32, now: Now) -> Server {
         checkpoint: None,
     };
     let settings = NodeSettings {
+        values: Settings {
+            running_max: 1,
+            snapshot_bytes: 1,
+            metrics_jobs: 2,
+            ..Settings::default()
+        },
         name: format!("n{me}"),
         tags: Vec::new(),
         address: String::new(),
@@ -78,19 +85,15 @@ fn server(me: u32, now: Now) -> Server {
         server: true,
         work: true,
         default_zone: "UTC".into(),
-        default_run_on: crate::job::RunOn::All,
         hosts: HostRule::default(),
-        running_max: 1,
         waiting_per_node: 100,
         stops_jobs: None,
         // A snapshot is due as soon as there is a record.
-        snapshot_bytes: 1,
         schema: SCHEMA,
         read_at_once: 2,
         restored_at_once: 2,
         seed: u64::from(me),
         warnings: Vec::new(),
-        metrics: MetricsSettings { jobs_max: 2, dkron: false },
         notices: crate::notice::NoticeSettings::default(),
         encrypted: false,
     };

@@ -17,11 +17,10 @@ use crate::exec::order::{LauncherCommand, SpawnOrder};
 use crate::http::{Body, BodyPiece, Headers, Method, Request, Response};
 use crate::ident::{ClusterId, Epoch, Index, NodeId, RequestId, StoreId, StreamId};
 use crate::journal::RawRecord;
-use crate::node::{
-    Batch, DiskSpace, Effect, Input, MetricsSettings, Node, NodeSettings, PATIENCE, Produced,
-};
+use crate::node::{Batch, DiskSpace, Effect, Input, Node, NodeSettings, PATIENCE, Produced};
 use crate::rng::{Rng, stable_hash};
 use crate::run::runs_log::RunsRecord;
+use crate::settings::Settings;
 use crate::store::{Record, SCHEMA, Servers};
 use crate::time::{Mono, Now, Wall};
 
@@ -362,6 +361,12 @@ impl World {
         }
         (self.exiting, self.told_full) = (false, false);
         let settings = NodeSettings {
+            values: Settings {
+                running_max: self.running_max,
+                snapshot_bytes: 30_000,
+                metrics_jobs: 2,
+                ..Settings::default()
+            },
             name: "n1".into(),
             tags: vec![("role".into(), "web".into())],
             address: String::new(),
@@ -369,18 +374,14 @@ impl World {
             server: true,
             work: true,
             default_zone: "UTC".into(),
-            default_run_on: crate::job::RunOn::All,
             hosts: HostRule::default(),
-            running_max: self.running_max,
             waiting_per_node: self.waiting_per_node,
             stops_jobs: self.stops_jobs,
-            snapshot_bytes: 30_000,
             schema: SCHEMA,
             read_at_once: 2,
             restored_at_once: 2,
             seed: self.rng.next_u64(),
             warnings: Vec::new(),
-            metrics: MetricsSettings { jobs_max: 2, dkron: false },
             notices: crate::notice::NoticeSettings::default(),
             encrypted: false,
         };

@@ -23,11 +23,12 @@ use crate::http::Method;
 use crate::ident::{ClusterId, Epoch, Index, NodeId};
 use crate::journal::RawRecord;
 use crate::node::testing::wired;
-use crate::node::{DiskSpace, Effect, Input, MetricsSettings, Node, NodeSettings, PeerMessage};
+use crate::node::{DiskSpace, Effect, Input, Node, NodeSettings, PeerMessage};
 use crate::notice::NoticeSettings;
 use crate::rng::{Rng, mix, stable_hash};
 use crate::run::session::SessionBody;
 use crate::schedule::RecentRuns;
+use crate::settings::Settings;
 use crate::store::{NOTICES_SCHEMA, Record, Servers};
 use crate::time::{Now, Wall};
 
@@ -464,6 +465,12 @@ impl World {
         }
         machine.life += 1;
         let settings = NodeSettings {
+            values: Settings {
+                running_max: machine.running_max,
+                snapshot_bytes: self.snapshot_bytes,
+                metrics_jobs: 2,
+                ..Settings::default()
+            },
             name: machine.name.clone(),
             tags: vec![("role".into(), if at == 3 { "db" } else { "web" }.into())],
             address: String::new(),
@@ -471,18 +478,14 @@ impl World {
             server: machine.server,
             work: machine.work,
             default_zone: "UTC".into(),
-            default_run_on: crate::job::RunOn::All,
             hosts: HostRule::default(),
-            running_max: machine.running_max,
             waiting_per_node: if machine.running_max == 3 { 2 } else { 1_000 },
             stops_jobs: None,
-            snapshot_bytes: self.snapshot_bytes,
             schema: machine.schema,
             read_at_once: 2,
             restored_at_once: 2,
             seed: machine.rng.next_u64(),
             warnings: Vec::new(),
-            metrics: MetricsSettings { jobs_max: 2, dkron: false },
             notices: self.notices.clone(),
             encrypted: false,
         };

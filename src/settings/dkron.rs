@@ -2,8 +2,7 @@
 //! either works unchanged, or the error message explains why a setting is refused. The source is
 //! `dkron agent --help` of versions 0.7.2 and 4.
 
-use super::notify_value::NoticeValue;
-use super::types::{Fallback, Setting, Support, ValueKind};
+use super::types::{Fallback, NoticeValue, Setting, Support, ValueKind};
 
 const CRONITOR: &str = "give the URL of a monitor as heartbeat, or to notify-webhook";
 const METRICS_PUSH: &str = "metrics are not sent anywhere";
@@ -21,7 +20,7 @@ pub(crate) const RENAMED: [(&str, &str); 4] = [
 ];
 
 /// The port of mail servers.
-pub(super) const SMTP_PORT: u16 = 25;
+pub(crate) const SMTP_PORT: u16 = 25;
 const HEADERS_MAX: usize = 8;
 
 /// The rows, sorted by status. Some of the first ones exist only here, and belong to the others.

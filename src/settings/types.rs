@@ -1,10 +1,9 @@
-//! Types for the table of settings, for the given values, and for errors in these values.
+//! The types of the rows in the table of settings.
 
-use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::notify_value::NoticeValue;
+use crate::key_value::Key;
 
 /// The prefix of the environment variables that contain settings.
 pub const VARIABLE_PREFIX: &str = "BELLWETHER_";
@@ -73,6 +72,25 @@ pub enum ValueKind {
     Word(&'static [&'static str], &'static [(&'static str, &'static str)]),
 }
 
+/// Which texts a setting about notices accepts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum NoticeValue {
+    /// Mail addresses, separated by commas.
+    Addresses,
+    /// A program with its arguments.
+    Command,
+    /// A URL.
+    Url,
+    /// A URL or a program with its arguments.
+    UrlOrCommand,
+    /// Names of events, separated by commas.
+    Events,
+    /// A text with names that stand for values.
+    Template,
+    /// A header of a request.
+    Header,
+}
+
 /// The default of a setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fallback {
@@ -95,92 +113,10 @@ pub enum Support {
     Refused(&'static str),
 }
 
-/// A value that was given for a setting.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct GivenSetting {
-    /// The setting.
-    pub setting: &'static Setting,
-    /// The value as it was written.
-    pub text: String,
-    /// Where it was given.
-    pub place: SettingSource,
-}
-
-/// Where a value was given. Earlier variants override later ones.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum SettingSource {
-    /// On the command line.
-    Flag,
-    /// In the environment.
-    Variable,
-    /// In a file; line and column from 1.
-    File(String, usize, usize),
-}
-
-/// An error in the settings.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Complaint {
-    /// Where it was given.
-    pub(crate) place: SettingSource,
-    /// The whole message.
-    pub(crate) text: String,
-}
-
-/// The errors in the settings, and the warnings.
-#[derive(Default)]
-pub(super) struct Findings {
-    pub(crate) warnings: Vec<String>,
-    pub(crate) complaints: Vec<Complaint>,
-}
-
-impl Findings {
-    /// Adds a warning.
-    pub(crate) fn warn(&mut self, warning: String) {
-        self.warnings.push(warning);
-    }
-
-    /// Adds an error in the value `given`.
-    pub(super) fn complain(&mut self, given: &GivenSetting, why: impl fmt::Display) {
-        let (place, text) = (given.place.clone(), format!("{given}: {why}"));
-        self.complaints.push(Complaint { place, text });
-    }
-}
-
-impl GivenSetting {
-    /// Suggests settings that would work. Each of the `lines` contains a name, a value and an
-    /// effect. The settings are formatted in the same way as this value was given: as flags,
-    /// environment variables or lines of the configuration file.
-    pub(super) fn remedies(&self, lines: &[(&str, &str, &str)]) -> String {
-        let shown = lines.iter().map(|(name, value, what)| {
-            let line = match self.place {
-                // Flags take their values only after `=`.
-                SettingSource::Flag if *value == "true" => format!("--{name}={value}"),
-                SettingSource::Flag => format!("--{name} {value}"),
-                SettingSource::Variable => format!("{}={value}", variable(name)),
-                SettingSource::File(..) => format!("{name} = {value}"),
-            };
-            format!("\n    {line}\n        {what}")
-        });
-        format!("; this would work:{}", shown.collect::<Vec<_>>().join(", or"))
-    }
-}
-
-/// Formats the place and the name of the setting, which begin each message about the value.
-impl fmt::Display for GivenSetting {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.setting.name;
-        match &self.place {
-            SettingSource::Flag => write!(f, "--{name}"),
-            SettingSource::Variable => f.write_str(&self.setting.variable()),
-            SettingSource::File(file, line, column) => write!(f, "{file}:{line}:{column}: {name}"),
-        }
-    }
-}
-
 impl Setting {
     /// The name of the variable.
     pub fn variable(&self) -> String {
-        variable(self.name)
+        variable_name(self.name)
     }
 
     /// A setting with an effect, with one value at most and no default.
@@ -214,6 +150,21 @@ impl Setting {
     }
 }
 
-fn variable(name: &str) -> String {
+impl Key for Setting {
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn placeholder(&self) -> &str {
+        self.value
+    }
+
+    fn is_repeatable(&self) -> bool {
+        self.values_max > 1
+    }
+}
+
+/// The environment variable for the setting `name`.
+pub(crate) fn variable_name(name: &str) -> String {
     format!("{VARIABLE_PREFIX}{}", name.replace('-', "_").to_uppercase())
 }
