@@ -61,8 +61,13 @@ pub mod timer;
 // What an agent and its launcher share.
 pub mod exec;
 
-// When a job is due, what a job is, how bytes survive a crash, and the replicated state.
+// When a job is due.
 pub mod cron;
+
+// Reads and writes JSON.
+pub mod json;
+
+// What a job is, how bytes survive a crash, and the replicated state.
 pub mod job;
 pub mod journal;
 pub mod store;

@@ -6,8 +6,8 @@
 use std::ops::Deref;
 
 use super::ApiView;
+use super::auth::authorize::{Caller, Role};
 use super::error::{ApiError, ErrorCode};
-use super::guard::{Caller, Role};
 use crate::ident::JobId;
 use crate::job::{Concurrency, Spec, ValidJob};
 use crate::schedule::timing;

@@ -3,8 +3,8 @@
 //! The pages are the files in `ui/`. They hold no data, so that nobody needs a token to load them.
 //! A page asks the API for its data, with the token of its user.
 
-use super::routes::not_taken;
-use super::tags::is_known;
+use super::response::etag::is_known;
+use super::router::table::not_taken;
 use crate::http::{Body, Method, Request, Response};
 use crate::rng::stable_hash;
 

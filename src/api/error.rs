@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::http::Response;
 use crate::job::DefinitionError;
-use crate::job::object::{JsonValue, Maybe, json_object};
+use crate::json::object::{JsonValue, Maybe, json_object};
 
 /// Why a request failed.
 #[derive(Clone, PartialEq, Eq, Debug)]

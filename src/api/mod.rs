@@ -5,92 +5,57 @@
 //! the node commits the record and then sends the response. Authorisation depends on the route that
 //! is found, never on the text of the path. The API follows Dkron's REST API 0.7.2, and v4 where
 //! 0.7.2 specifies nothing.
+//!
+//! `router` finds the handler, and `auth` decides whether the client may call it. The handlers are
+//! in `jobs`, `runs`, `status`, `cluster`, `backup` and `dashboard`. They read lists from the
+//! `index`, and share `response` and `error`. Every change of a job goes through `change`.
 #![forbid(unsafe_code)]
 
-mod attention;
-mod audit;
 mod auth;
-mod by_hand;
-mod call;
+mod backup;
 mod change;
 mod cluster;
 mod dashboard;
-mod definition;
-mod dependents;
-mod dry_run;
-mod due_counter;
-mod due_times;
-mod edit;
-mod ended_runs;
 mod error;
-mod execution;
-mod executions;
-mod fields;
-mod guard;
 pub mod host;
-mod job_object;
+mod index;
 mod jobs;
-mod keys;
-mod list;
-mod notices;
-mod objects;
-mod openapi;
-mod operations;
-mod order;
-mod output;
-mod overview;
-mod params;
-mod plan;
-mod preview;
-mod prints;
-mod reason;
-mod recent;
-mod restore;
-mod restored;
-mod route;
-mod routes;
-mod run_query;
+mod response;
+mod router;
 mod runs;
-mod search;
-mod settle;
-mod shown;
-mod sorted;
-mod stream;
-mod summary;
-mod tags;
-mod timeline;
-mod voters;
-mod why;
+mod status;
 
-pub use auth::{ApiToken, TokenCheck, TokenFileError, read_tokens, token_line};
-pub use by_hand::{RunWait, group_of, runs_of_group};
-pub use cluster::members_by_status;
-pub use dashboard::dashboard_page;
-pub use definition::{RunOnce, StoredAnswer};
-pub use error::{ApiError, ErrorCode, Remedy};
-pub use guard::{
+pub use auth::authorize::{
     ANSWER_FIELDS, Caller, CallerOrigin, ForeignPage, HostRule, Role, SENT_FIELDS, TokenRefusal,
     check_origin, forwarded,
 };
+pub use auth::tokens::{ApiToken, TokenCheck, TokenFileError, read_tokens, token_line};
+pub use backup::reader::ReadStep;
+pub use backup::settle::unlinked;
+pub use backup::{Restore, streamed};
+pub use cluster::members_by_status;
+pub use dashboard::dashboard_page;
+pub use error::{ApiError, ErrorCode, Remedy};
 pub use host::HostStatus;
-pub use job_object::JobStyle;
-pub use keys::key_text;
-pub use notices::{NoticeTest, NoticeTestResult};
-pub use objects::ReadStep;
-pub use output::{OutputRequest, output_head};
-pub use overview::Overview;
-pub use reason::{Cause, of_run as why_ended, of_skip as why_skipped, of_start as why_not_started};
-pub use restore::{Restore, streamed};
-pub use search::Search;
-pub use settle::unlinked;
-pub use shown::execution_json;
-pub use stream::{ResponseStream, StreamProgress};
+pub use index::Overview;
+pub use jobs::definition::{RunOnce, StoredAnswer};
+pub use jobs::notify::{NoticeTest, NoticeTestResult};
+pub use jobs::render::JobStyle;
+pub use jobs::trigger::{RunWait, group_of, runs_of_group};
+pub use response::search::Search;
+pub use response::stream::{ResponseStream, StreamProgress};
+pub use router::idempotency::key_text;
+pub use runs::output::{OutputRequest, output_head};
+pub use runs::reason::{
+    Cause, of_run as why_ended, of_skip as why_skipped, of_start as why_not_started,
+};
+pub use runs::render::execution_json;
 
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use route::ReplyBody;
+use router::route::ReplyBody;
 
 use crate::cron::Zones;
 use crate::http::{Body, Request, Response};
@@ -103,7 +68,11 @@ use crate::settings::Settings;
 use crate::store::{Job, KeyedRecord, Record, RequestKey, State};
 use crate::time::Now;
 
-use call::Call;
+use auth::authorize;
+use cluster::voters;
+use jobs::{dry_run, render as job_object, trigger};
+use router::call::Call;
+use router::{idempotency, params, table};
 
 /// The code in [`ApiView::not_ready`] of a node that has not yet applied its journal after a
 /// restart. Such a node must not show its state, which may be older than in its responses before
@@ -289,14 +258,14 @@ pub enum OnApplied {
 /// Handles one request of `peer`.
 pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> Answer {
     let bound = view.api_address;
-    view.api_address = bound.and_then(|bound| guard::called_address(bound, request));
+    view.api_address = bound.and_then(|bound| authorize::called_address(bound, request));
     let handled = match dashboard_page(request) {
-        Some(page) => {
-            guard::check_host(&view, request, peer).map(|()| Answer::Now(page)).map_err(Into::into)
-        }
+        Some(page) => authorize::check_host(&view, request, peer)
+            .map(|()| Answer::Now(page))
+            .map_err(Into::into),
         None => {
-            let request = &*guard::received(request, peer);
-            routes::find(request).and_then(|found| Ok(answer(&view, request, peer, &found)?))
+            let request = &*authorize::received(request, peer);
+            table::find(request).and_then(|found| Ok(answer(&view, request, peer, &found)?))
         }
     };
     match handled {
@@ -349,7 +318,7 @@ pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: In
 /// # Errors
 /// A sentence that says why the job can't run at the moment.
 pub fn claim_by_hand(view: &ApiView<'_>, job: &Job) -> Result<Record, String> {
-    by_hand::claim_by_hand(view, job, false).map(Record::Claim).map_err(|error| error.message)
+    trigger::claim_by_hand(view, job, false).map(Record::Claim).map_err(|error| error.message)
 }
 
 /// The response of a node that has left the cluster: the members as this node last knew them.
@@ -390,9 +359,9 @@ fn answer(
     view: &ApiView<'_>,
     request: &Request,
     peer: &Caller,
-    found: &routes::RouteMatch,
+    found: &table::RouteMatch,
 ) -> Handled {
-    guard::admit(view, request, peer, found.route.role, found.route.changes)?;
+    authorize::admit(view, request, peer, found.route.role, found.route.changes)?;
     if !view.is_server && !found.route.on_worker {
         let sentence = "this node is a worker, which keeps no jobs; ask a server";
         return Err(ApiError::new(ErrorCode::NotAServer, sentence));
@@ -404,17 +373,17 @@ fn answer(
         let sentence = "this node does not yet know all of its journal; try again";
         return Err(ApiError::new(ErrorCode::Starting, sentence));
     }
-    let is_dry = found.route.changes && guard::is_dry_run(request);
+    let is_dry = found.route.changes && authorize::is_dry_run(request);
     let key = if found.route.changes && !is_dry {
-        keys::key_of(request, &found.object(), found.route.is_streamed)?
+        idempotency::key_of(request, &found.object(), found.route.is_streamed)?
     } else {
         None
     };
     let call = Call::new(view, peer, request, (&found.route.query, &found.segments));
-    if let Some(wait) = by_hand::wait(&call)?.filter(|_| !is_dry) {
+    if let Some(wait) = trigger::wait(&call)?.filter(|_| !is_dry) {
         return Ok(Answer::Wait(Box::new(wait)));
     }
-    let repeat = key.as_ref().and_then(|key| keys::repeat(view, key, call.job_style()));
+    let repeat = key.as_ref().and_then(|key| idempotency::repeat(view, key, call.job_style()));
     // A repeated restore can only be recognised after its whole body is read.
     if let Some(response) = repeat.filter(|_| !found.route.is_streamed) {
         return Ok(Answer::Now(response));
@@ -437,9 +406,9 @@ fn answer(
     }
     match &mut answer {
         // Repeating these decisions of an operator is harmless, so they need no idempotency key.
-        Answer::Change(change) if keys::is_decision(&change.record) => {}
+        Answer::Change(change) if idempotency::is_decision(&change.record) => {}
         Answer::Change(change) => {
-            let status = keys::status_of(&change.then);
+            let status = idempotency::status_of(&change.then);
             change.key = key.map(|key| RequestKey { status, ..key });
         }
         Answer::Restore(restore) => restore.key = key,

@@ -7,7 +7,7 @@ use super::World;
 use super::given::{Findings, SettingSource};
 use super::notify_value::is_url;
 use super::value::{Address, Value, Values};
-use crate::job::notify::kinds;
+use crate::job::fields::notify::kinds;
 use crate::job::{NoticeKind, NoticeRule};
 use crate::notice::{Heartbeat, MailServer, NoticeSettings, OWNER, Template, WebhookFormat};
 use crate::settings::dkron::SMTP_PORT;

@@ -1,7 +1,7 @@
 //! The texts that settings about notices accept.
 
-use crate::job::http;
-use crate::job::notify::{addresses, kinds, program, url};
+use crate::job::fields::http;
+use crate::job::fields::notify::{addresses, kinds, program, url};
 use crate::notice::Template;
 use crate::settings::types::NoticeValue;
 use crate::text::quoted;

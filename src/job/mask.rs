@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use super::error::DefinitionError;
-use super::process::Executor;
+use super::fields::process::Executor;
+use super::fields::value::{MASK, check_text};
 use super::spec::{FIELDS, Spec, VALUE_MAX_BYTES};
-use super::value::{MASK, check_text};
 
 /// The key in `executor_config` with the URL of an HTTP job.
 const URL: &str = "url";

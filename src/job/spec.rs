@@ -8,17 +8,18 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
-use super::json::{quoted, shown_name};
-use super::notify::NoticeRule;
-use super::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
-use super::process::{Executor, PATH_MAX_BYTES, Shell, check_user, secret_headers};
-use super::processors::Processors;
-use super::sent::SentValues;
-use super::value::{self, FieldType, MASK, OptionalDuration, Texts, TextsLimits};
-use super::words::command_words;
+use super::fields::notify::NoticeRule;
+use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
+use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user, secret_headers};
+use super::fields::processors::Processors;
+use super::fields::value;
+use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
+use super::shell_words::command_words;
 use crate::exec::ProcessLimits;
 use crate::ident::{JOB_NAME_MAX_CHARS, check_job_name};
+use crate::json::{quoted, shown_name};
 use crate::text::Diagnostic;
 use crate::time::Wall;
 
@@ -457,10 +458,7 @@ mod tests {
         for seed in 0..500 {
             let spec = random_spec(&mut Rng::new(seed));
             stored.extend(
-                crate::job::json::read_object(&spec.to_bytes())
-                    .unwrap()
-                    .into_iter()
-                    .map(|(key, _)| key),
+                crate::json::read_object(&spec.to_bytes()).unwrap().into_iter().map(|(key, _)| key),
             );
         }
         for field in &FIELDS {

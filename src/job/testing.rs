@@ -8,10 +8,10 @@ use crate::cron::Zone;
 use crate::rng::Rng;
 use crate::time::{Second, Wall};
 
-use super::notify::{NoticeKind, NoticeRule};
-use super::process::Executor;
-use super::sent::SentValues;
-use super::value::{TIME_MAX, Word};
+use super::dkron::as_sent::SentValues;
+use super::fields::notify::{NoticeKind, NoticeRule};
+use super::fields::process::Executor;
+use super::fields::value::{TIME_MAX, Word};
 use super::{
     Catchup, Concurrency, Context, Counts, Processors, RunOn, RunTotals, Shell, Spec, Status,
 };

@@ -3,10 +3,10 @@
 
 use serde_json::{Map, Value};
 
-use super::canonical::peek;
+use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
-use super::processors::Processors;
-use super::sent::SentValues;
+use super::fields::processors::Processors;
+use super::format::canonical::peek;
 use super::spec::{DISABLED_REASON_SCHEMA, FIELDS, SPEC_MAX_BYTES, Spec};
 
 /// The keys that enabling and disabling a job changes, in the order of [`FIELDS`]. No other key
@@ -18,8 +18,8 @@ const ANNOTATIONS: [&str; 3] = ["disabled", "note", "disabled_reason"];
 pub struct ValidJob {
     pub(super) spec: Spec,
     pub(super) canonical: Vec<u8>,
-    /// At most [`IGNORED_MAX`](super::request::IGNORED_MAX) unknown keys, for a response header.
-    /// They have only visible ASCII characters and no commas.
+    /// At most [`IGNORED_MAX`](super::format::request::IGNORED_MAX) unknown keys, for a response
+    /// header. They have only visible ASCII characters and no commas.
     pub ignored: Vec<String>,
     /// Warnings for the user, including those about the command that
     /// [`lasting`](super::warnings::lasting) also gives.

@@ -5,15 +5,15 @@
 
 use serde_json::{Map, Value};
 
-use super::canonical;
-use super::http;
-use super::json::{quoted, shown_name};
-use super::policy::{Catchup, Concurrency, RunOn};
-use super::process::{Executor, RUN_VARIABLES};
+use super::fields::http;
+use super::fields::policy::{Catchup, Concurrency, RunOn};
+use super::fields::process::{Executor, RUN_VARIABLES};
+use super::fields::value::Texts;
+use super::format::canonical;
+use super::shell_words::command_words;
 use super::spec::{FIELDS, NEW_JOB, Spec};
-use super::value::Texts;
-use super::words::command_words;
 use crate::exec::SHELL_COMMANDS;
+use crate::json::{quoted, shown_name};
 use crate::text::{character, nearest};
 
 /// Most warnings about one job. The last one then gives the number of the others.

@@ -13,10 +13,10 @@ use crate::cron::civil::format_utc;
 use crate::exec::order::{INPUT_MAX_BYTES, Program};
 use crate::ident::{Index, NoticeId};
 use crate::job::NoticeKind;
-use crate::job::http::{CURL, CurlOption, STATUS, config};
-use crate::job::recipient::Recipient;
-use crate::job::value::ZERO_TIME;
-use crate::job::words::command_words;
+use crate::job::fields::http::{CURL, CurlOption, STATUS, config};
+use crate::job::fields::recipient::Recipient;
+use crate::job::fields::value::ZERO_TIME;
+use crate::job::shell_words::command_words;
 use crate::store::{Execution, Notice};
 use crate::text::shortened;
 

@@ -10,7 +10,7 @@ use super::settings::NoticeSettings;
 use crate::api::{Cause, why_skipped};
 use crate::cron::{self, Zone, Zones};
 use crate::job::NoticeKind;
-use crate::job::canonical::peek;
+use crate::job::format::canonical::peek;
 use crate::run::launch::{execution_id, node_name};
 use crate::schedule::{Scheduler, replaced_in_a_row, usual_duration};
 use crate::store::{

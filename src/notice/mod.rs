@@ -18,7 +18,7 @@ mod template;
 mod trouble;
 mod watch;
 
-pub use crate::job::recipient::{OWNER, Recipient, recipients, rules};
+pub use crate::job::fields::recipient::{OWNER, Recipient, recipients, rules};
 pub use delivery::{Delivery, compose, heartbeat};
 pub use facts::MessageContext;
 pub use message::{OUTPUTS_MAX, output_records};

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::watch::delivery_group;
 use crate::ident::{Instance, NodeId, NoticeId, RecipientId, RunId, StreamId};
-use crate::job::recipient::{Recipient, recipients, rules};
+use crate::job::fields::recipient::{Recipient, recipients, rules};
 use crate::job::{NoticeKind, NoticeRule};
 use crate::store::{Notice, SettledNotices, State, WAITING_MAX};
 use crate::time::Mono;

@@ -3,8 +3,8 @@
 use super::settings::NoticeSettings;
 use crate::api::why_not_started;
 use crate::exec::order::{EndCause, Exit, ExitStatus, ListedRun};
-use crate::job::http;
-use crate::job::recipient::Recipient;
+use crate::job::fields::http;
+use crate::job::fields::recipient::Recipient;
 use crate::text::shortened;
 
 /// Most bytes of a message or of a response body that an error quotes.

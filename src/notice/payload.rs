@@ -3,7 +3,7 @@
 use super::facts::{NoticeFacts, text_of};
 use super::message::{MessageLimits, NoticeMessage};
 use crate::api::execution_json;
-use crate::job::write::Object;
+use crate::json::write::Object;
 use crate::text::shortened;
 
 /// The message as a JSON object. A summary has an object for each notice in `jobs`.

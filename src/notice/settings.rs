@@ -2,7 +2,7 @@
 
 use super::template::Template;
 use crate::job::NoticeRule;
-use crate::job::recipient::Recipient;
+use crate::job::fields::recipient::Recipient;
 
 /// The settings of the agent for notices.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -53,7 +53,7 @@ pub struct WebhookFormat {
     pub url: String,
     /// The body; `None` for the usual JSON.
     pub template: Option<Template>,
-    /// Further headers, as [`header`](crate::job::http::header) returns them.
+    /// Further headers, as [`header`](crate::job::fields::http::header) returns them.
     pub headers: Vec<String>,
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::readable::visible;
-use crate::job::write::push_text;
+use crate::json::write::push_text;
 use crate::text::{escape_control, percent_encoded, shortened};
 
 /// Longest template, in bytes.

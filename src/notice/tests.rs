@@ -478,7 +478,10 @@ fn a_notice_about_a_deleted_job_is_still_right() {
 
 /// The options in the input of curl, without its quotes.
 fn options(delivery: &Delivery) -> Vec<String> {
-    assert_eq!(delivery.program, Program::Words(crate::job::http::CURL.map(Into::into).into()));
+    assert_eq!(
+        delivery.program,
+        Program::Words(crate::job::fields::http::CURL.map(Into::into).into())
+    );
     delivery.input.lines().map(str::to_owned).collect()
 }
 

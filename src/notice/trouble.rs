@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::ident::{JobId, RecipientId};
-use crate::job::recipient::recipients;
+use crate::job::fields::recipient::recipients;
 use crate::job::{NoticeKind, NoticeRule};
 use crate::schedule::{RecentRuns, Scheduler};
 use crate::store::{FinalState, Job, Notice, RunState, State, Told};

@@ -10,8 +10,8 @@ use std::time::Duration;
 use super::trouble::examine;
 use crate::exec::DELIVERY;
 use crate::ident::{Index, JobId, NodeId, RecipientId, RunId};
-use crate::job::canonical::peek;
-use crate::job::recipient::{recipients, rules};
+use crate::job::fields::recipient::{recipients, rules};
+use crate::job::format::canonical::peek;
 use crate::job::{NoticeKind, NoticeRule};
 use crate::schedule::Scheduler;
 use crate::store::{

@@ -10,9 +10,10 @@ use crate::exec::order::{
     INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
 use crate::ident::{Instance, JobId, NodeId, RunId};
-use crate::job::process::RUN_VARIABLES;
+use crate::job::fields::http;
+use crate::job::fields::process::RUN_VARIABLES;
 use crate::job::spec::RETRY_WAIT_MAX;
-use crate::job::{Concurrency, Executor, Shell, Spec, http};
+use crate::job::{Concurrency, Executor, Shell, Spec};
 use crate::rng::stable_hash;
 use crate::schedule::{Scheduler, choose_other};
 use crate::store::{Fire, Run, State};

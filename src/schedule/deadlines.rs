@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::{Scheduler, timeline, whole_seconds};
 use crate::cron::duration;
 use crate::ident::Index;
-use crate::job::canonical::peek;
+use crate::job::format::canonical::peek;
 use crate::store::{Ending, Execution, FinalState, Job, Overlap, Reason, RunState, Status};
 use crate::time::{Second, Wall};
 

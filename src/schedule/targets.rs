@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::ident::{JobId, NodeId};
+use crate::job::fields::value::Texts;
 use crate::job::spec::split_tag;
-use crate::job::value::Texts;
 use crate::job::{RunOn, Spec};
 use crate::rng::stable_hash;
 use crate::store::{Fire, Job, Member, MemberState, Overlap, State, TARGETS_MAX};

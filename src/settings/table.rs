@@ -10,7 +10,7 @@ use super::types::{NoticeValue, Setting, ValueKind};
 use crate::cluster::VOTERS_MAX;
 use crate::exec::output::SPOOL_MAX_BYTES;
 use crate::job::RunOn;
-use crate::job::notify::AFTER_MAX;
+use crate::job::fields::notify::AFTER_MAX;
 
 /// Maximum number of tags of a node: the same as the maximum that a job may require.
 const TAGS_MAX: usize = crate::job::spec::KEYS_MAX;

@@ -5,76 +5,66 @@
 //! time zone, schedule or setting: the record carries everything that the decision depended on. The
 //! same journal therefore gives the same state on every node, at any time. The node applies one
 //! committed record at a time.
+//!
+//! `record` defines what the journal contains, `jobs` and `runs` apply most of it, and `snapshot`
+//! saves and loads the state. The other files each hold one smaller part of the state.
 #![forbid(unsafe_code)]
 
-mod answers;
 mod audit;
-mod bytes;
-mod chains;
-mod change;
-mod facts;
-mod fires;
-mod history;
+mod idempotency;
 mod interruptions;
 mod jobs;
-mod load;
-mod lost;
 mod members;
 mod notices;
 mod operations;
-mod overlap;
 mod record;
 mod replay;
-mod restore;
-mod revisions;
 mod rules;
 mod runs;
 mod snapshot;
-mod summary;
 mod unapplied;
-mod walk;
 
 pub use crate::job::{Counts, Status};
-pub use answers::{ANSWERS_MAX, Answered, KEY_MAX_BYTES, RequestKey};
 pub use audit::{AUDIT_MAX, AuditEntry};
-pub use bytes::{ACTOR_MAX_BYTES, NOTICES_SCHEMA, SCHEMA, output_in};
-pub use chains::{CHAINED_MAX, check_chain};
-pub use change::{AuditAction, ChainError, Restored, StateChange};
-pub use facts::{EndRules, Facts, JobTiming, Overlap};
-pub use fires::{Execution, Fire, Killed, Run, RunState};
+pub use idempotency::{ANSWERS_MAX, Answered, KEY_MAX_BYTES, RequestKey};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
 };
+pub use jobs::dependencies::{CHAINED_MAX, check_chain};
+pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
+pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
+pub use jobs::revisions::DELETED_MAX;
 pub use jobs::{Job, REVISIONS_MAX, Revision};
-pub use load::{SnapshotError, SnapshotLoader};
-pub use lost::LOST_MAX;
 pub use members::FORMER_NAMES_MAX;
 pub use notices::{Notice, NoticeChanges, Notices, SettledNotices, TOLD_MAX, Told, WAITING_MAX};
+pub use record::change::{AuditAction, ChainError, Restored, StateChange};
+pub use record::codec::{ACTOR_MAX_BYTES, NOTICES_SCHEMA, SCHEMA, output_in};
 pub use record::{
     Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, Member,
     MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, SET_BACK_MAX,
     Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
 pub use replay::Replay;
-pub use restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
-pub use revisions::DELETED_MAX;
+pub use runs::fires::{Execution, Fire, Killed, Run, RunState};
+pub use runs::lost::LOST_MAX;
 pub use snapshot::Piece;
+pub use snapshot::load::{SnapshotError, SnapshotLoader};
+pub use snapshot::walk::{BACKUPS_MAX, Backup, BackupStep};
 pub use unapplied::{Affected, Unapplied};
-pub use walk::{BACKUPS_MAX, Backup, BackupStep};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use answers::Answers;
 use audit::AuditTrail;
-use chains::Chains;
-use change::News;
+use idempotency::Answers;
 use interruptions::Interruptions;
 use jobs::Timings;
+use jobs::dependencies::Chains;
+use jobs::restore::{Joining, Staged};
 use members::FormerNames;
-use restore::{Joining, Staged};
+use record::change::News;
 use snapshot::Cursor;
-use walk::Backups;
+use snapshot::walk::Backups;
 
 use crate::ident::{Epoch, Index, JobId, NodeId, RunId};
 use crate::time::{Second, Wall};

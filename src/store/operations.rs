@@ -5,9 +5,9 @@
 //! is paused. The caller checks beforehand whether the operator may decide this and whether it
 //! makes sense.
 
-use super::fires::{Fire, Killed, RunState};
 use super::interruptions::Paused;
 use super::record::{FinalState, Operation, Reason};
+use super::runs::fires::{Fire, Killed, RunState};
 use super::{State, StateChange, rules};
 use crate::ident::{Index, JobId, NodeId, RunId};
 use crate::time::{Second, Wall};

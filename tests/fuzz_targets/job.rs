@@ -2,8 +2,9 @@
 
 use super::zones::{RULES, zone};
 use bellwether::cron::Zone;
+use bellwether::job::format::file;
 use bellwether::job::spec::SPEC_MAX_BYTES;
-use bellwether::job::{Context, Draft, Mode, RunTotals, Spec, ValidJob, file, render};
+use bellwether::job::{Context, Draft, Mode, RunTotals, Spec, ValidJob, render};
 use bellwether::time::Second;
 use std::collections::BTreeMap;
 

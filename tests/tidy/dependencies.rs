@@ -6,7 +6,7 @@ use crate::{Complaint, complain};
 /// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
 /// operating system, 3 the programs. In layers 1 and 3 a module uses only those above it in this
 /// list.
-const MODULES: [(&str, u8); 30] = [
+const MODULES: [(&str, u8); 31] = [
     ("time", 0),
     ("timer", 0),
     ("ident", 0),
@@ -18,6 +18,7 @@ const MODULES: [(&str, u8); 30] = [
     ("mistake", 0),
     ("exec", 1),
     ("cron", 1),
+    ("json", 1),
     ("job", 1),
     ("journal", 1),
     ("store", 1),
@@ -62,9 +63,9 @@ const CRATES: [(&str, &[&str]); 7] = [
     ("jiff", &["src/cron/"]),
     ("libc", &["src/sys/"]),
     ("mio", &["src/agent/", "src/launcher/"]),
-    ("regex_lite", &["src/job/http.rs"]),
+    ("regex_lite", &["src/job/fields/http.rs"]),
     ("rustix", &["src/sys/"]),
-    ("ring", &["src/mesh/seal/crypto.rs", "src/api/auth.rs", "src/journal/snapshot.rs"]),
+    ("ring", &["src/mesh/seal/crypto.rs", "src/api/auth/tokens.rs", "src/journal/snapshot.rs"]),
 ];
 
 /// Access to the system, which layers 0 and 1 do not have.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::job::NoticeKind;
-use crate::job::recipient::Recipient;
+use crate::job::fields::recipient::Recipient;
 
 fn wait(world: &mut World, minutes: i64) {
     world.now.wall = Wall(world.now.wall.0 + minutes * 60_000);

@@ -155,7 +155,7 @@ fn what_a_reader_exports_has_no_secret_and_can_be_applied() {
         world.talk(&[(&format!("GET {path}"), "200 | ~ http://u:********@h/ | ! secret")]);
     }
     let file = world.body("GET /v1/jobs/a?fields=file", 200);
-    let keys = crate::job::file::parse_one(file["file"].as_str().unwrap()).unwrap().keys;
+    let keys = crate::job::format::file::parse_one(file["file"].as_str().unwrap()).unwrap().keys;
     let apply = format!("POST /v1/restore\n\n{}", serde_json::Value::from(keys));
     world.peer = peer(Some(Role::Write));
     world.talk(&[

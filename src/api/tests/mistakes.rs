@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use super::changes::upgraded;
 use super::*;
-use crate::api::restore::ERRORS_MAX;
+use crate::api::backup::ERRORS_MAX;
+use crate::api::router::route;
 use crate::exec::policy::PolicyStatus;
 use crate::job::spec::KEYS_MAX;
 use crate::job::{FIELDS, Spec};
@@ -249,7 +250,7 @@ fn random_body(rng: &mut Rng, route: &route::Route, name: &str) -> Value {
 
 #[test]
 fn a_backup_restores_after_any_accepted_changes() {
-    let routes = crate::api::routes::ROUTES.iter().filter(|route| route.changes);
+    let routes = router::table::ROUTES.iter().filter(|route| route.changes);
     let routes: Vec<_> =
         routes.filter(|route| route.path.contains("/jobs") || route.is_streamed).collect();
     let mut accepted = 0;

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::routes::{ROUTES, world};
 use super::*;
-use crate::api::routes as table;
+use crate::api::router::table;
 
 /// Checks a value against a schema of `document`. An object must not have other keys than its
 /// schema. `at` says where the value is.

@@ -70,7 +70,7 @@ fn names_beyond_ascii_are_restored_when_every_server_is_upgraded() {
 /// The lasting warnings are not among those that are counted.
 #[test]
 fn a_restore_remembers_the_mistakes_of_a_limited_number_of_jobs() {
-    use crate::api::restore::WARNED_MAX;
+    use crate::api::backup::WARNED_MAX;
     let jobs: Vec<String> = (0..=WARNED_MAX)
         .map(|number| job(&format!("job-{number:04}")).replace('}', r#","timout":5}"#))
         .collect();
@@ -407,7 +407,7 @@ fn an_answer_names_a_limited_number_of_invalid_jobs() {
         let jobs: Vec<String> = (0..count).map(|n| format!("{{\"name\":\"j{n}\"}}")).collect();
         format!("[{},{}]", job("a"), jobs.join(","))
     };
-    let max = crate::api::restore::REFUSED_MAX;
+    let max = crate::api::backup::REFUSED_MAX;
     for (count, query, status, part) in [
         (max, "", 400, "job \\\"j999\\\": job 1001 (line 1): schedule: is missing"),
         (max + 3, "", 400, "1003 of 1004 jobs can't be restored, so none was: job "),

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::api::due_counter::WORK_MAX;
-use crate::api::plan::COMPARED_MAX;
-use crate::api::settle::CHECKED_AT_ONCE;
+use crate::api::backup::plan::COMPARED_MAX;
+use crate::api::backup::settle::CHECKED_AT_ONCE;
+use crate::api::index::due_counter::WORK_MAX;
 use crate::job::Spec;
 use crate::store::{Facts, JobPut};
 

@@ -14,7 +14,7 @@ use crate::cli::client::{Request, text};
 use crate::cli::context::Context;
 use crate::cli::format::report::{Report, confirm_removals};
 use crate::cli::format::table::each;
-use crate::job::file::{FILE_MAX_BYTES, FileJob, FileMistake, parse};
+use crate::job::format::file::{FILE_MAX_BYTES, FileJob, FileMistake, parse};
 use crate::text::{escape_control, quoted};
 
 /// The name of a file for standard input.

@@ -11,9 +11,9 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use crate::cli::command::CommandLine;
-use crate::job::file::entry;
-use crate::job::notify::addresses;
-use crate::job::words::command_words;
+use crate::job::fields::notify::addresses;
+use crate::job::format::file::entry;
+use crate::job::shell_words::command_words;
 use crate::text;
 use crate::text::{escape_control, quoted};
 use line::{CronLine, Variable};
@@ -395,7 +395,7 @@ mod tests {
         for (remark, part) in found.remarks.iter().zip(remarks) {
             assert!(remark.contains(part), "no {part:?} in {remark}");
         }
-        assert!(crate::job::file::parse(found.text.as_bytes()).is_ok());
+        assert!(crate::job::format::file::parse(found.text.as_bytes()).is_ok());
     }
 
     #[test]

@@ -17,7 +17,9 @@ use crate::cli::client::{Request, job_path};
 use crate::cli::context::Context;
 use crate::cli::format::report::Report;
 use crate::config::World;
-use crate::job::{self, FIELDS, RunOn, file};
+use crate::job;
+use crate::job::format::file;
+use crate::job::{FIELDS, RunOn};
 use crate::text::escape_control;
 
 /// The variables that name an editor, and the editor of a user without them.

@@ -15,7 +15,7 @@ use crate::cli::client::{Request, items, job_path, strings, text};
 use crate::cli::command::{CommandLine, Kind};
 use crate::cli::context::{Context, named_jobs};
 use crate::cli::format::table::{Format, copy, each};
-use crate::job::file;
+use crate::job::format::file;
 use crate::text::{escape_control, quoted};
 
 pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {

@@ -5,9 +5,9 @@ use super::*;
 use crate::cli::help::{completion, usage};
 use crate::config::load;
 use crate::job::testing::context;
-use crate::job::{Draft, FIELDS, Mode, RunTotals, json, render};
-use crate::settings;
+use crate::job::{Draft, FIELDS, Mode, RunTotals, render};
 use crate::settings::types;
+use crate::{json, settings};
 use std::collections::BTreeSet;
 
 /// Set to write the man pages anew instead of comparing them.

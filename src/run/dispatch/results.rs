@@ -4,8 +4,9 @@
 use super::{Dispatch, DispatchTask};
 use crate::exec::output::LoggedRun;
 use crate::ident::{JobId, RunId};
-use crate::job::canonical::peek;
-use crate::job::{Executor, Processors, Spec, http};
+use crate::job::fields::http;
+use crate::job::format::canonical::peek;
+use crate::job::{Executor, Processors, Spec};
 use crate::run::launch::{claimed_spec, execution_id, schema_of};
 use crate::run::session::SessionBody;
 use crate::store::{Ending, FinalState, Fire, Reason, State};

@@ -3,7 +3,7 @@
 
 use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked};
 use crate::ident::{JobId, RunId};
-use crate::job::canonical::peek;
+use crate::job::format::canonical::peek;
 use crate::run::session::{Order, SessionBody};
 use crate::run::{launch, rules};
 use crate::schedule::Scheduler;

@@ -1,6 +1,7 @@
 //! Backups that are taken while the state changes.
 
 use super::*;
+use crate::store::snapshot::walk;
 
 /// The data of a job that a backup contains.
 fn job_data(job: &Job) -> (JobId, String, Vec<u8>, Counts, [u64; 5]) {

@@ -275,7 +275,7 @@ fn fires_that_one_record_takes_from_the_queue_share_one_skip() {
 #[test]
 fn what_older_servers_know_has_the_same_bytes_as_ever() {
     use crate::codec::Codec;
-    use crate::store::fires::Killed;
+    use crate::store::runs::fires::Killed;
 
     assert_eq!([Overlap::Allow, Overlap::Forbid].map(|value| value.to_bytes()), [[0], [1]]);
     assert_eq!([Killed::No, Killed::OnRequest].map(|value| value.to_bytes()), [[0], [1]]);

@@ -1,6 +1,7 @@
 //! Snapshots: a state is the same after loading one midway, and damaged ones are refused.
 
 use super::*;
+use crate::store::snapshot::walk;
 
 #[test]
 fn equal_histories_give_equal_snapshots() {

@@ -6,7 +6,7 @@ use super::*;
 use crate::exec::order::{EndCause, Exit, ExitStatus, Program};
 use crate::http::Method;
 use crate::ident::{Instance, NodeId};
-use crate::job::notify::RULES_MAX;
+use crate::job::fields::notify::RULES_MAX;
 use crate::job::{NoticeKind, NoticeRule, Spec};
 use crate::journal::PAYLOAD_MAX_BYTES;
 use crate::node::testing::{answered, ask, at, every_second, node_after, node_id, records_of};

@@ -1,0 +1,407 @@
+//! Authorisation of requests, and protection against web pages that misuse a user's browser.
+//!
+//! Two checks run before each handler. The first is whether the caller has the role that the route
+//! needs. The second applies to all callers, whatever their role: the name in `Host` prevents DNS
+//! rebinding, and `Sec-Fetch-Site`, or else `Origin`, prevents cross-site request forgery. The
+//! setting `cors-origin` makes exceptions, which [`ForeignPage`] tells the browser.
+
+use core::net::SocketAddr;
+use std::borrow::Cow;
+
+use crate::api::ApiView;
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::router::params::{DRY_RUN, Param, SET};
+use crate::http::{Headers, Method, Request, Response};
+
+/// The rights of a caller. Each role includes the roles before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Role {
+    /// May read jobs, executions and the cluster's status.
+    Read,
+    /// May also run existing jobs.
+    Run,
+    /// May also change jobs.
+    Write,
+    /// May also change the cluster.
+    Admin,
+}
+
+impl Role {
+    /// The name of the role in settings and messages.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Run => "run",
+            Self::Write => "write",
+            Self::Admin => "admin",
+        }
+    }
+
+    /// The role with this name; `None` if there is none.
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::Read, Self::Run, Self::Write, Self::Admin].into_iter().find(|r| r.name() == name)
+    }
+}
+
+/// The client that sent a request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Caller {
+    /// The role of the caller; `None` if it has no rights.
+    pub role: Option<Role>,
+    /// The caller's name in the journal: `uid 1000` over the Unix socket, else `uid 1000 from
+    /// ADDRESS`, `TOKEN-NAME from ADDRESS`, or the address alone. An address has no port.
+    pub who: String,
+    /// How the request reached this node.
+    pub origin: CallerOrigin,
+}
+
+impl Caller {
+    /// Whether the caller may see secrets in definitions. Whoever may change jobs can read them
+    /// anyway.
+    pub(in crate::api) fn sees_secrets(&self) -> bool {
+        self.role >= Some(Role::Write)
+    }
+}
+
+/// How a request reached this node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CallerOrigin {
+    /// Over a network connection that needs no token, so it may come from any page in a browser.
+    Network,
+    /// Over a network connection, with a valid token.
+    WithToken,
+    /// Over a network connection that needs a token, without a valid one.
+    WithoutToken(TokenRefusal),
+    /// Over the Unix socket, which browsers can't use.
+    UnixSocket,
+    /// From another node, which has already checked the request.
+    Forwarded,
+}
+
+/// Why a request that needs a token is not authorised.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TokenRefusal {
+    /// It has no token.
+    Missing,
+    /// Its token is unknown.
+    Wrong,
+    /// Too many wrong tokens have come from the same address.
+    TooMany,
+}
+
+/// The names that requests may contain in addition to those of this node itself.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct HostRule {
+    /// Names for the `Host` header in lower case, without a port. The node's name, addresses, and
+    /// names that nobody can register are always accepted.
+    pub names: Vec<String>,
+    /// The origins of other sites whose pages may use the API, as browsers write them.
+    pub origins: Vec<String>,
+}
+
+/// The request header fields that are forwarded to the leader. Nodes identify a field by its
+/// position in this list, so new fields must be added at the end.
+pub const SENT_FIELDS: [&str; 4] = ["Content-Type", "Idempotency-Key", "If-Match", "If-None-Match"];
+
+/// The header fields of a response that the leader returns to the forwarding node. Nodes identify a
+/// field by its position in this list, so new fields must be added at the end.
+pub const ANSWER_FIELDS: [&str; 11] = [
+    "Allow",
+    "Content-Type",
+    "ETag",
+    "Idempotent-Replayed",
+    "Location",
+    "Retry-After",
+    "WWW-Authenticate",
+    "X-Execution-Group",
+    "X-Ignored-Keys",
+    "X-Total-Count",
+    "X-Unchanged",
+];
+
+/// The fields of a request that a page may set, apart from those that need no permission.
+const ALLOWED_FIELDS: &str =
+    "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Range";
+/// Fields of answers that pages may see in addition to [`ANSWER_FIELDS`].
+const MORE_FIELDS: &str = "Content-Range, X-Whom";
+/// How long a browser may remember what is allowed, in seconds.
+const MAX_AGE: &str = "600";
+
+/// What the path of a forwarded request begins with if its query has one of [`LIMITING`]. A server
+/// of an older version does not know these parameters and would do more than the client wants, but
+/// it refuses this path.
+const LIMITED_PATH: &str = "/limited";
+/// Parameters that limit what a change does.
+const LIMITING: [Param; 2] = [DRY_RUN, SET];
+
+/// Whether the client wants a dry run, if the request is one for a change.
+pub(in crate::api) fn is_dry_run(request: &Request) -> bool {
+    request.query.iter().any(|(key, _)| key == DRY_RUN.key)
+}
+
+fn is_limited(request: &Request) -> bool {
+    request.query.iter().any(|(key, _)| LIMITING.iter().any(|param| param.key == key))
+}
+
+/// The request with the path that the client has sent.
+pub(in crate::api) fn received<'r>(request: &'r Request, peer: &Caller) -> Cow<'r, Request> {
+    let is_forwarded = peer.origin == CallerOrigin::Forwarded && is_limited(request);
+    match request.path.strip_prefix(LIMITED_PATH).filter(|_| is_forwarded) {
+        Some(path) => Cow::Owned(Request { path: path.to_owned(), ..request.clone() }),
+        None => Cow::Borrowed(request),
+    }
+}
+
+/// Prepares a request and its caller for forwarding to the leader. This node has already authorised
+/// the caller, so the forwarded request has no credentials and no `Host`. It keeps only the header
+/// fields in [`SENT_FIELDS`].
+pub fn forwarded(peer: Caller, request: Request) -> (Caller, Request) {
+    let mut headers = Headers::default();
+    for (name, value) in request.headers.iter() {
+        let known = SENT_FIELDS.iter().find(|known| known.eq_ignore_ascii_case(name));
+        if let Some(&known) = known {
+            headers.push(known, value);
+        }
+    }
+    let request = Request { headers, host: None, version_10: false, ..request };
+    let path =
+        if is_limited(&request) { LIMITED_PATH.to_owned() + &request.path } else { request.path };
+    let request = Request { path, ..request };
+    (Caller { origin: CallerOrigin::Forwarded, ..peer }, request)
+}
+
+/// Checks whether a request may reach its handler. `role` is the role that the route needs;
+/// `changes` is whether the handler changes anything.
+///
+/// # Errors
+/// The error response: 401, 403, 405 or 421.
+pub(in crate::api) fn admit(
+    view: &ApiView<'_>,
+    request: &Request,
+    peer: &Caller,
+    role: Option<Role>,
+    changes: bool,
+) -> Result<(), ApiError> {
+    // Health checks name an address, a load balancer, or nothing, and show only codes.
+    if role.is_some() {
+        check_host(view, request, peer)?;
+    }
+    if changes {
+        check_not_looked_at(request)?;
+        check_origin(view.hosts, request)?;
+    }
+    match (role, peer.role) {
+        (None, _) => Ok(()),
+        (Some(needed), Some(has)) if has >= needed => Ok(()),
+        (Some(needed), Some(has)) => Err(ApiError::new(
+            ErrorCode::Forbidden,
+            format!("this needs the role {}; you have {}", needed.name(), has.name()),
+        )),
+        (Some(_), None) => Err(stranger(peer.origin)),
+    }
+}
+
+/// The response to a caller without any rights. It says how to get some.
+fn stranger(origin: CallerOrigin) -> ApiError {
+    let how = "bellwether help keygen says how to get one";
+    let (challenge, sentence) = match origin {
+        CallerOrigin::UnixSocket => {
+            let sentence = "this socket serves root, the user that the agent runs as, and whom the \
+                            setting socket-role names";
+            return ApiError::new(ErrorCode::Forbidden, sentence);
+        }
+        CallerOrigin::WithoutToken(TokenRefusal::TooMany) => {
+            let sentence = "too many wrong tokens have come from this address; wait for a second";
+            return ApiError::new(ErrorCode::TooMany, sentence);
+        }
+        CallerOrigin::WithoutToken(TokenRefusal::Missing) => {
+            ("Bearer", format!("a token is needed, as in \"Authorization: Bearer TOKEN\"; {how}"))
+        }
+        CallerOrigin::WithoutToken(TokenRefusal::Wrong) => {
+            let sentence = format!("the token is not in the token-file of this node; {how}");
+            ("Bearer error=\"invalid_token\"", sentence)
+        }
+        CallerOrigin::Network | CallerOrigin::WithToken | CallerOrigin::Forwarded => {
+            let sentence = "this address serves root and the user that the agent runs as; call as \
+                            one of them, use the Unix socket, or set token-file and send a token";
+            ("Bearer", sentence.to_owned())
+        }
+    };
+    ApiError::new(ErrorCode::Unauthorized, sentence).header("WWW-Authenticate", challenge)
+}
+
+/// A page that directs its own name to this node (DNS rebinding) would send no token. So the name
+/// matters only where none is needed.
+///
+/// # Errors
+/// The 421 response.
+pub(in crate::api) fn check_host(
+    view: &ApiView<'_>,
+    request: &Request,
+    peer: &Caller,
+) -> Result<(), ApiError> {
+    if peer.origin != CallerOrigin::Network {
+        return Ok(());
+    }
+    let misdirected = |sentence: &str| Err(ApiError::new(ErrorCode::Misdirected, sentence));
+    let Some(host) = &request.host else {
+        return misdirected("the Host header is missing; it must name this node");
+    };
+    let name = host_name(host).to_ascii_lowercase();
+    let is_ours = is_unregistrable(&name)
+        || name == view.node_name.to_ascii_lowercase()
+        || view.hosts.names.contains(&name);
+    if is_ours {
+        return Ok(());
+    }
+    misdirected(&format!(
+        "the Host header names \"{name}\", which this node does not know as its own; if it is, \
+         write http-host = {name} in its configuration"
+    ))
+}
+
+/// Whether `name` is an address, or a name that no stranger can register and then direct to this
+/// node (DNS rebinding): a single word, as in a compose file, or a name that is reserved for use
+/// inside a host or a cluster.
+fn is_unregistrable(name: &str) -> bool {
+    let name = name.strip_suffix('.').unwrap_or(name);
+    let last = name.rsplit('.').next().unwrap_or_default();
+    let is_address = name.starts_with('[') || last.bytes().all(|byte| byte.is_ascii_digit());
+    let reserved = ["localhost", "internal", "svc"].contains(&last);
+    !last.is_empty()
+        && (is_address || reserved || !name.contains('.') || name.ends_with(".svc.cluster.local"))
+}
+
+/// Refuses changes that a page of another site sends. Command-line tools send neither header. A
+/// browser says in `Sec-Fetch-Site` whether the page is from the site that it sends the request to,
+/// whatever a proxy then writes into `Host`. Browsers leave this field out if they are old, or if
+/// the connection is not encrypted; then `Origin` must be the site that `Host` names.
+///
+/// # Errors
+/// The 403 response.
+pub fn check_origin(hosts: &HostRule, request: &Request) -> Result<(), ApiError> {
+    if foreign_origin(hosts, request).is_some() {
+        return Ok(());
+    }
+    let refuse = |what: &str| {
+        let sentence = format!("a page from elsewhere may not change anything here ({what})");
+        Err(ApiError::new(ErrorCode::CrossSite, sentence))
+    };
+    let mut sites = request.headers.all("Sec-Fetch-Site");
+    match (sites.next(), sites.next()) {
+        (None, None) => {}
+        (Some("same-origin" | "none"), None) => return Ok(()),
+        _ => return refuse("Sec-Fetch-Site"),
+    }
+    let mut origins = request.headers.all("Origin");
+    match (origins.next(), origins.next()) {
+        (None, None) => Ok(()),
+        (Some(origin), None)
+            if request.host.as_ref().is_some_and(|host| {
+                origin.strip_prefix("http://").is_some_and(|own| own.eq_ignore_ascii_case(host))
+            }) =>
+        {
+            Ok(())
+        }
+        _ => refuse(
+            "Origin differs from Host; if a proxy such as nginx is between them, let it send the \
+             browser's own: proxy_set_header Host $http_host; and name that host in http-host",
+        ),
+    }
+}
+
+/// The origin of the page that sends `request`, if the settings allow this page to use the API.
+fn foreign_origin<'a>(hosts: &HostRule, request: &'a Request) -> Option<&'a str> {
+    let mut origins = request.headers.all("Origin");
+    let origin = origins.next().filter(|_| origins.next().is_none())?;
+    hosts.origins.iter().any(|known| known == origin).then_some(origin)
+}
+
+/// A page of another site that sent a request. Its browser shows it the answer only if the answer
+/// says so (CORS, <https://fetch.spec.whatwg.org/#http-cors-protocol>).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ForeignPage {
+    origin: String,
+    /// Whether the browser only asks what the page may send.
+    is_preflight: bool,
+}
+
+impl ForeignPage {
+    /// The page that sent `request`; `None` if there is none, or if it may not see the answer.
+    pub fn of(request: &Request, hosts: &HostRule) -> Option<Self> {
+        let origin = foreign_origin(hosts, request)?.to_owned();
+        let asks = request.headers.get("Access-Control-Request-Method").is_some();
+        Some(Self { origin, is_preflight: asks && request.method == Method::Options })
+    }
+
+    /// Adds to `response` what the browser needs to show it to the page.
+    pub fn share(&self, response: Response) -> Response {
+        let allow = response.headers.iter().find(|(name, _)| *name == "Allow");
+        let methods = allow.map(|(_, methods)| methods.clone()).unwrap_or_default();
+        let response = response
+            .header("Access-Control-Allow-Origin", self.origin.as_str())
+            .header("Vary", "Origin");
+        if !self.is_preflight {
+            let shown = format!("{}, {MORE_FIELDS}", ANSWER_FIELDS.join(", "));
+            return response.header("Access-Control-Expose-Headers", shown);
+        }
+        response
+            .header("Access-Control-Allow-Methods", methods)
+            .header("Access-Control-Allow-Headers", ALLOWED_FIELDS)
+            .header("Access-Control-Max-Age", MAX_AGE)
+    }
+}
+
+/// Refuses a change by GET if it comes from a browser, which may send GET just to follow or
+/// prefetch a link. Old clients use GET to leave the cluster, so other GET requests are allowed.
+fn check_not_looked_at(request: &Request) -> Result<(), ApiError> {
+    let hints = ["origin", "referer", "purpose", "sec-purpose"];
+    let of_browser = |name: &str| {
+        let name = name.to_ascii_lowercase();
+        name.starts_with("sec-fetch-") || hints.contains(&name.as_str())
+    };
+    if request.method == Method::Get && request.headers.iter().any(|(name, _)| of_browser(name)) {
+        return Err(
+            ApiError::new(ErrorCode::MethodNotAllowed, "use POST").header("Allow", "POST, OPTIONS")
+        );
+    }
+    Ok(())
+}
+
+/// The address at which clients reach the API, which listens on `bound`. If it listens on all
+/// addresses of the host, this is the one that the client of `request` has used; `None` if the
+/// client has used a name.
+pub(in crate::api) fn called_address(bound: SocketAddr, request: &Request) -> Option<SocketAddr> {
+    let called = || host_name(request.host.as_deref()?).trim_matches(['[', ']']).parse().ok();
+    let ip = if bound.ip().is_unspecified() { called()? } else { bound.ip() };
+    Some(SocketAddr::new(ip, bound.port()))
+}
+
+/// Removes the port from a `Host` value.
+fn host_name(host: &str) -> &str {
+    match host.rsplit_once(':') {
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => {
+            if name.starts_with('[') == name.ends_with(']') { name } else { host }
+        }
+        Some(_) | None => host,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::host_name;
+
+    #[test]
+    fn the_host_name_excludes_the_port() {
+        for (host, name) in [
+            ("localhost:8080", "localhost"),
+            ("localhost", "localhost"),
+            ("[::1]:8080", "[::1]"),
+            ("[::1]", "[::1]"),
+            ("127.0.0.1:1", "127.0.0.1"),
+            ("a:b", "a:b"),
+        ] {
+            assert_eq!(host_name(host), name);
+        }
+    }
+}

@@ -1,0 +1,497 @@
+//! Backup and restore.
+//!
+//! A restore reads the lines of a backup, or a JSON array of jobs from Dkron, one job at a time
+//! while the body arrives. Every job is checked like a definition that a client posts. The node
+//! stages the jobs and then applies all of them at once. If a job is invalid, the rest is still
+//! read, so that one answer names all invalid jobs. Then no job is changed, unless the client has
+//! allowed to leave out the invalid ones.
+//!
+//! In a restore, the `reader` parses the body, the `plan` decides what is skipped or deleted,
+//! `settle` makes the last checks, and the `report` is the response.
+
+pub(super) mod plan;
+pub(super) mod reader;
+pub(super) mod report;
+pub(super) mod settle;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::rc::Rc;
+
+use serde_json::{Map, Value};
+
+use super::change::Times;
+use super::error::{ApiError, ErrorCode, Remedy};
+use super::jobs::definition::{OldZones, context, invalid, user_warning};
+use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
+use super::router::idempotency;
+use super::router::params::{PARTIAL, REPLACE};
+use super::{Answer, ApiView, Call, Handled, JobStyle};
+use crate::http::{Body, BodyPiece, Response, Streamed};
+use crate::ident::JobId;
+use crate::job::warnings::{lasting, limited};
+use crate::job::{Context, Draft, Kept, Mode, RunOn, Spec};
+use crate::rng::{StableHash, mix};
+use crate::store::{
+    BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored, SCHEMA,
+    STAGED_MAX_BYTES,
+};
+use crate::text::escape_control;
+use plan::RestorePlan;
+use reader::{ObjectReader, Place, ReadStep, malformed};
+use report::RestoreResults;
+
+/// The path of the route.
+const RESTORE_PATH: &str = "/v1/restore";
+/// Largest body, in bytes.
+const RESTORE_MAX_BYTES: usize = 1024 * 1024 * 1024;
+/// Most invalid jobs that an answer names, and that a restore leaves out.
+pub(super) const REFUSED_MAX: usize = 1_000;
+/// Most invalid jobs that an error has as objects of their own.
+pub(super) const ERRORS_MAX: usize = 100;
+/// Most characters of the name of an invalid job that an answer shows.
+const NAME_MAX_CHARS: usize = 128;
+/// Most names that one call of [`Restore::free_names`] frees.
+const FREED_AT_ONCE: usize = 16 * 1024;
+/// Most jobs of one restore whose unknown keys and similar mistakes the response names. Warnings
+/// that also show on the job itself are not limited.
+pub(super) const WARNED_MAX: usize = 1_000;
+
+/// A restore whose body is being read.
+#[derive(Debug)]
+pub struct Restore {
+    reader: ObjectReader,
+    /// Whether the first object has been read.
+    is_begun: bool,
+    /// The names of the jobs so far, and whether each is staged. Each may occur once.
+    names: BTreeMap<String, bool>,
+    /// The number of staged jobs.
+    staged: usize,
+    /// Jobs that can't be staged before their parent job, by the name of the parent.
+    waiting: BTreeMap<String, Vec<RestorePart>>,
+    /// Jobs whose parent job is staged.
+    ready: Vec<RestorePart>,
+    /// The invalid jobs, at most [`REFUSED_MAX`].
+    refused: Vec<ApiError>,
+    /// The number of further invalid jobs.
+    refused_more: usize,
+    /// Whether invalid jobs are left out.
+    partial: bool,
+    /// The number of these jobs that did not exist when they were read.
+    new: usize,
+    /// The warnings about the request, by the name of the job; for at most [`WARNED_MAX`] jobs.
+    warnings: BTreeMap<String, Vec<String>>,
+    staged_bytes: usize,
+    replace: bool,
+    plan: RestorePlan,
+    pretty: bool,
+    /// The name of the caller, for the journal.
+    pub actor: String,
+    /// The client's idempotency key. Its hash of the request is complete when the whole body has
+    /// arrived.
+    pub key: Option<RequestKey>,
+    body: StableHash,
+}
+
+/// The method, path and largest body of a restore.
+pub fn streamed() -> Streamed {
+    Streamed { method: "POST", path: RESTORE_PATH, body_max_bytes: RESTORE_MAX_BYTES }
+}
+
+/// Handles `GET /v1/backup`.
+pub(super) fn backup(call: &Call<'_>) -> Handled {
+    let Some(backup) = call.view.state.begin_backup() else {
+        let sentence = format!("{BACKUPS_MAX} backups are being read already; try again later");
+        return Err(ApiError::new(ErrorCode::Overloaded, sentence));
+    };
+    let head = Response::new(200, Body::Empty).header("Content-Type", "application/x-ndjson");
+    let lines = Items::Backup(BackupLines::new(call.view, backup));
+    Ok(Answer::Stream(head, Box::new(ResponseStream::new(lines, false))))
+}
+
+/// Handles `POST /v1/restore`.
+pub(super) fn restore(call: &Call<'_>) -> Handled {
+    let kind = call.headers().get("Content-Type").unwrap_or_default();
+    let is = |start: &str| kind.get(..start.len()).is_some_and(|k| k.eq_ignore_ascii_case(start));
+    if is("multipart/") && !is("multipart/form-data;") {
+        let sentence = "send the backup itself as the body, as curl's --data-binary does, or as \
+                        the one file of a form";
+        return Err(ApiError::new(ErrorCode::UnsupportedMediaType, sentence));
+    }
+    let plan = RestorePlan::of(call)?;
+    let (replace, partial) = (call.has(&REPLACE), call.has(&PARTIAL));
+    Ok(Answer::Restore(Box::new(Restore {
+        reader: ObjectReader::new(is("multipart/").then_some(kind)),
+        is_begun: false,
+        names: BTreeMap::new(),
+        staged: 0,
+        waiting: BTreeMap::new(),
+        ready: Vec::new(),
+        refused: Vec::new(),
+        refused_more: 0,
+        partial,
+        new: 0,
+        warnings: BTreeMap::new(),
+        staged_bytes: 0,
+        replace,
+        plan,
+        pretty: call.wants_pretty(),
+        actor: call.peer.who.clone(),
+        key: None,
+        body: StableHash::default(),
+    })))
+}
+
+impl Restore {
+    /// Adds the next piece of the body.
+    pub fn feed(&mut self, piece: &BodyPiece) {
+        self.reader.feed(&piece.bytes, piece.is_last);
+        if let Some(key) = &mut self.key {
+            self.body.update(&piece.bytes);
+            if piece.is_last {
+                key.print = mix(key.print ^ self.body.finish());
+            }
+        }
+    }
+
+    /// The number of jobs staged so far.
+    pub fn jobs(&self) -> usize {
+        self.staged
+    }
+
+    /// Whether the job must be recorded, because it is not a dry run and the job is not already as
+    /// wanted. Call this for each job that [`Restore::next`] returns.
+    ///
+    /// # Errors
+    /// 409 if a dry run has too much to say.
+    pub fn needs(&mut self, view: &ApiView<'_>, part: &RestorePart) -> Result<bool, ApiError> {
+        let about_request = if self.plan.is_dry {
+            self.warnings.remove(&part.put.name).unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        let needs = self.plan.take(view, part, about_request)?;
+        self.staged += usize::from(needs);
+        Ok(needs)
+    }
+
+    /// Whether this is a dry run.
+    pub fn is_dry(&self) -> bool {
+        self.plan.is_dry
+    }
+
+    /// Whether [`Restore::settle`] must be called again at once.
+    pub fn is_settling(&self) -> bool {
+        self.plan.is_settling()
+    }
+
+    /// Does the next step after the last job is read. No other change may be made from then on.
+    /// Returns whether the restore can be committed.
+    ///
+    /// # Errors
+    /// 409 if a job was changed at the same time or can't be deleted, 403 if the caller may not
+    /// delete it, and 400 if a parent job is wrong.
+    pub fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
+        self.plan.settle(view)
+    }
+
+    /// Whether jobs have to be deleted when the others are in force.
+    pub fn prunes(&self) -> bool {
+        !self.plan.pruned.is_empty()
+    }
+
+    /// The jobs to delete when the others are in force, each after its child jobs.
+    pub fn take_pruned(&mut self) -> Vec<(Rc<str>, JobId)> {
+        let pruned = std::mem::take(&mut self.plan.pruned).into_iter();
+        pruned.map(|(name, job)| (name, job.into_inner())).collect()
+    }
+
+    /// Reads the next job as a part of the restore `id`.
+    ///
+    /// # Errors
+    /// 400 if the body is malformed; at its end 400 if jobs are invalid, or 403 if the caller may
+    /// not store one; and 409 if there are too
+    /// many jobs. The message names the lines.
+    pub fn next(
+        &mut self,
+        view: &ApiView<'_>,
+        id: u64,
+    ) -> Result<ReadStep<Box<RestorePart>>, ApiError> {
+        loop {
+            if let Some(part) = self.ready.pop() {
+                return Ok(ReadStep::Item(Box::new(self.stage(part))));
+            }
+            let (place, object) = match self.reader.next()? {
+                ReadStep::Item(item) => item,
+                ReadStep::NeedsMore => return Ok(ReadStep::NeedsMore),
+                ReadStep::Done if self.refuse_waiting()? => continue,
+                ReadStep::Done => return self.check_refused().map(|()| ReadStep::Done),
+            };
+            if !self.reader.is_array() && self.is_edge(&object, place)? {
+                continue;
+            }
+            let name = object.get("name").and_then(Value::as_str).map(str::to_owned);
+            match self.part(view, id, object) {
+                Ok(part) => {
+                    check_schema(view, &part, place)?;
+                    self.check_size(view, &part, place)?;
+                    self.add(view, part);
+                }
+                Err(mut error) => {
+                    let shown =
+                        |name: String| escape_control(&name).chars().take(NAME_MAX_CHARS).collect();
+                    error.job = name.map(shown);
+                    self.refuse(place.locate(error))?;
+                }
+            }
+        }
+    }
+
+    /// The record that applies all jobs of the restore.
+    ///
+    /// # Errors
+    /// 409 if there would be too many jobs, or if the idempotency key was used for another request.
+    /// If this is a repetition of a completed restore, the response to that restore.
+    pub fn commit(&self, view: &ApiView<'_>, id: u64) -> Result<RestoreCommit, Response> {
+        let style = JobStyle { pretty: self.pretty, secrets: true };
+        let repeat = self.key.as_ref().and_then(|key| idempotency::repeat(view, key, style));
+        if let Some(answer) = repeat {
+            return Err(answer);
+        }
+        self.check_count(view)?;
+        let jobs = u32::try_from(self.jobs()).ok();
+        Ok(RestoreCommit { restore: id, jobs, replace: self.replace })
+    }
+
+    /// Frees some of the names, which are not needed after the last job. Freeing a million names at
+    /// once would delay all other work of the node.
+    pub fn free_names(&mut self) {
+        for _ in 0..FREED_AT_ONCE {
+            self.names.pop_first();
+        }
+    }
+
+    /// The response when the restore is applied: the head, and the stream that produces the body.
+    pub fn answer(
+        &mut self,
+        restored: Vec<(Rc<str>, JobId, Restored)>,
+    ) -> (Response, Box<ResponseStream>) {
+        let results = RestoreResults {
+            planned: self.plan.take_rows(),
+            jobs: restored.into_iter(),
+            unchanged: self.plan.take_unchanged(),
+            warnings: std::mem::take(&mut self.warnings),
+            left_out: std::mem::take(&mut self.refused).into_iter(),
+            differences: std::mem::take(&mut self.plan.differences),
+        };
+        let items = Items::Restored(results);
+        let stream = ResponseStream::new(items, self.pretty);
+        (Response::new(200, Body::Empty), Box::new(stream))
+    }
+
+    /// Whether `object` is the first or the last line of a backup.
+    fn is_edge(&mut self, object: &Map<String, Value>, place: Place) -> Result<bool, ApiError> {
+        let number = |key: &str| object.get(key).and_then(Value::as_u64);
+        if !std::mem::replace(&mut self.is_begun, true) {
+            let Some(format) = object.get("format") else {
+                // These are jobs without the first line of a backup.
+                self.reader.may_end();
+                return Ok(false);
+            };
+            if format.as_str() != Some(FORMAT) {
+                let why = format!("the format of a backup must be \"{FORMAT}\"");
+                return Err(malformed(place, &why));
+            }
+            if number("version") != Some(VERSION) {
+                let why = format!("the version of a backup must be {VERSION}");
+                return Err(malformed(place, &why));
+            }
+            return Ok(true);
+        }
+        if !object.contains_key("end") {
+            return Ok(false);
+        }
+        let jobs = self.names.len() + self.refused.len() + self.refused_more;
+        if number("jobs") != Some(jobs as u64) {
+            let why = format!("the last line gives another number of jobs than {jobs}");
+            return Err(malformed(place, &why));
+        }
+        self.reader.expect_end();
+        Ok(true)
+    }
+
+    /// Makes a valid job ready to be staged, unless it must wait for its parent job.
+    fn add(&mut self, view: &ApiView<'_>, part: RestorePart) {
+        let parent = &part.put.timing.parent;
+        let is_there = parent.is_empty()
+            || self.names.get(parent) == Some(&true)
+            || (!self.replace && view.state.job_named(parent).is_some());
+        if is_there {
+            self.ready.push(part);
+        } else {
+            self.waiting.entry(parent.clone()).or_default().push(part);
+        }
+    }
+
+    /// Counts an invalid job.
+    fn refuse(&mut self, error: ApiError) -> Result<(), ApiError> {
+        if self.refused.len() < REFUSED_MAX {
+            self.refused.push(error);
+            return Ok(());
+        }
+        self.refused_more += 1;
+        // A restore that leaves out so much is a mistake.
+        if self.partial { self.check_refused() } else { Ok(()) }
+    }
+
+    /// Refuses the next job whose parent job never came. Returns false if there is none.
+    fn refuse_waiting(&mut self) -> Result<bool, ApiError> {
+        let Some(mut entry) = self.waiting.first_entry() else { return Ok(false) };
+        let parent = entry.key().clone();
+        let Some(part) = entry.get_mut().pop() else {
+            entry.remove();
+            return Ok(true);
+        };
+        let why = if self.names.contains_key(&parent) {
+            format!("\"{parent}\" can't be restored, or both would run after each other")
+        } else {
+            format!("there would be no job named \"{parent}\"")
+        };
+        self.names.remove(&part.put.name);
+        self.refuse(invalid(why).in_field("parent_job").of_job(part.put.name))?;
+        Ok(true)
+    }
+
+    /// Ends the restore if invalid jobs must not be left out, or if they are too many.
+    fn check_refused(&self) -> Result<(), ApiError> {
+        let refused = self.refused.len() + self.refused_more;
+        if refused == 0 || (self.partial && self.refused_more == 0) {
+            return Ok(());
+        }
+        let all = self.names.len() + refused;
+        let jobs = if self.partial {
+            // The rest of the body may not have been read.
+            format!("more than {REFUSED_MAX} jobs")
+        } else {
+            format!("{refused} of {all} jobs")
+        };
+        let is_forbidden = self.refused.iter().any(|error| error.code == ErrorCode::Forbidden);
+        let code = if is_forbidden { ErrorCode::Forbidden } else { ErrorCode::Invalid };
+        let mut error = ApiError::new(code, format!("{jobs} can't be restored, so none was"));
+        if self.refused_more == 0 && all > refused {
+            error = error.with_remedy(Remedy::Partial);
+        }
+        let named = self.refused.iter().map(|error| match &error.job {
+            Some(name) => error.clone().in_job(name).message,
+            None => error.message.clone(),
+        });
+        let more = (!self.partial && self.refused_more > 0)
+            .then(|| format!("and {} more", self.refused_more));
+        error.message += &format!(": {}", named.chain(more).collect::<Vec<_>>().join(" | "));
+        error.detail = format!("{jobs} can't be stored; nothing was changed");
+        error.errors = self.refused.iter().take(ERRORS_MAX).cloned().collect();
+        Err(error)
+    }
+
+    /// Notes that a job is there. The jobs that wait for it become ready.
+    fn stage(&mut self, part: RestorePart) -> RestorePart {
+        if let Some(is_staged) = self.names.get_mut(&part.put.name) {
+            *is_staged = true;
+        }
+        self.ready.extend(self.waiting.remove(&part.put.name).into_iter().flatten());
+        part
+    }
+
+    /// Adds `part` to the totals and checks their limits.
+    fn check_size(
+        &mut self,
+        view: &ApiView<'_>,
+        part: &RestorePart,
+        place: Place,
+    ) -> Result<(), ApiError> {
+        self.staged_bytes += part.staged_bytes();
+        if self.names.len() > JOBS_MAX || self.staged_bytes > STAGED_MAX_BYTES {
+            let sentence = format!(
+                "at most {JOBS_MAX} jobs, which take at most {STAGED_MAX_BYTES} bytes, are restored \
+                 at once"
+            );
+            return Err(place.locate(ApiError::new(ErrorCode::TooManyJobs, sentence)));
+        }
+        self.new += usize::from(view.state.job_named(&part.put.name).is_none());
+        self.check_count(view)
+    }
+
+    fn check_count(&self, view: &ApiView<'_>) -> Result<(), ApiError> {
+        if self.replace || view.state.jobs_by_name().len() + self.new <= JOBS_MAX {
+            return Ok(());
+        }
+        let sentence = format!("there would be more than {JOBS_MAX} jobs, which is the limit");
+        Err(ApiError::new(ErrorCode::TooManyJobs, sentence))
+    }
+
+    /// Validates and authorizes one job.
+    fn part(
+        &mut self,
+        view: &ApiView<'_>,
+        id: u64,
+        mut object: Map<String, Value>,
+    ) -> Result<RestorePart, ApiError> {
+        let (kept, editor) = (Kept::take(&mut object)?, self.plan.editor);
+        if !editor.is_admin && kept != Kept::default() {
+            let detail = "the run counts and times of a backup need the role admin";
+            return Err(ApiError::new(ErrorCode::Forbidden, detail));
+        }
+        // Only a backup says up to when due times are decided.
+        let is_old = |_: &str| kept.decided_until.is_some();
+        let zones = OldZones { zones: view.zones, is_old: &is_old };
+        // A backup, or an export of Dkron, means all nodes if it does not say anything else.
+        let own = context(view);
+        let default_run_on = if self.plan.has_set() { own.default_run_on } else { RunOn::All };
+        let context = Context { zones: &zones, default_run_on, ..own };
+        let mut draft = Draft::of(object);
+        let name = draft.name(None)?.to_owned();
+        self.plan.own(view, &name, &mut draft)?;
+        let repaired = draft.repair_note();
+        // The definition depends on a stored job only for the secrets that it has masks for.
+        let stored = view.state.job_named(&name).filter(|_| draft.has_mask());
+        let stored = stored.and_then(|job| Spec::from_bytes(&job.spec).ok());
+        let job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
+        let times = Times { mark: kept.decided_until, anchor: kept.anchor };
+        let put = editor.put(view, &job, times)?.into_inner();
+        if stored.is_some() || !editor.is_admin {
+            self.plan.depend_on(view, &name);
+        }
+        match self.names.entry(name) {
+            Entry::Vacant(place) => place.insert(false),
+            Entry::Occupied(_) => {
+                return Err(invalid(format!("\"{}\" is there twice", put.name)).in_field("name"));
+            }
+        };
+        let more = repaired.into_iter().chain(user_warning(view, job.spec()));
+        self.warn(&put, more.chain(job.warnings).collect());
+        let (created, updated) = (kept.created_at, kept.updated_at);
+        Ok(RestorePart { restore: id, put, counts: kept.counts, created, updated })
+    }
+
+    /// Keeps the `warnings` about `put` that the stored job will not have.
+    fn warn(&mut self, put: &JobPut, mut warnings: Vec<String>) {
+        if !warnings.is_empty() {
+            let lasting = lasting(&put.spec, &|_| true);
+            warnings.retain(|warning| !lasting.contains(warning));
+        }
+        if !warnings.is_empty() && self.warnings.len() < WARNED_MAX {
+            self.warnings.insert(put.name.clone(), limited(warnings));
+        }
+    }
+}
+
+/// Refuses a job that not all servers can read.
+fn check_schema(view: &ApiView<'_>, part: &RestorePart, place: Place) -> Result<(), ApiError> {
+    if view.state.schema() == SCHEMA || part.put.schema() <= view.state.schema() {
+        return Ok(());
+    }
+    let name = &part.put.name;
+    let sentence =
+        format!("an older server could not read the job \"{name}\"; upgrade all servers first");
+    Err(place.locate(ApiError::new(ErrorCode::NotUpgraded, sentence).of_job(name)))
+}

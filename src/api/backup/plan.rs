@@ -1,0 +1,350 @@
+//! What a restore does beside storing jobs. It skips jobs that are already as wanted. If the jobs
+//! are a set, it takes over no job of another set without permission, and may delete the jobs of
+//! the set that it does not have. A dry run only says what would be done.
+//!
+//! A job belongs to the set that its metadata name under the key `set`.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::rc::Rc;
+
+use super::report::{JobDifference, RestoredJob, UnchangedJobs};
+use super::settle::{CHECKED_AT_ONCE, Link, LinkCheck, Links, Pruned, SetMembers, check_version};
+use crate::api::change::Editor;
+use crate::api::error::{ApiError, ErrorCode, Remedy};
+use crate::api::jobs::definition::invalid;
+use crate::api::jobs::dry_run::next_of;
+use crate::api::jobs::render;
+use crate::api::router::call::bad_query;
+use crate::api::router::params::{ADOPT, DELETE_UP_TO, DRY_RUN, PARTIAL, PRUNE, REPLACE, SET};
+use crate::api::{ApiView, Call};
+use crate::ident::check_job_name;
+use crate::job::fields::value::Texts;
+use crate::job::format::canonical::peek;
+use crate::job::warnings::limited;
+use crate::job::{Draft, differences};
+use crate::json::object::JsonValue;
+use crate::json::quoted;
+use crate::store::{Job, RestorePart};
+
+/// Largest response to a dry run, and most bytes of differences in that to a restore.
+const ROWS_MAX_BYTES: usize = 32 * 1024 * 1024;
+/// Most jobs whose differences the response to a restore has, unless it is a dry run.
+pub(in crate::api) const COMPARED_MAX: usize = 10_000;
+
+/// The next check before the commit.
+#[derive(Debug)]
+enum Step {
+    /// The jobs are still being read.
+    Reading,
+    /// The stored jobs that the definitions or their authorization depend on are as they were.
+    Dependencies,
+    /// The unchanged jobs after this one are as they were.
+    Unchanged(Option<Rc<str>>),
+    /// Finds the jobs to delete among the stored ones after this one.
+    Removals(Option<Rc<str>>, SetMembers),
+    /// The parent jobs will exist.
+    Links(LinkCheck),
+    Done,
+}
+
+/// The plan of a restore that is being read.
+#[derive(Debug)]
+pub(super) struct RestorePlan {
+    pub(in crate::api) editor: Editor,
+    set: Option<String>,
+    /// Whether jobs of other sets, and of none, are taken over.
+    adopt: bool,
+    prune: bool,
+    /// How many jobs may be deleted even if they are most of the set.
+    delete_up_to: Option<usize>,
+    replace: bool,
+    pub(in crate::api) is_dry: bool,
+    /// The jobs so far, if they must be checked before the commit.
+    links: Links,
+    /// The jobs that are already as wanted, with their versions.
+    unchanged: UnchangedJobs,
+    /// The versions of stored jobs that must not change until the commit; `None` for no job.
+    dependencies: BTreeMap<String, Option<u64>>,
+    step: Step,
+    /// What changes in replaced jobs, unless this is a dry run.
+    pub(super) differences: BTreeMap<String, Vec<JobDifference>>,
+    /// What a dry run says about each job, as JSON.
+    rows: BTreeMap<String, Vec<u8>>,
+    rows_bytes: usize,
+    pub(in crate::api) pruned: Pruned,
+}
+
+impl RestorePlan {
+    /// Reads what the query wants.
+    pub(in crate::api) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
+        let (replace, partial, prune) = (call.has(&REPLACE), call.has(&PARTIAL), call.has(&PRUNE));
+        let (set, adopt) = (call.text(&SET), call.has(&ADOPT));
+        let refused = [
+            (
+                replace && partial,
+                "replace and partial exclude each other: an existing job that is \
+                                  left out would be deleted",
+            ),
+            (
+                prune && partial,
+                "prune and partial exclude each other: an existing job that is left \
+                                out would be deleted",
+            ),
+            (
+                set.is_some() && replace,
+                "set and replace exclude each other; use prune to delete \
+                                        the other jobs of the set",
+            ),
+            (set.is_none() && (prune || adopt), "prune and adopt need the name of a set in set"),
+        ];
+        if let Some((_, sentence)) = refused.iter().find(|(is_wrong, _)| *is_wrong) {
+            return Err(bad_query(sentence));
+        }
+        if let Some(name) = set {
+            check_job_name(name).map_err(|why| SET.invalid(why.to_string()))?;
+        }
+        let editor = call.editor();
+        if replace && !editor.is_admin {
+            let error = ApiError::new(ErrorCode::Forbidden, "needs the role admin");
+            return Err(error.in_parameter(REPLACE.key));
+        }
+        Ok(Self {
+            editor,
+            set: set.map(str::to_owned),
+            adopt,
+            prune,
+            delete_up_to: call.number(&DELETE_UP_TO)?,
+            replace,
+            is_dry: call.has(&DRY_RUN),
+            links: Links::new(),
+            unchanged: UnchangedJobs::new(),
+            dependencies: BTreeMap::new(),
+            step: Step::Reading,
+            differences: BTreeMap::new(),
+            rows: BTreeMap::new(),
+            rows_bytes: 0,
+            pruned: Vec::new(),
+        })
+    }
+
+    /// Whether the jobs belong to a set.
+    pub(super) fn has_set(&self) -> bool {
+        self.set.is_some()
+    }
+
+    /// Makes the job `name` one of the set, if there is one.
+    ///
+    /// # Errors
+    /// If the job belongs to another set, or exists without this one.
+    pub(in crate::api) fn own(
+        &self,
+        view: &ApiView<'_>,
+        name: &str,
+        draft: &mut Draft,
+    ) -> Result<(), ApiError> {
+        let Some(set) = &self.set else { return Ok(()) };
+        if let Some(other) = draft.set_label(SET.key, set).filter(|other| other != set) {
+            let detail = format!("is {}, but the request is for \"{set}\"", quoted(&other));
+            return Err(invalid(detail).in_field("metadata.set"));
+        }
+        let owner = view.state.job_named(name).map(set_of).filter(|_| !self.adopt);
+        match owner {
+            Some(owner) if owner.as_ref() != Some(set) => {
+                let owner = owner
+                    .map_or("no set".to_owned(), |owner| format!("the set {}", quoted(&owner)));
+                Err(invalid(format!("it exists and belongs to {owner}")).with_remedy(Remedy::Adopt))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Makes the restore fail if the stored job `name` is changed, created or deleted before the
+    /// commit.
+    pub(super) fn depend_on(&mut self, view: &ApiView<'_>, name: &str) {
+        let version = view.state.job_named(name).map(|job| job.version);
+        self.dependencies.insert(name.to_owned(), version);
+    }
+
+    /// Adds a job. Returns whether it must be stored.
+    ///
+    /// # Errors
+    /// 409 if a dry run has too much to say.
+    pub(in crate::api) fn take(
+        &mut self,
+        view: &ApiView<'_>,
+        part: &RestorePart,
+        warnings: Vec<String>,
+    ) -> Result<bool, ApiError> {
+        let put = &part.put;
+        if self.prune || self.is_dry {
+            let link = Link {
+                parent: put.timing.parent.clone(),
+                is_ephemeral: put.facts.ends.is_ephemeral(),
+            };
+            self.links.insert(put.name.clone(), link);
+        }
+        let stored = view.state.job_named(&put.name);
+        // A restore that replaces all jobs deletes those that it does not store.
+        let same = stored.filter(|job| !self.replace && put.leaves_unchanged(job));
+        if !self.is_dry {
+            self.unchanged.extend(same.map(|job| (Rc::clone(&job.name), (job.id, job.version))));
+            stored.into_iter().for_each(|job| self.compare(job, &put.spec));
+            return Ok(same.is_none());
+        }
+        let definition = (&*put.spec, &*put.timing.timezone);
+        let lasting = render::lasting(view, definition, &|tags| render::has_node(view, tags));
+        let warnings = limited(lasting.into_iter().chain(warnings));
+        let next = next_of(view, put).map(|at| at.wall());
+        let differences = stored.map(|job| {
+            let mut all = JobDifference::all(differences(&job.spec, &put.spec));
+            let before = view.scheduler.next_due(job, view.now).map(|at| at.wall());
+            all.extend(JobDifference::of_times("next", before, next).filter(|_| same.is_none()));
+            all
+        });
+        let result = match (stored, same) {
+            (None, _) => "created",
+            (_, None) => "replaced",
+            (_, Some(_)) => "unchanged",
+        };
+        self.say(RestoredJob {
+            warnings: Some(&warnings).filter(|warnings| !warnings.is_empty()),
+            next: Some(next),
+            differences: differences.filter(|_| same.is_none()),
+            ..RestoredJob::new(&put.name, result)
+        })?;
+        Ok(false)
+    }
+
+    /// Notes how the definition `spec` differs from that of `job`, while there is room.
+    fn compare(&mut self, job: &Job, spec: &[u8]) {
+        let has_room = self.differences.len() < COMPARED_MAX && self.rows_bytes < ROWS_MAX_BYTES;
+        if has_room && *job.spec != *spec {
+            let all = JobDifference::all(differences(&job.spec, spec));
+            self.rows_bytes += all.to_json().len();
+            self.differences.insert(job.name.to_string(), all);
+        }
+    }
+
+    fn say(&mut self, job: RestoredJob<'_>) -> Result<(), ApiError> {
+        let row = job.to_json();
+        self.rows_bytes += row.len();
+        if self.rows_bytes > ROWS_MAX_BYTES {
+            let sentence = format!(
+                "the answer would be longer than {ROWS_MAX_BYTES} bytes; restore the jobs in parts"
+            );
+            return Err(ApiError::new(ErrorCode::TooManyJobs, sentence));
+        }
+        self.rows.insert(job.name.unwrap_or_default().to_owned(), row);
+        Ok(())
+    }
+
+    /// Whether [`Self::settle`] has been called, and must be called again.
+    pub(super) fn is_settling(&self) -> bool {
+        !matches!(self.step, Step::Reading | Step::Done)
+    }
+
+    /// Makes the next checks before the jobs take effect, and chooses the jobs to delete. Other
+    /// changes must wait from the first call on. Returns whether this was the last one.
+    ///
+    /// # Errors
+    /// 409 if a job was changed at the same time, or if jobs can't be deleted; 403 if the caller
+    /// may not delete them; and 400 if a parent job is wrong.
+    pub(in crate::api) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
+        loop {
+            let step = std::mem::replace(&mut self.step, Step::Done);
+            let before = std::mem::discriminant(&step);
+            self.step = match step {
+                Step::Reading => Step::Dependencies,
+                Step::Dependencies => self.check_dependencies(view)?,
+                Step::Unchanged(last) => self.check_unchanged(view, last)?,
+                Step::Removals(last, members) => self.find_removals(view, last, members)?,
+                Step::Links(mut check) => {
+                    let is_done = check.step(view, &self.links, &self.pruned, self.replace)?;
+                    if is_done { Step::Done } else { Step::Links(check) }
+                }
+                Step::Done => return Ok(true),
+            };
+            if std::mem::discriminant(&self.step) == before {
+                return Ok(false);
+            }
+        }
+    }
+
+    fn check_dependencies(&mut self, view: &ApiView<'_>) -> Result<Step, ApiError> {
+        for _ in 0..CHECKED_AT_ONCE {
+            let Some((name, version)) = self.dependencies.pop_first() else {
+                return Ok(Step::Unchanged(None));
+            };
+            check_version(view, &name, version)?;
+        }
+        Ok(Step::Dependencies)
+    }
+
+    fn check_unchanged(
+        &self,
+        view: &ApiView<'_>,
+        mut last: Option<Rc<str>>,
+    ) -> Result<Step, ApiError> {
+        let mut rest = self.unchanged.range((last.take().map_or(Unbounded, Excluded), Unbounded));
+        for (name, (_, version)) in rest.by_ref().take(CHECKED_AT_ONCE) {
+            check_version(view, name, Some(*version))?;
+            last = Some(Rc::clone(name));
+        }
+        Ok(match rest.next() {
+            Some(_) => Step::Unchanged(last),
+            None if self.prune || (self.is_dry && self.replace) => {
+                Step::Removals(None, SetMembers::default())
+            }
+            None => Step::Links(LinkCheck::default()),
+        })
+    }
+
+    /// Looks at the stored jobs after `last`, for `prune` or for a dry run with `replace`.
+    fn find_removals(
+        &mut self,
+        view: &ApiView<'_>,
+        last: Option<Rc<str>>,
+        mut members: SetMembers,
+    ) -> Result<Step, ApiError> {
+        let names = view.state.names_in((last.as_deref().map_or(Unbounded, Excluded), Unbounded));
+        let jobs = names.take(CHECKED_AT_ONCE).filter_map(|(_, id)| view.state.job(*id));
+        let jobs: Vec<&Job> = jobs.collect();
+        for job in &jobs {
+            if self.prune && set_of(job) == self.set {
+                members.add(job, &self.links);
+            } else if self.replace && !self.links.contains_key(&*job.name) {
+                self.say(RestoredJob::new(&job.name, "removed"))?;
+            }
+        }
+        if let Some(last) = jobs.get(CHECKED_AT_ONCE - 1) {
+            return Ok(Step::Removals(Some(Rc::clone(&last.name)), members));
+        }
+        let set = self.set.as_deref().unwrap_or_default();
+        let pruned = members.prune(view, self.editor, set, &self.links, self.delete_up_to)?;
+        if self.is_dry {
+            pruned.iter().try_for_each(|(name, _)| self.say(RestoredJob::new(name, "removed")))?;
+        }
+        self.pruned = pruned;
+        Ok(Step::Links(LinkCheck::default()))
+    }
+
+    /// The rows of a dry run, in the order of the names.
+    pub(super) fn take_rows(&mut self) -> std::collections::btree_map::IntoValues<String, Vec<u8>> {
+        std::mem::take(&mut self.rows).into_values()
+    }
+
+    /// The jobs that were already as wanted.
+    pub(super) fn take_unchanged(&mut self) -> UnchangedJobs {
+        std::mem::take(&mut self.unchanged)
+    }
+}
+
+/// The set to which a job belongs.
+fn set_of(job: &Job) -> Option<String> {
+    let [metadata] = peek(&job.spec, ["metadata"]);
+    if metadata == b"{}" {
+        return None;
+    }
+    serde_json::from_slice::<Texts>(metadata).unwrap_or_default().remove(SET.key)
+}

@@ -1,0 +1,209 @@
+//! The checks between the last job of a restore and its commit, while other changes wait. They are
+//! made in steps, because each may have to look at every job.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+use std::rc::Rc;
+
+use crate::api::change::{Authorized, Editor};
+use crate::api::error::{ApiError, ErrorCode, Remedy};
+use crate::api::jobs::definition::ephemeral_parent;
+use crate::api::{ApiView, conflict};
+use crate::ident::JobId;
+use crate::store::{ChainError, Job, check_chain};
+
+/// Most jobs that one restore deletes from its set.
+pub(in crate::api) const PRUNED_MAX: usize = 1_000;
+/// Most jobs that one step looks at.
+pub(in crate::api) const CHECKED_AT_ONCE: usize = 4_096;
+/// Most jobs that an error message names.
+const NAMED_MAX: usize = 10;
+
+/// How a job of a restore is linked to others.
+#[derive(Debug)]
+pub(super) struct Link {
+    /// Empty if the job has no parent.
+    pub(in crate::api) parent: String,
+    pub(in crate::api) is_ephemeral: bool,
+}
+
+/// The jobs of a restore, by name.
+pub(in crate::api) type Links = BTreeMap<String, Link>;
+
+/// Jobs to delete, each after its child jobs.
+pub(in crate::api) type Pruned = Vec<(Rc<str>, Authorized<JobId>)>;
+
+/// Refuses a restore that has seen `version` of the job `name`, or none, if that has changed.
+pub(in crate::api) fn check_version(
+    view: &ApiView<'_>,
+    name: &str,
+    version: Option<u64>,
+) -> Result<(), ApiError> {
+    if view.state.job_named(name).map(|job| job.version) == version {
+        return Ok(());
+    }
+    let detail = format!("the job \"{name}\" was changed at the same moment; nothing was done");
+    Err(conflict(&detail))
+}
+
+/// The stored jobs of a set.
+#[derive(Debug, Default)]
+pub(super) struct SetMembers {
+    all: usize,
+    /// How many of them the restore does not have, and the first [`PRUNED_MAX`] of these.
+    missing_count: usize,
+    missing: Vec<JobId>,
+}
+
+impl SetMembers {
+    /// Counts a job of the set. `links` has the jobs of the restore.
+    pub(in crate::api) fn add(&mut self, job: &Job, links: &Links) {
+        self.all += 1;
+        if !links.contains_key(&*job.name) {
+            self.missing_count += 1;
+            self.missing.extend((self.missing.len() < PRUNED_MAX).then_some(job.id));
+        }
+    }
+
+    /// The jobs of `set` that the restore does not have. `allowed` is how many the client expects
+    /// at most.
+    ///
+    /// # Errors
+    /// 409 if they are too many or have children that stay, and 403 if one needs another role.
+    pub(in crate::api) fn prune(
+        &self,
+        view: &ApiView<'_>,
+        editor: Editor,
+        set: &str,
+        links: &Links,
+        allowed: Option<usize>,
+    ) -> Result<Pruned, ApiError> {
+        let mut jobs: Vec<&Job> =
+            self.missing.iter().filter_map(|id| view.state.job(*id)).collect();
+        let (count, all) = (self.missing_count, self.all);
+        if count > PRUNED_MAX {
+            return Err(conflict(&format!(
+                "{count} jobs would be deleted, and one restore deletes at most {PRUNED_MAX}; \
+                 delete some of them first"
+            )));
+        }
+        let is_most = links.is_empty() || 2 * count > all;
+        if count > allowed.unwrap_or(if is_most { 0 } else { PRUNED_MAX }) {
+            let names = named(jobs.iter().map(|job| &*job.name));
+            let detail =
+                format!("{count} of the {all} jobs in the set \"{set}\" would be deleted: {names}");
+            return Err(conflict(&detail).with_remedy(Remedy::DeleteUpTo(count)));
+        }
+        let names: BTreeSet<&str> = jobs.iter().map(|job| &*job.name).collect();
+        let stays =
+            |child: &&Job| !links.contains_key(&*child.name) && !names.contains(&*child.name);
+        let mut children = jobs.iter().flat_map(|job| view.state.children(&job.name));
+        if let Some(child) = children.find(stays) {
+            return Err(orphaned(&child.name));
+        }
+        let depth = |job: &&Job| {
+            let parent = |job: &&Job| view.state.job_named(&job.timing.parent);
+            let ancestors = std::iter::successors(Some(*job), parent);
+            ancestors.take_while(|job| names.contains(&*job.name)).count()
+        };
+        jobs.sort_by_cached_key(|job| std::cmp::Reverse(depth(job)));
+        let authorize = |job: &Job| match editor.change(view, job) {
+            Ok(id) => Ok((Rc::clone(&job.name), id)),
+            Err(error) => {
+                let detail = format!("the job \"{}\" would be deleted: {}", job.name, error.detail);
+                Err(ApiError::new(error.code, detail).of_job(&*job.name))
+            }
+        };
+        jobs.into_iter().map(authorize).collect()
+    }
+}
+
+/// Checks the parents of the jobs of a restore.
+#[derive(Debug, Default)]
+pub(super) struct LinkCheck {
+    /// The last job that was checked.
+    last: Option<String>,
+    /// Jobs whose ancestors are known to exist.
+    sound: BTreeSet<String>,
+}
+
+impl LinkCheck {
+    /// Checks the next jobs: none has a parent among the `pruned` ones, and each passes the checks
+    /// that the store makes when a restore takes effect. `replace` says that no stored job stays.
+    /// Returns whether all are checked.
+    ///
+    /// # Errors
+    /// 409 if a parent would be deleted, and those of [`unlinked`].
+    pub(in crate::api) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        links: &Links,
+        pruned: &Pruned,
+        replace: bool,
+    ) -> Result<bool, ApiError> {
+        let pruned: BTreeSet<&str> = pruned.iter().map(|(name, _)| &**name).collect();
+        let start = self.last.take().map_or(Unbounded, Excluded);
+        let mut rest = links.range((start, Unbounded));
+        for (name, link) in rest.by_ref().take(CHECKED_AT_ONCE) {
+            if pruned.contains(&*link.parent) {
+                return Err(orphaned(name));
+            }
+            self.check(view, links, name, replace).map_err(|error| unlinked(&error))?;
+            self.last = Some(name.clone());
+        }
+        Ok(rest.next().is_none())
+    }
+
+    fn check(
+        &mut self,
+        view: &ApiView<'_>,
+        links: &Links,
+        name: &str,
+        replace: bool,
+    ) -> Result<(), ChainError> {
+        let stored = |name: &str| view.state.job_named(name).filter(|_| !replace);
+        let parent_of = |name: &str| match links.get(name) {
+            Some(link) => Some(&*link.parent),
+            None => stored(name).map(|job| &*job.timing.parent),
+        };
+        let is_ephemeral = |name: &str| match links.get(name) {
+            Some(link) => link.is_ephemeral,
+            None => stored(name).is_some_and(|job| job.facts.ends.is_ephemeral()),
+        };
+        if let Some(parent) = parent_of(name).filter(|parent| is_ephemeral(parent)) {
+            return Err(ChainError::Ephemeral(name.to_owned(), parent.to_owned()));
+        }
+        if is_ephemeral(name) && !replace {
+            let mut children = view.state.children(name);
+            if let Some(child) = children.find(|job| !links.contains_key(&*job.name)) {
+                return Err(ChainError::Ephemeral(child.name.to_string(), name.to_owned()));
+            }
+        }
+        check_chain(name, &parent_of, &mut self.sound)
+    }
+}
+
+/// The response to a restore in which the parent job of a job is missing, runs after that job or is
+/// ephemeral.
+pub fn unlinked(error: &ChainError) -> ApiError {
+    let (job, detail) = match error {
+        ChainError::Missing(job, parent) => {
+            (job, format!("there would be no job named \"{parent}\""))
+        }
+        ChainError::Cycle(job) => (job, "it would run after itself in the end".to_owned()),
+        ChainError::Ephemeral(job, parent) => (job, ephemeral_parent(parent)),
+    };
+    ApiError::new(ErrorCode::Invalid, detail).in_field("parent_job").in_job(job)
+}
+
+fn orphaned(child: &str) -> ApiError {
+    let detail = format!("the parent_job of \"{child}\" would be deleted; change that job first");
+    ApiError::new(ErrorCode::HasDependents, detail)
+}
+
+/// The first of `names`, and the number of the others.
+fn named<'n>(names: impl ExactSizeIterator<Item = &'n str>) -> String {
+    let more = names.len().saturating_sub(NAMED_MAX);
+    let shown = names.take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+    if more > 0 { format!("{shown} and {more} more") } else { shown }
+}

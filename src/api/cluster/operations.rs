@@ -1,0 +1,252 @@
+//! Routes for operators: kill or forget a run, drain or remove a node, pause the cluster.
+//!
+//! Clients may repeat each of these requests without an idempotency key. If the requested state is
+//! already reached, the request changes nothing and the response shows that state.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::{MemberObject, member_named};
+use crate::api::change::Change;
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::jobs::definition::{malformed, optional_object};
+use crate::api::router::params::NOTE;
+use crate::api::runs::render::{Shown, Style};
+use crate::api::{
+    Answer, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, runs,
+};
+use crate::http::Response;
+use crate::ident::{JobId, NodeId, RunId};
+use crate::json::object::{JsonValue, Maybe, json_object};
+use crate::run::launch::{execution_id, node_name};
+use crate::store::{
+    Ending, Execution, FinalState, Finished, Job, Killed, Operation, PAUSE_NOTE_MAX_BYTES, Paused,
+    Reason, RunState,
+};
+use crate::time::Wall;
+
+/// How long a node must be unreachable before an operator may forget its runs or remove it. Until
+/// then it may reconnect at any moment.
+const GONE_AFTER: Duration = Duration::from_secs(10);
+
+/// Stops a run, or prevents it from being started or retried.
+pub(in crate::api) fn kill(call: &Call<'_>) -> Handled {
+    let state = call.view.state;
+    let is_over = |execution: &Execution| {
+        let run = execution.id();
+        let may_go_on = state.open_run(run).or(state.owed_retry(run)).or(state.lost_run(run));
+        execution.run.killed != Killed::No || may_go_on.is_none()
+    };
+    end(call, &is_over, &|execution| {
+        execution.run.killed = Killed::OnRequest;
+        Ok(Change::Operation(Operation::Kill(execution.id())))
+    })
+}
+
+/// Marks a run as lost because its node is unreachable.
+pub(in crate::api) fn forget(call: &Call<'_>) -> Handled {
+    let is_over = |execution: &Execution| !execution.run.is_open();
+    end(call, &is_over, &|execution| {
+        let run = execution.id();
+        if execution.run.state == RunState::Queued {
+            return Err(conflict(
+                "the run is queued, so that its node knows nothing of it; kill it",
+            ));
+        }
+        check_gone(
+            call.view,
+            (run.node, &node_name(call.view.state, run)),
+            "kill the run instead",
+        )?;
+        let ending = Ending::decided(FinalState::Lost, Reason::Forgotten, call.view.now.wall);
+        execution.run.state = RunState::Ended(ending);
+        Ok(Change::Finish(Finished { run, ending, tail: Vec::new() }))
+    })
+}
+
+/// Ends the run that the path names by the change that `decide` returns, or shows the run if it is
+/// over. A run that is over stays over, so every server can show it with its output, which the
+/// leader's answer to another node could not contain.
+fn end(
+    call: &Call<'_>,
+    is_over: &dyn Fn(&Execution) -> bool,
+    decide: &dyn Fn(&mut Execution) -> Result<Change, ApiError>,
+) -> Handled {
+    let found = execution(call);
+    let over = found.as_ref().ok().filter(|(_, execution)| is_over(execution));
+    match over {
+        Some((job, execution)) if call.peer.origin == CallerOrigin::Forwarded => {
+            Ok(Answer::Now(shown(call, job, execution)))
+        }
+        Some((job, execution)) => runs::single(call, job, &Shown::Run(*execution)),
+        None if call.view.leads.is_none() => Ok(Answer::Forward),
+        None => {
+            let (job, mut execution) = found?;
+            let change = decide(&mut execution)?;
+            let response = shown(call, job, &execution);
+            Ok(call.change(
+                ChangeLock::Job(job.name.to_string()),
+                change,
+                OnApplied::Fixed(response),
+            ))
+        }
+    }
+}
+
+/// Removes a node from the members of the cluster.
+pub(in crate::api) fn remove_member(call: &Call<'_>) -> Handled {
+    let member = member_named(call.view, call.segment(0))?;
+    let servers = call.view.state.servers();
+    if servers.voters.contains(&member.id) || servers.wanted.contains(&member.id) {
+        let sentence = format!("{} votes; remove it under /v1/voters first", member.name);
+        return Err(conflict(&sentence));
+    }
+    check_gone(call.view, (member.id, &member.name), "stop it first")?;
+    let body = MemberObject::of(call.view, member).to_json();
+    let change = Change::Operation(Operation::Remove(member.id));
+    Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(call.json(200, body))))
+}
+
+/// Drains a node: it gets no new runs.
+pub(in crate::api) fn drain(call: &Call<'_>) -> Handled {
+    set_drained(call, true)
+}
+
+/// Ends the draining of a node: it gets new runs again.
+pub(in crate::api) fn undrain(call: &Call<'_>) -> Handled {
+    set_drained(call, false)
+}
+
+/// Shows whether the cluster is paused, since when, and the note about it.
+pub(in crate::api) fn pause_state(call: &Call<'_>) -> Handled {
+    Ok(Answer::Now(call.json(200, PauseState::of(call.view).to_json())))
+}
+
+/// Whether the cluster is paused.
+pub(in crate::api) struct PauseState<'a> {
+    paused: bool,
+    /// The pause, if there is one. The answer to a change does not show it.
+    pause: Option<Option<&'a Paused>>,
+}
+
+impl<'a> PauseState<'a> {
+    pub(in crate::api) fn of(view: &ApiView<'a>) -> Self {
+        let pause = view.state.paused();
+        Self { paused: pause.is_some(), pause: Some(pause) }
+    }
+}
+
+json_object! {
+    state: PauseState<'_>;
+    /// The note about the pause.
+    note: Maybe<&str> = Maybe(state.pause.map(|pause| pause.map_or("", |pause| &pause.note)));
+    /// Whether the cluster is paused.
+    paused: bool = state.paused;
+    /// The last second whose due times still ran.
+    since: Maybe<Option<Wall>> =
+        Maybe(state.pause.map(|pause| pause.map(|pause| pause.since.wall())));
+}
+
+/// Pauses the cluster: jobs have no due times from this moment on. For a cluster that is already
+/// paused, this changes only the note.
+pub(in crate::api) fn pause(call: &Call<'_>) -> Handled {
+    let (note, paused) = (note(call)?, call.view.state.paused());
+    if paused.is_some_and(|paused| note.as_ref().is_none_or(|note| *note == paused.note)) {
+        return pause_state(call);
+    }
+    set_paused(call, Operation::Pause(note.unwrap_or_default()), true)
+}
+
+/// The `note` in the body of the request; `None` if there is no body or no note.
+fn note(call: &Call<'_>) -> Result<Option<String>, ApiError> {
+    match optional_object(call)?.remove(NOTE.key) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(note)) if note.len() <= PAUSE_NOTE_MAX_BYTES => Ok(Some(note)),
+        Some(_) => {
+            Err(malformed(format!("note must be a text of at most {PAUSE_NOTE_MAX_BYTES} bytes")))
+        }
+    }
+}
+
+/// Ends the pause of the cluster.
+pub(in crate::api) fn unpause(call: &Call<'_>) -> Handled {
+    match call.view.state.paused() {
+        Some(_) => set_paused(call, Operation::Unpause, false),
+        None => pause_state(call),
+    }
+}
+
+fn set_paused(call: &Call<'_>, operation: Operation, paused: bool) -> Handled {
+    let response = call.json(200, PauseState { paused, pause: None }.to_json());
+    Ok(call.change(ChangeLock::Pause, Change::Operation(operation), OnApplied::Fixed(response)))
+}
+
+fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
+    let member = member_named(call.view, call.segment(0))?;
+    let mut object = MemberObject::of(call.view, member);
+    object.drained = drained;
+    let response = call.json(200, object.to_json());
+    if call.view.state.is_drained(member.id) == drained {
+        return Ok(Answer::Now(response));
+    }
+    let change = Change::Operation(Operation::Drain(member.id, drained));
+    Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(response)))
+}
+
+/// The execution that the path names, with its job. It is a run that may still be alive, even if
+/// its job is deleted, or an execution in the history of the job.
+fn execution<'a>(call: &Call<'a>) -> Result<(&'a Job, Execution), ApiError> {
+    let (view, name, id) = (call.view, call.segment(0), call.segment(1));
+    let is_meant = |&(run, of): &(RunId, JobId)| {
+        let job = view.state.job_or_deleted(of);
+        job.is_some_and(|job| &*job.name == name) && execution_id(view.state, run) == id
+    };
+    if let Some((run, of)) = view.state.open_runs().chain(view.state.lost_runs()).find(is_meant) {
+        let job = view.state.job_or_deleted(of);
+        if let Some(found) = job.and_then(|job| Some((job, job.execution(run)?))) {
+            return Ok(found);
+        }
+    }
+    let job = view.state.job_named(name);
+    let kept = job.and_then(|job| {
+        let execution = job.executions().find(|one| execution_id(view.state, one.id()) == id)?;
+        Some((job, execution))
+    });
+    let sentence = "no run of this id is open, and the job keeps none";
+    kept.ok_or_else(|| ApiError::new(ErrorCode::NotFound, sentence))
+}
+
+/// The response with an execution, but without its output, which would have to be read first.
+fn shown(call: &Call<'_>, job: &Job, execution: &Execution) -> Response {
+    let mut body = Vec::new();
+    let style = Style { output_max: Some(0), ..Style::default() };
+    Shown::Run(*execution).render(call.view, job, style, None, &mut body);
+    call.json(200, body)
+}
+
+/// Checks that a node, given with its name, has been unreachable for at least [`GONE_AFTER`].
+/// `instead` is what the error message suggests if the node is reachable.
+fn check_gone(
+    view: &ApiView<'_>,
+    (node, name): (NodeId, &str),
+    instead: &str,
+) -> Result<(), ApiError> {
+    let Some(leads) = view.leads else {
+        return Err(ApiError::new(
+            ErrorCode::NoLeader,
+            "only the leader knows whether the node is away",
+        ));
+    };
+    let (is_reachable, silent) = leads.contact(node, view.now);
+    if is_reachable {
+        return Err(conflict(&format!("{name} is there and can be asked; {instead}")));
+    }
+    if silent >= GONE_AFTER {
+        return Ok(());
+    }
+    let (silent, least) = (silent.as_secs(), GONE_AFTER.as_secs());
+    let sentence =
+        format!("{name} is away for {silent} s only and may come back; try again after {least} s");
+    Err(conflict(&sentence))
+}

@@ -1,0 +1,224 @@
+//! Routes that show and change the voters of the cluster.
+//!
+//! A handler only records the wanted set of voters. The leader, or a later leader, then changes the
+//! voters one at a time until they match. A request for a set that is already wanted changes
+//! nothing, so clients may repeat each of these requests.
+
+use serde_json::{Map, Value, json};
+
+use super::{MemberObject, member_named};
+use crate::api::change::Change;
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
+use crate::api::{Answer, ApiView, Call, ChangeLock, Handled, OnApplied, cluster, conflict};
+use crate::cluster::VOTERS_MAX;
+use crate::ident::NodeId;
+use crate::json::object::{JsonValue, json_object};
+use crate::json::write::Object;
+use crate::store::{Member, MemberState, Servers};
+
+/// Most nodes that each list of a request may name.
+const NAMED_MAX: usize = 16;
+
+pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+    Ok(Answer::Now(call.json(200, shown(call.view))))
+}
+
+/// Adds the nodes in `add` to the wanted voters and removes those in `remove`.
+pub(in crate::api) fn change(call: &Call<'_>) -> Handled {
+    let mut body = body(call)?;
+    let (add, remove) = (names(&mut body, ADD)?, names(&mut body, REMOVE)?);
+    if add.is_empty() && remove.is_empty() {
+        return Err(malformed("name nodes in \"add\" or \"remove\""));
+    }
+    want(call, &add, &remove)
+}
+
+pub(in crate::api) fn remove(call: &Call<'_>) -> Handled {
+    want(call, &[], &[call.segment(0).to_owned()])
+}
+
+/// Replaces the voter `old` by the server `new`.
+pub(in crate::api) fn replace(call: &Call<'_>) -> Handled {
+    let mut body = body(call)?;
+    let (old, new) = (name(&mut body, OLD)?, name(&mut body, NEW)?);
+    match (old, new) {
+        (Some(old), Some(new)) => want(call, &[new], &[old]),
+        _ => Err(malformed(
+            "name the voter that goes in \"old\" and the server that comes in \"new\"",
+        )),
+    }
+}
+
+/// Transfers leadership to the voter in `to`, or by default to the voter with the most complete
+/// journal. Nothing changes if `to` is already the leader.
+pub(in crate::api) fn transfer(call: &Call<'_>) -> Handled {
+    let mut body = if call.body().is_empty() { Map::new() } else { body(call)? };
+    let to = name(&mut body, TO)?;
+    let to = to.map(|to| server(call.view, &to).map(|member| member.id)).transpose()?;
+    if to == Some(call.view.me) {
+        return cluster::leader(call);
+    }
+    let voters = &call.view.state.servers().voters;
+    if let Some(to) = to.filter(|to| !voters.contains(to)) {
+        return Err(conflict(&format!("node {to} does not vote; add it first")));
+    }
+    if voters.as_slice() == [call.view.me] {
+        return Err(conflict("there is no other voter that could lead"));
+    }
+    Ok(Answer::Transfer(to))
+}
+
+/// The current and the wanted voters as JSON.
+pub(in crate::api) fn shown(view: &ApiView<'_>) -> Vec<u8> {
+    shown_as(view, view.state.servers())
+}
+
+/// The list if `servers` were the servers of the cluster.
+pub(in crate::api) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8> {
+    VoterList(view, servers).to_json()
+}
+
+pub(in crate::api) struct VoterList<'a>(&'a ApiView<'a>, &'a Servers);
+
+impl<'a> VoterList<'a> {
+    fn objects(&self, nodes: &'a [NodeId]) -> Vec<VoterObject<'a>> {
+        nodes.iter().map(|&node| VoterObject(self.0, node)).collect()
+    }
+}
+
+json_object! {
+    list: VoterList<'_>;
+    /// The nodes that get the journal, and will vote.
+    learners: Vec<VoterObject<'_>> = list.objects(&list.1.learners);
+    /// How many of the voters may fail at the same time.
+    tolerates: usize = list.1.wanted.len().saturating_sub(1) / 2;
+    /// Whether other nodes are to vote than those that do.
+    under_way: bool = list.1.wanted != list.1.voters;
+    /// The nodes that vote.
+    voters: Vec<VoterObject<'_>> = list.objects(&list.1.voters);
+    /// The names of the nodes that are to vote.
+    wanted: Vec<String> =
+        list.1.wanted.iter().map(|&node| name_of(list.0, node)).collect();
+    /// What to know about this number of voters.
+    warnings: Vec<String> = warning(list.1.wanted.len()).into_iter().collect();
+}
+
+/// A node of the list. If it became a voter before it registered, only its number is known.
+struct VoterObject<'a>(&'a ApiView<'a>, NodeId);
+
+impl JsonValue for VoterObject<'_> {
+    fn put(&self, out: &mut Vec<u8>) {
+        match self.0.state.member(self.1) {
+            Some(member) => MemberObject::of(self.0, member).put(out),
+            None => {
+                let mut object = Object::begin(out);
+                object.text("id", &self.1.to_string());
+                object.end();
+            }
+        }
+    }
+
+    fn schema() -> Value {
+        let mut schema = MemberObject::schema();
+        schema["required"] = json!(["id"]);
+        schema
+    }
+}
+
+/// A warning if this number of voters tolerates fewer failures than users may expect.
+fn warning(count: usize) -> Option<String> {
+    match count {
+        2 => Some(
+            "with two voters nothing new is fired while either is down; a third, which need not \
+             run jobs, tolerates that"
+                .into(),
+        ),
+        _ if count.is_multiple_of(2) => {
+            Some(format!("{count} voters tolerate no more losses than {} do", count - 1))
+        }
+        _ => None,
+    }
+}
+
+fn want(call: &Call<'_>, add: &[String], remove: &[String]) -> Handled {
+    let servers = call.view.state.servers();
+    let mut wanted = servers.wanted.clone();
+    for name in add {
+        let member = server(call.view, name)?;
+        if member.state != MemberState::Registered {
+            return Err(conflict(&format!("{name} has left; it can vote when it is back")));
+        }
+        wanted.push(member.id);
+    }
+    for name in remove {
+        // A voter that founded the cluster but failed before it registered has a number and no
+        // name.
+        let voter = wanted.iter().copied().find(|node| node.to_string() == *name);
+        let node = voter.map_or_else(|| server(call.view, name).map(|member| member.id), Ok)?;
+        wanted.retain(|&other| other != node);
+    }
+    wanted.sort_unstable();
+    wanted.dedup();
+    if wanted.is_empty() {
+        return Err(conflict("the last voter can't be removed; add another first"));
+    }
+    if wanted.len() > VOTERS_MAX {
+        let sentence = format!("{} voters are too many; at most {VOTERS_MAX} vote", wanted.len());
+        return Err(conflict(&sentence));
+    }
+    if wanted == servers.wanted {
+        return list(call);
+    }
+    let change = Change::Voters(Servers { wanted, ..servers.clone() });
+    let then = OnApplied::Voters { pretty: call.wants_pretty() };
+    Ok(call.change(ChangeLock::Members, change, then))
+}
+
+/// The server with this name or number.
+fn server<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
+    let member = member_named(view, name)?;
+    if !member.server {
+        return Err(conflict(&format!("{} is a worker; only a server can vote", member.name)));
+    }
+    Ok(member)
+}
+
+fn name_of(view: &ApiView<'_>, node: NodeId) -> String {
+    view.state.member(node).map_or_else(|| node.to_string(), |member| member.name.clone())
+}
+
+fn body(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
+    crate::json::read_object(call.body())
+        .map_err(|error| malformed(&format!("the body is not a valid JSON object: {error}")))
+}
+
+fn name(
+    body: &mut Map<String, Value>,
+    Param { key, .. }: Param,
+) -> Result<Option<String>, ApiError> {
+    match body.remove(key) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(name)) => Ok(Some(name)),
+        Some(_) => Err(malformed(&format!("\"{key}\" must be the name of a node"))),
+    }
+}
+
+fn names(body: &mut Map<String, Value>, Param { key, .. }: Param) -> Result<Vec<String>, ApiError> {
+    let wrong = || malformed(&format!("\"{key}\" must be a list of at most {NAMED_MAX} names"));
+    let list = match body.remove(key) {
+        None | Some(Value::Null) => return Ok(Vec::new()),
+        Some(Value::String(name)) => return Ok(vec![name]),
+        Some(Value::Array(list)) if list.len() <= NAMED_MAX => list,
+        Some(_) => return Err(wrong()),
+    };
+    let text = |value| match value {
+        Value::String(name) => Ok(name),
+        _ => Err(wrong()),
+    };
+    list.into_iter().map(text).collect()
+}
+
+fn malformed(sentence: &str) -> ApiError {
+    ApiError::new(ErrorCode::Malformed, sentence)
+}

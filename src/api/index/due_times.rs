@@ -1,0 +1,202 @@
+//! Counts the due times of all jobs in equal steps of time.
+
+use std::time::Duration;
+
+use super::due_counter::{DueCounter, TooMuchWork, add};
+use super::ended_runs::{is_frequent, wanted};
+use crate::api::error::ApiError;
+use crate::api::router::params::{FROM, REACHES, STEP};
+use crate::api::{ApiView, Call};
+use crate::cron::moment::Direction;
+use crate::ident::JobId;
+use crate::schedule::Budget;
+use crate::store::StateChange;
+use crate::time::{Mono, Second, Wall};
+
+/// Most steps of a timeline, and its shortest and usual step, in seconds.
+const STEPS_MAX: i64 = 1_000;
+const STEP_MIN: i64 = 60;
+const STEP_DEFAULT: i64 = 900;
+/// How far a timeline reaches back without `from`, and ahead without `until`, in seconds.
+const REACH: i64 = 12 * 3_600;
+/// How long the counts are used for further requests: if jobs have changed since, and if not.
+const CHANGED_USED: Duration = Duration::from_secs(2);
+const UNCHANGED_USED: Duration = Duration::from_secs(60);
+
+/// The steps of a timeline.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::api) struct Steps {
+    /// The beginning of the first step, a multiple of the length.
+    from: i64,
+    /// The length of a step in seconds, a multiple of a minute.
+    step: i64,
+    count: i64,
+}
+
+impl Steps {
+    /// Reads `from`, `until` and `step` from the query.
+    ///
+    /// # Errors
+    /// 400 for an invalid value, and for too many steps.
+    pub(in crate::api) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
+        let now = call.view.now.wall.second();
+        let step = match call.duration(&STEP)? {
+            None => STEP_DEFAULT,
+            Some(step) => {
+                let seconds = i64::try_from(step.as_secs()).ok();
+                let is_whole = |step: &i64| *step >= STEP_MIN && step % STEP_MIN == 0;
+                let seconds = seconds.filter(is_whole).filter(|_| step.subsec_nanos() == 0);
+                seconds.ok_or_else(|| STEP.invalid("must be whole minutes, such as 15m or 1h"))?
+            }
+        };
+        let start = call.time(&FROM, Direction::Past)?;
+        let end = call.end_time(&REACHES, Direction::Future, start)?;
+        let from = start.map_or(now.plus(-REACH), Wall::second);
+        let until = end.map_or(now.plus(REACH), Wall::second);
+        let first = from.0.div_euclid(step);
+        let last = until.0.saturating_sub(1).div_euclid(step);
+        let count = last.saturating_sub(first).saturating_add(1);
+        if until <= from || count > STEPS_MAX {
+            let detail = format!("must be before until, with at most {STEPS_MAX} steps");
+            return Err(FROM.invalid(detail));
+        }
+        Ok(Self { from: first * step, step, count })
+    }
+
+    /// One step with the length of a second.
+    pub(in crate::api) fn second(at: Second) -> Self {
+        Self { from: at.0, step: 1, count: 1 }
+    }
+
+    /// The length of a step.
+    pub(in crate::api) fn length(&self) -> Duration {
+        Duration::from_secs(self.step.unsigned_abs())
+    }
+
+    /// A counter of the due times in these steps. Those up to now are decided, and do not count.
+    pub(in crate::api) fn counter(&self, view: &ApiView<'_>) -> DueCounter {
+        let ends = (1..=self.count).map(|number| self.start(number).plus(-1)).collect();
+        DueCounter::new(view.now.wall.second().max(self.start(0).plus(-1)), ends)
+    }
+
+    /// A zero for each step.
+    pub(in crate::api) fn zeros(&self) -> Vec<u64> {
+        vec![0; usize::try_from(self.count).unwrap_or_default()]
+    }
+
+    /// The beginning of the step with this number, counted from 0.
+    pub(in crate::api) fn start(&self, number: i64) -> Second {
+        Second(self.from + number * self.step)
+    }
+}
+
+/// The numbers of due times in the steps that a client asked for last.
+#[derive(Debug, Default)]
+pub(in crate::api) struct DueTimes(Option<DueCounts>);
+
+#[derive(Debug)]
+pub(in crate::api) struct DueCounts {
+    steps: Steps,
+    /// Those of other jobs, and those of frequent ones.
+    counts: [Vec<u64>; 2],
+    /// The number of enabled jobs that are frequent.
+    pub(in crate::api) frequent_jobs: u64,
+    counter: DueCounter,
+    /// The next job to be read.
+    unread: JobId,
+    /// When counting ended, and how.
+    ended: Option<(Mono, Result<(), TooMuchWork>)>,
+    is_changed: bool,
+}
+
+impl DueTimes {
+    /// Notes that due times may have changed.
+    pub(in crate::api) fn note(&mut self, change: &StateChange) {
+        let changes_times = matches!(
+            change,
+            StateChange::JobPut(_)
+                | StateChange::JobDeleted(_)
+                | StateChange::Completed(..)
+                | StateChange::ClockCorrected
+                | StateChange::Restored(_)
+        );
+        if let Some(counts) = self.0.as_mut().filter(|_| changes_times) {
+            counts.is_changed = true;
+        }
+    }
+
+    /// Forgets the counts.
+    pub(in crate::api) fn forget(&mut self) {
+        self.0 = None;
+    }
+
+    /// The numbers of due times in each of `steps`; `None` if they must be counted first.
+    pub(in crate::api) fn get(
+        &self,
+        view: &ApiView<'_>,
+        steps: &Steps,
+    ) -> Option<Result<&DueCounts, TooMuchWork>> {
+        let due = self.0.as_ref().filter(|due| due.steps == *steps)?;
+        let (at, result) = due.ended?;
+        let used = if due.is_changed { CHANGED_USED } else { UNCHANGED_USED };
+        (view.now.mono.since(at) < used).then(|| result.map(|()| due))
+    }
+
+    /// Counts the due times of the next jobs. Returns whether [`DueTimes::get`] has a result.
+    pub(in crate::api) fn fill(
+        &mut self,
+        view: &ApiView<'_>,
+        steps: &Steps,
+        budget: &mut Budget,
+    ) -> bool {
+        if self.get(view, steps).is_some() {
+            return true;
+        }
+        let begun = self.0.take().filter(|due| due.steps == *steps && due.ended.is_none());
+        let due = self.0.insert(begun.unwrap_or_else(|| DueCounts::new(view, steps)));
+        let result = due.step(view, budget);
+        if matches!(result, Ok(false)) {
+            return false;
+        }
+        due.ended = Some((view.now.mono, result.map(drop)));
+        due.counter = DueCounter::default();
+        true
+    }
+}
+
+impl DueCounts {
+    fn new(view: &ApiView<'_>, steps: &Steps) -> Self {
+        Self {
+            steps: *steps,
+            counts: [steps.zeros(), steps.zeros()],
+            frequent_jobs: 0,
+            counter: steps.counter(view),
+            unread: JobId(0),
+            ended: None,
+            is_changed: false,
+        }
+    }
+
+    /// The number of due times in each step. `frequent` tells whose count; `None` stands for all
+    /// jobs.
+    pub(in crate::api) fn of(&self, frequent: Option<bool>) -> Vec<u64> {
+        let sum =
+            |step: usize| wanted(&self.counts, frequent).iter().map(|counts| counts[step]).sum();
+        (0..self.counts[0].len()).map(sum).collect()
+    }
+
+    /// Reads the next jobs. Returns whether all are read.
+    fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<bool, TooMuchWork> {
+        for job in view.state.jobs_from(self.unread) {
+            self.unread = job.id;
+            if budget.is_spent() {
+                return Ok(false);
+            }
+            let Some(counts) = self.counter.count(view, job, budget)? else { return Ok(false) };
+            let is_frequent = !job.facts.disabled && is_frequent(view.state, job, budget);
+            self.frequent_jobs += u64::from(is_frequent);
+            add(&mut self.counts[usize::from(is_frequent)], &counts);
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,171 @@
+//! Counts how runs have ended, by the minute of their start.
+//!
+//! Runs are counted when their end is applied, because the histories of busy jobs reach back only a
+//! few hours. Those that had ended when the node started are counted from the histories, when a
+//! client first asks for a timeline.
+
+use std::collections::BTreeMap;
+
+use crate::api::ApiView;
+use crate::api::runs::history::newest_first;
+use crate::api::runs::render::{Shown, skip_state};
+use crate::cron;
+use crate::ident::{Index, JobId};
+use crate::schedule::Budget;
+use crate::store::{Execution, Job, RunState, State, StateChange};
+use crate::time::{Second, Wall};
+
+/// The states in which a run can end, in the order of the counts.
+pub(in crate::api) const OUTCOMES: [&str; 7] =
+    ["succeeded", "failed", "timed_out", "killed", "lost", "skipped", "missed"];
+/// How long the counts are kept, in minutes.
+const KEPT_MINUTES: i64 = 7 * 24 * 60;
+
+/// With more due times in a day, a job is frequent.
+const RARE_MAX: u64 = 24;
+/// How many parents of a job are asked for their schedule.
+const PARENTS_MAX: usize = 100;
+
+/// How many runs ended in each of [`OUTCOMES`].
+pub(in crate::api) type OutcomeCounts = [u32; OUTCOMES.len()];
+
+/// Whether `job` runs more often than hourly on its days, so that its runs would hide those of
+/// others. A job that runs after another one is like that one.
+pub(super) fn is_frequent(state: &State, job: &Job, budget: &mut Budget) -> bool {
+    let parent = |job: &&Job| match &*job.timing.parent {
+        "" => None,
+        name => state.job_named(name),
+    };
+    let chain = std::iter::successors(Some(job), parent).take(PARENTS_MAX);
+    let first = chain.inspect(|_| budget.spend(1)).last().unwrap_or(job);
+    budget.scan_entries(first.timing.schedule.len());
+    let parsed = cron::parse(&first.timing.schedule);
+    parsed.is_ok_and(|expression| expression.schedule.count_per_day(&first.name) > RARE_MAX)
+}
+
+/// The numbers of ended runs.
+#[derive(Debug, Default)]
+pub(in crate::api) struct EndedRuns {
+    /// By the minute of the start, counted from 1970: those of other jobs, and those of frequent
+    /// ones.
+    minutes: BTreeMap<i64, [OutcomeCounts; 2]>,
+    /// The newest record before this node began to count, and the time. Runs that had ended by then
+    /// are read from the histories.
+    since: Option<(Index, Wall)>,
+    /// The next job whose history is to be read.
+    unread: JobId,
+    /// Whether all histories are read.
+    pub(in crate::api) is_read: bool,
+}
+
+impl EndedRuns {
+    /// Counts the runs that the newest record has ended.
+    pub(in crate::api) fn note(&mut self, state: &State, change: &StateChange) {
+        let before = Index(state.applied().0.saturating_sub(1));
+        self.since.get_or_insert((before, state.newest_wall()));
+        // A record is applied in one turn, whatever it costs.
+        let budget = &mut Budget::step();
+        for (job, execution) in state.ended() {
+            let job = state.job_or_deleted(*job);
+            let is_frequent = job.is_some_and(|job| is_frequent(state, job, budget));
+            self.count_run(state, execution, is_frequent);
+        }
+        if let StateChange::Skipped(job) = change {
+            let newest = state.job(*job).and_then(|job| Some((job, job.skips().next_back()?)));
+            if let Some((job, (_, wall, skip))) = newest {
+                self.count(state, *wall, skip_state(skip.reason), is_frequent(state, job, budget));
+            }
+        }
+    }
+
+    /// The time since which all runs are counted. Busy jobs may have had more runs before.
+    pub(in crate::api) fn complete_since(&self) -> Option<Wall> {
+        self.since.map(|(_, wall)| wall)
+    }
+
+    /// How many runs that started from `from` on and before `until` ended in each way. Both must be
+    /// whole minutes. `frequent` tells whose runs count; `None` stands for all.
+    pub(in crate::api) fn between(
+        &self,
+        from: Second,
+        until: Second,
+        frequent: Option<bool>,
+    ) -> OutcomeCounts {
+        let mut sums = OutcomeCounts::default();
+        let minutes = self.minutes.range(from.0.div_euclid(60)..until.0.div_euclid(60));
+        for counts in minutes.flat_map(|(_, both)| wanted(both, frequent)) {
+            sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum = sum.saturating_add(*count));
+        }
+        sums
+    }
+
+    /// Reads the next histories. Returns whether all are read.
+    pub(in crate::api) fn go_on(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
+        let state = view.state;
+        let (until, _) = *self.since.get_or_insert((state.applied(), state.newest_wall()));
+        while !self.is_read && !budget.is_spent() {
+            let Some(job) = state.next_with_runs(self.unread) else {
+                self.is_read = true;
+                break;
+            };
+            self.unread = JobId(job.id.0 + 1);
+            self.count_history(state, job, until, budget);
+        }
+        self.is_read
+    }
+
+    /// The runs in the history of `job`.
+    pub(in crate::api) fn of_job(state: &State, job: &Job, budget: &mut Budget) -> Self {
+        let mut own = Self::default();
+        own.count_history(state, job, state.applied(), budget);
+        own
+    }
+
+    /// Counts the runs that had ended with the record `until`.
+    fn count_history(&mut self, state: &State, job: &Job, until: Index, budget: &mut Budget) {
+        let runs = job.history_len();
+        budget.spend(1);
+        budget.scan_entries(runs);
+        let is_frequent = runs > 0 && is_frequent(state, job, budget);
+        for shown in newest_first(job) {
+            match shown {
+                Shown::Run(execution) if execution.run.record <= until => {
+                    self.count_run(state, &execution, is_frequent);
+                }
+                Shown::Skip(index, wall, skip) if index <= until => {
+                    self.count(state, wall, skip_state(skip.reason), is_frequent);
+                }
+                Shown::Run(_) | Shown::Skip(..) => {}
+            }
+        }
+    }
+
+    fn count_run(&mut self, state: &State, execution: &Execution, is_frequent: bool) {
+        if let RunState::Ended(ending) = execution.run.state {
+            self.count(state, ending.started, ending.end.name(), is_frequent);
+        }
+    }
+
+    fn count(&mut self, state: &State, at: Wall, outcome: &str, is_frequent: bool) {
+        let minute = |at: Wall| at.second().0.div_euclid(60);
+        // The clock of a node may be wrong.
+        let now = minute(state.newest_wall());
+        let both = self.minutes.entry(minute(at).min(now)).or_default();
+        let counts = &mut both[usize::from(is_frequent)];
+        for (count, name) in counts.iter_mut().zip(OUTCOMES) {
+            *count = count.saturating_add(u32::from(name == outcome));
+        }
+        while self.minutes.first_key_value().is_some_and(|(&first, _)| first < now - KEPT_MINUTES) {
+            self.minutes.pop_first();
+        }
+    }
+}
+
+/// The counts of the jobs that `frequent` stands for: of `both`, those of other jobs come first.
+pub(in crate::api) fn wanted<T>(both: &[T; 2], frequent: Option<bool>) -> &[T] {
+    match frequent {
+        None => both,
+        Some(false) => &both[..1],
+        Some(true) => &both[1..],
+    }
+}

@@ -1,0 +1,284 @@
+//! The jobs of the lists that clients ask for again and again, each list in its order.
+//!
+//! The first request for a list reads all jobs, in steps that delay no due job. From then on, every
+//! record that changes a job also moves the job in these lists, so that the next request costs only
+//! what it shows. Lists that nobody asks for are dropped. They are not part of the state.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::order::{Order, Rank};
+use crate::api::ApiView;
+use crate::api::response::paging::JobQuery;
+use crate::api::runs::query::RunQuery;
+use crate::api::status::attention;
+use crate::ident::JobId;
+use crate::schedule::Budget;
+use crate::store::{DELETED_MAX, JOBS_MAX, Job, StateChange};
+use crate::time::{Mono, Second};
+
+/// Most lists that are kept.
+const LISTS_MAX: usize = 16;
+/// Most jobs in all lists together, each of which takes about 120 bytes: the three lists of the
+/// summary, with as many jobs as there may be.
+const ENTRIES_MAX: usize = 3 * JOBS_MAX + DELETED_MAX;
+/// How long a list is kept after the last request for it.
+const UNUSED_MAX: Duration = Duration::from_secs(60);
+
+/// Which jobs belong to a list, and in which order.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(in crate::api) enum ListQuery {
+    /// For a list of jobs.
+    Jobs(JobQuery),
+    /// For a list of runs: the jobs that have some of them, in the order of the newest one.
+    Runs(RunQuery),
+    /// For the jobs that need someone, in the order of the time from which they do.
+    Attention { is_paused: bool },
+}
+
+impl ListQuery {
+    /// The place of `job` in the list; `None` if it does not belong to it.
+    fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
+        match self {
+            Self::Jobs(query) => query.rank(view, job, budget),
+            Self::Runs(query) => query.rank(view, job, budget),
+            Self::Attention { is_paused } => attention::rank(view, job, *is_paused, budget),
+        }
+    }
+
+    /// Whether jobs move in this list without a record, when they are due.
+    fn follows_clock(&self) -> bool {
+        matches!(self, Self::Jobs(query) if query.is_by_next())
+    }
+}
+
+/// The jobs of one list.
+#[derive(Debug)]
+struct SortedJobs {
+    query: ListQuery,
+    ranks: BTreeMap<JobId, Rank>,
+    order: Order,
+    /// The jobs from this one on are not read yet.
+    unread: Option<JobId>,
+    /// The jobs that have changed since they got their places.
+    changed: BTreeSet<JobId>,
+    refresh: Option<Refresh>,
+    /// Whether a refresh has just ended, and its request has yet to take the list.
+    is_refreshed: Cell<bool>,
+    /// When a client last asked for the list.
+    used: Cell<Mono>,
+}
+
+/// What a waiting request must see. Later changes are left to later requests, because jobs may
+/// change or become due faster than they are sorted.
+#[derive(Debug)]
+struct Refresh {
+    changed: BTreeSet<JobId>,
+    due_until: Second,
+}
+
+impl SortedJobs {
+    fn new(query: &ListQuery, now: Mono) -> Self {
+        Self {
+            query: query.clone(),
+            ranks: BTreeMap::new(),
+            order: Order::default(),
+            unread: Some(JobId(0)),
+            changed: BTreeSet::new(),
+            refresh: None,
+            is_refreshed: Cell::new(false),
+            used: Cell::new(now),
+        }
+    }
+
+    /// Whether the list is complete, and each job has the place that it has at `now`.
+    fn is_current(&self, now: Second) -> bool {
+        self.refresh.is_none() && self.changed.is_empty() && self.overdue(now).is_none()
+    }
+
+    /// The first job that was due between getting its place and `until`.
+    fn overdue(&self, until: Second) -> Option<JobId> {
+        let (due, id) = self.order.first()?;
+        (self.query.follows_clock() && due <= until.0).then_some(id)
+    }
+
+    /// Gives a job the place that it has now.
+    fn update(&mut self, view: &ApiView<'_>, id: JobId, budget: &mut Budget) {
+        let job = match self.query {
+            ListQuery::Jobs(_) | ListQuery::Attention { .. } => view.state.job(id),
+            ListQuery::Runs(_) => view.state.job_or_deleted(id),
+        };
+        budget.spend(1);
+        let rank = job.and_then(|job| self.query.rank(view, job, budget));
+        if self.ranks.get(&id) == rank.as_ref() {
+            return;
+        }
+        budget.spend(1);
+        if let Some(before) = self.ranks.remove(&id) {
+            self.order.remove(&before, id);
+        }
+        if let Some(rank) = rank {
+            self.order.insert(rank.clone(), id);
+            self.ranks.insert(id, rank);
+        }
+    }
+
+    /// Reads the next jobs. Returns whether the waiting request can take the list.
+    fn fill(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
+        let now = view.now.wall.second();
+        let begin = || Refresh { changed: std::mem::take(&mut self.changed), due_until: now };
+        let mut refresh = self.refresh.take().unwrap_or_else(begin);
+        // The clock may have been set back.
+        let due_until = refresh.due_until.min(now);
+        while !budget.is_spent() {
+            let unread = self.unread.and_then(|from| Some(view.state.next_with_runs(from)?.id));
+            self.unread = unread.map(|id| JobId(id.0 + 1));
+            let next = unread.or_else(|| refresh.changed.pop_first());
+            let Some(id) = next.or_else(|| self.overdue(due_until)) else {
+                self.is_refreshed.set(true);
+                return true;
+            };
+            self.update(view, id, budget);
+        }
+        self.refresh = Some(refresh);
+        false
+    }
+
+    /// Frees a few entries. Returns their number; `None` if there are none left.
+    fn free_some(&mut self) -> Option<usize> {
+        let id = self.ranks.pop_first().map(|(id, _)| id).or_else(|| self.changed.pop_first());
+        let id = id.or_else(|| self.refresh.as_mut()?.changed.pop_first());
+        id.map(|_| 1).or_else(|| self.order.pop_chunk())
+    }
+}
+
+/// The lists that clients have asked for lately.
+#[derive(Debug)]
+pub(in crate::api) struct JobLists {
+    lists: Vec<SortedJobs>,
+    /// Dropped lists, which are freed in steps.
+    garbage: Vec<SortedJobs>,
+    /// [`ENTRIES_MAX`], except in tests.
+    pub(in crate::api) entries_max: usize,
+}
+
+impl Default for JobLists {
+    fn default() -> Self {
+        Self { lists: Vec::new(), garbage: Vec::new(), entries_max: ENTRIES_MAX }
+    }
+}
+
+impl JobLists {
+    /// The list for `query`, if it is ready. Otherwise, call [`JobLists::fill`] until it is.
+    pub(in crate::api) fn get(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&Order> {
+        let list = self.lists.iter().find(|list| list.query == *query)?;
+        list.used.set(view.now.mono);
+        let is_ready = list.is_refreshed.take() || list.is_current(view.now.wall.second());
+        is_ready.then_some(&list.order)
+    }
+
+    /// Reads the next jobs for the list that `query` wants. Returns whether the list is ready; the
+    /// caller must then [`JobLists::get`] it at once.
+    pub(in crate::api) fn fill(
+        &mut self,
+        view: &ApiView<'_>,
+        query: &ListQuery,
+        budget: &mut Budget,
+    ) -> bool {
+        // No list grows while there is garbage, so the limit also bounds the garbage.
+        self.free_garbage(budget);
+        let at = self.lists.iter().position(|list| list.query == *query);
+        let mut list = match at {
+            Some(at) => self.lists.swap_remove(at),
+            None => SortedJobs::new(query, view.now.mono),
+        };
+        list.used.set(view.now.mono);
+        let is_ready = list.fill(view, budget);
+        let room = self.entries_max.saturating_sub(list.order.len());
+        let entries = |lists: &[SortedJobs]| lists.iter().map(|list| list.order.len()).sum();
+        while self.lists.len() >= LISTS_MAX || room < entries(&self.lists) {
+            let oldest = self.lists.iter().enumerate().min_by_key(|(_, list)| list.used.get());
+            let Some((oldest, _)) = oldest else { break };
+            self.garbage.push(self.lists.swap_remove(oldest));
+        }
+        self.lists.push(list);
+        is_ready
+    }
+
+    pub(in crate::api) fn has_garbage(&self) -> bool {
+        !self.garbage.is_empty()
+    }
+
+    pub(in crate::api) fn free_garbage(&mut self, budget: &mut Budget) {
+        while let Some(list) = self.garbage.last_mut().filter(|_| !budget.is_spent()) {
+            match list.free_some() {
+                Some(entries) => budget.spend(entries),
+                None => drop(self.garbage.pop()),
+            }
+        }
+    }
+
+    /// Notes what a record has changed. Call [`JobLists::update`] before the next request.
+    pub(in crate::api) fn note(&mut self, change: &StateChange) {
+        match *change {
+            StateChange::JobPut(job)
+            | StateChange::JobDeleted(job)
+            | StateChange::Cleared(job)
+            | StateChange::Claimed(job, _)
+            | StateChange::Ended(job, _)
+            | StateChange::Completed(job, ..)
+            | StateChange::Retried(job, _)
+            | StateChange::Killed(job, _)
+            | StateChange::Skipped(job)
+            | StateChange::Void(Some(job)) => {
+                for list in &mut self.lists {
+                    if list.unread.is_none_or(|unread| job < unread) {
+                        list.changed.insert(job);
+                    }
+                }
+            }
+            // These may change any job.
+            StateChange::Members | StateChange::ClockCorrected | StateChange::Restored(_) => {
+                self.forget();
+            }
+            StateChange::EpochStarted(_)
+            | StateChange::Paused
+            | StateChange::Checkpoint
+            | StateChange::Staged
+            | StateChange::Noted
+            | StateChange::Unlinked(_)
+            | StateChange::Void(None) => {}
+        }
+    }
+
+    /// Drops the lists that are no longer used, and takes one step to move the changed jobs in the
+    /// others. The next request for a list does the rest.
+    pub(in crate::api) fn update(&mut self, view: &ApiView<'_>) {
+        let is_unused = |list: &mut SortedJobs| view.now.mono.since(list.used.get()) >= UNUSED_MAX;
+        self.garbage.extend(self.lists.extract_if(.., is_unused));
+        let mut budget = Budget::step();
+        for list in &mut self.lists {
+            while !budget.is_spent() {
+                let Some(id) = list.changed.pop_first() else { break };
+                list.update(view, id, &mut budget);
+            }
+        }
+    }
+
+    /// The number of lists.
+    #[cfg(test)]
+    pub(in crate::api) fn len(&self) -> usize {
+        self.lists.len()
+    }
+
+    /// Drops all lists, because any job may have changed. They are read again on request.
+    pub(in crate::api) fn forget(&mut self) {
+        self.garbage.append(&mut self.lists);
+    }
+
+    /// Whether [`JobLists::update`] has anything to do.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.lists.iter().any(|list| !list.changed.is_empty())
+    }
+}

@@ -1,0 +1,111 @@
+//! What a node keeps beside the state, so that lists and timelines cost only what they show.
+//!
+//! None of it is replicated or written to disk. It is read from the state when a client first asks
+//! for it, in steps that delay no due job, and is then kept up to date by each record.
+//!
+//! `job_lists` keeps lists of jobs, each in an `order`. `due_times`, with its `due_counter`, and
+//! `ended_runs` keep the counts of the timeline.
+
+pub(super) mod due_counter;
+pub(super) mod due_times;
+pub(super) mod ended_runs;
+pub(super) mod job_lists;
+pub(super) mod order;
+
+use super::ApiView;
+use crate::schedule::Budget;
+use crate::store::{State, StateChange};
+use due_times::{DueTimes, Steps};
+use ended_runs::EndedRuns;
+use job_lists::{JobLists, ListQuery};
+use order::Order;
+
+/// What must be read from the state before a request can be answered.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Need {
+    /// The jobs of a list.
+    List(ListQuery),
+    /// The numbers of runs and due times in these steps.
+    Timeline(Steps),
+    /// The number of jobs that are due in this second.
+    Second(Steps),
+}
+
+/// What a task waits for.
+#[derive(Debug)]
+pub(super) enum Pending {
+    /// The next turn, because its budget is spent.
+    Turn,
+    /// A part of the [`Overview`].
+    Cache(Box<Need>),
+}
+
+impl From<Need> for Pending {
+    fn from(need: Need) -> Self {
+        Self::Cache(Box::new(need))
+    }
+}
+
+/// What was read from the state for the latest requests.
+#[derive(Debug, Default)]
+pub struct Overview {
+    pub(super) lists: JobLists,
+    pub(super) ended: EndedRuns,
+    pub(super) due: DueTimes,
+    pub(super) due_at_once: DueTimes,
+}
+
+impl Overview {
+    /// The jobs of a list, if it is up to date.
+    pub(super) fn list(&self, view: &ApiView<'_>, query: ListQuery) -> Result<&Order, Pending> {
+        self.lists.get(view, &query).ok_or_else(|| Need::List(query).into())
+    }
+
+    /// Reads the next part of `need`. Returns whether it is complete.
+    pub(super) fn fill(&mut self, view: &ApiView<'_>, need: &Need, budget: &mut Budget) -> bool {
+        match need {
+            // Due times are known only when all schedules are read.
+            _ if view.scheduler.is_behind() => false,
+            Need::List(query) => self.lists.fill(view, query, budget),
+            Need::Timeline(steps) => {
+                self.ended.go_on(view, budget) && self.due.fill(view, steps, budget)
+            }
+            Need::Second(steps) => self.due_at_once.fill(view, steps, budget),
+        }
+    }
+
+    /// Whether [`Overview::free_garbage`] has anything to do.
+    pub fn has_garbage(&self) -> bool {
+        self.lists.has_garbage()
+    }
+
+    /// Takes a step to free the lists that were dropped.
+    pub fn free_garbage(&mut self) {
+        self.lists.free_garbage(&mut Budget::step());
+    }
+
+    /// Must be called for each record that is applied, with the state after it.
+    pub fn note(&mut self, state: &State, change: &StateChange) {
+        self.lists.note(change);
+        self.ended.note(state, change);
+        self.due.note(change);
+        self.due_at_once.note(change);
+    }
+
+    /// Whether [`Overview::update`] has anything to do.
+    pub fn is_outdated(&self) -> bool {
+        self.lists.is_outdated()
+    }
+
+    /// Must be called after [`Overview::note`], before the next request.
+    pub fn update(&mut self, view: &ApiView<'_>) {
+        self.lists.update(view);
+    }
+
+    /// Must be called when the due times of any job may have changed without a record.
+    pub fn forget(&mut self) {
+        self.lists.forget();
+        self.due.forget();
+        self.due_at_once.forget();
+    }
+}

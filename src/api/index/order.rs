@@ -1,0 +1,239 @@
+//! Jobs in the order of their ranks, with access by position and cheap snapshots.
+//!
+//! The jobs are kept in sorted chunks. A snapshot shares the chunks, and a shared chunk is copied
+//! when it changes. So taking a page, counting and freeing never visit all jobs in one turn.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::rc::Rc;
+
+use crate::ident::JobId;
+
+/// A chunk is split when it has this many jobs.
+const CHUNK_MAX: usize = 512;
+/// A chunk with fewer jobs is merged with a neighbour.
+const CHUNK_MIN: usize = CHUNK_MAX / 4;
+
+/// The place of a job in a list: first the number counts, then the text.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(in crate::api) struct Rank {
+    pub(in crate::api) number: i64,
+    pub(in crate::api) text: Rc<str>,
+}
+
+impl Rank {
+    /// The number of jobs that come last in both directions.
+    pub(in crate::api) const LAST: i64 = i64::MAX;
+}
+
+/// The number of a job's rank, and the job.
+pub(in crate::api) type Entry = (i64, JobId);
+
+/// A set of jobs, sorted by rank and id.
+#[derive(Debug, Default)]
+pub(in crate::api) struct Order {
+    /// None of them is empty.
+    chunks: Vec<Chunk>,
+    len: usize,
+}
+
+#[derive(Debug, Default)]
+struct Chunk {
+    entries: Rc<Vec<Entry>>,
+    /// Snapshots do not share these, so dropping one frees no strings.
+    texts: Vec<Rc<str>>,
+}
+
+impl Order {
+    pub(in crate::api) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(in crate::api) fn first(&self) -> Option<Entry> {
+        self.chunks.first().map(|chunk| chunk.entries[0])
+    }
+
+    /// How many jobs have a rank with a smaller number.
+    pub(in crate::api) fn count_before(&self, number: i64) -> usize {
+        let begun = self.chunks.partition_point(|chunk| chunk.entries[0].0 < number);
+        let Some((last, whole)) = self.chunks[..begun].split_last() else { return 0 };
+        let rest = last.entries.partition_point(|entry| entry.0 < number);
+        whole.iter().map(Chunk::len).sum::<usize>() + rest
+    }
+
+    /// The jobs at these positions, as far as they exist.
+    pub(in crate::api) fn snapshot(&self, positions: Range<usize>) -> Snapshot {
+        let (mut parts, mut first) = (VecDeque::new(), 0);
+        for chunk in &self.chunks {
+            let within = |position: usize| position.saturating_sub(first).min(chunk.len());
+            let range = within(positions.start)..within(positions.end);
+            if !range.is_empty() {
+                let entries = Rc::clone(&chunk.entries);
+                parts.push_back(Part { entries, range, is_reversed: false });
+            }
+            first += chunk.len();
+        }
+        Snapshot(parts)
+    }
+
+    /// Adds a job that is not in the set.
+    pub(in crate::api) fn insert(&mut self, rank: Rank, id: JobId) {
+        if self.chunks.is_empty() {
+            self.chunks.push(Chunk::default());
+        }
+        let (number, at) = self.locate(&rank, id);
+        let chunk = &mut self.chunks[number];
+        Rc::make_mut(&mut chunk.entries).insert(at, (rank.number, id));
+        chunk.texts.insert(at, rank.text);
+        self.len += 1;
+        self.split_if_full(number);
+    }
+
+    /// Removes a job that was inserted with `rank`.
+    pub(in crate::api) fn remove(&mut self, rank: &Rank, id: JobId) {
+        let (number, at) = self.locate(rank, id);
+        let chunk = &mut self.chunks[number];
+        let (_, removed) = Rc::make_mut(&mut chunk.entries).remove(at);
+        assert_eq!(removed, id, "the job has this rank");
+        chunk.texts.remove(at);
+        self.len -= 1;
+        if self.len == 0 {
+            self.chunks.clear();
+        } else if chunk.len() < CHUNK_MIN && self.chunks.len() > 1 {
+            let left = number.saturating_sub(1);
+            let Chunk { entries, texts } = self.chunks.remove(left + 1);
+            Rc::make_mut(&mut self.chunks[left].entries).extend_from_slice(&entries);
+            self.chunks[left].texts.extend(texts);
+            self.split_if_full(left);
+        }
+    }
+
+    /// Frees the last chunk. Returns the number of its jobs; `None` if the set is empty.
+    pub(super) fn pop_chunk(&mut self) -> Option<usize> {
+        let count = self.chunks.pop()?.len();
+        self.len -= count;
+        Some(count)
+    }
+
+    /// The chunk to which a job belongs, and its position there.
+    fn locate(&self, rank: &Rank, id: JobId) -> (usize, usize) {
+        let key = (rank.number, &*rank.text, id);
+        let number = self.chunks[1..].partition_point(|chunk| chunk.key(0) <= key);
+        let chunk = &self.chunks[number];
+        let (mut low, mut high) = (0, chunk.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            if chunk.key(middle) < key { low = middle + 1 } else { high = middle }
+        }
+        (number, low)
+    }
+
+    fn split_if_full(&mut self, number: usize) {
+        let chunk = &mut self.chunks[number];
+        if chunk.len() >= CHUNK_MAX {
+            let half = chunk.len() / 2;
+            let entries = Rc::new(Rc::make_mut(&mut chunk.entries).split_off(half));
+            let texts = chunk.texts.split_off(half);
+            self.chunks.insert(number + 1, Chunk { entries, texts });
+        }
+    }
+}
+
+impl Chunk {
+    fn len(&self) -> usize {
+        self.texts.len()
+    }
+
+    fn key(&self, at: usize) -> (i64, &str, JobId) {
+        let (number, id) = self.entries[at];
+        (number, &self.texts[at], id)
+    }
+}
+
+/// Jobs in the order that they had at one moment.
+#[derive(Clone, Debug, Default)]
+pub(in crate::api) struct Snapshot(VecDeque<Part>);
+
+#[derive(Clone, Debug)]
+struct Part {
+    entries: Rc<Vec<Entry>>,
+    range: Range<usize>,
+    is_reversed: bool,
+}
+
+impl Snapshot {
+    /// The number of jobs that are left.
+    pub(in crate::api) fn len(&self) -> usize {
+        self.0.iter().map(|part| part.range.len()).sum()
+    }
+
+    pub(in crate::api) fn reversed(self) -> Self {
+        let flipped = |part: Part| Part { is_reversed: !part.is_reversed, ..part };
+        Self(self.0.into_iter().rev().map(flipped).collect())
+    }
+
+    pub(in crate::api) fn append(&mut self, other: Self) {
+        self.0.extend(other.0);
+    }
+}
+
+impl From<Vec<Entry>> for Snapshot {
+    fn from(entries: Vec<Entry>) -> Self {
+        let range = 0..entries.len();
+        Self([Part { entries: Rc::new(entries), range, is_reversed: false }].into())
+    }
+}
+
+impl Iterator for Snapshot {
+    type Item = Entry;
+
+    fn next(&mut self) -> Option<Entry> {
+        loop {
+            let Part { entries, range, is_reversed } = self.0.front_mut()?;
+            if let Some(at) = if *is_reversed { range.next_back() } else { range.next() } {
+                return Some(entries[at]);
+            }
+            self.0.pop_front();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::rng::Rng;
+
+    #[test]
+    fn an_order_agrees_with_a_sorted_set_and_its_snapshots_never_change() {
+        let (mut order, mut model, mut rng) = (Order::default(), BTreeSet::new(), Rng::new(7));
+        let mut snapshots = Vec::new();
+        // Each pass visits all jobs in another order, and adds or removes them.
+        let passes = [1, 1_237, 2_999, 7].map(|stride| (0..3_000).map(move |n| n * stride % 3_000));
+        for number in passes.into_iter().flatten() {
+            let rank = Rank { number: number % 5, text: (number % 97).to_string().into() };
+            let id = JobId(number.unsigned_abs());
+            if model.remove(&(rank.clone(), id)) {
+                order.remove(&rank, id);
+            } else {
+                order.insert(rank.clone(), id);
+                model.insert((rank, id));
+            }
+            assert!(order.chunks.len() <= 1 + order.len() / CHUNK_MIN);
+            assert!(order.chunks.iter().all(|chunk| chunk.len() < CHUNK_MAX));
+            if rng.chance(1, 50) {
+                let all = model.iter().map(|(rank, id)| (rank.number, *id));
+                assert_eq!(order.count_before(3), all.clone().filter(|entry| entry.0 < 3).count());
+                let start = rng.below(2_000) as usize;
+                let wanted: Vec<Entry> = all.skip(start).take(900).collect();
+                snapshots.push((order.snapshot(start..start + 900), wanted));
+            }
+        }
+        assert_eq!((order.len(), order.first()), (0, None));
+        for (snapshot, wanted) in snapshots {
+            assert_eq!(snapshot.clone().collect::<Vec<_>>(), wanted);
+            assert!(snapshot.reversed().eq(wanted.into_iter().rev()));
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! The definition of a job in requests and answers, as keys or as a job file.
+
+use serde_json::{Map, Value};
+
+use super::render;
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::response::fields::Fields;
+use crate::api::{ApiView, Call, Handled};
+use crate::cron::{Zone, Zones};
+use crate::http::Response;
+use crate::job::format::file;
+use crate::job::format::file::FileJob;
+use crate::job::{Context, Draft, Mode, Spec};
+use crate::json;
+use crate::json::write::Object;
+use crate::schedule::fits;
+
+/// The key with the job as a job file. Only those get it who name it. A request can have it instead
+/// of all others.
+pub(in crate::api) const FILE: &str = "file";
+
+/// The data that the validation of a definition needs.
+pub(in crate::api) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
+    Context {
+        zones: view.zones,
+        default_zone: view.default_zone,
+        default_run_on: view.settings.default_run_on,
+        now: view.now.wall.second(),
+        nodes: view.state.members().filter(|member| member.work).count(),
+    }
+}
+
+/// The time zones of the system, and those that it had when a definition was stored. The latter can
+/// no longer say when a job is due, but the definition stays valid.
+pub(in crate::api) struct OldZones<'a> {
+    pub(in crate::api) zones: &'a dyn Zones,
+    pub(in crate::api) is_old: &'a dyn Fn(&str) -> bool,
+}
+
+impl Zones for OldZones<'_> {
+    fn zone(&self, name: &str) -> Option<Zone> {
+        self.zones.zone(name).or_else(|| (self.is_old)(name).then(Zone::utc))
+    }
+}
+
+/// Reads the definition in the body of `call`, and passes it to `store` with the warnings about
+/// its file.
+///
+/// # Errors
+/// 400 if it can't be read, and the errors of `store`. If the body has a file, they name the line.
+pub(in crate::api) fn read(
+    call: &Call<'_>,
+    mode: Mode,
+    store: impl FnOnce(Draft, Vec<String>) -> Handled,
+) -> Handled {
+    let draft = Draft::parse(call.body()).map_err(malformed)?;
+    let Some(text) = draft.file() else { return store(draft, Vec::new()) };
+    if mode == Mode::Merge {
+        return Err(invalid("has a whole definition; send it with POST or PUT").in_field(FILE));
+    }
+    let job = file::parse_one(text);
+    let job = job.map_err(|(line, what)| invalid(what).at_line(line))?;
+    let warnings = job.warnings.iter().map(|(line, warning)| format!("line {line}: {warning}"));
+    store(Draft::of(job.keys.clone()), warnings.collect())
+        .map_err(|refused| with_line(refused, &job))
+}
+
+/// Adds the line of the key that `error` is about.
+fn with_line(error: ApiError, job: &FileJob) -> ApiError {
+    match error.field.as_deref().map(|field| job.line_of(field)) {
+        Some(line) => error.at_line(line),
+        None => error,
+    }
+}
+
+/// The JSON object in the body of `call`; an empty one if there is no body.
+///
+/// # Errors
+/// 400 if the body is anything else.
+pub(in crate::api) fn optional_object(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
+    if call.body().is_empty() {
+        return Ok(Map::new());
+    }
+    json::read_object(call.body())
+        .map_err(|error| malformed(format!("the body is not a valid JSON object: {error}")))
+}
+
+/// A warning if `spec` may run on this node, and its launcher would refuse the user. The policies
+/// of other nodes are not known.
+pub(in crate::api) fn user_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
+    let refusal = view.host.refusal_of(&spec.run_as_user)?;
+    let is_target = view.state.member(view.me).is_some_and(|me| fits(me, &spec.tags));
+    is_target.then(|| format!("the job would fail on {}: {refusal}", view.node_name))
+}
+
+/// Says that no job can run after `parent`.
+pub(in crate::api) fn ephemeral_parent(parent: &str) -> String {
+    format!("\"{parent}\" is ephemeral, so it is deleted when it has succeeded")
+}
+
+/// Leaves only the wanted keys in the compact JSON object of a job, and adds [`FILE`] if it is one
+/// of them.
+pub(in crate::api) fn only(view: &ApiView<'_>, fields: &Fields, mut object: Vec<u8>) -> Vec<u8> {
+    if fields.names(FILE) {
+        let job = serde_json::from_slice(&object).unwrap_or_default();
+        object.pop_if(|last| *last == b'}');
+        let mut more = Object::resume(&mut object);
+        more.text(FILE, &file::write(&job, &context(view)));
+        more.end();
+    }
+    fields.pick(&mut object, 0);
+    object
+}
+
+/// The response to a request that stores a job.
+#[derive(Debug, Default)]
+pub struct StoredAnswer {
+    /// 200 or 201. A response with status 201 has a `Location` header.
+    pub status: u16,
+    /// Warnings about the definition.
+    pub warnings: Vec<String>,
+    /// Unknown keys of the request, which are ignored.
+    pub ignored: Vec<String>,
+    /// Whether the definition is the same as before the request.
+    pub is_unchanged: bool,
+    /// Whether the JSON is indented for people (`?pretty`).
+    pub pretty: bool,
+    /// The keys that the client wants.
+    pub(in crate::api) fields: Fields,
+    /// Whether the job also runs once immediately.
+    pub run_once: RunOnce,
+}
+
+impl StoredAnswer {
+    /// The response for the job `name`, whose compact JSON is `body`.
+    pub(in crate::api) fn response(
+        &self,
+        view: &ApiView<'_>,
+        name: &str,
+        body: Vec<u8>,
+    ) -> Response {
+        let body = only(view, &self.fields, body);
+        let body = if self.pretty { crate::job::pretty(&body) } else { body };
+        let mut response = Response::json(self.status, body);
+        if self.status == 201 {
+            response = response.header("Location", render::location(name));
+        }
+        if self.is_unchanged {
+            response = response.header("X-Unchanged", "true");
+        }
+        if self.ignored.is_empty() {
+            return response;
+        }
+        response.header("X-Ignored-Keys", self.ignored.join(", "))
+    }
+}
+
+/// Whether a job runs once immediately after it is stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum RunOnce {
+    /// The job does not run.
+    #[default]
+    No,
+    /// The job must run when it is stored.
+    Wanted,
+    /// The run is claimed.
+    Done,
+}
+
+pub(in crate::api) fn malformed(sentence: String) -> ApiError {
+    ApiError::new(ErrorCode::Malformed, sentence)
+}
+
+pub(in crate::api) fn invalid(detail: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::Invalid, detail)
+}

@@ -1,0 +1,94 @@
+//! Writes the object of a job with very many children in steps.
+//!
+//! `dependent_jobs` is sorted by name, but the state has the children in order of id. Each step
+//! sorts a batch of names, and the batches are merged while the array is written.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::rc::Rc;
+
+use crate::ident::JobId;
+use crate::job::format::canonical::pairs;
+use crate::json::object::JsonValue;
+use crate::schedule::Budget;
+use crate::store::{Job, State};
+
+/// How many names are sorted or written at once.
+const BATCH: usize = 1_000;
+/// No name of a job contains this.
+const SEPARATOR: &str = "\n";
+
+/// What is left to write of the object of a parent job.
+#[derive(Debug)]
+pub(in crate::api) struct ParentObject {
+    parent: Rc<str>,
+    /// The object before and after the names.
+    head: Vec<u8>,
+    tail: Vec<u8>,
+    /// The children from this one on are in no batch yet.
+    unread: Option<JobId>,
+    /// The first name of each batch, and its other names in descending order. Those are one string,
+    /// so that little must be freed if the client goes away.
+    batches: BinaryHeap<Reverse<(String, String)>>,
+}
+
+impl ParentObject {
+    /// `object` is the compact JSON of `job`, in which `dependent_jobs` is empty or left out.
+    pub(in crate::api) fn new(job: &Job, mut object: Vec<u8>) -> Self {
+        let mut end = 0;
+        let bracket = pairs(&object).find_map(|(key, value)| {
+            end += r#","":"#.len() + key.len() + value.len();
+            (key == b"dependent_jobs").then_some(end - 1)
+        });
+        Self {
+            parent: Rc::clone(&job.name),
+            tail: object.split_off(bracket.unwrap_or(0)),
+            head: object,
+            unread: bracket.map(|_| JobId(0)),
+            batches: BinaryHeap::new(),
+        }
+    }
+
+    /// Sorts or appends one batch of names. Returns whether the object is complete.
+    pub(in crate::api) fn write(
+        &mut self,
+        state: &State,
+        budget: &mut Budget,
+        out: &mut Vec<u8>,
+    ) -> bool {
+        budget.spend(BATCH);
+        out.append(&mut self.head);
+        if let Some(first) = self.unread {
+            let parent = Rc::clone(&self.parent);
+            let mut children = state.children_from(&parent, first);
+            let mut names: Vec<&str> =
+                children.by_ref().take(BATCH).map(|job| &*job.name).collect();
+            self.unread = children.next().map(|job| job.id);
+            names.sort_unstable_by_key(|name| Reverse(*name));
+            self.push(names.join(SEPARATOR));
+            return false;
+        }
+        for _ in 0..BATCH {
+            let Some(Reverse((name, rest))) = self.batches.pop() else {
+                out.append(&mut self.tail);
+                return true;
+            };
+            self.push(rest);
+            let next = self.batches.peek().map(|Reverse((next, _))| next);
+            // A child that was deleted and created again may be in two batches.
+            if next != Some(&name) {
+                name.put(out);
+                out.extend(next.map(|_| b','));
+            }
+        }
+        false
+    }
+
+    fn push(&mut self, mut batch: String) {
+        if !batch.is_empty() {
+            let first = batch.split_off(batch.rfind(SEPARATOR).map_or(0, |at| at + 1));
+            batch.pop();
+            self.batches.push(Reverse((first, batch)));
+        }
+    }
+}

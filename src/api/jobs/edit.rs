@@ -1,0 +1,264 @@
+//! Routes that change a job.
+
+use std::collections::BTreeSet;
+
+use super::definition::{
+    FILE, OldZones, context, ephemeral_parent, invalid, optional_object, user_warning,
+};
+use super::trigger::{claim_by_hand, unreadable};
+use super::{definition, render};
+use crate::api::change::{Authorized, Change, Times};
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::response::etag::check_version;
+use crate::api::response::fields::Fields;
+use crate::api::router::params::{KILL, REASON, RUN_ON_CREATE};
+use crate::api::{
+    Answer, ApiView, Call, ChangeLock, Handled, OnApplied, RunOnce, StoredAnswer, applied,
+};
+use crate::cron;
+use crate::http::Response;
+use crate::ident::{Index, check_job_name};
+use crate::job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
+use crate::store::{ChainError, JOBS_MAX, Job, JobPut, check_chain};
+use crate::time::Second;
+
+/// Most child jobs that an error message lists when they prevent the deletion of their parent job.
+const CHILDREN_SHOWN_MAX: usize = 10;
+
+/// POST and PUT: replaces the whole definition by the body of the request, or creates the job.
+pub(in crate::api) fn replace(call: &Call<'_>) -> Handled {
+    definition::read(call, Mode::Replace, |draft, warnings| {
+        put(call, Mode::Replace, draft, warnings)
+    })
+}
+
+/// PATCH: changes only the keys in the body, or creates the job if it does not exist.
+pub(in crate::api) fn merge(call: &Call<'_>) -> Handled {
+    definition::read(call, Mode::Merge, |draft, warnings| put(call, Mode::Merge, draft, warnings))
+}
+
+/// DELETE: deletes the job. Its open runs continue, or are stopped if the query has `kill`.
+pub(in crate::api) fn delete(call: &Call<'_>) -> Handled {
+    let job = call.job()?;
+    let authorized = call.editor().change(call.view, job)?;
+    check_version(call, Some(job))?;
+    if let Some(children) = children(call.view, job) {
+        let sentence =
+            format!("the job is the parent_job of {children}; change or delete that first");
+        return Err(ApiError::new(ErrorCode::HasDependents, sentence).of_job(&*job.name));
+    }
+    let body = render::job(call.view, job, Vec::new(), call.job_style());
+    let change = Change::Delete { job: authorized, kill: call.has(&KILL) };
+    let lock = ChangeLock::Job(job.name.to_string());
+    Ok(call.change(lock, change, OnApplied::Fixed(Response::json(200, body))))
+}
+
+/// Enables a disabled job and disables an enabled one.
+pub(in crate::api) fn toggle(call: &Call<'_>) -> Handled {
+    let disabled = call.job()?.facts.disabled;
+    set_disabled(call, !disabled)
+}
+
+pub(in crate::api) fn enable(call: &Call<'_>) -> Handled {
+    set_disabled(call, false)
+}
+
+pub(in crate::api) fn disable(call: &Call<'_>) -> Handled {
+    set_disabled(call, true)
+}
+
+/// Clears the history of a job and its counts, except for runs that may be alive.
+pub(in crate::api) fn clear_history(call: &Call<'_>) -> Handled {
+    let job = call.job()?;
+    let change = Change::ClearHistory(call.editor().change(call.view, job)?);
+    check_version(call, Some(job))?;
+    let lock = ChangeLock::Job(job.name.to_string());
+    let then = StoredAnswer { status: 200, pretty: call.wants_pretty(), ..StoredAnswer::default() };
+    Ok(call.change(lock, change, OnApplied::Stored(then)))
+}
+
+/// Stores `draft`. `warnings` are those about its file.
+fn put(call: &Call<'_>, mode: Mode, draft: Draft, mut warnings: Vec<String>) -> Handled {
+    let view = call.view;
+    let path_name = Some(call.segment(0)).filter(|name| !name.is_empty());
+    let fields = Fields::of(call, known_keys().chain([FILE]))?;
+    let name = draft.name(path_name)?.to_owned();
+    let stored = view.state.job_named(&name);
+    check_version(call, stored)?;
+    if stored.is_none() && view.state.jobs_by_name().len() >= JOBS_MAX {
+        let sentence = format!("there are {JOBS_MAX} jobs already, which is the limit");
+        return Err(ApiError::new(ErrorCode::TooManyJobs, sentence));
+    }
+    let old = match stored.map(stored_spec).transpose() {
+        // A whole definition repairs a job that can't be read.
+        Err(_) if mode == Mode::Replace => None,
+        old => old?,
+    };
+    warnings.extend(about_dependents(view, &name, &draft));
+    let is_old = |zone: &str| old.as_ref().is_some_and(|old| old.timezone == zone);
+    let zones = OldZones { zones: view.zones, is_old: &is_old };
+    let context = Context { zones: &zones, ..context(view) };
+    let job = draft.finish(old.as_ref(), mode, path_name, &context);
+    let job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
+    check_parent(view, job.spec()).map_err(|error| error.of_job(&name))?;
+    warnings.extend(user_warning(view, job.spec()));
+    let run_once = if call.has(&RUN_ON_CREATE) { RunOnce::Wanted } else { RunOnce::No };
+    let then = StoredAnswer { status: 201, warnings, fields, run_once, ..StoredAnswer::default() };
+    store(call, old.as_ref(), job, then)
+}
+
+fn set_disabled(call: &Call<'_>, disabled: bool) -> Handled {
+    let stored = call.job()?;
+    check_version(call, Some(stored))?;
+    let old = stored_spec(stored)?;
+    let mut keys = optional_object(call)?;
+    keys.insert("disabled".into(), disabled.into());
+    let reason = keys.remove(REASON.key);
+    keys.extend(reason.map(|reason| ("disabled_reason".to_owned(), reason)));
+    let job = ValidJob::annotated(&old, &keys).map_err(|error| {
+        // Released versions have this code for an invalid note.
+        let mut error = ApiError::from(error).of_job(&old.name);
+        error.code = ErrorCode::Malformed;
+        error
+    })?;
+    store(call, Some(&old), job, StoredAnswer { status: 200, ..StoredAnswer::default() })
+}
+
+/// Authorizes and stores `job`, which replaces the definition `old`.
+fn store(call: &Call<'_>, old: Option<&Spec>, job: ValidJob, then: StoredAnswer) -> Handled {
+    let times = times(old, job.spec(), call.view.now.wall.second());
+    let put = call.editor().put(call.view, &job, times)?;
+    let warnings = [job.warnings, then.warnings].concat();
+    let then = StoredAnswer { warnings, ignored: job.ignored, pretty: call.wants_pretty(), ..then };
+    let stored = call.view.state.job_named(&put.name);
+    // The response to a request with a key is kept, and only a record can do that.
+    if let Some(job) = stored.filter(|job| put.leaves_unchanged(job) && !call.has_key()) {
+        return Ok(unchanged(call, job, put, then));
+    }
+    let lock = ChangeLock::Job(put.name.clone());
+    let mut answer = call.change(lock, Change::Put(put), OnApplied::Stored(then));
+    if let Answer::Change(change) = &mut answer {
+        change.settle = stored.map(|job| job.id);
+    }
+    Ok(answer)
+}
+
+/// Moves the mark, up to which due times are decided, and the anchor, from which `@every` counts,
+/// if the change from `old` to `spec` requires it.
+fn times(old: Option<&Spec>, spec: &Spec, now: Second) -> Times {
+    let other_times = old.is_none_or(|old| !same_times(old, spec));
+    let enabled = old.is_some_and(|old| old.disabled && !spec.disabled);
+    let other_start = old.is_none_or(|old| old.starts_at != spec.starts_at);
+    // A due time exactly at `starts_at` must run, so the mark is one second earlier.
+    let start = spec.starts_at.map_or(now, |at| at.second().plus(-1));
+    // All due times before the old expiry are decided. If an expired job gets a later expiry, due
+    // times between the old expiry and now don't run.
+    let expired = |old: &Spec| old.expires_at.is_some_and(|at| at.second() < now);
+    let revived = old.is_some_and(|old| expired(old) && old.expires_at != spec.expires_at);
+    let moves = other_times || enabled || other_start || revived;
+    Times { mark: moves.then(|| now.max(start)), anchor: other_times.then_some(now) }
+}
+
+/// The answer if the definition is already the wanted one. Then nothing is recorded, except a run
+/// if the client wants one.
+fn unchanged(
+    call: &Call<'_>,
+    job: &Job,
+    put: Authorized<JobPut>,
+    mut then: StoredAnswer,
+) -> Answer {
+    then.is_unchanged = true;
+    let lock = ChangeLock::Job(job.name.to_string());
+    if then.run_once == RunOnce::Wanted {
+        match claim_by_hand(call.view, job, false) {
+            Ok(claim) => {
+                then.run_once = RunOnce::Done;
+                return call.change(lock, Change::Claim(claim), OnApplied::Stored(then));
+            }
+            Err(error) => then.warnings.push(format!("runoncreate: {}", error.message)),
+        }
+        then.run_once = RunOnce::No;
+    }
+    let response = applied(call.view, &lock, OnApplied::Stored(then), Index(0));
+    let nothing = OnApplied::Stored(StoredAnswer::default());
+    let mut answer = call.change(lock, Change::Put(put), nothing);
+    if let Answer::Change(change) = &mut answer {
+        change.instead = Some(response);
+    }
+    answer
+}
+
+/// A warning if `dependent_jobs`, which a request cannot set, names a job that is no child of
+/// `name`.
+fn about_dependents(view: &ApiView<'_>, name: &str, draft: &Draft) -> Option<String> {
+    let is_child = |job: &Job| *job.timing.parent == *name;
+    let other = draft.dependent_jobs().find(|other| {
+        check_job_name(other).is_ok() && !view.state.job_named(other).is_some_and(is_child)
+    })?;
+    let advice = format!("to run \"{other}\" after this job, set its parent_job to \"{name}\"");
+    Some(format!("dependent_jobs: has no effect; {advice}"))
+}
+
+/// The child jobs of `job` as a list for an error message; `None` if there are none.
+fn children(view: &ApiView<'_>, job: &Job) -> Option<String> {
+    let mut names = view.state.children(&job.name).map(|child| format!("\"{}\"", child.name));
+    let mut shown: Vec<String> = names.by_ref().take(CHILDREN_SHOWN_MAX).collect();
+    let more = names.count();
+    if more > 0 {
+        shown.push(format!("{more} more"));
+    }
+    (!shown.is_empty()).then(|| shown.join(", "))
+}
+
+/// Whether two definitions have the same due times. It compares the parsed schedules, not their
+/// texts. A job with a parent job has no due times.
+fn same_times(old: &Spec, new: &Spec) -> bool {
+    let never = |spec: &Spec| !spec.parent_job.is_empty();
+    if never(old) || never(new) {
+        return never(old) && never(new);
+    }
+    let read = |spec: &Spec| cron::parse(&spec.schedule).map(|expression| expression.schedule);
+    let same_schedule = || old.schedule == new.schedule || read(old) == read(new);
+    old.timezone == new.timezone && same_schedule()
+}
+
+pub(super) fn stored_spec(job: &Job) -> Result<Spec, ApiError> {
+    let unreadable = |error| ApiError::new(ErrorCode::Bug, unreadable(&error)).of_job(&*job.name);
+    Spec::from_bytes(&job.spec).map_err(unreadable)
+}
+
+/// Refuses a job whose parent job does not exist, runs after this job or is ephemeral, and an
+/// ephemeral job that is a parent job.
+fn check_parent(view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
+    let (name, parent) = (&*spec.name, &*spec.parent_job);
+    if parent.is_empty() && !spec.ephemeral {
+        return Ok(());
+    }
+    if view.state.job_named(parent).is_some_and(|parent| parent.facts.ends.is_ephemeral()) {
+        return Err(invalid(ephemeral_parent(parent)).in_field("parent_job"));
+    }
+    let stored = spec.ephemeral.then(|| view.state.job_named(name)).flatten();
+    if let Some(children) = stored.and_then(|job| children(view, job)) {
+        let sentence = format!("the job is the parent_job of {children}; use false");
+        return Err(ApiError::new(ErrorCode::HasDependents, sentence).in_field("ephemeral"));
+    }
+    let parent_of = |of: &str| {
+        if of == name {
+            Some(parent)
+        } else {
+            view.state.job_named(of).map(|job| &*job.timing.parent)
+        }
+    };
+    check_chain(name, &parent_of, &mut BTreeSet::new()).map_err(|error| {
+        invalid(match error {
+            ChainError::Missing(..) => {
+                format!("there is no job named \"{parent}\"; create that first")
+            }
+            ChainError::Cycle(name) => {
+                format!("\"{parent}\" runs after \"{name}\" already, so neither would start")
+            }
+            ChainError::Ephemeral(..) => ephemeral_parent(parent),
+        })
+        .in_field("parent_job")
+    })
+}

@@ -1,0 +1,135 @@
+//! Routes that read jobs.
+//!
+//! The other routes of a job: `edit` changes it, perhaps as a `dry_run`; `trigger` starts it;
+//! `preview` lists its due times; `why` explains one; `notify` tests its recipients. `definition`
+//! reads a job from a request, and `render` writes it, with its `dependents`.
+
+pub(super) mod definition;
+pub(super) mod dependents;
+pub(super) mod dry_run;
+pub(super) mod edit;
+pub(super) mod notify;
+pub(super) mod preview;
+pub(super) mod render;
+pub(super) mod trigger;
+pub(super) mod why;
+
+use std::ops::Bound::{Excluded, Unbounded};
+use std::rc::Rc;
+
+use super::index::Pending;
+use super::index::job_lists::ListQuery;
+use super::index::order::{Order, Rank, Snapshot};
+use super::response::etag::{Responder, job_tag, tagged};
+use super::response::fields::Fields;
+use super::response::fingerprint::Print;
+use super::response::paging::{JobQuery, Page};
+use super::response::search::once;
+use super::response::stream::{Items, ResponseStream};
+use super::response::{fingerprint, search};
+use super::{Answer, Call, Handled, JobStyle};
+use crate::http::{Body, Response};
+use crate::job::{RunTotals, known_keys, pretty};
+use crate::rng::stable_hash;
+use crate::schedule::Budget;
+use crate::store::State;
+use definition::FILE;
+use dependents::ParentObject;
+
+/// How many names are read between two checks of the budget.
+const NAMES_AT_ONCE: usize = 4_096;
+
+/// Lists the jobs that match the filters of the query.
+pub(super) fn list(call: &Call<'_>) -> Handled {
+    let (page, query) = (Page::of(call, false)?, JobQuery::of(call)?);
+    let fields = Fields::of(call, known_keys().chain(render::NAMED_KEYS))?;
+    let (style, responder) = (call.job_style(), Responder::of(call));
+    let (mut by_name, mut found) = (PageByName::default(), None);
+    Ok(search::start(call.view, move |view, budget| {
+        let (jobs, total, print) = once(&mut found, || {
+            let (jobs, total) = if query == JobQuery::default() {
+                (by_name.step(view.state, &page, budget)?, view.state.jobs().len())
+            } else {
+                let order = view.overview.list(view, ListQuery::Jobs(query.clone()))?;
+                (page_of(order, &page), order.len())
+            };
+            let print = Print::new(jobs.len(), Some(total), || jobs.clone());
+            Ok((jobs, total, print))
+        })?;
+        let print = fingerprint::of_jobs(view, print, &fields, style, budget)?;
+        let stream = ResponseStream::new(Items::Jobs(std::mem::take(jobs), style), style.pretty);
+        Ok(responder.stream(stream.only(fields.clone()), Some(*total), print))
+    }))
+}
+
+/// Shows a job, or only the keys that the query names.
+pub(super) fn show(call: &Call<'_>) -> Handled {
+    let (view, job, style) = (call.view, call.job()?, call.job_style());
+    let fields = Fields::of(call, known_keys().chain(render::NAMED_KEYS).chain([FILE]))?;
+    let hot = render::hot_to_read(view, job, &|tags| render::has_node(view, tags));
+    let hot = RunTotals { undelivered: render::undelivered_about(view, job), ..hot };
+    let compact = JobStyle { pretty: false, ..style };
+    let mut body = render::rendered(&style.definition(job), &hot, compact);
+    render::add_named(view, job, |key| fields.names(key), &mut body);
+    let body = definition::only(view, &fields, body);
+    if !render::has_many_children(view, job) {
+        let body = if style.pretty { pretty(&body) } else { body };
+        let tag = job_tag(job, stable_hash(&body));
+        return Ok(Answer::Now(tagged(call.headers(), tag, Response::json(200, body))));
+    }
+    // Any record may have changed the children.
+    let tag = job_tag(job, stable_hash(&body) ^ view.state.applied().0);
+    let head = tagged(call.headers(), tag, Response::new(200, Body::Empty));
+    let stream = Box::new(ResponseStream::of_parent(ParentObject::new(job, body), style));
+    Ok(if head.status == 304 { Answer::Now(head) } else { Answer::Stream(head, stream) })
+}
+
+/// A page of a sorted list. Jobs with the number [`Rank::LAST`] come last in both directions.
+fn page_of(order: &Order, page: &Page) -> Snapshot {
+    let positions = page.positions(order.len());
+    if !page.descending {
+        return order.snapshot(positions);
+    }
+    let ranked = order.count_before(Rank::LAST);
+    let mirrored = ranked.saturating_sub(positions.end)..ranked.saturating_sub(positions.start);
+    let mut jobs = order.snapshot(mirrored).reversed();
+    jobs.append(order.snapshot(positions.start.max(ranked)..positions.end));
+    jobs
+}
+
+/// Collects a page of all jobs in order of name, for which the state has an index.
+#[derive(Default)]
+struct PageByName {
+    /// How many names were read, and the last of them.
+    read: usize,
+    last: Option<Rc<str>>,
+    jobs: Snapshot,
+}
+
+impl PageByName {
+    /// Reads the next names. The last step returns the jobs of the page.
+    fn step(
+        &mut self,
+        state: &State,
+        page: &Page,
+        budget: &mut Budget,
+    ) -> Result<Snapshot, Pending> {
+        let positions = page.positions(usize::MAX);
+        while !budget.is_spent() {
+            let count = NAMES_AT_ONCE.min(positions.end - self.read);
+            let cursor = self.last.as_deref().map_or(Unbounded, Excluded);
+            let names: Vec<_> = if page.descending {
+                state.names_in((Unbounded, cursor)).rev().take(count).collect()
+            } else {
+                state.names_in((cursor, Unbounded)).take(count).collect()
+            };
+            let Some((last, _)) = names.last() else { return Ok(std::mem::take(&mut self.jobs)) };
+            let shown = names.iter().skip(positions.start.saturating_sub(self.read));
+            self.jobs.append(shown.map(|(_, id)| (0, **id)).collect::<Vec<_>>().into());
+            self.last = Some(Rc::clone(last));
+            self.read += names.len();
+            budget.scan_entries(names.len());
+        }
+        Err(Pending::Turn)
+    }
+}

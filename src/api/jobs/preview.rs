@@ -1,0 +1,172 @@
+//! Routes that list the next due times of a job, or of a schedule that need not belong to one.
+
+use super::edit::stored_spec;
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::index::Need;
+use crate::api::index::due_times::Steps;
+use crate::api::response::search;
+use crate::api::response::search::Outcome;
+use crate::api::router::call::{bad_query, known_zone};
+use crate::api::router::params::{COUNT, EXPLAIN, NAME, SCHEDULE, TIMEZONE};
+use crate::api::{Answer, ApiView, Call, Handled};
+use crate::cron::{self, Explanation, Expression, JobTraits, Zone, civil};
+use crate::http::Response;
+use crate::job::{Spec, pretty};
+use crate::json::object::{JsonValue, Maybe, json_object};
+use crate::time::{Second, Wall};
+
+/// Most due times in one preview.
+const PREVIEW_MAX: usize = 1_000;
+
+/// Lists the next due times of a job.
+pub(in crate::api) fn of_job(call: &Call<'_>) -> Handled {
+    let job = call.job()?;
+    let spec = stored_spec(job)?;
+    let count = preview_count(call)?;
+    if !spec.parent_job.is_empty() {
+        let body =
+            if call.has(&EXPLAIN) { SchedulePreview::default().to_json() } else { b"[]".to_vec() };
+        return Ok(Answer::Now(call.json(200, body)));
+    }
+    let zone = spec_zone(call.view, &spec)?;
+    let times = next_times(call.view, &spec, &zone, (job.anchor, job.decided_until), count)?;
+    match cron::parse(&spec.schedule).ok().filter(|_| call.has(&EXPLAIN)) {
+        Some(expression) => explained(call, &expression, &zone, &job.name, &times),
+        None => Ok(Answer::Now(call.json(200, shown_times(&times, &zone).to_json()))),
+    }
+}
+
+/// The next due times of a job with the definition `spec` in `zone`. `marks` are its anchor and the
+/// time up to which its due times are decided.
+///
+/// # Errors
+/// 400 if this node can't read the schedule.
+pub(super) fn next_times(
+    view: &ApiView<'_>,
+    spec: &Spec,
+    zone: &Zone,
+    marks: (Second, Second),
+    count: usize,
+) -> Result<Vec<Second>, ApiError> {
+    if spec.disabled {
+        return Ok(Vec::new());
+    }
+    let expression = cron::parse(&spec.schedule).map_err(|error| bad_query(&error.to_string()))?;
+    let place = JobTraits { zone, name: &spec.name, anchor: marks.0 };
+    // A correction of the clock may have moved the decided time to before `starts_at`.
+    let starts = spec.starts_at.map_or(Second(0), |at| at.second().plus(-1));
+    let from = marks.1.max(view.now.wall.second()).max(starts);
+    Ok(due_times(&expression.schedule, &place, from, count, spec.expires_at.map(Wall::second)))
+}
+
+/// The time zone of the schedule of `spec`.
+pub(super) fn spec_zone(view: &ApiView<'_>, spec: &Spec) -> Result<Zone, ApiError> {
+    let own = cron::parse(&spec.schedule).ok().and_then(|expression| expression.zone);
+    known_zone(view, own.as_deref().unwrap_or(&spec.timezone))
+}
+
+/// Lists the next due times of a schedule that need not belong to a job. With `explain`, the answer
+/// also has the schedule in words, warnings about probable mistakes, and how many other jobs are
+/// due at the same time.
+pub(in crate::api) fn of_schedule(call: &Call<'_>) -> Handled {
+    if !call.has(&SCHEDULE) {
+        return Err(SCHEDULE.invalid("is missing; give the schedule to preview"));
+    }
+    let count = preview_count(call)?;
+    let expression = cron::parse(call.text(&SCHEDULE).unwrap_or_default()).map_err(|error| {
+        SCHEDULE.blame(ApiError::new(ErrorCode::InvalidSchedule, format!("schedule: {error}")))
+    })?;
+    let named = call.text(&TIMEZONE);
+    let zone_name = expression.zone.as_deref().or(named).unwrap_or(call.view.default_zone);
+    let source = if expression.zone.is_some() { SCHEDULE } else { TIMEZONE };
+    let zone = known_zone(call.view, zone_name).map_err(|error| source.blame(error))?;
+    let now = call.view.now.wall.second();
+    let name = call.text(&NAME).unwrap_or("");
+    let place = JobTraits { zone: &zone, name, anchor: now };
+    let times = due_times(&expression.schedule, &place, now, count, None);
+    if call.has(&EXPLAIN) {
+        explained(call, &expression, &zone, name, &times)
+    } else {
+        Ok(Answer::Now(call.json(200, shown_times(&times, &zone).to_json())))
+    }
+}
+
+/// The answer about the next due `times` of a schedule, with an explanation. `name` is that of its
+/// job, if it has one.
+fn explained(
+    call: &Call<'_>,
+    expression: &Expression,
+    zone: &Zone,
+    name: &str,
+    times: &[Second],
+) -> Handled {
+    let now = call.view.now.wall.second();
+    let Explanation { sentence, warnings, .. } = cron::explain(expression, zone, now);
+    let (first, times) = (times.first().copied(), shown_times(times, zone));
+    let mut preview = SchedulePreview { times, text: sentence, warnings, same_second: None };
+    let (name, wants_pretty) = (name.to_owned(), call.wants_pretty());
+    Ok(search::start(call.view, move |view, _| {
+        if let Some(at) = first {
+            let steps = Steps::second(at);
+            let counted = view.overview.due_at_once.get(view, &steps).ok_or(Need::Second(steps))?;
+            let own = view.state.job_named(&name).and_then(|job| view.scheduler.due_times(job));
+            let own = own.map_or(0, |times| times.count(at.plus(-1), at));
+            preview.same_second = counted.ok().map(|due| due.of(None)[0].saturating_sub(own));
+        }
+        let body = if wants_pretty { pretty(&preview.to_json()) } else { preview.to_json() };
+        Ok(Outcome::Response(Response::json(200, body)))
+    }))
+}
+
+/// The next due times of a schedule, with an explanation.
+#[derive(Default)]
+pub(in crate::api) struct SchedulePreview {
+    times: Vec<String>,
+    text: String,
+    warnings: Vec<String>,
+    same_second: Option<u64>,
+}
+
+json_object! {
+    preview: SchedulePreview;
+    /// The next due times.
+    times: &Vec<String> = &preview.times;
+    /// When the schedule is due, in words.
+    text: &str = &preview.text;
+    /// What is probably a mistake.
+    warnings: &Vec<String> = &preview.warnings;
+    /// How many other jobs are due in the second of the first due time.
+    same_second: Maybe<u64> = Maybe(preview.same_second);
+}
+
+fn preview_count(call: &Call<'_>) -> Result<usize, ApiError> {
+    match call.number(&COUNT)?.unwrap_or(1) {
+        count if count <= PREVIEW_MAX => Ok(count),
+        _ => Err(COUNT.invalid(format!("must be at most {PREVIEW_MAX}"))),
+    }
+}
+
+fn due_times(
+    schedule: &cron::Schedule,
+    place: &JobTraits<'_>,
+    from: Second,
+    count: usize,
+    last: Option<Second>,
+) -> Vec<Second> {
+    let mut at = from;
+    let mut times = Vec::new();
+    while times.len() < count {
+        match schedule.next_after(at, place) {
+            Some(due) if last.is_none_or(|last| due <= last) => {
+                times.push(due);
+                at = due;
+            }
+            Some(_) | None => break,
+        }
+    }
+    times
+}
+
+fn shown_times(times: &[Second], zone: &Zone) -> Vec<String> {
+    times.iter().map(|&at| civil::format_in(at, zone)).collect()
+}

@@ -1,0 +1,222 @@
+//! Converts jobs to the JSON objects of the API.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use crate::api::ApiView;
+use crate::api::runs::history::{failures_in_a_row, outcomes};
+use crate::cron;
+use crate::job::fields::recipient::{Recipient, recipients, rules};
+use crate::job::fields::value::Texts;
+use crate::job::format::canonical::{masked, peek};
+use crate::job::warnings::{self, TagLookup, limited};
+use crate::job::{RunTotals, UndeliveredNotice, pretty, render};
+use crate::json::object::JsonValue;
+use crate::schedule::fits;
+use crate::store::Job;
+
+/// Approximate size of a job object without its stored definition, in bytes.
+const SHOWN_BYTES: usize = 1_536;
+
+/// How long a notice waits before it is shown, in milliseconds. Without any trouble it may wait for
+/// a minute, to share a message with others.
+const SHOWN_AFTER_MS: i64 = 90_000;
+/// Most recipients that are looked at for a list.
+const RECIPIENTS_MAX: usize = 1_000;
+
+/// Most child jobs whose names a reading request sorts in one turn.
+const CHILDREN_AT_ONCE: usize = 1_000;
+
+/// The keys that only those get who name them: the schedule in words, and the number of open runs.
+pub(super) const NAMED_KEYS: [&str; 2] = [WORDS, OPEN_RUNS];
+const WORDS: &str = "schedule_text";
+pub(in crate::api) const OPEN_RUNS: &str = "open_runs";
+
+/// How a client gets the JSON object of a job.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct JobStyle {
+    /// Whether the JSON is indented for people (`?pretty`).
+    pub pretty: bool,
+    /// Whether the client may see secrets.
+    pub secrets: bool,
+}
+
+impl JobStyle {
+    /// The stored definition as the client may see it.
+    pub(in crate::api) fn definition(self, job: &Job) -> Cow<'_, [u8]> {
+        if self.secrets { (&*job.spec).into() } else { masked(&job.spec) }
+    }
+}
+
+/// The JSON object of a job.
+pub(in crate::api) fn job(
+    view: &ApiView<'_>,
+    job: &Job,
+    warnings: Vec<String>,
+    style: JobStyle,
+) -> Vec<u8> {
+    let hot = hot(view, job, warnings, &|tags| has_node(view, tags));
+    let hot = RunTotals { undelivered: undelivered_about(view, job), ..hot };
+    rendered(&style.definition(job), &hot, style)
+}
+
+/// The JSON object with the definition `spec`, which has its canonical form.
+pub(super) fn rendered(spec: &[u8], hot: &RunTotals, style: JobStyle) -> Vec<u8> {
+    let mut out = Vec::with_capacity(spec.len() + SHOWN_BYTES);
+    render(spec, hot, &mut out);
+    if style.pretty { pretty(&out) } else { out }
+}
+
+/// Adds the wanted ones of [`NAMED_KEYS`] to the JSON object of `job` at the end of `out`.
+pub(in crate::api) fn add_named(
+    view: &ApiView<'_>,
+    job: &Job,
+    wants: impl Fn(&str) -> bool,
+    out: &mut Vec<u8>,
+) {
+    if wants(OPEN_RUNS) {
+        add(OPEN_RUNS, &(job.open_runs().count() as u64), out);
+    }
+    if let Some(words) = wants(WORDS).then(|| schedule_words(view, job)).flatten() {
+        add(WORDS, &words, out);
+    }
+}
+
+fn add(key: &str, value: &impl JsonValue, out: &mut Vec<u8>) {
+    if out.pop_if(|last| *last == b'}').is_some() {
+        out.extend_from_slice(format!(",\"{key}\":").as_bytes());
+        value.put(out);
+        out.push(b'}');
+    }
+}
+
+/// The schedule of `job` in words. A job that this node can't read, or that runs after another one,
+/// has none.
+fn schedule_words(view: &ApiView<'_>, job: &Job) -> Option<String> {
+    let [schedule] = peek(&job.spec, ["schedule"]);
+    let schedule: String = serde_json::from_slice(schedule).unwrap_or_default();
+    let (zone, expression) = (view.zones.zone(&job.timing.timezone)?, cron::parse(&schedule).ok()?);
+    let own = expression.zone.as_deref().and_then(|name| view.zones.zone(name));
+    Some(cron::in_words(&expression, &own.unwrap_or(zone)))
+}
+
+/// The path of a job as a URL, in which letters beyond ASCII are percent-encoded.
+pub(in crate::api) fn location(name: &str) -> String {
+    let mut path = String::from("/v1/jobs/");
+    for byte in name.bytes() {
+        if byte.is_ascii() {
+            path.push(char::from(byte));
+        } else {
+            // Writing to a string can't fail.
+            let _ = write!(path, "%{byte:02X}");
+        }
+    }
+    path
+}
+
+/// Whether a registered node can run jobs with these tags, which have their stored form.
+pub(in crate::api) fn has_node(view: &ApiView<'_>, tags: &[u8]) -> bool {
+    let tags = &serde_json::from_slice::<Texts>(tags).unwrap_or_default();
+    view.state.members().any(|member| fits(member, tags))
+}
+
+/// The warnings that hold as long as the definition `spec`, its time zone `zone` and the nodes are
+/// the same.
+pub(in crate::api) fn lasting(
+    view: &ApiView<'_>,
+    (spec, zone): (&[u8], &str),
+    has_node: TagLookup<'_>,
+) -> Vec<String> {
+    let is_missing = !zone.is_empty() && view.zones.zone(zone).is_none();
+    let about_zone = is_missing.then(|| {
+        format!("timezone: the system of this node has no {zone:?}, so that the job is never due")
+    });
+    about_zone.into_iter().chain(warnings::lasting(spec, has_node)).collect()
+}
+
+/// The values of a job object that are not part of its definition, such as run counts. `warnings`
+/// are those about the request; the lasting ones of the job are added.
+pub(in crate::api) fn hot(
+    view: &ApiView<'_>,
+    job: &Job,
+    warnings: Vec<String>,
+    has_node: TagLookup<'_>,
+) -> RunTotals {
+    RunTotals { dependent_jobs: dependents(view, job), ..childless(view, job, warnings, has_node) }
+}
+
+/// Whether reading requests write the children of `job` in steps, see [`super::dependents`].
+pub(in crate::api) fn has_many_children(view: &ApiView<'_>, job: &Job) -> bool {
+    view.state.child_count(&job.name) > CHILDREN_AT_ONCE
+}
+
+/// Like [`hot`], but without the children of a job that [`has_many_children`].
+pub(in crate::api) fn hot_to_read(
+    view: &ApiView<'_>,
+    job: &Job,
+    has_node: TagLookup<'_>,
+) -> RunTotals {
+    let totals = if has_many_children(view, job) { childless } else { hot };
+    totals(view, job, Vec::new(), has_node)
+}
+
+fn childless(
+    view: &ApiView<'_>,
+    job: &Job,
+    warnings: Vec<String>,
+    has_node: TagLookup<'_>,
+) -> RunTotals {
+    let definition = (&*job.spec, &*job.timing.timezone);
+    RunTotals {
+        counts: job.counts(),
+        next: view.scheduler.next_due(job, view.now).map(|due| due.wall()),
+        dependent_jobs: Vec::new(),
+        version: job.version,
+        created_at: job.created,
+        updated_at: job.updated,
+        recent: outcomes(job),
+        failures_in_a_row: failures_in_a_row(job),
+        undelivered: Vec::new(),
+        warnings: limited(lasting(view, definition, has_node).into_iter().chain(warnings)),
+    }
+}
+
+/// The names of the child jobs of `job`, sorted.
+fn dependents(view: &ApiView<'_>, job: &Job) -> Vec<String> {
+    let mut names: Vec<String> =
+        view.state.children(&job.name).map(|child| child.name.to_string()).collect();
+    names.sort_unstable();
+    names
+}
+
+/// The oldest notice about `job` for each recipient that should have got it by now.
+pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<UndeliveredNotice> {
+    if view.state.notices().recipients().next().is_none() {
+        return Vec::new();
+    }
+    let all: BTreeSet<Recipient> =
+        rules(&job.spec, view.notice_rules).iter().flat_map(recipients).collect();
+    all.iter().filter_map(|to| undelivered_to(view, job, to)).collect()
+}
+
+/// The oldest notice for each recipient that should have got it by now, for at most `max` of them.
+pub(in crate::api) fn undelivered(view: &ApiView<'_>, max: usize) -> Vec<UndeliveredNotice> {
+    let notices = view.state.notices();
+    let oldest = |id| {
+        let (_, notice) = notices.waiting(id).next()?;
+        let job = view.state.job(notice.job)?;
+        let rules = rules(&job.spec, view.notice_rules);
+        let to = rules.iter().flat_map(recipients).find(|to| to.id() == id)?;
+        undelivered_to(view, job, &to)
+    };
+    notices.recipients().take(RECIPIENTS_MAX).filter_map(oldest).take(max).collect()
+}
+
+fn undelivered_to(view: &ApiView<'_>, job: &Job, to: &Recipient) -> Option<UndeliveredNotice> {
+    let mut waiting = view.state.notices().waiting(to.id());
+    let (_, notice) = waiting.find(|(_, notice)| notice.job == job.id)?;
+    let (job_name, to, since) = (job.name.to_string(), to.label(), notice.at);
+    let is_late = view.now.wall.ms_since(since) > SHOWN_AFTER_MS;
+    is_late.then_some(UndeliveredNotice { job_name, to, since })
+}

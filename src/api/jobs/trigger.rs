@@ -1,0 +1,158 @@
+//! Starts jobs on request.
+
+use std::time::Duration;
+
+use crate::api::change::Change;
+use crate::api::error::{ApiError, ErrorCode, Remedy};
+use crate::api::response::etag::check_version;
+use crate::api::response::stream::{ExecutionItem, Items, ResponseStream};
+use crate::api::router::call::bad_query;
+use crate::api::router::params::{FORCE, WAIT};
+use crate::api::runs::render::Style;
+use crate::api::{ApiView, Call, ChangeLock, Handled, OnApplied};
+use crate::http::{Body, Response};
+use crate::ident::{Index, JobId};
+use crate::job::Spec;
+use crate::job::format::canonical::CanonicalError;
+use crate::run::dispatch::BY_HAND_MAX;
+use crate::schedule::{NODES_WITHIN, TargetChoice, choose_targets, why_no_node};
+use crate::store::{Claim, FireTrigger, Job, Overlap, State};
+
+/// The header field with the claim of the runs that a request has started.
+const GROUP: &str = "X-Execution-Group";
+/// The longest time that a client can wait for the end of a run.
+const WAIT_MAX: Duration = Duration::from_secs(3_600);
+
+/// Starts a manual run of a job, even if the job is disabled.
+pub(in crate::api) fn run(call: &Call<'_>) -> Handled {
+    let job = call.job()?;
+    check_version(call, Some(job))?;
+    let force = call.has(&FORCE);
+    let claim = claim_by_hand(call.view, job, force)?;
+    let lock = ChangeLock::Job(job.name.to_string());
+    Ok(call.change(lock, Change::Claim(claim), OnApplied::Claimed { style: call.job_style() }))
+}
+
+/// How a client waits for the end of a run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RunWait {
+    /// The name of the job.
+    pub job: String,
+    /// The longest time to wait.
+    pub time: Duration,
+    /// Whether the JSON is indented for people (`?pretty`).
+    pretty: bool,
+}
+
+/// How the client wants to wait; `None` if it does not, or if the route starts no run.
+///
+/// # Errors
+/// 400 if the time is invalid or too long.
+pub(in crate::api) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError> {
+    let Some(time) = call.takes(&WAIT).then(|| call.duration(&WAIT)).transpose()?.flatten() else {
+        return Ok(None);
+    };
+    if time > WAIT_MAX {
+        return Err(bad_query("wait must be at most 1h"));
+    }
+    Ok(Some(RunWait { job: call.segment(0).to_owned(), time, pretty: call.wants_pretty() }))
+}
+
+/// The claim that `response` names, if a run was started.
+pub fn group_of(response: &Response) -> Option<Index> {
+    let (_, group) = response.headers.iter().find(|(name, _)| *name == GROUP)?;
+    group.parse().ok().map(Index)
+}
+
+/// The response to a client that has waited for the runs of `job` that the record `group` has
+/// claimed: these runs, with status 200 if all have ended, and otherwise 202.
+pub fn runs_of_group(
+    state: &State,
+    (job, group): (JobId, Index),
+    wait: &RunWait,
+) -> (Response, ResponseStream) {
+    let runs = state.job_or_deleted(job).into_iter().flat_map(Job::executions);
+    let runs = runs.filter(|execution| execution.group == group);
+    let items = runs.map(|execution| (job, ExecutionItem::Run(execution.id()))).collect();
+    let stream = ResponseStream::new(Items::Executions(items, Style::default()), wait.pretty);
+    let status = if state.fire(job, group).is_some() { 202 } else { 200 };
+    (Response::new(status, Body::Empty).header(GROUP, group.to_string()), stream)
+}
+
+/// The claim of a manual run of `job`.
+///
+/// # Errors
+/// If the cluster is paused and `force` is false; if the job forbids overlapping runs and a run is
+/// open or will be retried; if the queue of the job is full; if too many runs by hand wait; if no
+/// node may run the job; or if too few of these nodes are reachable.
+pub(in crate::api) fn claim_by_hand(
+    view: &ApiView<'_>,
+    job: &Job,
+    force: bool,
+) -> Result<Claim, ApiError> {
+    let error = |code, message: String| ApiError::new(code, message).of_job(&*job.name);
+    if view.state.paused().is_some() && !force {
+        return Err(
+            error(ErrorCode::Paused, "the cluster is paused".into()).with_remedy(Remedy::Force)
+        );
+    }
+    if job.facts.overlap == Overlap::Forbid {
+        let id = |run| crate::run::launch::execution_id(view.state, run);
+        let open = job.open_runs().next().map(|run| format!("the run {} is open", id(run)));
+        let retry = || Some(format!("the run {} is tried again", id(job.owed_retries().next()?)));
+        if let Some(what) = open.or_else(retry) {
+            let sentence = format!("{what}, and the job forbids two at once");
+            return Err(error(ErrorCode::Overlap, sentence));
+        }
+    }
+    if view.leads.is_some_and(|leads| !leads.dispatch.has_room_by_hand()) {
+        let sentence = format!("{BY_HAND_MAX} such runs wait to be started; try again in a moment");
+        return Err(error(ErrorCode::Overloaded, sentence));
+    }
+    let spec =
+        Spec::from_bytes(&job.spec).map_err(|why| error(ErrorCode::Bug, unreadable(&why)))?;
+    let salt = view.state.applied().0 as i64;
+    let sessions = view.leads.map(|leads| leads.sessions);
+    let near = |node| sessions.is_some_and(|all| all.is_responsive(node, view.now.mono));
+    let TargetChoice { targets, missing } = choose_targets(view.state, &spec, job.id, salt, &near);
+    let why = why_no_node(view.state, &spec.tags, &near);
+    // Nodes need a few seconds to reconnect to a new leader. After that time, the run starts on the
+    // reachable nodes without the others.
+    let age = sessions.map(|all| all.age(view.now.mono).as_secs());
+    let is_young = age.is_some_and(|age| age < NODES_WITHIN.unsigned_abs());
+    if missing > 0 && (targets.is_empty() || is_young) {
+        let sentence = match targets.len() {
+            0 => format!("no node can run this job at the moment: {why}"),
+            found => format!("only {found} of the nodes that are to run this job have come back"),
+        };
+        let sentence = format!("{sentence}; nothing was started, try again in a moment");
+        return Err(error(ErrorCode::Unreachable, sentence));
+    }
+    if targets.is_empty() {
+        let sentence = if why.is_empty() {
+            "no registered node may run this job: see its tags and run_on".into()
+        } else {
+            format!("no node can run this job: {why}")
+        };
+        return Err(error(ErrorCode::NoNode, sentence));
+    }
+    if job.skipped_on(&targets).len() == targets.len() {
+        let sentence =
+            "another run of the job is open, and as many wait for it as queue_max allows";
+        return Err(error(ErrorCode::Overlap, sentence.into()));
+    }
+    Ok(Claim {
+        job: job.id,
+        version: job.version,
+        due: None,
+        clock_era: view.state.clock_era(),
+        trigger: FireTrigger::Manual,
+        targets,
+        parent: None,
+    })
+}
+
+/// The error message for a stored definition that this version can't read.
+pub(in crate::api) fn unreadable(error: &CanonicalError) -> String {
+    format!("the stored definition {error}")
+}

@@ -1,0 +1,376 @@
+//! Says why a job did or did not run at some time.
+//!
+//! The answer comes only from what the cluster has recorded, never from a guess. What is no longer
+//! kept is called forgotten.
+
+mod history;
+mod moment;
+pub(in crate::api) mod reply;
+
+use crate::api::response::stream::{Items, ResponseStream};
+use crate::api::runs::render::Shown;
+use crate::api::{Answer, ApiView, Call, Handled};
+use crate::cron::civil::format_in;
+use crate::cron::{JobTraits, Schedule, Zone};
+use crate::http::{Body, Response};
+use crate::job::format::canonical::disabled_reason;
+use crate::json::object::JsonValue;
+use crate::schedule::replaced_in_a_row;
+use crate::store::{InterruptionCause, Job, JobTiming, Revision};
+use crate::time::Second;
+use moment::Subject;
+use reply::Explained;
+pub(in crate::api) use reply::WhyReply;
+
+/// The question: a job, and a time of at most a day.
+#[derive(Clone)]
+struct WhyQuestion<'a> {
+    view: &'a ApiView<'a>,
+    job: &'a Job,
+    zone: Zone,
+    /// The first second, and the one after the last.
+    from: Second,
+    until: Second,
+}
+
+/// When a job was due at some time in the past.
+struct InForce<'a> {
+    timing: &'a JobTiming,
+    disabled: bool,
+    note: String,
+    /// The change that began this, if it is known.
+    since: Option<&'a Revision>,
+    /// The change that ended this.
+    ended: Option<&'a Revision>,
+}
+
+/// Explains what happened at the time in the query, or at the newest due time without a success.
+pub(in crate::api) fn explain(call: &Call<'_>) -> Handled {
+    let view = call.view;
+    let (job, subject) = moment::subject(call)?;
+    // A change in this second holds from the next one on.
+    let from = view.now.wall.second().plus(1);
+    let zone = moment::zone_of(view, &job.timing);
+    let current = WhyQuestion { view, job, zone, from, until: from.plus(1) };
+    let (question, mut explained) = match subject {
+        Subject::Latest => current.latest(),
+        Subject::Time(at) => current.about(at, if at.0 % 60 == 0 { 60 } else { 1 }).answered(),
+        Subject::Day(from, until) => current.about(from, until - from).narrowed().answered(),
+        Subject::Execution(shown) => current.execution(&shown),
+    };
+    question.add_context(&mut explained);
+    // Only the leader knows what an open run waits for.
+    if matches!(explained.slug, "waiting" | "running") && view.leads.is_none() {
+        return Ok(Answer::Forward);
+    }
+    let reply = question.reply(explained);
+    let Some((_, record)) = reply.explained.pending else {
+        return Ok(Answer::Now(call.json(200, reply.to_json())));
+    };
+    let stream =
+        ResponseStream::new(Items::Why(Some(Box::new(reply)), record), call.wants_pretty());
+    Ok(Answer::Stream(Response::new(200, Body::Empty), Box::new(stream.single())))
+}
+
+impl WhyQuestion<'_> {
+    /// The question about the same job and other seconds.
+    fn about(&self, from: Second, seconds: i64) -> Self {
+        Self { from, until: from.plus(seconds), ..self.clone() }
+    }
+
+    fn answered(self) -> (Self, Explained) {
+        let explained = self.answer();
+        (self, explained)
+    }
+
+    /// Explains what keeps the job from running now, or else its newest run without a success.
+    fn latest(self) -> (Self, Explained) {
+        let is_idle = !self.job.has_open_fire() && self.view.state.job(self.job.id).is_some();
+        let obstacle = self.obstacle().filter(|_| is_idle);
+        match (obstacle, history::newest(self.job, ..)) {
+            (None, Some(at)) => self.about(at, 1).answered(),
+            (obstacle, _) => {
+                let explained = obstacle.or_else(|| self.deleted()).unwrap_or_else(|| self.never());
+                (self, explained)
+            }
+        }
+    }
+
+    /// Narrows a day to its newest run without a success, its newest run, or its first due time.
+    fn narrowed(self) -> Self {
+        let from = self.from.max(self.job.created.second().plus(1));
+        let first_due = || Self { from, ..self.clone() }.due();
+        match history::newest(self.job, self.from..self.until).or_else(first_due) {
+            Some(at) => self.about(at, 1),
+            None => self,
+        }
+    }
+
+    fn execution(&self, shown: &Shown<'_>) -> (Self, Explained) {
+        let question = self.about(history::due_time(shown), 1);
+        let explained = match *shown {
+            Shown::Run(run) => question.of_runs(vec![run]).unwrap_or_else(|| self.forgotten()),
+            Shown::Skip(_, wall, skip) => question.of_skip(skip.until, wall, skip),
+        };
+        (question, explained)
+    }
+
+    /// Who deleted the job and when; `None` if it exists.
+    fn deleted(&self) -> Option<Explained> {
+        if self.view.state.job(self.job.id).is_some() {
+            return None;
+        }
+        let details = self.job.deletion().map_or(String::new(), |deletion| {
+            format!(" at {} by {}", self.show(deletion.until.second()), deletion.actor)
+        });
+        Some(Explained::new("deleted", format!("The job was deleted{details}.")))
+    }
+
+    /// Adds what holds for the job as a whole to the explanation of one time.
+    fn add_context(&self, explained: &mut Explained) {
+        if let Some(deleted) = self.deleted() {
+            if explained.slug != deleted.slug {
+                explained.text = format!("{} {}", deleted.text, explained.text);
+            }
+            explained.advice.clear();
+        } else if let Some(count) =
+            replaced_in_a_row(self.job).filter(|_| self.is_replaced(explained))
+        {
+            explained.text = format!(
+                "Each run is replaced by the next one before it ends, {count} times in a row. {}",
+                explained.text
+            );
+            explained.advice = "Run it less often, or set concurrency to forbid or queue.".into();
+        }
+    }
+
+    /// Whether `explained` is about a run that is open or was replaced.
+    fn is_replaced(&self, explained: &Explained) -> bool {
+        let runs = self.job.newest_executions();
+        let mut latest =
+            runs.take_while(|run| run.run.outcome().is_none_or(|end| end.is_replaced()));
+        !explained.executions.is_empty()
+            && latest.any(|run| run.scheduled_for().second() < self.until)
+    }
+
+    fn reply(&self, explained: Explained) -> WhyReply {
+        WhyReply {
+            explained,
+            job_name: self.job.name.to_string(),
+            at: self.from.wall(),
+            timezone: self.zone.name().to_owned(),
+            schedule: self.in_force().map(|valid| valid.timing.schedule.clone()),
+            next: self.next().map(Second::wall),
+        }
+    }
+
+    fn next(&self) -> Option<Second> {
+        self.view.scheduler.next_due(self.job, self.view.now)
+    }
+
+    fn answer(&self) -> Explained {
+        self.ran()
+            .or_else(|| self.not_there())
+            .or_else(|| self.obstacle())
+            .or_else(|| self.without_due_times())
+            .or_else(|| self.not_due())
+            .or_else(|| self.skipped())
+            .or_else(|| self.undecided())
+            .unwrap_or_else(|| self.forgotten())
+    }
+
+    /// Why a job without any history has never run.
+    fn never(&self) -> Explained {
+        let next = || match self.view.scheduler.next_due(self.job, self.view.now) {
+            Some(next) => format!("It has not been due yet. It is due at {}.", self.show(next)),
+            None => "It is never due.".to_owned(),
+        };
+        self.without_due_times().unwrap_or_else(|| Explained::new("not_due", next()))
+    }
+
+    /// A time as the job's zone shows it.
+    fn show(&self, at: Second) -> String {
+        let text = format_in(at, &self.zone).replace('T', " ");
+        let end = if text.get(17..19) == Some("00") { 16 } else { 19 };
+        text[..end].to_owned()
+    }
+
+    /// The job did not exist yet, or no longer.
+    fn not_there(&self) -> Option<Explained> {
+        let created = self.job.created.second();
+        if self.until <= created || self.due().is_some_and(|due| due <= created) {
+            let text = format!("The job exists since {}.", self.show(created));
+            return Some(Explained::new("created_later", text));
+        }
+        let deletion = self.job.deletion()?;
+        self.deleted().filter(|_| self.from > deletion.until.second())
+    }
+
+    /// When the job was due at the time of the question; `None` if that is no longer known.
+    fn in_force(&self) -> Option<InForce<'_>> {
+        let (job, revisions) = (self.job, self.job.revisions());
+        let at = revisions.iter().position(|revision| self.from <= revision.until.second());
+        let Some(at) = at else {
+            let (timing, disabled) = (&*job.timing, job.facts.disabled);
+            // Changes that are older than the audit trail may have left no revision.
+            let trail = self.view.state.audit().next().map(|entry| entry.wall.second());
+            let is_known = !revisions.is_empty()
+                || job.updated.second() <= self.from
+                || trail.is_some_and(|first| first <= self.from);
+            let note = disabled_reason(&job.spec);
+            let since = revisions.last();
+            return is_known.then_some(InForce { timing, disabled, note, since, ended: None });
+        };
+        let revision = &revisions[at];
+        let since = at.checked_sub(1).map(|before| &revisions[before]);
+        (since.is_some() || revisions.len() < crate::store::REVISIONS_MAX).then(|| InForce {
+            timing: &revision.timing,
+            disabled: revision.disabled,
+            note: revision.note.clone(),
+            since,
+            ended: Some(revision),
+        })
+    }
+
+    /// Something kept the job from being due, whatever its schedule says.
+    fn obstacle(&self) -> Option<Explained> {
+        let valid = self.in_force()?;
+        if valid.disabled {
+            let since = valid.since.filter(|before| !before.disabled).map_or_else(
+                || "It was disabled".to_owned(),
+                |change| {
+                    let at = self.show(change.until.second());
+                    format!("It was disabled from {at} on, by {}", change.actor)
+                },
+            );
+            let note = Some(&valid.note).filter(|note| !note.is_empty());
+            let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
+            let mut explained = Explained::new("disabled", format!("{since}{note}."));
+            explained.advice = "Enable the job.".into();
+            return Some(explained);
+        }
+        if let Some(starts) = valid.timing.starts.filter(|&starts| self.until <= starts) {
+            let text = format!("Its starts_at is {}.", self.show(starts));
+            return Some(Explained::new("not_started", text));
+        }
+        if let Some(expires) = valid.timing.expires.filter(|&expires| self.from > expires) {
+            let text = format!("Its expires_at was {}.", self.show(expires));
+            return Some(Explained::new("expired", text));
+        }
+        self.paused()
+    }
+
+    fn paused(&self) -> Option<Explained> {
+        let with = |note: &str| match note {
+            "" => String::new(),
+            note => format!(": \"{note}\""),
+        };
+        if let Some(paused) = self.view.state.paused().filter(|paused| self.from > paused.since) {
+            let (since, note) = (self.show(paused.since), with(&paused.note));
+            let mut explained =
+                Explained::new("paused", format!("The cluster is paused since {since}{note}."));
+            explained.advice = "End the pause.".into();
+            return Some(explained);
+        }
+        self.view.state.interruptions().rev().find_map(|one| {
+            let InterruptionCause::Pause(note) = &one.cause else { return None };
+            let (since, until) = (one.from.second(), one.until.second());
+            (since < self.from && self.from <= until).then(|| {
+                let (from, to, note) = (self.show(since), self.show(until), with(note));
+                let text = format!("The cluster was paused from {from} to {to}{note}.");
+                Explained::new("paused", text)
+            })
+        })
+    }
+
+    /// The job runs after another one, or only by hand.
+    fn without_due_times(&self) -> Option<Explained> {
+        let valid = self.in_force()?;
+        let parent = &*valid.timing.parent;
+        if !parent.is_empty() {
+            let before = self.view.state.job_named(parent);
+            let ended = before.and_then(|job| history::last_end(self, job));
+            let ended = ended.unwrap_or_else(|| "has no run before that time".to_owned());
+            let text = format!("It runs after each success of {parent}, which {ended}.");
+            return Some(Explained::new("parent", text));
+        }
+        let (schedule, _) = moment::schedule(self.view, valid.timing)?;
+        let text = "It has no due times: it runs only when somebody starts it.";
+        schedule.is_manual().then(|| Explained::new("not_due", text))
+    }
+
+    /// The due time within the question by this schedule.
+    fn due_by(&self, schedule: &Schedule, zone: &Zone) -> Option<Second> {
+        let due = schedule.next_after(self.from.plus(-1), &self.traits(zone))?;
+        (due < self.until).then_some(due)
+    }
+
+    fn traits<'z>(&'z self, zone: &'z Zone) -> JobTraits<'z> {
+        JobTraits { zone, name: &self.job.name, anchor: self.job.anchor }
+    }
+
+    /// The due time within the question.
+    fn due(&self) -> Option<Second> {
+        let (schedule, zone) = moment::schedule(self.view, self.in_force()?.timing)?;
+        self.due_by(&schedule, &zone)
+    }
+
+    fn not_due(&self) -> Option<Explained> {
+        let valid = self.in_force()?;
+        let (schedule, zone) = moment::schedule(self.view, valid.timing)?;
+        if self.due_by(&schedule, &zone).is_some() {
+            return None;
+        }
+        let current = moment::schedule(self.view, &self.job.timing);
+        let is_due_now = current.is_some_and(|(now, zone)| self.due_by(&now, &zone).is_some());
+        if let Some(change) = valid.ended.filter(|_| is_due_now) {
+            let (old, at) = (&valid.timing.schedule, self.show(change.until.second()));
+            let text = format!(
+                "At that time the schedule was \"{old}\"; {} changed it at {at}.",
+                change.actor
+            );
+            return Some(Explained::new("changed", text));
+        }
+        let traits = self.traits(&zone);
+        let before = moment::last_before(&schedule, &traits, self.from);
+        let after = schedule.next_after(self.from, &traits);
+        let nearest: Vec<String> =
+            before.into_iter().chain(after).map(|at| self.show(at)).collect();
+        let clock = moment::is_skipped(&schedule, &traits, self.from);
+        let clock =
+            if clock { " The clocks were changed around that time, which moved it." } else { "" };
+        let text = if nearest.is_empty() {
+            format!("It was not due then, nor at any other time.{clock}")
+        } else {
+            format!("It was not due then. Nearest: {}.{clock}", nearest.join(" and "))
+        };
+        Some(Explained::new("not_due", text))
+    }
+
+    /// No record says anything yet.
+    fn undecided(&self) -> Option<Explained> {
+        let due = self.due()?;
+        if due > self.view.now.wall.second() {
+            return Some(Explained::new("later", "That time has not come yet. It is due then."));
+        }
+        if due <= self.job.decided_until {
+            return None;
+        }
+        let codes = &self.view.not_ready;
+        let why = if codes.is_empty() {
+            "the leader has not decided it yet".to_owned()
+        } else {
+            format!("the cluster is not ready: {}", codes.join(", "))
+        };
+        Some(Explained::new("waiting", format!("It is due, and {why}.")))
+    }
+
+    fn forgotten(&self) -> Explained {
+        let text = format!(
+            "That is no longer known: a job keeps its last {} runs. The journal may still have it: \
+             bellwether journal dump.",
+            self.job.facts.keep
+        );
+        Explained::new("forgotten", text)
+    }
+}

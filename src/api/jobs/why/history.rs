@@ -1,0 +1,225 @@
+//! What the history of a job says about a due time.
+
+use super::reply::with_cause;
+use super::{Explained, WhyQuestion};
+use crate::api::runs::history::newest_first;
+use crate::api::runs::reason;
+use crate::api::runs::reason::Cause;
+use crate::api::runs::render::Shown;
+use crate::cron::duration;
+use crate::job::{Catchup, Spec};
+use crate::run::launch::{execution_id, node_name};
+use crate::store::{
+    Ending, Execution, FinalState, InterruptionCause, Job, Reason, RunState, Skip, SkipReason,
+};
+use crate::time::{Second, Wall};
+use std::ops::RangeBounds;
+use std::time::Duration;
+
+/// The due time of a run, or the last one of a skip.
+pub(super) fn due_time(shown: &Shown<'_>) -> Second {
+    match shown {
+        Shown::Run(execution) => execution.scheduled_for().second(),
+        Shown::Skip(_, _, skip) => skip.until,
+    }
+}
+
+/// The due time of the newest run in `range` that has not succeeded, or else of the newest run.
+pub(super) fn newest(job: &Job, range: impl RangeBounds<Second>) -> Option<Second> {
+    let all: Vec<_> = newest_first(job).filter(|item| range.contains(&due_time(item))).collect();
+    let has_succeeded = |item: &&Shown<'_>| match item {
+        Shown::Run(execution) => match execution.run.state {
+            RunState::Ended(ending) => ending.end == FinalState::Succeeded,
+            RunState::Open | RunState::Queued => false,
+        },
+        Shown::Skip(..) => false,
+    };
+    all.iter().find(|item| !has_succeeded(item)).or(all.first()).map(due_time)
+}
+
+/// How the last run of a parent job ended before the question, as a clause.
+pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<String> {
+    let until = question.until;
+    let mut ended = parent.executions().filter_map(|execution| match execution.run.state {
+        RunState::Ended(ending) if ending.finished.second() < until => Some((ending, execution)),
+        RunState::Ended(_) | RunState::Open | RunState::Queued => None,
+    });
+    let last = ended.by_ref().max_by_key(|(ending, execution)| (ending.finished, execution.id()));
+    let (ending, _) = last?;
+    let (state, at) = (state_text(ending.end), question.show(ending.finished.second()));
+    Some(format!("{state} at {at}"))
+}
+
+impl WhyQuestion<'_> {
+    /// The runs that were due, or were started by hand, at the time of the question.
+    pub(super) fn ran(&self) -> Option<Explained> {
+        let is_meant = |execution: &Execution| {
+            let at = execution.scheduled_for().second();
+            self.from <= at && at < self.until
+        };
+        self.of_runs(self.job.executions().filter(is_meant).collect())
+    }
+
+    /// Explains one fire among these runs; `None` if there are none.
+    pub(super) fn of_runs(&self, all: Vec<Execution>) -> Option<Explained> {
+        // Of several runs, the newest one that was due says more than one by hand.
+        let group = all.iter().max_by_key(|run| (run.due.is_some(), run.group))?.group;
+        let runs: Vec<Execution> = all.into_iter().filter(|run| run.group == group).collect();
+        // A failure on one node says more than the successes on the others.
+        let has_failed = |run: &Execution| match run.run.state {
+            RunState::Ended(ending) => {
+                ending.end.may_have_started()
+                    && ending.end != FinalState::Succeeded
+                    && !run.run.retried
+            }
+            RunState::Open | RunState::Queued => false,
+        };
+        let last =
+            runs.iter().max_by_key(|run| (run.run.is_open(), has_failed(run), run.run.attempt))?;
+        let mut explained = match last.run.state {
+            RunState::Open | RunState::Queued => self.open(last),
+            RunState::Ended(ending) if ending.end.may_have_started() => {
+                self.ended(&runs, last, &ending)
+            }
+            RunState::Ended(ending) => {
+                let why = reason::of_run(self.job, group, &ending, Some(&[]));
+                let slug = match ending.reason {
+                    Some(Reason::Overlap) => "overlap",
+                    Some(Reason::Unreachable | Reason::NodeRemoved) => "unreachable",
+                    Some(Reason::Killed) => "killed",
+                    _ => "too_late",
+                };
+                let text = format!("It was claimed, but did not start: {why}.");
+                Explained { decided: Some(ending.finished), ..Explained::new(slug, text) }
+            }
+        };
+        explained.executions =
+            runs.iter().map(|run| execution_id(self.view.state, run.id())).collect();
+        Some(explained)
+    }
+
+    fn open(&self, run: &Execution) -> Explained {
+        let shown = Shown::Run(*run);
+        let node = node_name(self.view.state, run.id());
+        if matches!(shown.state(self.view), "running" | "terminating") {
+            let since = self.show(shown.started_at(self.view).second());
+            return Explained::new("running", format!("It runs since {since} on {node}."));
+        }
+        let leads = self.view.leads;
+        let why = leads.map(|leads| reason::of_waiting(leads.dispatch, run, self.view.now));
+        let why = why.filter(|why| !why.is_empty());
+        let why = why.unwrap_or_else(|| format!("{node} is about to start it"));
+        Explained::new("waiting", format!("It was claimed and waits: {why}."))
+    }
+
+    fn ended(&self, runs: &[Execution], last: &Execution, ending: &Ending) -> Explained {
+        let node = node_name(self.view.state, last.id());
+        let took = duration::format(Duration::from_millis(ending.duration_ms));
+        let started = self.show(ending.started.second());
+        let tries = match last.run.attempt {
+            1 => String::new(),
+            attempt => format!(" at try {attempt}"),
+        };
+        let is_alike = |run: &&Execution| {
+            run.run.attempt == last.run.attempt
+                && matches!(run.run.state, RunState::Ended(other) if other.end == ending.end)
+        };
+        let nodes = runs.iter().filter(is_alike).count();
+        let others = if nodes > 1 { format!(" and {} other nodes", nodes - 1) } else { "".into() };
+        let state = state_text(ending.end);
+        let text = format!("It ran at {started} on {node}{others} and {state}{tries} after {took}");
+        let cause = Cause::new(self.job, last.group, *ending);
+        if cause.needs_output() && last.may_have_output() {
+            Explained { pending: Some((cause, last.run.record)), ..Explained::new("ran", text) }
+        } else {
+            Explained::new("ran", with_cause(&text, &cause, Some(&[])))
+        }
+    }
+
+    /// The due time was skipped.
+    pub(super) fn skipped(&self) -> Option<Explained> {
+        let due = self.due()?;
+        let covers = |skip: &Skip| skip.parent.is_none() && skip.first <= due && due <= skip.until;
+        let mut skips = self.job.skips().filter(|(.., skip)| covers(skip));
+        let (_, wall, skip) = skips.next()?;
+        Some(self.of_skip(due, *wall, skip))
+    }
+
+    /// Explains the due time `due` of a skip that was recorded at `wall`.
+    pub(super) fn of_skip(&self, due: Second, wall: Wall, skip: &Skip) -> Explained {
+        let clause = reason::of_skip(skip.reason);
+        let (slug, text) = match skip.reason {
+            SkipReason::WindowPassed => self.interrupted(due, wall),
+            SkipReason::Overlap => ("overlap", format!("It was not started: {clause}.")),
+            SkipReason::NoNode => ("no_node", format!("It was not started: {clause}.")),
+            SkipReason::Unreachable => ("unreachable", format!("It was not started: {clause}.")),
+            SkipReason::Lost => ("lost", format!("It may have run: {clause}.")),
+            SkipReason::DeadlinePassed | SkipReason::Backlog | SkipReason::Withdrawn => {
+                ("too_late", format!("It was not started: {clause}."))
+            }
+        };
+        let advice = match skip.reason {
+            SkipReason::WindowPassed => self.catchup_advice(due, wall),
+            SkipReason::Overlap => "With concurrency = queue, it would have waited.".into(),
+            _ => String::new(),
+        };
+        Explained { decided: Some(wall), advice, ..Explained::new(slug, text) }
+    }
+
+    /// Why a due time was decided so late that it could no longer be caught up.
+    fn interrupted(&self, due: Second, decided: Wall) -> (&'static str, String) {
+        let covers = |from: Wall, until: Wall| from.second() <= due && due <= until.second();
+        let mut all = self.view.state.interruptions();
+        let found = all.find(|one| {
+            covers(one.from, one.until) && !matches!(one.cause, InterruptionCause::Pause(_))
+        });
+        let Some(found) = found else {
+            let at = self.show(decided.second());
+            return ("too_late", format!("It was decided only at {at}, too late to be caught up."));
+        };
+        let (from, until) = (self.show(found.from.second()), self.show(found.until.second()));
+        match &found.cause {
+            InterruptionCause::NoLeader(node) => {
+                let node = self.view.state.member(*node).map_or("a server", |node| &node.name);
+                let text = format!(
+                    "No server led the cluster: its last record before is from {from}, and {node} \
+                     took over at {until}."
+                );
+                ("no_leader", text)
+            }
+            InterruptionCause::DiskFull => {
+                ("disk_full", format!("The disk of the leader was full from {from} to {until}."))
+            }
+            InterruptionCause::ClockJump | InterruptionCause::Pause(_) => {
+                let text = format!(
+                    "The leader's clock went from {from} to {until} at once: its machine slept, or \
+                     somebody set the clock."
+                );
+                ("clock", text)
+            }
+        }
+    }
+
+    /// What would have made the job run although it was late.
+    fn catchup_advice(&self, due: Second, decided: Wall) -> String {
+        let Ok(spec) = Spec::from_bytes(&self.job.spec) else { return String::new() };
+        let late = Duration::from_secs((decided.second() - due).unsigned_abs());
+        match spec.catchup {
+            Catchup::Skip => "With catchup = latest, it would have run later.".into(),
+            Catchup::Latest | Catchup::All => {
+                format!("It was {} late, which exceeds its catchup_window.", duration::format(late))
+            }
+        }
+    }
+}
+
+fn state_text(end: FinalState) -> &'static str {
+    match end {
+        FinalState::Succeeded => "succeeded",
+        FinalState::Failed => "failed",
+        FinalState::Killed => "was killed",
+        FinalState::TimedOut => "timed out",
+        FinalState::Lost => "was lost",
+        FinalState::Skipped | FinalState::Missed => "did not start",
+    }
+}

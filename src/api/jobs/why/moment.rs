@@ -1,0 +1,104 @@
+//! The job, the time and the schedule that a question is about.
+
+use crate::api::router::params::AT;
+use crate::api::runs::render::Shown;
+use crate::api::runs::{find_named, group_in};
+use crate::api::{ApiError, ApiView, Call};
+use crate::cron::moment::{self, Direction, Form, Moment};
+use crate::cron::{self, JobTraits, Schedule, Zone, civil};
+use crate::store::{Job, JobTiming};
+use crate::time::Second;
+
+/// How far back the last due time is searched, in seconds: a leap year has one due time at least.
+const BACK_MAX: i64 = 4 * 366 * 86_400;
+
+/// What a client wants explained.
+pub(super) enum Subject<'a> {
+    /// The current obstacle, or the newest run without a success.
+    Latest,
+    /// A second, or the minute that begins with it.
+    Time(Second),
+    /// A day: its first second, and that of the next day.
+    Day(Second, Second),
+    /// One execution.
+    Execution(Shown<'a>),
+}
+
+/// The subject of a request, and its job. That is a deleted job if no job of the name exists, or if
+/// the subject is from the time of the deleted one.
+///
+/// # Errors
+/// 404 for an unknown job or execution, 400 if `at` is neither a time nor an id.
+pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), ApiError> {
+    let (name, view) = (call.segment(0), call.view);
+    let deleted = || view.state.deleted_jobs().filter(|job| &*job.name == name);
+    let newest = call.job().or_else(|error| deleted().last().ok_or(error))?;
+    let Some(text) = call.text(&AT) else { return Ok((newest, Subject::Latest)) };
+    let zone = zone_of(view, &newest.timing);
+    let (at, form) = match moment::parse(text, view.now.wall, &zone, Direction::Past) {
+        Ok(Moment { at, form, .. }) => (at.second(), form),
+        Err(not_a_time) => {
+            // An impossible date has the form of an id, too.
+            let is_id = group_in(text).is_some()
+                && !text.contains(':')
+                && text.contains(char::is_alphabetic);
+            return match find_named(call, name, text) {
+                Ok((job, shown)) => Ok((job, Subject::Execution(shown))),
+                Err(unknown) if is_id => Err(unknown),
+                Err(_) => Err(AT.invalid(format!("{not_a_time}, or the id of an execution"))),
+            };
+        }
+    };
+    let (subject, last) = match form {
+        Form::Day { end } => (Subject::Day(at, end), end.plus(-1)),
+        Form::Exact | Form::TimeOfDay => (Subject::Time(at), at),
+    };
+    let existed = |job: &&Job| {
+        let until = job.deletion().map_or(at, |deletion| deletion.until.second());
+        job.created.second() <= last && at <= until
+    };
+    let former = (last < newest.created.second()).then(|| deleted().find(existed)).flatten();
+    Ok((former.unwrap_or(newest), subject))
+}
+
+/// The schedule of a job and its time zone; `None` if one of them can't be read on this node.
+pub(super) fn schedule(view: &ApiView<'_>, timing: &JobTiming) -> Option<(Schedule, Zone)> {
+    let expression = cron::parse(&timing.schedule).ok()?;
+    let zone = view.zones.zone(expression.zone.as_deref().unwrap_or(&timing.timezone))?;
+    Some((expression.schedule, zone))
+}
+
+/// The zone in which the times of a job are shown.
+pub(super) fn zone_of(view: &ApiView<'_>, timing: &JobTiming) -> Zone {
+    let own = schedule(view, timing).map(|(_, zone)| zone);
+    own.or_else(|| view.zones.zone(view.default_zone)).unwrap_or_else(Zone::utc)
+}
+
+/// The last due time before `at`; `None` if there is none in the four years before.
+pub(super) fn last_before(
+    schedule: &Schedule,
+    traits: &JobTraits<'_>,
+    at: Second,
+) -> Option<Second> {
+    let due_after = |after: Second| schedule.next_after(after, traits).filter(|&due| due < at);
+    let (mut early, mut late) = (at.plus(-BACK_MAX), at);
+    due_after(early)?;
+    while late - early > 1 {
+        let middle = early.plus((late - early) / 2);
+        if due_after(middle).is_some() { early = middle } else { late = middle }
+    }
+    due_after(early)
+}
+
+/// Whether the local time at `at` matches the schedule, although it is not due then. So a change of
+/// the clocks has moved the due time.
+pub(super) fn is_skipped(schedule: &Schedule, traits: &JobTraits<'_>, at: Second) -> bool {
+    let local = civil::format_in(at, traits.zone);
+    let local = local.get(..19).and_then(|text| civil::parse_rfc3339(&format!("{text}Z")));
+    let utc = Zone::utc();
+    let traits = JobTraits { zone: &utc, ..*traits };
+    local.is_some_and(|local| {
+        let local = local.second();
+        !schedule.is_every() && schedule.next_after(local.plus(-1), &traits) == Some(local)
+    })
+}

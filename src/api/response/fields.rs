@@ -1,0 +1,93 @@
+//! The query parameter `fields`, with which a client gets only some keys of the objects in a list.
+
+use std::collections::BTreeSet;
+
+use crate::api::Call;
+use crate::api::error::ApiError;
+use crate::api::router::call::bad_query;
+use crate::api::router::params::FIELDS;
+use crate::job::format::canonical::pairs;
+use crate::text::{escape_control, nearest};
+
+/// Most characters of an unknown key that an error message shows.
+const SHOWN_MAX: usize = 64;
+
+/// The keys that a client wants; all of them by default.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(in crate::api) struct Fields(Option<BTreeSet<&'static str>>);
+
+impl Fields {
+    /// Reads `fields` from the query. `known` are the keys that the objects of the list can have.
+    ///
+    /// # Errors
+    /// 400 for an unknown key. The message names the nearest known one.
+    pub(in crate::api) fn of(
+        call: &Call<'_>,
+        known: impl Iterator<Item = &'static str> + Clone,
+    ) -> Result<Self, ApiError> {
+        let Some(list) = call.text(&FIELDS) else {
+            return Ok(Self::default());
+        };
+        let find = |word: &str| {
+            known.clone().find(|key| *key == word).ok_or_else(|| {
+                let hint = match nearest(word, known.clone()) {
+                    Some(near) => format!("; did you mean {near}?"),
+                    None => String::new(),
+                };
+                let shown: String = escape_control(word).chars().take(SHOWN_MAX).collect();
+                let message = format!("fields: these objects have no key \"{shown}\"{hint}");
+                FIELDS.blame(bad_query(&message))
+            })
+        };
+        list.split(',').map(|word| find(word.trim())).collect::<Result<_, _>>().map(Some).map(Self)
+    }
+
+    /// Only these keys.
+    pub(in crate::api) fn only(keys: &[&'static str]) -> Self {
+        Self(Some(keys.iter().copied().collect()))
+    }
+
+    /// Appends an array with the wanted keys of compact JSON objects.
+    pub(in crate::api) fn put_array(
+        &self,
+        objects: impl Iterator<Item = Vec<u8>>,
+        out: &mut Vec<u8>,
+    ) {
+        out.push(b'[');
+        for (at, object) in objects.enumerate() {
+            out.extend((at > 0).then_some(b','));
+            let start = out.len();
+            out.extend(object);
+            self.pick(out, start);
+        }
+        out.push(b']');
+    }
+
+    /// Whether the client wants `key`.
+    pub(in crate::api) fn has(&self, key: &str) -> bool {
+        self.0.as_ref().is_none_or(|keys| keys.contains(key))
+    }
+
+    /// Whether the query names `key`.
+    pub(in crate::api) fn names(&self, key: &str) -> bool {
+        self.0.as_ref().is_some_and(|keys| keys.contains(key))
+    }
+
+    /// Removes the other keys from the compact JSON object that `out` has from `start` on.
+    pub(in crate::api) fn pick(&self, out: &mut Vec<u8>, start: usize) {
+        let Some(keys) = &self.0 else { return };
+        let whole = out.split_off(start);
+        let wanted = |key: &[u8]| keys.iter().any(|wanted| wanted.as_bytes() == key);
+        out.push(b'{');
+        for (key, value) in pairs(&whole).filter(|(key, _)| wanted(key)) {
+            if out.len() > start + 1 {
+                out.push(b',');
+            }
+            out.push(b'"');
+            out.extend_from_slice(key);
+            out.extend_from_slice(b"\":");
+            out.extend_from_slice(value);
+        }
+        out.push(b'}');
+    }
+}

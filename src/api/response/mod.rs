@@ -1,0 +1,12 @@
+//! What the responses of several routes share.
+//!
+//! Lists have `paging` and a choice of `fields`. A `search` spreads long work over several turns of
+//! the event loop, and a `stream` a large body. `etag` handles conditional requests, for lists with
+//! a `fingerprint`.
+
+pub(super) mod etag;
+pub(super) mod fields;
+pub(super) mod fingerprint;
+pub(super) mod paging;
+pub(super) mod search;
+pub(super) mod stream;

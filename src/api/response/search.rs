@@ -1,0 +1,108 @@
+//! Reading requests that may take more than one turn of the event loop.
+//!
+//! A handler parses its parameters once and passes a task to [`start`]. The task keeps its progress
+//! and is called again, with a new [`Budget`], until it has a response. The state may change
+//! between two calls, so a task keeps ids and snapshots, never references.
+
+use std::fmt;
+
+use super::stream::ResponseStream;
+use crate::api::index::{Need, Overview, Pending};
+use crate::api::{Answer, ApiView};
+use crate::http::Response;
+use crate::schedule::Budget;
+
+type Task = Box<dyn FnMut(&ApiView<'_>, &mut Budget) -> Result<Outcome, Pending>>;
+
+/// How a task ends.
+pub(in crate::api) enum Outcome {
+    Response(Response),
+    /// The head of the response, and its body.
+    Stream(Response, Box<ResponseStream>),
+    /// Another task does the rest.
+    Next(Task),
+}
+
+/// A request that is answered in steps. In each turn, call [`Search::prepare`] and, if that returns
+/// true, [`Search::resume`].
+pub struct Search {
+    task: Task,
+    need: Option<Need>,
+}
+
+/// Takes the first step of `task`, which is the only one for most requests.
+pub(in crate::api) fn start(
+    view: &ApiView<'_>,
+    task: impl FnMut(&ApiView<'_>, &mut Budget) -> Result<Outcome, Pending> + 'static,
+) -> Answer {
+    let mut search = Search { task: Box::new(task), need: None };
+    match search.resume(view) {
+        Some((response, None)) => Answer::Now(response),
+        Some((head, Some(stream))) => Answer::Stream(head, stream),
+        None => Answer::Search(Box::new(search)),
+    }
+}
+
+impl Search {
+    /// The number of values of [`Search::queue`].
+    pub const QUEUES: usize = 4;
+
+    /// The queue in which this search must wait. Searches that fill the same cache would displace
+    /// each other's results, so only the first of a queue may be prepared.
+    pub fn queue(&self) -> usize {
+        match self.need {
+            Some(Need::List(_)) => 0,
+            Some(Need::Timeline(_)) => 1,
+            Some(Need::Second(_)) => 2,
+            None => 3,
+        }
+    }
+
+    /// Takes a step to fill the cache that the search waits for. Returns whether it can resume.
+    pub fn prepare(&self, overview: &mut Overview, view: &ApiView<'_>) -> bool {
+        self.need.as_ref().is_none_or(|need| overview.fill(view, need, &mut Budget::step()))
+    }
+
+    /// Takes a step. The last one returns the response, and its body if that is a stream.
+    pub fn resume(
+        &mut self,
+        view: &ApiView<'_>,
+    ) -> Option<(Response, Option<Box<ResponseStream>>)> {
+        let mut budget = Budget::step();
+        self.need = loop {
+            match (self.task)(view, &mut budget) {
+                Ok(Outcome::Response(response)) => return Some((response, None)),
+                Ok(Outcome::Stream(head, stream)) => return Some((head, Some(stream))),
+                Ok(Outcome::Next(task)) => self.task = task,
+                Err(Pending::Turn) => break None,
+                Err(Pending::Cache(need)) => break Some(*need),
+            }
+        };
+        None
+    }
+}
+
+impl fmt::Debug for Search {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Search").field("need", &self.need).finish_non_exhaustive()
+    }
+}
+
+/// The value in `slot`, which `compute` provides if no earlier step has.
+pub(in crate::api) fn once<T>(
+    slot: &mut Option<T>,
+    compute: impl FnOnce() -> Result<T, Pending>,
+) -> Result<&mut T, Pending> {
+    match slot {
+        Some(value) => Ok(value),
+        None => Ok(slot.insert(compute()?)),
+    }
+}
+
+/// The next of `items`, unless the budget is spent.
+pub(in crate::api) fn next_within<T>(
+    budget: &Budget,
+    items: &mut impl Iterator<Item = T>,
+) -> Result<Option<T>, Pending> {
+    if budget.is_spent() { Err(Pending::Turn) } else { Ok(items.next()) }
+}

@@ -1,0 +1,338 @@
+//! Large response bodies, which are produced in pieces while the client reads them.
+//!
+//! A stream keeps only the ids of its objects and looks up each object just before writing it. It
+//! leaves out objects that were deleted in the meantime, shows no object twice, and never holds the
+//! whole body in memory.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+
+use serde_json::{Value, json};
+
+use super::fields::Fields;
+use crate::api::ApiView;
+use crate::api::backup::report::RestoreResults;
+use crate::api::index::order::Snapshot;
+use crate::api::jobs::dependents::ParentObject;
+use crate::api::jobs::render;
+use crate::api::jobs::render::JobStyle;
+use crate::api::jobs::why::reply::WhyReply;
+use crate::api::runs::render::{Shown, Style};
+use crate::cron::civil;
+use crate::ident::{Index, JobId, RunId};
+use crate::job::warnings::TagLookup;
+use crate::job::{Kept, Pretty, render, render_kept};
+use crate::schedule::Budget;
+use crate::store::{Backup, BackupStep, Job, Killed};
+
+/// Size of a piece, in bytes. Its last object may exceed this, and its budget may end it early.
+const PIECE_BYTES: usize = 64 * 1024;
+/// Most outputs that a stream requests at once.
+pub(super) const OUTPUTS_MAX: usize = 32;
+/// Number of entries of the list that are searched for these outputs.
+const LOOK_AHEAD: usize = 1_024;
+
+/// The name of the backup format, in the first and the last line of a backup.
+pub(in crate::api) const FORMAT: &str = "bellwether-backup";
+/// The version of the backup format.
+pub(in crate::api) const VERSION: u64 = 1;
+
+/// What the caller must do after a piece of a stream.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum StreamProgress {
+    /// Call [`ResponseStream::produce`] for the next piece.
+    More,
+    /// Read the outputs of runs in the records at these journal indexes, at most [`OUTPUTS_MAX`],
+    /// and pass them to [`ResponseStream::give`]. Then call [`ResponseStream::produce`] again.
+    Wants(Vec<Index>),
+    /// The response is complete.
+    Done,
+    /// End the response although it is incomplete: too much has changed since it began.
+    Cut,
+}
+
+/// The body of a large response: an array, a single object, or the lines of a backup.
+#[derive(Debug)]
+pub struct ResponseStream {
+    items: Items,
+    /// The object that is partly written.
+    parent: Option<ParentObject>,
+    /// The outputs of the next executions, by the journal index of the record. `None` stands for an
+    /// output that is no longer kept.
+    outputs: BTreeMap<Index, Option<Vec<u8>>>,
+    is_array: bool,
+    is_empty: bool,
+    /// The keys to show.
+    fields: Fields,
+    pretty: Option<Pretty>,
+}
+
+/// The objects that a stream still has to write.
+#[derive(Debug)]
+pub(in crate::api) enum Items {
+    Jobs(Snapshot, JobStyle),
+    Backup(BackupLines),
+    Restored(RestoreResults),
+    /// Runs and skips, of any jobs.
+    Executions(VecDeque<(JobId, ExecutionItem)>, Style),
+    /// An explanation, until it is written, and the record with the output that it needs.
+    Why(Option<Box<WhyReply>>, Index),
+}
+
+/// One entry of a list of executions.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::api) enum ExecutionItem {
+    Run(RunId),
+    Skip(Index),
+}
+
+impl ExecutionItem {
+    pub(in crate::api) fn of(shown: &Shown<'_>) -> Self {
+        match shown {
+            Shown::Run(execution) => Self::Run(execution.id()),
+            Shown::Skip(index, _, _) => Self::Skip(*index),
+        }
+    }
+
+    /// The entry, if it still exists.
+    pub(in crate::api) fn find<'a>(
+        self,
+        view: &ApiView<'a>,
+        job: JobId,
+    ) -> Option<(&'a Job, Shown<'a>)> {
+        let job = view.state.job_or_deleted(job)?;
+        let shown = match self {
+            Self::Run(id) => Shown::Run(job.execution(id)?),
+            Self::Skip(wanted) => {
+                let (index, wall, skip) = job.skips().find(|(index, _, _)| *index == wanted)?;
+                Shown::Skip(*index, *wall, skip)
+            }
+        };
+        Some((job, shown))
+    }
+}
+
+/// Accounts for finding and rendering an execution of `job`.
+pub(super) fn spend_on_run(view: &ApiView<'_>, job: &Job, shown: &Shown<'_>, budget: &mut Budget) {
+    budget.spend(2);
+    budget.scan_bytes(job.spec.len());
+    budget.scan_entries(view.state.fire(job.id, shown.group()).map_or(0, |fire| fire.runs.len()));
+    // The time of a kill is looked up in the audit trail.
+    if matches!(shown, Shown::Run(execution) if execution.run.killed == Killed::OnRequest) {
+        budget.scan_entries(view.state.audit().len());
+    }
+}
+
+impl ResponseStream {
+    /// Creates the stream for an array of `items`, or for the lines of a backup.
+    pub(in crate::api) fn new(items: Items, wants_pretty: bool) -> Self {
+        let pretty = wants_pretty.then(Pretty::default);
+        let (outputs, fields) = (BTreeMap::new(), Fields::default());
+        Self { items, parent: None, outputs, is_array: true, is_empty: true, fields, pretty }
+    }
+
+    /// Creates the stream for the object of one job.
+    pub(in crate::api) fn of_parent(parent: ParentObject, style: JobStyle) -> Self {
+        let nothing = Self::new(Items::Jobs(Snapshot::default(), style), style.pretty).single();
+        Self { parent: Some(parent), is_empty: false, ..nothing }
+    }
+
+    /// Writes only these keys of each object.
+    pub(in crate::api) fn only(self, fields: Fields) -> Self {
+        Self { fields, ..self }
+    }
+
+    /// Writes the only item without an array around it, or `null` if the item no longer exists.
+    pub(in crate::api) fn single(self) -> Self {
+        Self { is_array: false, ..self }
+    }
+
+    /// Appends the next piece to `out`, and returns what follows.
+    pub fn produce(&mut self, view: &ApiView<'_>, out: &mut Vec<u8>) -> StreamProgress {
+        let mut piece = match self.pretty {
+            None => std::mem::take(out),
+            Some(_) => Vec::new(),
+        };
+        piece.reserve(PIECE_BYTES / 8);
+        let start = piece.len();
+        // Many jobs have the same tags.
+        let known = RefCell::new(BTreeMap::<Vec<u8>, bool>::new());
+        let has_node = |tags: &[u8]| {
+            let found = known.borrow().get(tags).copied();
+            found.unwrap_or_else(|| {
+                let has_node = render::has_node(view, tags);
+                known.borrow_mut().insert(tags.into(), has_node);
+                has_node
+            })
+        };
+        let mut progress = StreamProgress::More;
+        let mut budget = Budget::step();
+        while piece.len() - start < PIECE_BYTES
+            && progress == StreamProgress::More
+            && !budget.is_spent()
+        {
+            if self.parent.is_some() {
+                self.parent.take_if(|parent| parent.write(view.state, &mut budget, &mut piece));
+                continue;
+            }
+            let (wanted, known_before) = (self.wanted(view), known.borrow().len());
+            progress = if wanted.is_empty() {
+                self.next(view, &has_node, &mut budget, &mut piece)
+            } else {
+                StreamProgress::Wants(wanted)
+            };
+            budget.scan_entries((known.borrow().len() - known_before) * view.state.members().len());
+        }
+        match &mut self.pretty {
+            None => *out = piece,
+            Some(pretty) => {
+                pretty.feed(&piece, out);
+                if progress == StreamProgress::Done {
+                    std::mem::take(pretty).finish(out);
+                }
+            }
+        }
+        progress
+    }
+
+    /// Adds the outputs that [`StreamProgress::Wants`] requests; `None` for an output that is no
+    /// longer kept.
+    pub fn give(&mut self, outputs: Vec<(Index, Option<Vec<u8>>)>) {
+        self.outputs.extend(outputs);
+    }
+
+    /// The records whose outputs must be read before the next object can be written. If there are
+    /// any, the list also has those for the objects after it.
+    fn wanted(&self, view: &ApiView<'_>) -> Vec<Index> {
+        if let Items::Why(_, record) = self.items
+            && !self.outputs.contains_key(&record)
+        {
+            return vec![record];
+        }
+        let Items::Executions(items, style) = &self.items else { return Vec::new() };
+        let output = |(job, item): &(JobId, ExecutionItem)| {
+            let (job, shown) = item.find(view, *job)?;
+            shown.output(job, *style).filter(|record| !self.outputs.contains_key(record))
+        };
+        match items.front().and_then(output) {
+            Some(_) => items.iter().take(LOOK_AHEAD).filter_map(output).take(OUTPUTS_MAX).collect(),
+            None => Vec::new(),
+        }
+    }
+
+    /// Appends the next object, if it still exists, or the end of the body.
+    fn next(
+        &mut self,
+        view: &ApiView<'_>,
+        has_node: TagLookup<'_>,
+        budget: &mut Budget,
+        piece: &mut Vec<u8>,
+    ) -> StreamProgress {
+        let start = piece.len();
+        let (before, end): (&[u8], &[u8]) = match (self.is_array, self.is_empty) {
+            (true, true) => (b"[", b"[]"),
+            (true, false) => (b",", b"]"),
+            (false, true) => (b"", b"null"),
+            (false, false) => (b"", b""),
+        };
+        piece.extend_from_slice(before);
+        let mut parent = None;
+        let has_item = match &mut self.items {
+            Items::Backup(lines) => {
+                piece.truncate(start);
+                return lines.next(view, piece);
+            }
+            Items::Why(reply, record) => reply.take().map(|reply| {
+                reply.write(self.outputs.get(record).and_then(Option::as_deref), piece);
+            }),
+            Items::Restored(results) => results.next(view, has_node, piece),
+            Items::Jobs(jobs, style) => jobs.next().map(|(_, id)| {
+                if let Some(job) = view.state.job(id) {
+                    let hot = render::hot_to_read(view, job, has_node);
+                    parent = Some(job).filter(|job| render::has_many_children(view, job));
+                    budget.read_job(view.scheduler, job);
+                    budget.spend(hot.dependent_jobs.len());
+                    render(&style.definition(job), &hot, piece);
+                    render::add_named(view, job, |key| self.fields.names(key), piece);
+                }
+            }),
+            Items::Executions(items, style) => items.pop_front().map(|(job, item)| {
+                if let Some((job, shown)) = item.find(view, job) {
+                    spend_on_run(view, job, &shown, budget);
+                    let output = shown.output(job, *style).and_then(|at| self.outputs.remove(&at));
+                    shown.render(view, job, *style, output.flatten().as_deref(), piece);
+                }
+            }),
+        };
+        budget.spend(1);
+        budget.scan_bytes(piece.len() - start);
+        if piece.len() > start + before.len() {
+            self.is_empty = false;
+            self.fields.pick(piece, start + before.len());
+            self.parent =
+                parent.map(|job| ParentObject::new(job, piece.split_off(start + before.len())));
+        } else {
+            piece.truncate(start);
+        }
+        if has_item.is_none() {
+            piece.extend_from_slice(end);
+            return StreamProgress::Done;
+        }
+        StreamProgress::More
+    }
+}
+
+/// The lines of a backup. The first line names the format, the next lines are the jobs as JSON, and
+/// the last line has the number of jobs, so that a truncated backup is recognised. All jobs are
+/// from the same moment.
+#[derive(Debug)]
+pub(in crate::api) struct BackupLines {
+    backup: Backup,
+    /// The first line, until it is written.
+    head: Option<Value>,
+    jobs: u64,
+}
+
+impl BackupLines {
+    /// Creates the lines of `backup`, which must have just begun.
+    pub(in crate::api) fn new(view: &ApiView<'_>, backup: Backup) -> Self {
+        let head = json!({
+            "format": FORMAT,
+            "version": VERSION,
+            "cluster": format!("{:016x}", view.state.servers().cluster.0),
+            "index": view.state.applied().0,
+            "time": civil::format_utc(view.now.wall),
+        });
+        Self { backup, head: Some(head), jobs: 0 }
+    }
+
+    /// Appends lines to `out` until it is long enough for a piece.
+    fn next(&mut self, view: &ApiView<'_>, out: &mut Vec<u8>) -> StreamProgress {
+        if let Some(head) = self.head.take() {
+            out.extend_from_slice(format!("{head}\n").as_bytes());
+        }
+        let jobs = &mut self.jobs;
+        let step = self.backup.go_on(view.state, &mut |job| {
+            let kept = Kept {
+                counts: job.counts(),
+                created_at: Some(job.created),
+                updated_at: Some(job.updated),
+                anchor: Some(job.anchor),
+                decided_until: Some(job.decided_until),
+            };
+            render_kept(&job.spec, &kept, out);
+            out.push(b'\n');
+            *jobs += 1;
+            out.len() < PIECE_BYTES
+        });
+        match step {
+            BackupStep::More => StreamProgress::More,
+            BackupStep::Void => StreamProgress::Cut,
+            BackupStep::Done => {
+                let last = json!({ "end": FORMAT, "jobs": self.jobs });
+                out.extend_from_slice(format!("{last}\n").as_bytes());
+                StreamProgress::Done
+            }
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! A request whose route is known, as its handler sees it.
+//!
+//! A handler can read only those parameters of the query that the table of routes names. So the
+//! document of the API, which is written from that table, has all of them.
+
+use std::time::Duration;
+
+use super::idempotency::key_text;
+use super::params::{LOCAL_ZONE, Param, ParamKind};
+use crate::api::auth::authorize::Caller;
+use crate::api::change::{Change, Editor};
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::{Answer, ApiView, ChangeLock, ChangeRequest, JobStyle, OnApplied, wants_pretty};
+use crate::cron::moment::{self, Direction, Form, Moment};
+use crate::cron::{Zone, duration};
+use crate::http::{Headers, Request, Response};
+use crate::store::Job;
+use crate::time::Wall;
+
+/// A request whose route is known.
+pub(in crate::api) struct Call<'a> {
+    pub(in crate::api) view: &'a ApiView<'a>,
+    pub(in crate::api) peer: &'a Caller,
+    request: &'a Request,
+    /// The parameters that the route names.
+    params: &'static [Param],
+    /// The variable segments of the path, decoded, in order.
+    segments: &'a [String],
+}
+
+impl<'a> Call<'a> {
+    pub(in crate::api) fn new(
+        view: &'a ApiView<'a>,
+        peer: &'a Caller,
+        request: &'a Request,
+        (params, segments): (&'static [Param], &'a [String]),
+    ) -> Self {
+        Self { view, peer, request, params, segments }
+    }
+
+    pub(in crate::api) fn body(&self) -> &'a [u8] {
+        &self.request.body
+    }
+
+    pub(in crate::api) fn headers(&self) -> &'a Headers {
+        &self.request.headers
+    }
+
+    /// Whether the request has an idempotency key.
+    pub(in crate::api) fn has_key(&self) -> bool {
+        key_text(self.request).is_some()
+    }
+
+    /// Whether the query has `param`, with any value.
+    pub(in crate::api) fn has(&self, param: &Param) -> bool {
+        self.values(param).next().is_some()
+    }
+
+    /// The text of `param`; `None` if it is missing or empty.
+    pub(in crate::api) fn text(&self, param: &Param) -> Option<&'a str> {
+        self.values(param).next().filter(|value| !value.is_empty())
+    }
+
+    /// Whether the route names `param`.
+    pub(in crate::api) fn takes(&self, param: &Param) -> bool {
+        self.params.contains(param)
+    }
+
+    /// The duration of `param`; `None` if it is missing or empty.
+    ///
+    /// # Errors
+    /// 400 if the value is not a duration.
+    pub(in crate::api) fn duration(&self, param: &Param) -> Result<Option<Duration>, ApiError> {
+        let parse = |text| {
+            duration::parse_with_days(text)
+                .ok_or_else(|| param.invalid("must be a duration such as 90s or 15m"))
+        };
+        self.text(param).map(parse).transpose()
+    }
+
+    /// The number of `param`; `None` if it is missing or empty.
+    ///
+    /// # Errors
+    /// 400 if the value is not a whole number.
+    pub(in crate::api) fn number(&self, param: &Param) -> Result<Option<usize>, ApiError> {
+        match self.text(param) {
+            None => Ok(None),
+            // A number that overflows has the same effect as no limit.
+            Some(text) if text.bytes().all(|byte| byte.is_ascii_digit()) => {
+                Ok(Some(text.parse().unwrap_or(usize::MAX)))
+            }
+            Some(_) => Err(param.invalid("must be a whole number")),
+        }
+    }
+
+    /// The word of `param`, as the table of parameters spells it; `None` if it is missing or empty.
+    ///
+    /// # Errors
+    /// 400 if the value is none of the words.
+    pub(in crate::api) fn word(&self, param: &Param) -> Result<Option<&'static str>, ApiError> {
+        let (ParamKind::Word(words), Some(text)) = (param.kind, self.text(param)) else {
+            return Ok(None);
+        };
+        one_of(words, text).map(Some).ok_or_else(|| {
+            let (last, others) = words.split_last().unwrap_or((&"", &[]));
+            param.invalid(format!("must be {} or {last}", others.join(", ")))
+        })
+    }
+
+    /// The words of `param`; empty if it is missing or empty.
+    ///
+    /// # Errors
+    /// 400 if one of them is unknown.
+    pub(in crate::api) fn words(&self, param: &Param) -> Result<Vec<&'static str>, ApiError> {
+        let (ParamKind::Words(words), Some(text)) = (param.kind, self.text(param)) else {
+            return Ok(Vec::new());
+        };
+        let found = text.split(',').map(|text| one_of(words, text.trim()));
+        found
+            .collect::<Option<_>>()
+            .ok_or_else(|| param.invalid(format!("must be some of {}", words.join(", "))))
+    }
+
+    /// The time of `param`; `None` if it is missing or empty.
+    ///
+    /// # Errors
+    /// 400 if the value is not a time, or needs a time zone that this node does not have.
+    pub(in crate::api) fn time(
+        &self,
+        param: &Param,
+        direction: Direction,
+    ) -> Result<Option<Wall>, ApiError> {
+        Ok(self.moment(param, self.view.now.wall, direction)?.map(|moment| moment.at))
+    }
+
+    /// Like [`Call::time`], for the end of a range: a time of day is the first one after `start`.
+    pub(in crate::api) fn end_time(
+        &self,
+        param: &Param,
+        direction: Direction,
+        start: Option<Wall>,
+    ) -> Result<Option<Wall>, ApiError> {
+        let end = match (self.moment(param, self.view.now.wall, direction)?, start) {
+            (Some(Moment { form: Form::TimeOfDay, .. }), Some(start)) => {
+                self.moment(param, start, Direction::Future)?
+            }
+            (end, _) => end,
+        };
+        Ok(end.map(|moment| moment.at))
+    }
+
+    fn moment(
+        &self,
+        param: &Param,
+        now: Wall,
+        direction: Direction,
+    ) -> Result<Option<Moment>, ApiError> {
+        let Some(text) = self.text(param) else { return Ok(None) };
+        let parse = |zone: &Zone| {
+            moment::parse(text, now, zone, direction).map_err(|why| param.invalid(why.to_string()))
+        };
+        let in_utc = parse(&Zone::utc())?;
+        if !in_utc.is_local {
+            return Ok(Some(in_utc));
+        }
+        let name = self.text(&LOCAL_ZONE).unwrap_or(self.view.default_zone);
+        let zone = known_zone(self.view, name).map_err(|error| LOCAL_ZONE.blame(error))?;
+        parse(&zone).map(Some)
+    }
+
+    /// The names and texts of `param`, which is written as `key[name]=text`.
+    pub(in crate::api) fn texts(&self, param: &Param) -> Vec<(&'a str, &'a str)> {
+        self.check(param);
+        let name = |key: &'a str| key.strip_prefix(param.key)?.strip_prefix('[')?.strip_suffix(']');
+        let query = self.request.query.iter();
+        query.filter_map(|(key, value)| Some((name(key)?, value.as_str()))).collect()
+    }
+
+    fn values(&self, param: &Param) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.check(param);
+        let wanted = param.key;
+        let query = self.request.query.iter().filter(move |(key, _)| key == wanted);
+        query.map(|(_, value)| value.as_str())
+    }
+
+    /// Tests reach every handler, and fail if one reads a parameter that its route does not name.
+    fn check(&self, param: &Param) {
+        debug_assert!(self.takes(param), "the route does not name {param:?}");
+    }
+
+    pub(in crate::api) fn wants_pretty(&self) -> bool {
+        wants_pretty(self.request)
+    }
+
+    pub(in crate::api) fn job_style(&self) -> JobStyle {
+        JobStyle { pretty: self.wants_pretty(), secrets: self.peer.sees_secrets() }
+    }
+
+    pub(in crate::api) fn segment(&self, at: usize) -> &'a str {
+        self.segments.get(at).map_or("", String::as_str)
+    }
+
+    /// The job that the first variable segment names.
+    pub(in crate::api) fn job(&self) -> Result<&'a Job, ApiError> {
+        self.job_named(self.segment(0))
+    }
+
+    pub(in crate::api) fn job_named(&self, name: &str) -> Result<&'a Job, ApiError> {
+        self.view.state.job_named(name).ok_or_else(|| {
+            let shown: String = crate::text::escape_control(name).chars().take(128).collect();
+            ApiError::new(ErrorCode::NotFound, format!("there is no job named \"{shown}\""))
+                .of_job(shown)
+        })
+    }
+
+    /// The caller of a route that changes jobs.
+    pub(in crate::api) fn editor(&self) -> Editor {
+        Editor::of(self.peer)
+    }
+
+    /// A change that settles no due times first.
+    pub(in crate::api) fn change(
+        &self,
+        lock: ChangeLock,
+        change: Change,
+        then: OnApplied,
+    ) -> Answer {
+        let (record, actor) = (change.into(), self.peer.who.clone());
+        let (settle, instead, key) = (None, None, None);
+        Answer::Change(Box::new(ChangeRequest { lock, settle, record, instead, actor, key, then }))
+    }
+
+    pub(in crate::api) fn json(&self, status: u16, body: Vec<u8>) -> Response {
+        let body = if self.wants_pretty() { crate::job::pretty(&body) } else { body };
+        Response::json(status, body)
+    }
+}
+
+/// The word that is equal to `text` in any letter case.
+fn one_of(words: &[&'static str], text: &str) -> Option<&'static str> {
+    words.iter().find(|word| word.eq_ignore_ascii_case(text)).copied()
+}
+
+/// The time zone `name`, or the error 400.
+pub(in crate::api) fn known_zone(view: &ApiView<'_>, name: &str) -> Result<Zone, ApiError> {
+    view.zones.zone(name).ok_or_else(|| {
+        let shown: String = crate::text::escape_control(name).chars().take(64).collect();
+        bad_query(&format!("the time zone \"{shown}\" is not known here"))
+    })
+}
+
+/// The 400 response to an invalid query.
+pub(in crate::api) fn bad_query(sentence: &str) -> ApiError {
+    ApiError::new(ErrorCode::BadQuery, sentence)
+}

@@ -1,0 +1,118 @@
+//! Idempotency keys: a client that repeats a request with the same key makes the change only once.
+//!
+//! The state keeps the keys of recent changes. The response to a repeated request has the status of
+//! the first response and the current definition of the job. A refused request changed nothing, so
+//! a repetition is handled like a new request. The node ensures that two changes with the same key
+//! are never in progress at the same time.
+
+use serde_json::json;
+
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::jobs::render;
+use crate::api::jobs::render::JobStyle;
+use crate::api::{ApiView, OnApplied, WAIT};
+use crate::codec::Encoder;
+use crate::http::{Body, Method, Request, Response};
+use crate::rng::stable_hash;
+use crate::store::{KEY_MAX_BYTES, Record, RequestKey};
+
+/// The request header that contains the key.
+const HEADER: &str = "Idempotency-Key";
+
+/// The idempotency key of a request, without any check. `None` for methods that change nothing.
+pub fn key_text(request: &Request) -> Option<&str> {
+    match request.method {
+        Method::Get | Method::Head | Method::Options => None,
+        Method::Post | Method::Put | Method::Patch | Method::Delete | Method::Other(_) => {
+            request.headers.get(HEADER)
+        }
+    }
+}
+
+/// The checked idempotency key of `request`, with a hash of the request. `object` is what the path
+/// says of it. The hash includes the body unless the body is streamed.
+///
+/// # Errors
+/// 400 if the key is invalid or given more than once.
+pub(in crate::api) fn key_of(
+    request: &Request,
+    object: &[String],
+    is_streamed: bool,
+) -> Result<Option<RequestKey>, ApiError> {
+    let Some(text) = key_text(request) else { return Ok(None) };
+    let visible = text.bytes().all(|byte| byte.is_ascii_graphic());
+    let alone = request.headers.all(HEADER).count() == 1;
+    if !alone || !visible || !(1..=KEY_MAX_BYTES).contains(&text.len()) {
+        let sentence = format!(
+            "{HEADER} must be given once, as 1 to {KEY_MAX_BYTES} visible ASCII characters"
+        );
+        return Err(ApiError::new(ErrorCode::BadIdempotencyKey, sentence));
+    }
+    let body = if is_streamed { &[] } else { request.body.as_slice() };
+    let print = print(request, object, body);
+    Ok(Some(RequestKey { text: text.to_owned(), print, status: 200 }))
+}
+
+/// The response to a repeated request; `None` if no change with this key is known.
+pub(in crate::api) fn repeat(
+    view: &ApiView<'_>,
+    key: &RequestKey,
+    style: JobStyle,
+) -> Option<Response> {
+    let (index, answered) = view.state.answered(&key.text, view.now.wall)?;
+    if answered.key.print != key.print {
+        let sentence = format!("{HEADER} was used for another request less than an hour ago");
+        return Some(ApiError::new(ErrorCode::IdempotencyKeyReused, sentence).into());
+    }
+    let body = match view.state.job(answered.job) {
+        Some(job) => render::job(view, job, Vec::new(), style),
+        // The change was a restore. The list in its response is not kept.
+        None if answered.name.is_empty() => b"[]".to_vec(),
+        // The job is deleted, so the response has only its name.
+        None => {
+            let named = json!({ "id": &*answered.name, "name": &*answered.name });
+            let named = named.to_string().into_bytes();
+            if style.pretty { crate::job::pretty(&named) } else { named }
+        }
+    };
+    let mut response =
+        Response::new(answered.key.status, Body::Bytes(body)).header("Idempotent-Replayed", "true");
+    if answered.key.status == 201 {
+        response = response.header("Location", render::location(&answered.name));
+    }
+    if answered.claimed {
+        response = response.header("X-Execution-Group", index.to_string());
+    }
+    Some(response)
+}
+
+/// The HTTP status of the response `then`, if the change succeeds.
+pub(in crate::api) fn status_of(then: &OnApplied) -> u16 {
+    match then {
+        OnApplied::Stored(stored) => stored.status,
+        OnApplied::Claimed { .. } | OnApplied::Voters { .. } => 200,
+        OnApplied::Fixed(response) => response.status,
+    }
+}
+
+/// A hash of everything that determines the effect of the request. Each part is hashed with its
+/// length, so that different requests can't give the same bytes.
+fn print(request: &Request, object: &[String], body: &[u8]) -> u64 {
+    let mut all = Encoder::new();
+    all.str(request.method.name());
+    all.list(object.iter(), |out, segment| {
+        out.str(segment);
+    });
+    // How long a client waits changes nothing.
+    let query: Vec<_> = request.query.iter().filter(|(key, _)| key != WAIT).collect();
+    all.list(query.into_iter(), |out, (key, value)| {
+        out.str(key).str(value);
+    });
+    all.bytes(body);
+    stable_hash(&all.into_bytes())
+}
+
+/// Whether `record` is a decision of an operator.
+pub(in crate::api) fn is_decision(record: &Record) -> bool {
+    matches!(record, Record::Config(_) | Record::Operation(_) | Record::Finished(_))
+}

@@ -1,0 +1,12 @@
+//! From a request to its handler.
+//!
+//! `table` has a row for each route, of the types in `route`, and `params` lists the parameters. A
+//! handler gets the request as a `call`. `idempotency` recognises repeated changes, and `openapi`
+//! describes the API from these tables.
+
+pub(super) mod call;
+pub(super) mod idempotency;
+mod openapi;
+pub(super) mod params;
+pub(super) mod route;
+pub(super) mod table;

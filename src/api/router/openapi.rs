@@ -1,0 +1,221 @@
+//! The description of the API in OpenAPI 3.1. All of it comes from the tables that the code uses.
+
+use serde_json::{Map, Value, json};
+
+use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
+use super::route::{BodyKind, ReplyBody, Route};
+use crate::api::backup::report::RestoredJob;
+use crate::api::cluster::audit::Change;
+use crate::api::cluster::operations::PauseState;
+use crate::api::cluster::voters::VoterList;
+use crate::api::cluster::{Health, MemberObject, NodeStatus, Readiness};
+use crate::api::error::ApiError;
+use crate::api::jobs::notify::NoticeTestResult;
+use crate::api::jobs::preview::SchedulePreview;
+use crate::api::jobs::why::WhyReply;
+use crate::api::runs::execution::ExecutionObject;
+use crate::api::status::attention::JobTrouble;
+use crate::api::status::summary::ClusterSummary;
+use crate::api::status::timeline::{RunTimeline, UpcomingJob};
+use crate::job::{definition_schema, job_schema};
+use crate::json::object::{JsonValue, described};
+use crate::time::Wall;
+
+const JSON: &str = "application/json";
+
+/// The document that describes `routes`.
+pub(in crate::api) fn document(routes: &[Route]) -> Value {
+    let mut paths = Map::new();
+    for route in routes {
+        let path = paths.entry(route.path).or_insert_with(|| json!({}));
+        path[route.method.name().to_ascii_lowercase()] = operation(route);
+    }
+    json!({
+        "openapi": "3.1.0",
+        "info": { "title": "bellwether", "version": env!("CARGO_PKG_VERSION") },
+        "paths": paths,
+        // The empty one is for callers whom the agent knows without a token.
+        "security": [{ "token": [] }, { "password": [] }, {}],
+        "components": {
+            "securitySchemes": security_schemes(),
+            "schemas": {
+                "Job": job_schema(),
+                "JobDefinition": definition_schema(),
+                "Execution": ExecutionObject::schema(),
+                "Member": MemberObject::schema(),
+                "Error": ApiError::schema(),
+            },
+        },
+    })
+}
+
+/// How a client sends its token, see [`auth`](crate::api::auth::tokens).
+fn security_schemes() -> Value {
+    let as_password = "The name of a token, and the token as the password.";
+    json!({
+        "token": { "type": "http", "scheme": "bearer" },
+        "password": { "type": "http", "scheme": "basic", "description": as_password },
+    })
+}
+
+fn operation(route: &Route) -> Value {
+    let names = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let in_path = names.map(|name| {
+        json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } })
+    });
+    let reads_state = !route.changes && !route.on_worker;
+    let common = [PRETTY].into_iter().chain(reads_state.then_some(CONSISTENT));
+    let in_query = route.query.iter().copied().chain(common).map(parameter);
+    let role = route.role.map_or("This needs no role.".to_owned(), |role| {
+        format!("This needs the role {}.", role.name())
+    });
+    let mut operation = json!({
+        "summary": route.summary,
+        "description": role,
+        "operationId": operation_id(route),
+        "parameters": in_path.chain(in_query).collect::<Vec<_>>(),
+        "responses": responses(route),
+    });
+    if let Some(body) = request_body(route.body) {
+        operation["requestBody"] = body;
+    }
+    if route.role.is_none() {
+        operation["security"] = json!([]);
+    }
+    operation
+}
+
+/// The method and the words of the path, such as `post_jobs_job_run`.
+fn operation_id(route: &Route) -> String {
+    let words = route.path.split(['/', '{', '}', '.']).filter(|word| !["", "v1"].contains(word));
+    let method = route.method.name().to_ascii_lowercase();
+    [&*method].into_iter().chain(words).collect::<Vec<_>>().join("_")
+}
+
+fn parameter(param: Param) -> Value {
+    let mut parameter = json!({
+        "name": param.key,
+        "in": "query",
+        "description": param.help,
+        "schema": param.kind.schema(),
+    });
+    match param.kind {
+        ParamKind::Flag => parameter["allowEmptyValue"] = true.into(),
+        ParamKind::Texts => parameter["style"] = "deepObject".into(),
+        // The words are separated by commas.
+        ParamKind::Words(_) => parameter["explode"] = false.into(),
+        ParamKind::Number
+        | ParamKind::Text
+        | ParamKind::Time
+        | ParamKind::Word(_)
+        | ParamKind::Names => {}
+    }
+    parameter
+}
+
+fn request_body(body: BodyKind) -> Option<Value> {
+    let content = match body {
+        BodyKind::None => return None,
+        BodyKind::Job => {
+            let help = "The job as in a file of bellwether job export, instead of all other keys.";
+            let file = json!({
+                "type": "object",
+                "required": ["file"],
+                "properties": { "file": described(str::schema(), help) },
+            });
+            json!({ JSON: { "schema": { "anyOf": [reference("JobDefinition"), file] } } })
+        }
+        BodyKind::JobKeys => json!({ JSON: { "schema": reference("JobDefinition") } }),
+        BodyKind::Keys(keys) => {
+            let property =
+                |key: &Param| (key.key.to_owned(), described(key.kind.schema(), key.help));
+            let properties: Map<String, Value> = keys.iter().map(property).collect();
+            json!({ JSON: { "schema": { "type": "object", "properties": properties } } })
+        }
+        BodyKind::Backup => json!({
+            JSON: { "schema": list(reference("JobDefinition")) },
+            "application/x-ndjson": {},
+            "multipart/form-data": {},
+        }),
+    };
+    let is_required = !matches!(body, BodyKind::Keys(_));
+    Some(json!({ "required": is_required, "content": content }))
+}
+
+fn responses(route: &Route) -> Value {
+    let (description, schema) = success(route.reply);
+    let media = match route.reply {
+        ReplyBody::Output | ReplyBody::Metrics => "text/plain",
+        ReplyBody::Backup => "application/x-ndjson",
+        _ => JSON,
+    };
+    let success = json!({ "description": description, "content": { media: { "schema": schema } } });
+    let mut responses = json!({
+        "default": {
+            "description": "the request has failed",
+            "content": { JSON: { "schema": reference("Error") } },
+        },
+    });
+    let other_status = match route.reply {
+        ReplyBody::Output => Some(206),
+        ReplyBody::Leads => Some(404),
+        ReplyBody::Run => Some(202),
+        ReplyBody::Readiness => Some(503),
+        _ => None,
+    };
+    for status in [Some(route.status), other_status].into_iter().flatten() {
+        responses[status.to_string()] = success.clone();
+    }
+    responses
+}
+
+/// What the body of a successful response is, and its schema.
+fn success(reply: ReplyBody) -> (&'static str, Value) {
+    match reply {
+        ReplyBody::Job => ("the job", reference("Job")),
+        ReplyBody::Jobs => ("the jobs", list(reference("Job"))),
+        ReplyBody::Run => {
+            let mut schema = job_schema();
+            schema["type"] = json!(["object", "array"]);
+            schema["items"] = reference("Execution");
+            ("the job, or with wait its executions", schema)
+        }
+        ReplyBody::Preview => {
+            // With `explain`, the answer is an object.
+            let mut schema = SchedulePreview::schema();
+            schema["type"] = json!(["array", "object"]);
+            schema["items"] = Wall::schema();
+            ("the times", schema)
+        }
+        ReplyBody::Upcoming => ("the jobs that are due", list(UpcomingJob::schema())),
+        ReplyBody::Attention => ("the jobs that need someone", list(JobTrouble::schema())),
+        ReplyBody::NoticeTests => ("what became of each message", list(NoticeTestResult::schema())),
+        ReplyBody::Timeline => ("what ended and what is due in each step", RunTimeline::schema()),
+        ReplyBody::Execution => ("the execution", reference("Execution")),
+        ReplyBody::Executions => ("the executions", list(reference("Execution"))),
+        ReplyBody::Output => ("the output", str::schema()),
+        ReplyBody::Member => ("the node", reference("Member")),
+        ReplyBody::Members => ("the nodes", list(reference("Member"))),
+        ReplyBody::Leads => ("whether this node is the leader, as a sentence", str::schema()),
+        ReplyBody::Summary => ("what needs somebody, runs, and is next", ClusterSummary::schema()),
+        ReplyBody::Status => ("the state of this node", NodeStatus::schema()),
+        ReplyBody::Pause => ("whether the cluster is paused", PauseState::schema()),
+        ReplyBody::Voters => ("the voters", VoterList::schema()),
+        ReplyBody::Restored => ("what was done with each job", list(RestoredJob::schema())),
+        ReplyBody::Backup => ("a first line, each job, and a last line", str::schema()),
+        ReplyBody::Health => ("the agent runs", Health::schema()),
+        ReplyBody::Readiness => ("whether the node is ready, and why not", Readiness::schema()),
+        ReplyBody::Metrics => ("the metrics", str::schema()),
+        ReplyBody::Document => ("this description", json!({ "type": "object" })),
+        ReplyBody::Audit => ("the changes", list(Change::schema())),
+        ReplyBody::Reason => ("why the job did or did not run", WhyReply::schema()),
+    }
+}
+
+fn reference(name: &str) -> Value {
+    json!({ "$ref": format!("#/components/schemas/{name}") })
+}
+
+fn list(item: Value) -> Value {
+    json!({ "type": "array", "items": item })
+}

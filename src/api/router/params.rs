@@ -1,0 +1,262 @@
+//! The parameters that requests may have, in the query or as keys of the body.
+//!
+//! Handlers read a query only through these rows, and the table of routes names those of each
+//! route. The description of the API has the same rows.
+
+use serde_json::{Value, json};
+
+use crate::api::runs::execution::STATES;
+use crate::api::{ApiError, ErrorCode};
+
+/// One parameter.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::api) struct Param {
+    pub(in crate::api) key: &'static str,
+    pub(in crate::api) kind: ParamKind,
+    /// What it does, as a sentence without a full stop.
+    pub(in crate::api) help: &'static str,
+}
+
+/// The values of a parameter.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::api) enum ParamKind {
+    /// Any value, or none: the key itself has the effect.
+    Flag,
+    /// A whole number.
+    Number,
+    Text,
+    /// One of these words, in any letter case.
+    Word(&'static [&'static str]),
+    /// Some of these words, separated by commas.
+    Words(&'static [&'static str]),
+    /// A time in one of the forms of [`crate::cron::moment`].
+    Time,
+    /// Texts by name: `key[name]=text`.
+    Texts,
+    /// A list of names in a body, or one name.
+    Names,
+}
+
+impl Param {
+    /// The 400 error for this parameter. `detail` continues a sentence that begins with the key.
+    pub(in crate::api) fn invalid(&self, detail: impl Into<String>) -> ApiError {
+        ApiError::new(ErrorCode::BadQuery, detail).in_parameter(self.key)
+    }
+
+    /// Names this parameter as the cause of `error`, whose message stays as it is.
+    pub(in crate::api) fn blame(&self, mut error: ApiError) -> ApiError {
+        error.parameter = Some(self.key.into());
+        error
+    }
+}
+
+impl ParamKind {
+    /// The JSON Schema of the value.
+    pub(in crate::api) fn schema(self) -> Value {
+        match self {
+            Self::Flag | Self::Text => json!({ "type": "string" }),
+            Self::Time => {
+                let examples = ["2026-01-02T03:04:05Z", "2026-01-02", "3:00", "yesterday", "90m"];
+                json!({ "type": "string", "examples": examples })
+            }
+            Self::Number => json!({ "type": "integer", "minimum": 0 }),
+            Self::Word(words) => json!({ "type": "string", "enum": words }),
+            Self::Words(words) => {
+                json!({ "type": "array", "items": { "type": "string", "enum": words } })
+            }
+            Self::Texts => {
+                json!({ "type": "object", "additionalProperties": { "type": "string" } })
+            }
+            Self::Names => json!({ "type": "array", "items": { "type": "string" } }),
+        }
+    }
+}
+
+const fn flag(key: &'static str, help: &'static str) -> Param {
+    Param { key, kind: ParamKind::Flag, help }
+}
+
+const fn number(key: &'static str, help: &'static str) -> Param {
+    Param { key, kind: ParamKind::Number, help }
+}
+
+const fn text(key: &'static str, help: &'static str) -> Param {
+    Param { key, kind: ParamKind::Text, help }
+}
+
+const fn time(key: &'static str, help: &'static str) -> Param {
+    Param { key, kind: ParamKind::Time, help }
+}
+
+const fn texts(key: &'static str, help: &'static str) -> Param {
+    Param { key, kind: ParamKind::Texts, help }
+}
+
+const fn word(key: &'static str, words: &'static [&'static str], help: &'static str) -> Param {
+    Param { key, kind: ParamKind::Word(words), help }
+}
+
+const fn sort(keys: &'static [&'static str]) -> Param {
+    word("_sort", keys, "The key to sort by")
+}
+
+/// Every request may have this.
+pub(in crate::api) const PRETTY: Param = flag("pretty", "Indent the answer");
+/// Every read of the replicated state may have this.
+pub(in crate::api) const CONSISTENT: Param =
+    flag(crate::api::CONSISTENT, "Include every change that was confirmed before the request");
+
+/// Every change may have this.
+pub(in crate::api) const DRY_RUN: Param = flag("dry-run", "Answer as if, and change nothing");
+
+pub(in crate::api) const START: Param = number("_start", "The first item to show, from 0");
+pub(in crate::api) const END: Param = number("_end", "The item after the last one to show");
+pub(in crate::api) const ORDER: Param =
+    word("_order", &["ASC", "DESC"], "The direction of the order");
+/// What [`crate::api::response::paging::Page`] reads.
+pub(super) const PAGE: [Param; 3] = [START, END, ORDER];
+
+pub(in crate::api) const JOB_SORT: Param = sort(&[
+    "id",
+    "name",
+    "displayname",
+    "schedule",
+    "success_count",
+    "error_count",
+    "last_success",
+    "last_error",
+    "next",
+]);
+pub(in crate::api) const RUN_SORT: Param =
+    sort(&["id", "group", "started_at", "finished_at", "attempt", "state"]);
+pub(in crate::api) const OPEN_RUN_SORT: Param = sort(&["id", "group", "started_at", "job_name"]);
+pub(in crate::api) const MEMBER_SORT: Param = sort(&["id", "Name", "Status"]);
+
+pub(in crate::api) const TEXT: Param =
+    text("q", "Only jobs with this text in name or displayname, in any letter case");
+pub(in crate::api) const STATUS: Param = word(
+    "status",
+    &["untriggered", "running", "success", "failed", "partially_failed", "failing"],
+    "Only jobs whose last run ended so, or that are running; failing leaves disabled jobs out",
+);
+pub(in crate::api) const DISABLED: Param =
+    word("disabled", &["true", "false"], "Only jobs that are disabled, or that are not");
+pub(in crate::api) const METADATA: Param = texts("metadata", "Only jobs with these metadata");
+pub(in crate::api) const TAGS: Param = texts("tags", "Only jobs with these tags");
+/// What [`crate::api::response::paging::Filters`] reads.
+pub(super) const JOB_FILTERS: [Param; 5] = [TEXT, STATUS, DISABLED, METADATA, TAGS];
+
+pub(in crate::api) const FIELDS: Param =
+    text("fields", "Only these keys of each object, separated by commas");
+
+pub(in crate::api) const STATE: Param = Param {
+    key: "state",
+    kind: ParamKind::Words(&all_and(STATES)),
+    help: "Only executions in these states; by default those that may have started",
+};
+pub(in crate::api) const JOB: Param = text("job", "Only this job");
+pub(in crate::api) const NODE: Param = text("node", "Only executions on this node");
+pub(in crate::api) const SINCE: Param = time("since", "Only executions that started then or later");
+pub(in crate::api) const UNTIL: Param =
+    time("until", "Only executions that started then or earlier");
+pub(in crate::api) const BEFORE: Param =
+    text("before", "Only executions that follow this one in the list: its id, or its group");
+
+pub(super) const LOCAL_ZONE: Param =
+    text("timezone", "The time zone of times without an offset; by default that of the server");
+pub(in crate::api) const DUE_UNTIL: Param =
+    time("until", "The last due time; in 24 hours by default");
+pub(in crate::api) const FROM: Param = time("from", "The beginning; 12 hours ago by default");
+pub(in crate::api) const REACHES: Param = time("until", "The end; in 12 hours by default");
+pub(in crate::api) const FREQUENT: Param = word(
+    "frequent",
+    &["true", "false"],
+    "Of all jobs, only those that run more often than hourly, or only the others",
+);
+pub(in crate::api) const STEP: Param =
+    text("step", "The length of a step, such as 15m, the default");
+
+pub(in crate::api) const OUTPUT_MAX: Param =
+    number("output_size_limit", "How many bytes of each output to show, from the end");
+pub(in crate::api) const FOLLOW: Param = flag("follow", "Continue until the run ends");
+
+pub(in crate::api) const AT: Param =
+    time("at", "The time or day to explain, in the job's time zone, or the id of an execution");
+pub(in crate::api) const WHO: Param = text("who", "Only changes by this user or token");
+pub(in crate::api) const SUBJECT: Param = text("name", "Only changes of this job or node");
+pub(in crate::api) const ACTION: Param = word("action", &ACTIONS, "Only changes of this kind");
+
+pub(in crate::api) const SCHEMA: Param =
+    text("schema", "Only the schema of this name, such as JobDefinition");
+
+pub(in crate::api) const COUNT: Param = number("count", "How many times to show; 1 by default");
+pub(in crate::api) const SCHEDULE: Param = text("schedule", "The schedule");
+pub(in crate::api) const TIMEZONE: Param = text("timezone", "The time zone of the schedule");
+pub(in crate::api) const EXPLAIN: Param =
+    flag("explain", "Also show the schedule in words, warnings, and how many jobs are due then");
+pub(in crate::api) const NAME: Param = text("name", "The name of the job, on which ~ depends");
+
+pub(in crate::api) const RUN_ON_CREATE: Param = flag("runoncreate", "Also run the job once");
+pub(in crate::api) const KILL: Param = flag("kill", "Also end the open runs of the job");
+pub(in crate::api) const FORCE: Param = flag("force", "Run the job even if the cluster is paused");
+pub(in crate::api) const WAIT: Param = text(
+    crate::api::WAIT,
+    "Answer with the executions when all have ended, or with 202 after this time, such as 90s",
+);
+pub(in crate::api) const REPLACE: Param =
+    flag("replace", "Delete all jobs that the body does not have");
+pub(in crate::api) const SET: Param = text("set", "The set to which the jobs belong");
+pub(in crate::api) const ADOPT: Param = flag("adopt", "Take over jobs that are not of the set");
+pub(in crate::api) const PRUNE: Param =
+    flag("prune", "Delete the jobs of the set that the body lacks");
+pub(in crate::api) const DELETE_UP_TO: Param =
+    number("delete-up-to", "How many jobs prune may delete, even if they are most of the set");
+pub(in crate::api) const PARTIAL: Param =
+    flag("partial", "Leave out invalid jobs, and restore the others");
+pub(in crate::api) const CLUSTER: Param =
+    flag("cluster", "Answer like the leader, which knows more of jobs and nodes");
+
+const fn names(key: &'static str, help: &'static str) -> Param {
+    Param { key, kind: ParamKind::Names, help }
+}
+
+// Keys of bodies.
+pub(in crate::api) const NOTE: Param = text("note", "A note about the pause");
+pub(super) const JOB_NOTE: Param = text("note", "Replaces the note of the job");
+pub(in crate::api) const REASON: Param =
+    text("reason", "Why the job is disabled; kept until it is enabled");
+pub(in crate::api) const ADD: Param = names("add", "The servers that are to vote, too");
+pub(in crate::api) const REMOVE: Param = names("remove", "The voters that are to vote no longer");
+pub(in crate::api) const OLD: Param = text("old", "The voter that goes");
+pub(in crate::api) const NEW: Param = text("new", "The server that comes in its place");
+pub(in crate::api) const TO: Param = text("to", "The voter that is to lead; by default any");
+
+/// The names of [`crate::store::AuditAction`].
+pub(in crate::api) const ACTIONS: [&str; 16] = [
+    "create",
+    "change",
+    "enable",
+    "disable",
+    "delete",
+    "run",
+    "clear_history",
+    "kill",
+    "forget",
+    "restore",
+    "pause",
+    "unpause",
+    "drain",
+    "undrain",
+    "remove_node",
+    "change_voters",
+];
+
+/// `all`, followed by `words`.
+const fn all_and(words: [&'static str; STATES.len()]) -> [&'static str; STATES.len() + 1] {
+    let (mut all, mut at) = (["all"; STATES.len() + 1], 0);
+    while at < words.len() {
+        all[at + 1] = words[at];
+        at += 1;
+    }
+    all
+}

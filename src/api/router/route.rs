@@ -1,0 +1,158 @@
+//! What the table of routes says of each route.
+
+use super::params::{DRY_RUN, Param};
+use crate::api::auth::authorize::Role;
+use crate::api::{Call, Handled};
+use crate::http::Method;
+
+pub(in crate::api) type Handler = fn(&Call<'_>) -> Handled;
+
+/// One route of the table.
+pub(in crate::api) struct Route {
+    pub(in crate::api) method: Method,
+    /// The path, in which `{name}` stands for any one segment.
+    pub(in crate::api) path: &'static str,
+    /// The role that the route needs; `None` if it needs no authorisation.
+    pub(in crate::api) role: Option<Role>,
+    /// Whether the handler changes something. This does not depend on the method.
+    pub(in crate::api) changes: bool,
+    /// Whether a node that is not the leader handles the request itself.
+    pub(in crate::api) is_local: bool,
+    /// Whether workers handle the request, too.
+    pub(in crate::api) on_worker: bool,
+    /// Whether the handler reads the body while it is still arriving.
+    pub(in crate::api) is_streamed: bool,
+    /// What the route does, in the imperative and without a full stop.
+    pub(in crate::api) summary: &'static str,
+    /// The parameters of the query that the handler reads.
+    pub(in crate::api) query: Vec<Param>,
+    /// What the handler reads in the body of the request.
+    pub(in crate::api) body: BodyKind,
+    /// The status of the response if the request succeeds.
+    pub(in crate::api) status: u16,
+    /// What that response has as its body.
+    pub(in crate::api) reply: ReplyBody,
+    pub(in crate::api) handler: Handler,
+}
+
+/// The kinds of bodies of requests.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::api) enum BodyKind {
+    /// The handler reads no body.
+    None,
+    /// The definition of a job, as keys or as a job file.
+    Job,
+    /// Some keys of the definition of a job.
+    JobKeys,
+    /// An object with some of these keys.
+    Keys(&'static [Param]),
+    /// The lines of a backup, or a list of jobs.
+    Backup,
+}
+
+/// The kinds of successful responses.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(in crate::api) enum ReplyBody {
+    Job,
+    Jobs,
+    /// The job, or its executions if the client has waited for them.
+    Run,
+    /// A list of times, or an object that also explains the schedule.
+    Preview,
+    /// The jobs that are due next.
+    Upcoming,
+    /// The jobs that need someone.
+    Attention,
+    /// What became of test messages.
+    NoticeTests,
+    /// Numbers of runs and due times in steps of time.
+    Timeline,
+    Execution,
+    Executions,
+    /// The output of a run as text.
+    Output,
+    Member,
+    Members,
+    /// Whether this node leads, as a sentence.
+    Leads,
+    /// What somebody wants to know first.
+    Summary,
+    /// The state of this node.
+    Status,
+    Pause,
+    Voters,
+    /// What a restore did with each job.
+    Restored,
+    Backup,
+    Health,
+    Readiness,
+    Metrics,
+    /// Changes that somebody asked for.
+    Audit,
+    /// Why a job did or did not run.
+    Reason,
+    /// The description of the API.
+    Document,
+}
+
+pub(super) fn reads(path: &'static str, reply: ReplyBody, handler: Handler) -> Route {
+    Route {
+        method: Method::Get,
+        path,
+        role: Some(Role::Read),
+        changes: false,
+        is_local: true,
+        on_worker: false,
+        is_streamed: false,
+        summary: "",
+        query: Vec::new(),
+        body: BodyKind::None,
+        status: 200,
+        reply,
+        handler,
+    }
+}
+
+pub(in crate::api) fn changes(
+    method: Method,
+    path: &'static str,
+    role: Role,
+    reply: ReplyBody,
+    handler: Handler,
+) -> Route {
+    let route = reads(path, reply, handler);
+    Route { method, role: Some(role), changes: true, is_local: false, ..route }.takes(&[DRY_RUN])
+}
+
+/// A change that each node makes by itself, also a worker.
+pub(in crate::api) fn local(
+    method: Method,
+    path: &'static str,
+    reply: ReplyBody,
+    handler: Handler,
+) -> Route {
+    let route = changes(method, path, Role::Admin, reply, handler);
+    Route { is_local: true, on_worker: true, ..route }
+}
+
+pub(in crate::api) fn open(path: &'static str, reply: ReplyBody, handler: Handler) -> Route {
+    Route { role: None, on_worker: true, ..reads(path, reply, handler) }
+}
+
+impl Route {
+    /// Says what the route does.
+    pub(super) fn does(self, summary: &'static str) -> Self {
+        Self { summary, ..self }
+    }
+
+    /// Says what the handler reads in the body.
+    pub(in crate::api) fn with(self, body: BodyKind) -> Self {
+        Self { body, ..self }
+    }
+
+    /// Adds parameters of the query.
+    pub(in crate::api) fn takes(mut self, query: &[Param]) -> Self {
+        self.query.extend_from_slice(query);
+        self
+    }
+}

@@ -1,0 +1,309 @@
+//! The table of routes. Each route has a method, a path, the role that it needs, and a handler.
+//! The document of the API is written from this table.
+
+use std::sync::LazyLock;
+
+use serde_json::Value;
+
+use super::openapi;
+use super::params::{
+    ACTION, ADD, ADOPT, AT, BEFORE, CLUSTER, COUNT, DELETE_UP_TO, DUE_UNTIL, END, EXPLAIN, FIELDS,
+    FOLLOW, FORCE, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE,
+    MEMBER_SORT, NAME, NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, PAGE, PARTIAL, PRUNE,
+    REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START,
+    STATE, STEP, SUBJECT, TIMEZONE, TO, UNTIL, WAIT, WHO,
+};
+use super::route::{BodyKind, ReplyBody, Route, changes, local, open, reads};
+use crate::api::auth::authorize::Role;
+use crate::api::cluster::operations::{forget, kill};
+use crate::api::cluster::{audit, operations, voters};
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::jobs::{edit, notify, preview, trigger, why};
+use crate::api::runs::{all_jobs, output};
+use crate::api::status::{summary, timeline};
+use crate::api::{Answer, Call, Handled, backup, cluster, jobs, runs};
+use crate::http::{Method, Request, Response};
+
+/// The route of a request, and the segments of its path that have names in the table.
+pub(in crate::api) struct RouteMatch {
+    pub(in crate::api) route: &'static Route,
+    pub(in crate::api) segments: Vec<String>,
+}
+
+impl RouteMatch {
+    /// The object that the request changes. The released version names only the variable segments,
+    /// and its keys are still valid after an upgrade. So only newer routes can add others.
+    pub(in crate::api) fn object(&self) -> Vec<String> {
+        let newer = self.route.path.ends_with("/executions").then(|| "executions".to_owned());
+        self.segments.iter().cloned().chain(newer).collect()
+    }
+}
+
+/// All routes. A request for a listed path with an unlisted method gets the response 405.
+pub(in crate::api) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
+    [jobs_routes(), execution_routes(), cluster_routes(), data_routes()]
+        .into_iter()
+        .flatten()
+        .collect()
+});
+
+fn jobs_routes() -> Vec<Route> {
+    use Method::{Delete, Patch, Post, Put};
+    let stores = |method, path, handler| Route {
+        status: 201,
+        ..changes(method, path, Role::Write, ReplyBody::Job, handler)
+            .takes(&[RUN_ON_CREATE, FIELDS])
+            .with(BodyKind::Job)
+    };
+    let merges = |path| stores(Patch, path, edit::merge).with(BodyKind::JobKeys);
+    let sets = |path, handler, keys| {
+        changes(Post, path, Role::Write, ReplyBody::Job, handler).with(BodyKind::Keys(keys))
+    };
+    let runs =
+        |path| changes(Post, path, Role::Run, ReplyBody::Run, trigger::run).takes(&[FORCE, WAIT]);
+    vec![
+        reads("/v1/jobs", ReplyBody::Jobs, jobs::list)
+            .does("List the jobs")
+            .takes(&JOB_FILTERS)
+            .takes(&PAGE)
+            .takes(&[JOB_SORT, FIELDS]),
+        stores(Post, "/v1/jobs", edit::replace).does("Create a job, or replace its definition"),
+        merges("/v1/jobs").does("Create a job, or change the given keys"),
+        reads("/v1/jobs/{job}", ReplyBody::Job, jobs::show).does("Show a job").takes(&[FIELDS]),
+        stores(Put, "/v1/jobs/{job}", edit::replace)
+            .does("Create the job of this name, or replace its definition"),
+        merges("/v1/jobs/{job}").does("Create the job of this name, or change the given keys"),
+        changes(Delete, "/v1/jobs/{job}", Role::Write, ReplyBody::Job, edit::delete)
+            .does("Delete a job")
+            .takes(&[KILL]),
+        runs("/v1/jobs/{job}").does("Run a job now, even a disabled one"),
+        runs("/v1/jobs/{job}/run").does("Run a job now"),
+        sets("/v1/jobs/{job}/toggle", edit::toggle, &[REASON, JOB_NOTE])
+            .does("Enable a disabled job, or disable an enabled one"),
+        sets("/v1/jobs/{job}/enable", edit::enable, &[JOB_NOTE]).does("Enable a job"),
+        sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE]).does("Disable a job"),
+        changes(
+            Post,
+            "/v1/jobs/{job}/notify-test",
+            Role::Run,
+            ReplyBody::NoticeTests,
+            notify::test,
+        )
+        .does("Send a test to everybody who is told about a job"),
+        reads("/v1/jobs/{job}/next", ReplyBody::Preview, preview::of_job)
+            .does("List the next due times of a job")
+            .takes(&[COUNT, EXPLAIN]),
+        reads("/v1/jobs/{job}/why", ReplyBody::Reason, why::explain)
+            .does("Say why a job did or did not run")
+            .takes(&[AT]),
+        reads("/v1/upcoming", ReplyBody::Upcoming, timeline::upcoming)
+            .does("List the jobs that are due next, soonest first")
+            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, FIELDS]),
+        reads("/v1/attention", ReplyBody::Attention, timeline::attention)
+            .does("List the jobs that fail, are late, or run longer than usual, newest first")
+            .takes(&[START, END]),
+        reads("/v1/schedule/next", ReplyBody::Preview, preview::of_schedule)
+            .does("List the next due times of a schedule")
+            .takes(&[SCHEDULE, TIMEZONE, NAME, COUNT, EXPLAIN]),
+    ]
+}
+
+fn execution_routes() -> Vec<Route> {
+    use Method::{Delete, Post};
+    let lists = |path| {
+        let route = reads(path, ReplyBody::Executions, runs::list);
+        route.takes(&PAGE).takes(&[RUN_SORT, STATE, OUTPUT_MAX, FIELDS])
+    };
+    // The handler forwards the request itself, unless the run is over already.
+    let ends = |path, role, handler| {
+        let route = changes(Post, path, role, ReplyBody::Execution, handler).takes(&[OUTPUT_MAX]);
+        Route { is_local: true, ..route }
+    };
+    vec![
+        lists("/v1/jobs/{job}/executions").does("List the executions of a job"),
+        reads("/v1/executions", ReplyBody::Executions, all_jobs::list)
+            .does("List the executions of all jobs, newest first")
+            .takes(&[START, END, STATE, JOB, NODE, SINCE, UNTIL, LOCAL_ZONE, BEFORE])
+            .takes(&[OUTPUT_MAX, FIELDS]),
+        reads("/v1/timeline", ReplyBody::Timeline, timeline::show)
+            .does("Count the runs of all jobs or of one, and the due times, in equal steps")
+            .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT]),
+        reads("/v1/summary", ReplyBody::Summary, summary::show)
+            .does("Show what needs somebody, what runs, and what is due next"),
+        lists("/v1/executions/{job}").does("List the executions of a job, as in Dkron 0.7"),
+        reads("/v1/jobs/{job}/executions/{id}", ReplyBody::Execution, runs::show)
+            .does("Show an execution")
+            .takes(&[OUTPUT_MAX]),
+        changes(
+            Delete,
+            "/v1/jobs/{job}/executions",
+            Role::Write,
+            ReplyBody::Job,
+            edit::clear_history,
+        )
+        .does("Clear the history of a job"),
+        reads("/v1/jobs/{job}/executions/{id}/output", ReplyBody::Output, output::show)
+            .does("Show all that a run has printed")
+            .takes(&[FOLLOW]),
+        ends("/v1/jobs/{job}/executions/{id}/kill", Role::Run, kill).does("End a run"),
+        ends("/v1/jobs/{job}/executions/{id}/forget", Role::Write, forget)
+            .does("Give up a run on a node that will not return"),
+        reads("/v1/busy", ReplyBody::Executions, runs::busy)
+            .does("List the open runs of all jobs")
+            .takes(&PAGE)
+            .takes(&[OPEN_RUN_SORT, OUTPUT_MAX, FIELDS]),
+    ]
+}
+
+fn cluster_routes() -> Vec<Route> {
+    use Method::{Delete, Get, Post};
+    let manages = |method, path, reply, handler| changes(method, path, Role::Admin, reply, handler);
+    let pauses = |path, handler| changes(Post, path, Role::Write, ReplyBody::Pause, handler);
+    vec![
+        Route { on_worker: true, ..reads("/v1", ReplyBody::Status, cluster::status) }
+            .does("Show the state of this node"),
+        reads("/v1/members", ReplyBody::Members, cluster::members)
+            .does("List the nodes of the cluster")
+            .takes(&PAGE)
+            .takes(&[MEMBER_SORT, CLUSTER]),
+        reads("/v1/leader", ReplyBody::Member, cluster::leader).does("Show the leader"),
+        reads("/v1/isleader", ReplyBody::Leads, cluster::is_leader)
+            .does("Say whether this node is the leader"),
+        local(Get, "/v1/leave", ReplyBody::Members, cluster::leave)
+            .does("Leave the cluster and stop, for old clients"),
+        local(Post, "/v1/leave", ReplyBody::Members, cluster::leave)
+            .does("Make this node leave the cluster and stop"),
+        manages(Delete, "/v1/members/{node}", ReplyBody::Member, operations::remove_member)
+            .does("Remove a node that is gone for good"),
+        manages(Post, "/v1/members/{node}/drain", ReplyBody::Member, operations::drain)
+            .does("Keep new runs from a node"),
+        manages(Post, "/v1/members/{node}/undrain", ReplyBody::Member, operations::undrain)
+            .does("Allow new runs on a node again"),
+        reads("/v1/pause", ReplyBody::Pause, operations::pause_state)
+            .does("Show whether the cluster is paused"),
+        pauses("/v1/pause", operations::pause)
+            .does("Stop following all schedules")
+            .with(BodyKind::Keys(&[NOTE])),
+        pauses("/v1/unpause", operations::unpause).does("Follow all schedules again"),
+        reads("/v1/voters", ReplyBody::Voters, voters::list).does("List the voters"),
+        manages(Post, "/v1/voters", ReplyBody::Voters, voters::change)
+            .does("Add and remove voters")
+            .with(BodyKind::Keys(&[ADD, REMOVE])),
+        manages(Delete, "/v1/voters/{node}", ReplyBody::Voters, voters::remove)
+            .does("Remove a voter"),
+        manages(Post, "/v1/voters/replace", ReplyBody::Voters, voters::replace)
+            .does("Replace a voter by another server")
+            .with(BodyKind::Keys(&[OLD, NEW])),
+        manages(Post, "/v1/voters/transfer", ReplyBody::Member, voters::transfer)
+            .does("Let another voter lead")
+            .with(BodyKind::Keys(&[TO])),
+    ]
+}
+
+fn data_routes() -> Vec<Route> {
+    let restore = |path, handler| Route {
+        is_streamed: true,
+        ..changes(Method::Post, path, Role::Write, ReplyBody::Restored, handler)
+    };
+    vec![
+        restore("/v1/restore", backup::restore)
+            .does("Store all jobs of a backup or a list")
+            .takes(&[REPLACE, PARTIAL, SET, ADOPT, PRUNE, DELETE_UP_TO])
+            .with(BodyKind::Backup),
+        Route { role: Some(Role::Admin), ..reads("/v1/backup", ReplyBody::Backup, backup::backup) }
+            .does("Download all jobs"),
+        Route { role: Some(Role::Write), ..reads("/v1/audit", ReplyBody::Audit, audit::list) }
+            .does("List the last changes, and who asked for them")
+            .takes(&PAGE)
+            .takes(&[WHO, SUBJECT, ACTION]),
+        reads("/v1/openapi.json", ReplyBody::Document, describe)
+            .does("Describe this API")
+            .takes(&[SCHEMA]),
+        Route { on_worker: true, ..reads("/metrics", ReplyBody::Metrics, cluster::metrics) }
+            .does("Show metrics for Prometheus")
+            .takes(&[CLUSTER]),
+        open("/health", ReplyBody::Health, cluster::health).does("Say that the agent runs"),
+        open("/ready", ReplyBody::Readiness, cluster::ready)
+            .does("Say whether this node does all that it should"),
+    ]
+}
+
+/// Finds the route of `request`.
+///
+/// # Errors
+/// 400 for a path that can't be decoded, 404 for an unknown path, and 405 with `Allow` for a wrong
+/// method. The response to OPTIONS, which needs no handler, is also returned as an error.
+pub(in crate::api) fn find(request: &Request) -> Result<RouteMatch, Response> {
+    let segments = request.segments().map_err(|error| {
+        ApiError::new(ErrorCode::BadRequest, format!("the path of the request {error}"))
+    })?;
+    // HEAD uses the GET route, unless that route changes something.
+    let is_head = request.method == Method::Head;
+    for route in ROUTES.iter() {
+        let by_head = is_head && route.method == Method::Get && !route.changes;
+        if route.method != request.method && !by_head {
+            continue;
+        }
+        if let Some(segments) = matches(route.path, &segments) {
+            return Ok(RouteMatch { route, segments });
+        }
+    }
+    let mut allowed: Vec<&str> = Vec::new();
+    for route in ROUTES.iter().filter(|route| matches(route.path, &segments).is_some()) {
+        allowed.push(route.method.name());
+        if route.method == Method::Get && !route.changes {
+            allowed.push("HEAD");
+        }
+    }
+    if request.method == Method::Options && request.path == "*" {
+        allowed = vec!["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"];
+    }
+    if allowed.is_empty() {
+        return Err(ApiError::new(ErrorCode::NotFound, "there is nothing under this path").into());
+    }
+    allowed.push("OPTIONS");
+    allowed.dedup();
+    Err(not_taken(request, &allowed))
+}
+
+/// The response to a request whose path has no handler for its method: to OPTIONS the `allowed`
+/// methods, else 405.
+pub(in crate::api) fn not_taken(request: &Request, allowed: &[&str]) -> Response {
+    let allow = allowed.join(", ");
+    if request.method == Method::Options {
+        let body = serde_json::json!({ "allow": allowed }).to_string().into_bytes();
+        return Response::json(200, body).header("Allow", allow);
+    }
+    let sentence = format!("this path takes {allow}, not {}", request.method.name());
+    ApiError::new(ErrorCode::MethodNotAllowed, sentence).header("Allow", allow).into()
+}
+
+/// The description of the API.
+pub(in crate::api) fn document() -> Value {
+    openapi::document(&ROUTES)
+}
+
+fn describe(call: &Call<'_>) -> Handled {
+    let mut document = document();
+    if let Some(name) = call.text(&SCHEMA) {
+        document = document["components"]["schemas"][name].take();
+        if document.is_null() {
+            return Err(SCHEMA.invalid("must be the name of one of the components/schemas"));
+        }
+    }
+    Ok(Answer::Now(call.json(200, document.to_string().into_bytes())))
+}
+
+/// The segments that have names in `path`; `None` if it is another path.
+fn matches(path: &str, segments: &[String]) -> Option<Vec<String>> {
+    let mut wanted = path.split('/').skip(1);
+    let mut variables = Vec::new();
+    for segment in segments {
+        match wanted.next()? {
+            name if name.starts_with('{') => variables.push(segment.clone()),
+            literal if literal == segment => {}
+            _ => return None,
+        }
+    }
+    wanted.next().is_none().then_some(variables)
+}

@@ -1,0 +1,103 @@
+//! The runs of all jobs in one list, newest first.
+//!
+//! The order is that of the claims, as in the list of one job. The list asks only those jobs whose
+//! newest run is on the page, see [`crate::api::index::job_lists`].
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::history::newest_first;
+use super::query::{RunQuery, group};
+use super::{RunList, existing_job};
+use crate::api::index::Pending;
+use crate::api::index::job_lists::ListQuery;
+use crate::api::index::order::{Rank, Snapshot};
+use crate::api::response::paging::{Page, Window};
+use crate::api::response::search;
+use crate::api::response::search::{next_within, once};
+use crate::api::response::stream::ExecutionItem;
+use crate::api::router::params::JOB;
+use crate::api::{ApiView, Call, Handled};
+use crate::ident::JobId;
+use crate::schedule::Budget;
+
+/// Most runs in one answer, and how many it has if the query does not say.
+const RUNS_MAX: usize = 10_000;
+const RUNS_DEFAULT: usize = 1_000;
+
+/// Lists the runs of all jobs.
+pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+    let page = Page::limited(call, RUNS_DEFAULT, RUNS_MAX)?;
+    let mut newest = NewestRuns::new(RunQuery::of(call)?, page);
+    if let Some(name) = call.text(&JOB) {
+        newest.jobs = Some(vec![(Rank::LAST, existing_job(call, name)?.id)].into());
+    }
+    let list = RunList::of(call, false)?;
+    Ok(search::start(call.view, move |view, budget| {
+        let (items, total) = newest.step(view, budget)?;
+        Ok(list.respond(items, total))
+    }))
+}
+
+/// Finds the runs of one page in steps.
+pub(in crate::api) struct NewestRuns {
+    wanted: RunQuery,
+    page: Page,
+    /// The jobs that are still to be read, each with the group of its newest run, newest first.
+    jobs: Option<Snapshot>,
+    /// The newest runs so far, as many as the page needs: by group, then in the order of reading.
+    found: BTreeMap<(Reverse<i64>, usize), (JobId, ExecutionItem)>,
+    read: usize,
+}
+
+impl NewestRuns {
+    pub(in crate::api) fn new(wanted: RunQuery, page: Page) -> Self {
+        Self { wanted, page, jobs: None, found: BTreeMap::new(), read: 0 }
+    }
+
+    /// Reads the next jobs. The last step returns the runs of the page, newest first.
+    pub(in crate::api) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+    ) -> Result<Window<(JobId, ExecutionItem)>, Pending> {
+        loop {
+            let jobs = once(&mut self.jobs, || {
+                let jobs = view.overview.list(view, ListQuery::Runs(self.wanted.for_jobs()))?;
+                Ok(jobs.snapshot(0..jobs.len()).reversed())
+            })?;
+            let next = next_within(budget, jobs)?.filter(|&(newest, _)| self.has_room(newest));
+            let Some((newest, id)) = next else {
+                return Ok(self.page.window(self.found.values().copied()));
+            };
+            budget.spend(1);
+            self.read_job(view, id, newest, budget);
+        }
+    }
+
+    /// Whether a run of this group is among the newest so far.
+    fn has_room(&self, group: i64) -> bool {
+        let oldest = self.found.last_key_value().map(|(&(Reverse(oldest), _), _)| oldest);
+        self.found.len() < self.page.items_needed() || Some(group) > oldest
+    }
+
+    /// Adds the wanted runs of a job, except those after `newest`, which came during the search.
+    fn read_job(&mut self, view: &ApiView<'_>, id: JobId, newest: i64, budget: &mut Budget) {
+        let mut follows = self.wanted.follows(view);
+        for shown in view.state.job_or_deleted(id).into_iter().flat_map(newest_first) {
+            budget.scan_entries(1);
+            let group = group(&shown);
+            if !self.has_room(group) {
+                return;
+            }
+            if group <= newest && self.wanted.takes(view, &shown) && follows(&shown) {
+                budget.spend(1);
+                self.read += 1;
+                self.found.insert((Reverse(group), self.read), (id, ExecutionItem::of(&shown)));
+                if self.found.len() > self.page.items_needed() {
+                    self.found.pop_last();
+                }
+            }
+        }
+    }
+}

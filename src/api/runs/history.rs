@@ -1,0 +1,102 @@
+//! The history of a job, newest first, and what lists say of its end.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use super::render::{Shown, skip_state};
+use crate::api::ApiView;
+use crate::ident::Index;
+use crate::run::launch::execution_id;
+use crate::store::{Execution, FinalState, Job, Status};
+
+/// Most outcomes in `recent` of a job object.
+const RECENT_MAX: usize = 10;
+/// Most runs that are looked at to count failures, so that a job with 10,000 runs delays no list.
+const LOOKED_MAX: usize = 1_000;
+
+/// All runs and skips in the history of the job, newest first. Of the runs of one fire, the last
+/// attempts come first, in order of node.
+pub(in crate::api) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>> {
+    let (mut runs, mut fire) = (job.newest_executions().peekable(), Vec::<Execution>::new());
+    let runs = std::iter::from_fn(move || {
+        if fire.is_empty() {
+            let group = runs.peek()?.group;
+            fire.extend(std::iter::from_fn(|| runs.next_if(|run| run.group == group)));
+            fire.sort_by_key(|execution| (execution.run.attempt, Reverse(execution.run.node)));
+        }
+        fire.pop()
+    });
+    let mut runs = runs.map(Shown::Run).peekable();
+    let skips = job.skips().rev().map(|(index, wall, skip)| Shown::Skip(*index, *wall, skip));
+    let mut skips = skips.peekable();
+    std::iter::from_fn(move || match (runs.peek(), skips.peek()) {
+        (Some(run), Some(skip)) if run.group() < skip.group() => skips.next(),
+        (Some(_), _) => runs.next(),
+        (None, _) => skips.next(),
+    })
+}
+
+/// The id of an execution.
+pub(super) fn id_of(view: &ApiView<'_>, shown: &Shown<'_>) -> String {
+    match shown {
+        Shown::Run(execution) => execution_id(view.state, execution.id()),
+        Shown::Skip(index, _, _) => format!("{index}-skip"),
+    }
+}
+
+/// The outcomes of the last runs of `job`, newest last, a letter each: the first one of the state.
+/// Attempts that were retried do not count, nor do skipped runs or those of a fire that goes on.
+pub(in crate::api) fn outcomes(job: &Job) -> String {
+    let mut is_last = last_attempts(job);
+    let letters = newest_first(job).filter_map(|shown| {
+        let state = match shown {
+            Shown::Run(execution) if !is_last(&execution) => return None,
+            Shown::Run(execution) => execution.run.outcome()?.end.name(),
+            Shown::Skip(_, _, skip) => skip_state(skip.reason),
+        };
+        state.chars().next().filter(|_| state != FinalState::Skipped.name())
+    });
+    let newest: Vec<char> = letters.take(RECENT_MAX).collect();
+    newest.into_iter().rev().collect()
+}
+
+/// How many fires of `job` have failed since all runs of one succeeded. Fires that certainly
+/// started no run are ignored, as for the status of the job.
+pub(in crate::api) fn failures_in_a_row(job: &Job) -> u32 {
+    if matches!(job.counts().status, Status::Untriggered | Status::Success) {
+        return 0;
+    }
+    let mut is_last = last_attempts(job);
+    let runs = job.newest_executions().take(LOOKED_MAX).filter(|execution| is_last(execution));
+    let ends = runs.filter_map(|execution| {
+        let ending = execution.run.outcome().filter(|ending| !ending.is_replaced())?;
+        ending.end.may_have_started().then_some((execution.group, ending.end))
+    });
+    let (mut failures, mut fire) = (0, None::<(Index, bool)>);
+    for (group, end) in ends {
+        let has_failed = end != FinalState::Succeeded;
+        match &mut fire {
+            Some((same, failed)) if *same == group => *failed |= has_failed,
+            Some((_, false)) => return failures.max(1),
+            Some((_, true)) | None => {
+                failures += u32::from(fire.is_some());
+                fire = Some((group, has_failed));
+            }
+        }
+    }
+    // The runs of a restored job are not kept.
+    (failures + u32::from(fire.is_some_and(|(_, has_failed)| has_failed))).max(1)
+}
+
+/// Tells the last attempts of a job's ended fires from all others. The runs must be passed newest
+/// first.
+fn last_attempts(job: &Job) -> impl FnMut(&Execution) -> bool {
+    let open: Vec<Index> = job.open_fires().map(|fire| fire.group).collect();
+    let (mut fire, mut seen) = (None, BTreeSet::new());
+    move |execution| {
+        if fire.replace(execution.group) != Some(execution.group) {
+            seen.clear();
+        }
+        seen.insert(execution.run.node) && open.binary_search(&execution.group).is_err()
+    }
+}

@@ -1,0 +1,231 @@
+//! Routes for executions.
+//!
+//! `all_jobs` lists the runs of all jobs, and `output` serves the output of one. A `query` selects
+//! runs from the `history` of a job. `render` makes an `execution` of each, with the `reason` for a
+//! failure.
+
+pub(super) mod all_jobs;
+pub(super) mod execution;
+pub(super) mod history;
+pub(super) mod output;
+pub(super) mod query;
+pub(super) mod reason;
+pub(super) mod render;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
+
+use super::error::{ApiError, ErrorCode};
+use super::response::etag::Responder;
+use super::response::fields::Fields;
+use super::response::fingerprint::Print;
+use super::response::paging::Page;
+use super::response::search::{Outcome, next_within};
+use super::response::stream::{ExecutionItem, Items, ResponseStream};
+use super::response::{fingerprint, search};
+use super::router::params::{OPEN_RUN_SORT, OUTPUT_MAX, RUN_SORT};
+use super::{Answer, ApiView, Call, Handled};
+use crate::cron::civil::format_utc;
+use crate::http::{Body, Response};
+use crate::ident::{Index, JobId, RunId};
+use crate::json::object::JsonObject;
+use crate::store::Job;
+use execution::ExecutionObject;
+use history::{id_of, newest_first};
+use query::states;
+use render::{Shown, Style};
+
+/// Lists the executions of a job, newest first.
+pub(super) fn list(call: &Call<'_>) -> Handled {
+    let job = existing_job(call, call.segment(0))?;
+    let wanted = states(call)?;
+    let page = Page::of(call, true)?;
+    let mut found: Vec<Shown<'_>> =
+        newest_first(job).filter(|item| wanted.contains(&item.state(call.view))).collect();
+    // This puts the executions in the order of their claims. The sort below is stable, so
+    // executions with equal values keep this order.
+    found.reverse();
+    let view = call.view;
+    match call.word(&RUN_SORT)? {
+        Some("started_at") => found.sort_by_key(|item| item.started_at(view)),
+        Some("finished_at") => found.sort_by_key(Shown::finished_at),
+        Some("attempt") => found.sort_by_key(Shown::attempt),
+        Some("state") => found.sort_by_key(|item| item.state(view)),
+        _ => {
+            found.sort_by_key(|item| (item.group(), item.attempt()));
+        }
+    }
+    if page.descending {
+        found.reverse();
+    }
+    let total = found.len();
+    let found = found.iter().map(|item| (job.id, ExecutionItem::of(item)));
+    Ok(RunList::of(call, false)?.answer(view, page.cut(found), total))
+}
+
+/// Shows the execution with the given id.
+pub(super) fn show(call: &Call<'_>) -> Handled {
+    let (job, found) = find_named(call, call.segment(0), call.segment(1))?;
+    single(call, job, &found)
+}
+
+/// The execution `id` of the job `name`, or of a deleted job that had this name.
+///
+/// # Errors
+/// 404 if it is in none of their histories.
+pub(super) fn find_named<'a>(
+    call: &Call<'a>,
+    name: &str,
+    id: &str,
+) -> Result<(&'a Job, Shown<'a>), ApiError> {
+    let (view, group) = (call.view, group_in(id));
+    let deleted = view.state.deleted_jobs().filter(|job| &*job.name == name);
+    // The id of a job is the index of the record that created it, which precedes all its claims.
+    let older = |job: &&Job| Some(Index(job.id.0)) < group;
+    let owner = deleted.chain(view.state.job_named(name)).filter(older).last();
+    let is_meant = |shown: &Shown<'_>| Some(shown.group()) == group && id_of(view, shown) == id;
+    let found = owner.and_then(|job| Some((job, newest_first(job).find(is_meant)?)));
+    found.ok_or_else(|| existing_job(call, name).err().unwrap_or_else(unknown))
+}
+
+/// The job `name`.
+///
+/// # Errors
+/// 404, which says who deleted the job and when, if that is known.
+pub(super) fn existing_job<'a>(call: &Call<'a>, name: &str) -> Result<&'a Job, ApiError> {
+    call.job_named(name).map_err(|error| {
+        let deleted = call.view.state.deleted_jobs().filter(|job| &*job.name == name).last();
+        let Some(deletion) = deleted.and_then(Job::deletion) else { return error };
+        let (at, who) = (format_utc(deletion.until.second().wall()), &deletion.actor);
+        let message = format!("{}; it was deleted at {at} by {who}", error.message);
+        ApiError::new(error.code, message).of_job(name)
+    })
+}
+
+/// The group with which the id of an execution begins.
+pub(super) fn group_in(id: &str) -> Option<Index> {
+    id.split_once('-')?.0.parse().ok().map(Index)
+}
+
+/// The response if the job has no execution with the given id.
+pub(super) fn unknown() -> ApiError {
+    let sentence = "the job has no execution of this id, or it is no longer kept";
+    ApiError::new(ErrorCode::NotFound, sentence)
+}
+
+/// The response with one execution of `job` and its output.
+pub(super) fn single(call: &Call<'_>, job: &Job, found: &Shown<'_>) -> Handled {
+    let items = Items::Executions([(job.id, ExecutionItem::of(found))].into(), style(call, false)?);
+    let stream = ResponseStream::new(items, call.wants_pretty()).single();
+    Ok(Answer::Stream(Response::new(200, Body::Empty), Box::new(stream)))
+}
+
+/// Lists all open runs of the cluster, oldest first. The list includes runs that were given up as
+/// lost but are still alive.
+pub(super) fn busy(call: &Call<'_>) -> Handled {
+    let page = Page::of(call, false)?;
+    let (view, list) = (call.view, RunList::of(call, true)?);
+    let (runs, total) = open_runs(view);
+    let mut positions = page.positions(total);
+    if page.descending {
+        positions = total - positions.end..total - positions.start;
+    }
+    let mut items = VecDeque::new();
+    let push = if page.descending { VecDeque::push_front } else { VecDeque::push_back };
+    if call.word(&OPEN_RUN_SORT)? != Some("job_name") {
+        for (run, job) in runs.take(positions.end).skip(positions.start) {
+            push(&mut items, (job, ExecutionItem::Run(run)));
+        }
+        return Ok(list.answer(view, items, total));
+    }
+    let mut unsorted = runs.collect::<Vec<_>>().into_iter();
+    let (mut sorted, mut unread) = (BTreeSet::new(), 0..total);
+    Ok(search::start(view, move |view, budget| {
+        while let Some((run, job)) = next_within(budget, &mut unsorted)? {
+            budget.spend(2);
+            let name = view.state.job_or_deleted(job).map(|job| Rc::clone(&job.name));
+            sorted.insert((name, run, job));
+        }
+        while let Some(at) = next_within(budget, &mut unread)? {
+            budget.spend(1);
+            if let Some((_, run, job)) = sorted.pop_first().filter(|_| positions.contains(&at)) {
+                push(&mut items, (job, ExecutionItem::Run(run)));
+            }
+        }
+        Ok(list.respond(std::mem::take(&mut items), Some(total)))
+    }))
+}
+
+/// All open runs, and those that were given up as lost but are still alive, oldest first; and their
+/// number.
+pub(super) fn open_runs<'a>(
+    view: &ApiView<'a>,
+) -> (impl Iterator<Item = (RunId, JobId)> + use<'a>, usize) {
+    let is_found = |run| view.leads.is_some_and(|leads| leads.dispatch.is_found(run));
+    let found: Vec<_> = view.state.lost_runs().filter(|&(run, _)| is_found(run)).collect();
+    let (mut open, mut found) = (view.state.open_runs().peekable(), found.into_iter().peekable());
+    let total = open.len() + found.len();
+    // Run ids increase with the time of the claim.
+    let merged = std::iter::from_fn(move || {
+        found.next_if(|lost| open.peek().is_none_or(|open| lost < open)).or_else(|| open.next())
+    });
+    (merged, total)
+}
+
+/// How a client wants a list of runs.
+#[derive(Clone)]
+pub(super) struct RunList {
+    fields: Fields,
+    style: Style,
+    responder: Responder,
+}
+
+impl RunList {
+    /// Reads the query. `contact` is that of [`Style`].
+    ///
+    /// # Errors
+    /// 400 for an invalid parameter.
+    pub(super) fn of(call: &Call<'_>, contact: bool) -> Result<Self, ApiError> {
+        let style = style(call, contact)?;
+        let fields = Fields::of(call, ExecutionObject::KEYS.iter().copied())?;
+        // Without these keys, no output need be read from the disk.
+        let is_read = ["output", "output_truncated", "reason"].iter().any(|key| fields.has(key));
+        let output_max = if is_read { style.output_max } else { Some(0) };
+        let style = Style {
+            output_max,
+            usual: fields.names("usual_ms"),
+            reason: fields.has("reason"),
+            ..style
+        };
+        Ok(Self { fields, style, responder: Responder::of(call) })
+    }
+
+    /// Responds with `items`. `total` is the number of runs on all pages, if it is known.
+    pub(super) fn respond(
+        &self,
+        mut items: VecDeque<(JobId, ExecutionItem)>,
+        total: Option<usize>,
+    ) -> Outcome {
+        let Self { fields, style, responder } = self.clone();
+        let mut print = Print::new(items.len(), total, || items.clone().into_iter());
+        Outcome::Next(Box::new(move |view, budget| {
+            let print = fingerprint::of_runs(view, &mut print, &fields, style, budget)?;
+            let items = Items::Executions(std::mem::take(&mut items), style);
+            let stream = ResponseStream::new(items, responder.pretty).only(fields.clone());
+            Ok(responder.stream(stream, total, print))
+        }))
+    }
+
+    fn answer(
+        self,
+        view: &ApiView<'_>,
+        mut items: VecDeque<(JobId, ExecutionItem)>,
+        total: usize,
+    ) -> Answer {
+        search::start(view, move |_, _| Ok(self.respond(std::mem::take(&mut items), Some(total))))
+    }
+}
+
+pub(super) fn style(call: &Call<'_>, contact: bool) -> Result<Style, ApiError> {
+    Ok(Style { output_max: call.number(&OUTPUT_MAX)?, contact, usual: false, reason: true })
+}

@@ -1,0 +1,143 @@
+//! Which runs a client wants to see in a list.
+
+use std::rc::Rc;
+
+use super::execution::STATES;
+use super::history::{id_of, newest_first};
+use super::render::Shown;
+use crate::api::error::ApiError;
+use crate::api::index::order::Rank;
+use crate::api::router::params::{BEFORE, NODE, SINCE, STATE, UNTIL};
+use crate::api::{ApiView, Call};
+use crate::cron::moment::Direction;
+use crate::run::launch::node_name;
+use crate::schedule::Budget;
+use crate::store::Job;
+use crate::time::Wall;
+
+/// A list of jobs is used for all values of `since` and `until` in this many milliseconds, because
+/// a client that asks for the last hour again and again means another time in each request.
+const TIME_STEP_MS: i64 = 600_000;
+/// The states of runs that have not ended.
+const OPEN_STATES: [&str; 5] = ["claimed", "queued", "starting", "running", "terminating"];
+
+/// Which runs a client wants.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(in crate::api) struct RunQuery {
+    states: Vec<&'static str>,
+    node: Option<String>,
+    /// The first and the last start.
+    since: Option<Wall>,
+    until: Option<Wall>,
+    /// Only runs with a smaller group.
+    before: Option<i64>,
+    /// The id of the last run before the page, whose fire may have more.
+    last: Option<String>,
+}
+
+impl RunQuery {
+    /// Reads the filters from the query of a request.
+    ///
+    /// # Errors
+    /// 400 for an unknown state or an invalid time or number.
+    pub(in crate::api) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
+        let before = call.text(&BEFORE);
+        let last = before.filter(|text| text.contains('-')).map(str::to_owned);
+        let group = before.map(|text| text.split('-').next().unwrap_or_default().parse::<i64>());
+        let before = match group.transpose() {
+            Ok(group) => group.map(|group| group.saturating_add(last.is_some().into())),
+            Err(_) => return Err(BEFORE.invalid("must be the id or the group of an execution")),
+        };
+        let since = call.time(&SINCE, Direction::Past)?;
+        Ok(Self {
+            states: states(call)?,
+            node: call.text(&NODE).map(str::to_owned),
+            since,
+            until: call.end_time(&UNTIL, Direction::Past, since)?,
+            before,
+            last,
+        })
+    }
+
+    /// The runs since `since` that were missed or lost.
+    pub(in crate::api) fn unstarted(since: Wall) -> Self {
+        let (node, until, before, last) = (None, None, None, None);
+        Self { states: vec!["lost", "missed"], node, since: Some(since), until, before, last }
+    }
+
+    /// The query for the jobs that have such runs.
+    pub(super) fn for_jobs(&self) -> Self {
+        let floor = |at: Wall| Wall(at.0.div_euclid(TIME_STEP_MS) * TIME_STEP_MS);
+        let until = self.until.map(|until| Wall(floor(until).0 + TIME_STEP_MS));
+        Self { since: self.since.map(floor), until, before: None, last: None, ..self.clone() }
+    }
+
+    /// The place of `job` in the order of the newest such run; `None` if it has none.
+    pub(in crate::api) fn rank(
+        &self,
+        view: &ApiView<'_>,
+        job: &Job,
+        budget: &mut Budget,
+    ) -> Option<Rank> {
+        // The state of an open run changes without a record.
+        let may_be = |shown: &Shown<'_>| match shown.finished_at() {
+            None => OPEN_STATES.iter().any(|state| self.states.contains(state)),
+            Some(_) => self.states.contains(&shown.state(view)),
+        };
+        let mut runs = newest_first(job).inspect(|_| budget.scan_entries(1));
+        let newest = runs.find(|shown| may_be(shown) && self.takes_otherwise(view, shown))?;
+        Some(Rank { number: group(&newest), text: Rc::clone(&job.name) })
+    }
+
+    /// Tells whether runs follow the last one before the page. They must be passed in order.
+    pub(super) fn follows(&self, view: &ApiView<'_>) -> impl FnMut(&Shown<'_>) -> bool {
+        let mut last = self.last.as_ref();
+        move |shown| match last {
+            Some(id) if self.before == Some(group(shown) + 1) => {
+                last = last.filter(|_| id_of(view, shown) != *id);
+                false
+            }
+            _ => true,
+        }
+    }
+
+    /// Whether the client wants this run.
+    pub(in crate::api) fn takes(&self, view: &ApiView<'_>, shown: &Shown<'_>) -> bool {
+        self.states.contains(&shown.state(view)) && self.takes_otherwise(view, shown)
+    }
+
+    /// Whether the client wants the run, if it is in one of the wanted states.
+    fn takes_otherwise(&self, view: &ApiView<'_>, shown: &Shown<'_>) -> bool {
+        let is_on = |name: &String| match shown {
+            Shown::Run(execution) => node_name(view.state, execution.id()) == **name,
+            Shown::Skip(..) => false,
+        };
+        let at = shown.recorded_start();
+        self.before.is_none_or(|before| group(shown) < before)
+            && self.since.is_none_or(|since| at >= since)
+            && self.until.is_none_or(|until| at <= until)
+            && self.node.as_ref().is_none_or(is_on)
+    }
+}
+
+/// The states that a list of runs shows. Without `state` in the query, skipped and missed runs are
+/// left out.
+///
+/// # Errors
+/// 400 for an unknown state.
+pub(super) fn states(call: &Call<'_>) -> Result<Vec<&'static str>, ApiError> {
+    let given = call.words(&STATE)?;
+    let is_wanted = |state: &&str| {
+        if given.is_empty() {
+            !["skipped", "missed"].contains(state)
+        } else {
+            given.contains(state) || given.contains(&"all")
+        }
+    };
+    Ok(STATES.into_iter().filter(is_wanted).collect())
+}
+
+/// The group of a run as a signed number.
+pub(in crate::api) fn group(shown: &Shown<'_>) -> i64 {
+    i64::try_from(shown.group().0).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,412 @@
+//! Says why a run did not succeed. The API, notifications and the log all take it from [`Cause`].
+//!
+//! A cause quotes only the output and keys that are not secret, so the role `read` may see it.
+
+use std::borrow::Cow;
+use std::rc::Rc;
+
+use serde_json::Value;
+
+use crate::codec::Codec;
+use crate::cron::civil::format_utc;
+use crate::exec::order::StartStage;
+use crate::ident::Index;
+use crate::job::fields::http;
+use crate::job::format::canonical::peek;
+use crate::job::warnings::lasting;
+use crate::run::dispatch::{Dispatch, RunContact};
+use crate::store::{Ending, Execution, FinalState, Job, Reason, RunState, SkipReason};
+use crate::text::shortened;
+use crate::time::Now;
+
+/// Most bytes of output that a cause quotes.
+const QUOTE_MAX_BYTES: usize = 1_024;
+const ENOENT: i32 = 2;
+const EAGAIN: i32 = 11;
+const SIGKILL: i32 = 9;
+const SIGXCPU: i32 = 24;
+/// Signals with which programs crash when they get no memory: SIGILL, SIGTRAP, SIGABRT, SIGBUS and
+/// SIGSEGV.
+const CRASH_SIGNALS: [i32; 5] = [4, 5, 6, 7, 11];
+
+/// What the state knows about the end of a run. The rest is in its output, which is on disk.
+#[derive(Clone, Debug)]
+pub struct Cause {
+    ending: Ending,
+    /// The current definition of the job, in canonical form.
+    spec: Rc<[u8]>,
+    /// Whether the run had this definition.
+    is_current: bool,
+}
+
+impl Cause {
+    /// The cause of `ending`, for a run of `job` that was claimed at the index `group`.
+    pub fn new(job: &Job, group: Index, ending: Ending) -> Self {
+        Self { ending, spec: Rc::clone(&job.spec), is_current: job.version <= group.0 }
+    }
+
+    /// The cause of the end of `execution`; `None` while it is open.
+    pub fn of(job: &Job, execution: &Execution) -> Option<Self> {
+        match execution.run.state {
+            RunState::Ended(ending) => Some(Self::new(job, execution.group, ending)),
+            RunState::Open | RunState::Queued => None,
+        }
+    }
+
+    /// Whether [`Self::describe`] says more with the output than without it.
+    pub fn needs_output(&self) -> bool {
+        is_failed_start(&self.ending) || self.has_failed() && http::is_request(&self.spec)
+    }
+
+    /// Why the run did not succeed, as a clause that is never empty. If it succeeded, the clause is
+    /// empty or says why there is no output. `output` is the end of the output: `None` if that was
+    /// dropped, and empty if it was not read.
+    pub fn describe(&self, output: Option<&[u8]>) -> String {
+        let (ending, tail) = (&self.ending, output.unwrap_or_default());
+        let known = self.launcher_message(tail).or_else(|| self.request_failure(tail));
+        let mut clauses = vec![known.unwrap_or_else(|| clause(ending).into_owned())];
+        if ending.reason.is_none() && output.is_none() && ending.output_bytes > 0 {
+            clauses.push("the output was dropped to make room".into());
+        }
+        if self.has_failed() && self.is_current {
+            clauses.extend(self.limit());
+            clauses.extend(lasting(&self.spec, &|_| true).into_iter().next());
+        }
+        clauses.retain(|clause| !clause.is_empty());
+        clauses.join("; ")
+    }
+
+    /// Why the request of an HTTP job failed; `None` for all other runs.
+    pub fn request_failure(&self, output: &[u8]) -> Option<String> {
+        if !self.has_failed() || !http::is_request(&self.spec) {
+            return None;
+        }
+        let spec = self.is_current.then_some(&*self.spec);
+        let failure = http::failure(spec, self.ending.exit_code?, output)?;
+        Some(shortened(&failure, QUOTE_MAX_BYTES).to_owned())
+    }
+
+    /// Whether the process started, and failed by itself.
+    fn has_failed(&self) -> bool {
+        self.ending.end == FinalState::Failed && self.ending.reason.is_none()
+    }
+
+    /// The message that the launcher wrote in place of the output of a run that could not start.
+    fn launcher_message(&self, output: &[u8]) -> Option<String> {
+        if !is_failed_start(&self.ending) {
+            return None;
+        }
+        let output = String::from_utf8_lossy(output);
+        match (shortened(output.trim_end(), QUOTE_MAX_BYTES), start_errno(&self.ending)) {
+            ("", _) => None,
+            // Clients that don't know the key `errno` exit with 127 if they find these words.
+            (message, Some(ENOENT)) => Some(format!("{message} ({})", errno_text(ENOENT))),
+            (message, _) => Some(message.to_owned()),
+        }
+    }
+
+    /// Names the limits that caused the failure, or may have. Only processor time is certain: at
+    /// the other limits a system call fails, and the program decides what follows.
+    fn limit(&self) -> Option<String> {
+        let Ending { exit_code, signal, cpu_ms, .. } = self.ending;
+        let [limits] = peek(&self.spec, ["limits"]);
+        let limits: Value = serde_json::from_slice(limits).ok()?;
+        // A shell exits with 128 and the number of the signal that has ended its command.
+        let is_signalled = signal == Some(SIGXCPU) || exit_code == Some(128 + SIGXCPU);
+        if let Some(seconds) = limits["cpu_seconds"].as_u64()
+            && (is_signalled || signal == Some(SIGKILL) && cpu_ms / 1_000 >= seconds)
+        {
+            return Some(format!("a process has used up its limits.cpu_seconds, {seconds}"));
+        }
+        let has_response = exit_code == Some(http::UNEXPECTED) && http::is_request(&self.spec);
+        if has_response || signal.is_some_and(|signal| !CRASH_SIGNALS.contains(&signal)) {
+            return None;
+        }
+        let named = |key| match limits.get(key)? {
+            Value::String(size) => Some(format!("limits.{key} ({size})")),
+            number => Some(format!("limits.{key} ({number})")),
+        };
+        let named: Vec<_> =
+            ["memory", "open_files", "processes"].into_iter().filter_map(named).collect();
+        (!named.is_empty()).then(|| format!("it may have reached {}", named.join(" or ")))
+    }
+}
+
+/// [`Cause::describe`] for callers that have the output at hand.
+pub fn of_run(job: &Job, group: Index, ending: &Ending, output: Option<&[u8]>) -> String {
+    Cause::new(job, group, *ending).describe(output)
+}
+
+/// Whether the program of the run was never executed.
+fn is_failed_start(ending: &Ending) -> bool {
+    let Some(Reason::StartFailed(stage, _)) = ending.reason else { return false };
+    // These stages are about the end of a process, whose output is its own.
+    let has_run = [StartStage::Signal.kind(), StartStage::Stop.kind()].contains(&stage);
+    ending.end == FinalState::Failed && !has_run
+}
+
+/// The errno(3) with which the start of a run failed, if it has one.
+pub(super) fn start_errno(ending: &Ending) -> Option<i32> {
+    let Some(Reason::StartFailed(_, errno)) = ending.reason else { return None };
+    (errno != 0 && is_failed_start(ending)).then_some(errno)
+}
+
+/// Why an open run has no process yet, as a clause; empty if it may have one. The leader knows this
+/// from `dispatch`.
+pub(in crate::api) fn of_waiting(dispatch: &Dispatch, execution: &Execution, now: Now) -> String {
+    if execution.run.state == RunState::Queued {
+        return "it waits until another run of the job has ended".into();
+    }
+    let run = execution.id();
+    let retried_at = execution.run.not_before.filter(|&at| at > now.wall);
+    match (dispatch.contact(run), retried_at) {
+        (RunContact::Starting | RunContact::Running(_) | RunContact::Concluding, _) => "".into(),
+        (_, Some(at)) => format!("it is tried again at {}", format_utc(at)),
+        (RunContact::Ordered, None) => match dispatch.waiting() {
+            ..=1 => "it waits until its node accepts it".into(),
+            all => format!("it waits until its node accepts it; {all} runs wait in all"),
+        },
+        _ if !dispatch.is_reachable(run.node) => "its node cannot be reached".into(),
+        (RunContact::Nothing | RunContact::Unsent, None) => {
+            "its node has not said yet whether it has started".into()
+        }
+    }
+}
+
+/// Why due times were skipped, as a clause.
+pub fn of_skip(reason: SkipReason) -> &'static str {
+    match reason {
+        SkipReason::WindowPassed => "too late to be caught up",
+        SkipReason::NoNode => "no registered node may run it",
+        SkipReason::Backlog => "too many runs after its parent_job were waiting already",
+        SkipReason::Withdrawn => {
+            "the job was disabled, or left its parent_job, before it could start"
+        }
+        SkipReason::Unreachable => "none of the nodes that may run it could be reached in time",
+        SkipReason::Overlap => "another run of the job was open",
+        SkipReason::DeadlinePassed => "the start deadline passed",
+        SkipReason::Lost => "the records of that time were lost, so nobody knows if it ran",
+    }
+}
+
+fn clause(ending: &Ending) -> Cow<'static, str> {
+    match ending.reason {
+        None => outcome(ending),
+        Some(Reason::DeadlinePassed) => "the start deadline passed".into(),
+        Some(Reason::Overlap) => "another run of the job was open".into(),
+        Some(Reason::LauncherGone) => {
+            "the launcher that held the process died, so nobody knows how it ended".into()
+        }
+        Some(Reason::Untraceable) => "its traces contradict each other".into(),
+        Some(Reason::Unreachable) => "the node could not be reached in time".into(),
+        Some(Reason::JobDeleted) => "the job was deleted before it could start".into(),
+        Some(Reason::Killed) => "it was killed before it was started".into(),
+        Some(Reason::Forgotten) => {
+            "its node could not be asked, and somebody had it forgotten".into()
+        }
+        Some(Reason::Replaced) => "it was replaced by a later run of the job".into(),
+        Some(Reason::NodeRemoved) if ending.end == FinalState::Missed => {
+            "its node was removed before it could start".into()
+        }
+        Some(Reason::NodeRemoved) => "its node was removed, so nobody knows how it ended".into(),
+        Some(Reason::StoreReplaced) => {
+            "the node's data directory was replaced, so nobody knows how it ended".into()
+        }
+        Some(Reason::StartFailed(stage, errno)) => match StartStage::from_bytes(&[stage]) {
+            Ok(stage) => of_start(stage, errno),
+            Err(_) => "it could not be started".into(),
+        },
+    }
+}
+
+/// The end of a run that has no other reason.
+fn outcome(ending: &Ending) -> Cow<'static, str> {
+    match (ending.end, ending.exit_code, ending.signal) {
+        (FinalState::Succeeded, ..) => "".into(),
+        (FinalState::Failed, Some(code), _) => format!("it exited with status {code}").into(),
+        (FinalState::Failed, None, Some(signal)) => {
+            format!("it was ended by signal {signal}").into()
+        }
+        (FinalState::Failed, None, None) => "it failed without an exit status".into(),
+        (FinalState::Killed, ..) => "it was killed on request".into(),
+        (FinalState::TimedOut, ..) => "it took longer than its timeout, and was killed".into(),
+        (FinalState::Lost, ..) => "nobody knows how it ended".into(),
+        (FinalState::Skipped, ..) => "it was deliberately not started".into(),
+        (FinalState::Missed, ..) => "it could not start in time".into(),
+    }
+}
+
+/// What went wrong at `stage`, as a clause. `errno` is 0 if no system call failed.
+pub fn of_start(stage: StartStage, errno: i32) -> Cow<'static, str> {
+    let what = match stage {
+        StartStage::Exec => "the program could not be executed",
+        StartStage::Directory => "the working directory could not be entered",
+        StartStage::Fork => "no process could be made",
+        StartStage::Pipe => "no pipe could be made for its output",
+        StartStage::Session => "no session could be made",
+        StartStage::Descriptors => "its descriptors could not be set up",
+        StartStage::Limits => "its resource limits could not be set",
+        StartStage::User if errno == 0 => "the launcher refused the user",
+        StartStage::User => "the launcher could not switch to the user",
+        StartStage::Refused if errno == EAGAIN => return "the launcher has too many runs".into(),
+        StartStage::Refused => return "the launcher could not take the order".into(),
+        StartStage::Signal => {
+            "the launcher may not end its processes, which belong to another user, so it was open \
+             until they had ended"
+        }
+        StartStage::Stop => return "the launcher was stopped, and ended it".into(),
+    };
+    if errno == 0 { what.into() } else { format!("{what}: {}", errno_text(errno)).into() }
+}
+
+/// The texts of the most common errors in errno(3). Other errors are shown as a number.
+fn errno_text(errno: i32) -> Cow<'static, str> {
+    match errno {
+        1 => "operation not permitted".into(),
+        ENOENT => "no such file or directory".into(),
+        7 => "argument list too long".into(),
+        8 => "exec format error".into(),
+        EAGAIN => "resource temporarily unavailable".into(),
+        12 => "out of memory".into(),
+        13 => "permission denied".into(),
+        20 => "not a directory".into(),
+        21 => "is a directory".into(),
+        22 => "invalid argument".into(),
+        23 => "too many open files in system".into(),
+        24 => "too many open files".into(),
+        26 => "text file busy".into(),
+        28 => "no space left on device".into(),
+        36 => "file name too long".into(),
+        40 => "too many levels of symbolic links".into(),
+        other => format!("errno {other}").into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::Spec;
+    use crate::time::Wall;
+
+    fn cause(keys: &str, ending: Ending) -> Cause {
+        let spec = Spec::from_bytes(format!(r#"{{"name":"a"{keys}}}"#).as_bytes()).unwrap();
+        Cause { ending, spec: spec.to_bytes().into(), is_current: true }
+    }
+
+    fn failed(exit_code: Option<i32>) -> Ending {
+        Ending {
+            reason: None,
+            exit_code,
+            ..Ending::decided(FinalState::Failed, Reason::Killed, Wall(0))
+        }
+    }
+
+    #[test]
+    fn only_a_limit_that_was_certainly_reached_is_stated_as_a_fact() {
+        let cpu = r#","limits":{"cpu_seconds":2}"#;
+        let others = r#","limits":{"memory":"32MiB","nice":5,"open_files":9}"#;
+        let fact = Some("a process has used up its limits.cpu_seconds, 2");
+        let hint = Some("it may have reached limits.memory (32MiB) or limits.open_files (9)");
+        for (keys, exit_code, signal, cpu_ms, wanted) in [
+            (cpu, None, Some(24), 0, fact),
+            (cpu, Some(152), None, 0, fact),
+            (cpu, None, Some(9), 2_000, fact),
+            (cpu, None, Some(9), 1_999, None),
+            (cpu, Some(1), None, 9_000, None),
+            ("", None, Some(24), 9_000, None),
+            (others, Some(1), None, 0, hint),
+            (others, None, Some(6), 0, hint),
+            (others, None, Some(15), 0, None),
+        ] {
+            let cause = cause(keys, Ending { signal, cpu_ms, ..failed(exit_code) });
+            assert_eq!(cause.limit().as_deref(), wanted, "{cause:?}");
+            assert!(!Cause { is_current: false, ..cause }.describe(None).contains("limits"));
+        }
+    }
+
+    #[test]
+    fn a_failed_start_has_the_message_of_the_launcher_or_else_its_stage() {
+        use StartStage::{Exec, Pipe, Refused, Stop, User};
+        let long = "x".repeat(QUOTE_MAX_BYTES + 1);
+        for (stage, errno, output, wanted) in [
+            (User, 0, Some("no such user"), "no such user"),
+            (User, 0, Some("no such user\n"), "no such user"),
+            (User, 0, Some(&long), &long[1..]),
+            (User, 0, None, "the launcher refused the user"),
+            (User, 1, None, "the launcher could not switch to the user: operation not permitted"),
+            (Pipe, 0, Some(""), "no pipe could be made for its output"),
+            (Refused, EAGAIN, None, "the launcher has too many runs"),
+            (Exec, ENOENT, Some("no x"), "no x (no such file or directory)"),
+            (Stop, 0, Some("output of the job"), "the launcher was stopped, and ended it"),
+        ] {
+            let reason = Some(Reason::StartFailed(stage.kind(), errno));
+            let cause = cause("", Ending { reason, ..failed(None) });
+            assert_eq!(cause.describe(output.map(str::as_bytes)), wanted);
+        }
+    }
+
+    #[test]
+    fn a_failed_request_is_described_without_its_definition_or_its_output() {
+        let keys = r#","executor":"http","executor_config":{"url":"http://a/"}"#;
+        let response = "no\nHTTP status 400\n";
+        for (is_current, code, output, wanted) in [
+            (true, 22, response, "the response has the status 400, not 200-299"),
+            (false, 22, response, "the response, with the status 400, was not as expected"),
+            (true, 22, "", "the response was not as expected"),
+            (true, 7, "", "curl failed with error 7"),
+            (false, 28, "half a linecurl: (28) timed out\n", "curl: (28) timed out"),
+            (false, 22, "output of an earlier command", "it exited with status 22"),
+        ] {
+            let cause = Cause { is_current, ..cause(keys, failed(Some(code))) };
+            assert!(cause.needs_output());
+            assert_eq!(cause.describe(Some(output.as_bytes())), wanted);
+        }
+        assert!(!cause("", failed(Some(22))).needs_output());
+    }
+
+    #[test]
+    fn each_end_but_success_has_a_reason() {
+        let starts = |errno| Some(Reason::StartFailed(StartStage::Exec.to_bytes()[0], errno));
+        for (end, reason, exit_code, signal, wanted) in [
+            (FinalState::Succeeded, None, Some(0), None, ""),
+            (FinalState::Failed, None, Some(3), None, "it exited with status 3"),
+            (FinalState::Failed, None, None, Some(9), "it was ended by signal 9"),
+            (
+                FinalState::TimedOut,
+                None,
+                None,
+                Some(15),
+                "it took longer than its timeout, and was killed",
+            ),
+            (FinalState::Killed, None, None, Some(15), "it was killed on request"),
+            (
+                FinalState::Skipped,
+                Some(Reason::Overlap),
+                None,
+                None,
+                "another run of the job was open",
+            ),
+            (
+                FinalState::Failed,
+                starts(2),
+                None,
+                None,
+                "the program could not be executed: no such file or directory",
+            ),
+        ] {
+            let ending = Ending {
+                end,
+                reason,
+                exit_code,
+                signal,
+                started: Wall(0),
+                finished: Wall(0),
+                duration_ms: 0,
+                cpu_ms: 0,
+                max_rss_bytes: 0,
+                output_bytes: 0,
+            };
+            assert_eq!(clause(&ending), wanted);
+        }
+    }
+}

@@ -1,0 +1,366 @@
+//! Converts executions to the JSON objects of the API.
+
+use std::time::Duration;
+
+use super::execution::ExecutionObject;
+use super::reason;
+use super::reason::Cause;
+use crate::api::{ApiView, LeaderView};
+use crate::ident::{Index, NodeId};
+use crate::json::object::JsonValue;
+use crate::run::dispatch::RunContact;
+use crate::run::launch::{claimed_spec, node_name};
+use crate::schedule::usual_duration;
+use crate::store::{
+    Execution, FinalState, FireTrigger, Job, Killed, RunState, Skip, SkipReason, State,
+};
+use crate::time::{Now, Wall};
+
+/// One run, or one range of skipped due times.
+#[derive(Clone, Copy)]
+pub(in crate::api) enum Shown<'a> {
+    Run(Execution),
+    Skip(Index, Wall, &'a Skip),
+}
+
+/// Options for the JSON objects of executions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(in crate::api) struct Style {
+    /// Most bytes of output to show, counted from the end; `None` for all that is kept.
+    pub(in crate::api) output_max: Option<usize>,
+    /// Whether to show if the node is reachable, as in the list of the cluster's open runs.
+    pub(in crate::api) contact: bool,
+    /// Whether to show how long runs of the job usually take, although the run has ended.
+    pub(in crate::api) usual: bool,
+    /// Whether to read an output that is not shown, if it has the cause of a failure.
+    pub(in crate::api) reason: bool,
+}
+
+impl Shown<'_> {
+    /// The state of the execution, one of [`super::execution::STATES`].
+    pub(in crate::api) fn state(&self, view: &ApiView<'_>) -> &'static str {
+        match self {
+            Shown::Skip(_, _, skip) => skip_state(skip.reason),
+            Shown::Run(execution) => match execution.run.state {
+                RunState::Ended(ending) => ending.end.name(),
+                RunState::Open | RunState::Queued if execution.run.killed != Killed::No => {
+                    "terminating"
+                }
+                RunState::Queued => "queued",
+                RunState::Open => match run_contact(view, execution) {
+                    RunContact::Nothing | RunContact::Unsent | RunContact::Ordered => "claimed",
+                    RunContact::Starting => "starting",
+                    RunContact::Running(_) | RunContact::Concluding => "running",
+                },
+            },
+        }
+    }
+
+    /// The journal index of the claim or the skip.
+    pub(in crate::api) fn group(&self) -> Index {
+        match self {
+            Shown::Run(execution) => execution.group,
+            Shown::Skip(index, _, _) => *index,
+        }
+    }
+
+    /// The number of the attempt, from 1.
+    pub(in crate::api) fn attempt(&self) -> u32 {
+        match self {
+            Shown::Run(execution) => execution.run.attempt,
+            Shown::Skip(..) => 1,
+        }
+    }
+
+    /// When the run started, or when the due times were skipped.
+    pub(in crate::api) fn started_at(&self, view: &ApiView<'_>) -> Wall {
+        match self {
+            Shown::Run(execution) => started(view, execution),
+            Shown::Skip(_, wall, _) => *wall,
+        }
+    }
+
+    /// When the run started, or will or may have started, as far as the state tells. Unlike
+    /// [`Self::started_at`], this changes only with a record.
+    pub(super) fn recorded_start(&self) -> Wall {
+        match self {
+            Shown::Run(execution) => match execution.run.state {
+                RunState::Ended(ending) => ending.started,
+                RunState::Open | RunState::Queued => {
+                    execution.run.not_before.unwrap_or(execution.claimed)
+                }
+            },
+            Shown::Skip(_, wall, _) => *wall,
+        }
+    }
+
+    /// When the run ended, or when the due times were skipped; `None` while the run is open.
+    pub(super) fn finished_at(&self) -> Option<Wall> {
+        match self {
+            Shown::Run(execution) => match execution.run.state {
+                RunState::Open | RunState::Queued => None,
+                RunState::Ended(ending) => Some(ending.finished),
+            },
+            Shown::Skip(_, wall, _) => Some(*wall),
+        }
+    }
+
+    /// The journal index of the record with the end of the output; `None` if the object does not
+    /// depend on it.
+    pub(in crate::api) fn output(&self, job: &Job, style: Style) -> Option<Index> {
+        let Shown::Run(execution) = self else { return None };
+        let has_cause = || Cause::of(job, execution).is_some_and(|cause| cause.needs_output());
+        let is_needed = style.output_max != Some(0) || style.reason && has_cause();
+        (is_needed && execution.may_have_output()).then_some(execution.run.record)
+    }
+
+    /// Appends the JSON object. `output` is the end of the output, if it is known.
+    pub(in crate::api) fn render(
+        &self,
+        view: &ApiView<'_>,
+        job: &Job,
+        style: Style,
+        output: Option<&[u8]>,
+        out: &mut Vec<u8>,
+    ) {
+        match self {
+            Shown::Run(execution) => render_run(view, job, execution, style, output, out),
+            Shown::Skip(index, wall, skip) => {
+                render_skip(self.state(view), job, *index, *wall, skip, out);
+            }
+        }
+    }
+}
+
+/// The state of due times that were skipped for `reason`.
+pub(in crate::api) fn skip_state(reason: SkipReason) -> &'static str {
+    match reason {
+        SkipReason::Lost => FinalState::Lost.name(),
+        SkipReason::Overlap => FinalState::Skipped.name(),
+        SkipReason::WindowPassed
+        | SkipReason::NoNode
+        | SkipReason::Backlog
+        | SkipReason::Withdrawn
+        | SkipReason::Unreachable
+        | SkipReason::DeadlinePassed => FinalState::Missed.name(),
+    }
+}
+
+/// What the state alone does not tell about a run.
+struct RunProgress {
+    state: &'static str,
+    started_at: Wall,
+    reason: String,
+    kill_at: Option<Wall>,
+    contact: Option<(bool, Wall)>,
+}
+
+fn render_run(
+    view: &ApiView<'_>,
+    job: &Job,
+    execution: &Execution,
+    style: Style,
+    output: Option<&[u8]>,
+    out: &mut Vec<u8>,
+) {
+    let reason = match execution.run.state {
+        RunState::Open | RunState::Queued => view
+            .leads
+            .map_or(String::new(), |leads| reason::of_waiting(leads.dispatch, execution, view.now)),
+        // The list of open runs contains a finished run only if it was given up and is still alive.
+        RunState::Ended(_) if style.contact => {
+            "it was given up, and is running all the same".into()
+        }
+        RunState::Ended(ending) => {
+            let output = output.or((style.output_max == Some(0)).then_some(&[]));
+            reason::of_run(job, execution.group, &ending, output)
+        }
+    };
+    let progress = RunProgress {
+        state: Shown::Run(*execution).state(view),
+        started_at: started(view, execution),
+        reason,
+        kill_at: kill_at(view, job, execution),
+        contact: style.contact.then(|| contact(view, execution.run.node)),
+    };
+    put_run(view.state, job, execution, &progress, style, output, out);
+}
+
+/// The JSON object of a run that has ended or is running. `output` is the end of its output, of
+/// which the object has at most `output_max` bytes.
+pub fn execution_json(
+    state: &State,
+    job: &Job,
+    execution: &Execution,
+    output: Option<&[u8]>,
+    output_max: usize,
+) -> Vec<u8> {
+    let (name, reason) = match execution.run.state {
+        RunState::Open | RunState::Queued => ("running", String::new()),
+        RunState::Ended(ending) => {
+            (ending.end.name(), reason::of_run(job, execution.group, &ending, output))
+        }
+    };
+    let started_at = Shown::Run(*execution).recorded_start();
+    let (kill_at, contact) = (None, None);
+    let progress = RunProgress { state: name, started_at, reason, kill_at, contact };
+    let mut out = Vec::new();
+    let style = Style { output_max: Some(output_max), ..Style::default() };
+    put_run(state, job, execution, &progress, style, output, &mut out);
+    out
+}
+
+fn put_run(
+    state: &State,
+    job: &Job,
+    execution: &Execution,
+    progress: &RunProgress,
+    style: Style,
+    output: Option<&[u8]>,
+    out: &mut Vec<u8>,
+) {
+    let run = &execution.run;
+    // Without a request for it, the object of an ended run stays the same.
+    let shows_usual = run.is_open() || style.usual;
+    let ending = match run.state {
+        RunState::Open | RunState::Queued => None,
+        RunState::Ended(ending) => Some(ending),
+    };
+    let output_bytes = ending.map_or(0, |ending| ending.output_bytes);
+    let tail = match output {
+        // Dkron's clients show only the output.
+        _ if ending.is_some() && output_bytes == 0 => progress.reason.as_bytes(),
+        output => output.unwrap_or_default(),
+    };
+    ExecutionObject {
+        job_name: &job.name,
+        node_name: &node_name(state, execution.id()),
+        group: execution.group,
+        attempt: run.attempt,
+        state: progress.state,
+        trigger: if run.is_retry() { "retry" } else { execution.trigger.name() },
+        scheduled_for: execution.scheduled_for(),
+        started_at: progress.started_at,
+        finished_at: ending.map(|ending| ending.finished),
+        ending,
+        usual: if shows_usual { usual_duration(job) } else { None },
+        output: last_lines(tail, style.output_max, output_bytes),
+        reason: &progress.reason,
+        skipped: None,
+        kill_at: progress.kill_at,
+        job_deleted: state.job(job.id).is_none(),
+        contact: progress.contact,
+    }
+    .put(out);
+}
+
+/// The last lines of an output of `total` bytes, of which `tail` is the end. If one line is longer
+/// than `max`, the end of that line.
+fn last_lines(tail: &[u8], max: Option<usize>, total: u64) -> &[u8] {
+    let (before, shown) = tail.split_at(tail.len() - max.unwrap_or(tail.len()).min(tail.len()));
+    let is_whole = before.is_empty() && tail.len() as u64 >= total;
+    if is_whole || before.ends_with(b"\n") {
+        return shown;
+    }
+    let line = shown.iter().position(|byte| *byte == b'\n').map(|end| end + 1);
+    // A character of UTF-8 has at most three bytes after its first.
+    let rest = shown.iter().take(3).take_while(|byte| **byte & 0xc0 == 0x80).count();
+    &shown[line.filter(|&start| start < shown.len()).unwrap_or(rest)..]
+}
+
+/// When the process of a run gets SIGKILL that a user has killed; `None` for other runs, and if
+/// nobody remembers when that was.
+fn kill_at(view: &ApiView<'_>, job: &Job, execution: &Execution) -> Option<Wall> {
+    let run = execution.id();
+    if execution.run.state != RunState::Open || execution.run.killed != Killed::OnRequest {
+        return None;
+    }
+    // The answer to the request is made before the state changes.
+    let killed = if view.state.is_to_end(run) { view.state.killed_at(run)? } else { view.now.wall };
+    let spec = claimed_spec(view.state.fire(job.id, run.group)?)?;
+    Some(killed + spec.kill_grace)
+}
+
+impl LeaderView<'_> {
+    /// Whether `node` can be reached, and how long it has been silent. A session stays open for
+    /// some time after the last message.
+    pub(in crate::api) fn contact(&self, node: NodeId, now: Now) -> (bool, Duration) {
+        let is_open = self.dispatch.is_reachable(node);
+        let heard = self.sessions.last_received(node).filter(|_| is_open);
+        let silent =
+            heard.map_or_else(|| self.dispatch.silent_for(node, now), |at| now.mono.since(at));
+        (is_open && (heard.is_none() || self.sessions.is_responsive(node, now.mono)), silent)
+    }
+}
+
+/// Whether a node is reachable, and when it last responded. Only the leader knows this of other
+/// nodes; elsewhere, other nodes are shown as unreachable.
+pub(in crate::api) fn contact(view: &ApiView<'_>, node: NodeId) -> (bool, Wall) {
+    let Some(leads) = view.leads else { return (node == view.me, view.now.wall) };
+    let (is_reachable, silent) = leads.contact(node, view.now);
+    let silent_ms = i64::try_from(silent.as_millis()).unwrap_or(i64::MAX);
+    (is_reachable, Wall(view.now.wall.0.saturating_sub(silent_ms)))
+}
+
+fn render_skip(state: &str, job: &Job, index: Index, wall: Wall, skip: &Skip, out: &mut Vec<u8>) {
+    ExecutionObject {
+        job_name: &job.name,
+        node_name: "",
+        group: index,
+        attempt: 1,
+        state,
+        trigger: match skip.parent {
+            Some(_) => FireTrigger::Parent.name(),
+            None => FireTrigger::Schedule.name(),
+        },
+        scheduled_for: skip.until.wall(),
+        started_at: wall,
+        finished_at: Some(wall),
+        ending: None,
+        usual: None,
+        output: b"",
+        reason: reason::of_skip(skip.reason),
+        skipped: Some(skip),
+        kill_at: None,
+        job_deleted: false,
+        contact: None,
+    }
+    .put(out);
+}
+
+/// What the leader knows about an open run; nothing on other nodes.
+fn run_contact(view: &ApiView<'_>, execution: &Execution) -> RunContact {
+    view.leads.map_or(RunContact::Nothing, |leads| leads.dispatch.contact(execution.id()))
+}
+
+fn started(view: &ApiView<'_>, execution: &Execution) -> Wall {
+    match (execution.run.state, run_contact(view, execution)) {
+        (RunState::Open, RunContact::Running(since)) => since,
+        _ => Shown::Run(*execution).recorded_start(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortened_output_begins_with_a_line() {
+        for (tail, max, total, wanted) in [
+            ("ab\ncd\n", None, 6, "ab\ncd\n"),
+            ("ab\ncd\n", Some(9), 6, "ab\ncd\n"),
+            ("ab\ncd\n", None, 7, "cd\n"),
+            ("ab\ncd\n", Some(5), 6, "cd\n"),
+            ("ab\ncd\n", Some(3), 6, "cd\n"),
+            ("ab\ncd\n", Some(2), 6, "d\n"),
+            ("ab\ncd", Some(1), 5, "d"),
+            ("ab\ncd\n", Some(0), 6, ""),
+            ("aébc", Some(3), 5, "bc"),
+            ("aébc", Some(4), 5, "ébc"),
+            ("", None, 9, ""),
+        ] {
+            let shown = last_lines(tail.as_bytes(), max, total);
+            assert_eq!(String::from_utf8_lossy(shown), wanted, "{tail:?} {max:?} {total}");
+        }
+    }
+}

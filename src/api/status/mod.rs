@@ -1,0 +1,6 @@
+//! The routes about all jobs at once: the `summary`, the `timeline`, and the jobs that need
+//! `attention`.
+
+pub(super) mod attention;
+pub(super) mod summary;
+pub(super) mod timeline;

@@ -1,0 +1,235 @@
+//! Routes that show when runs of all jobs were and will be, and which jobs need someone.
+
+use super::attention::JobTrouble;
+use crate::api::index::due_counter::{DueCounter, TooMuchWork, add};
+use crate::api::index::due_times::Steps;
+use crate::api::index::ended_runs::{EndedRuns, OUTCOMES, OutcomeCounts};
+use crate::api::index::job_lists::ListQuery;
+use crate::api::index::order::Snapshot;
+use crate::api::index::{Need, Pending};
+use crate::api::response::etag::Responder;
+use crate::api::response::fields::Fields;
+use crate::api::response::paging::{JobQuery, Page, Window};
+use crate::api::response::search;
+use crate::api::response::search::{Outcome, next_within, once};
+use crate::api::router::params::{DUE_UNTIL, FREQUENT, JOB};
+use crate::api::{ApiError, ApiView, Call, Handled};
+use crate::cron::duration;
+use crate::cron::moment::Direction;
+use crate::json::object::{JsonObject, JsonValue, Maybe, json_object};
+use crate::schedule::Budget;
+use crate::time::{Second, Wall};
+
+/// Most jobs in one list of the next due times.
+const UPCOMING_MAX: usize = 1_000;
+/// How far that list reaches without `until`, in seconds.
+const UPCOMING_REACH: i64 = 24 * 3_600;
+/// Most jobs in the list of those that need someone.
+const ATTENTION_MAX: usize = 1_000;
+
+/// Shows how many runs of all jobs ended in each way, and how many due times follow, in equal
+/// steps.
+pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+    let steps = Steps::of(call)?;
+    let frequent = call.word(&FREQUENT)?.map(|word| word == "true");
+    if let Some(name) = call.text(&JOB) {
+        return of_job(call, steps, name);
+    }
+    let responder = Responder::of(call);
+    Ok(search::start(call.view, move |view, _| {
+        let ended = &view.overview.ended;
+        let counted = view.overview.due.get(view, &steps).filter(|_| ended.is_read);
+        let Ok(due) = counted.ok_or(Need::Timeline(steps))? else { return Ok(too_much_work()) };
+        let mut timeline = RunTimeline::new(&steps, ended, frequent, &due.of(frequent));
+        timeline.frequent_jobs = Some(due.frequent_jobs);
+        Ok(responder.json(timeline.to_json(), None))
+    }))
+}
+
+fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {
+    let (id, responder) = (call.job_named(name)?.id, Responder::of(call));
+    let mut counter = steps.counter(call.view);
+    Ok(search::start(call.view, move |view, budget| {
+        let (mut due, mut ended) = (steps.zeros(), EndedRuns::default());
+        if let Some(job) = view.state.job_or_deleted(id) {
+            let Ok(counts) = counter.count(view, job, budget) else { return Ok(too_much_work()) };
+            add(&mut due, &counts.ok_or(Pending::Turn)?);
+            ended = EndedRuns::of_job(view.state, job, budget);
+        }
+        Ok(responder.json(RunTimeline::new(&steps, &ended, None, &due).to_json(), None))
+    }))
+}
+
+fn too_much_work() -> Outcome {
+    Outcome::Response(ApiError::from(TooMuchWork).into())
+}
+
+/// What ended and what is due in equal steps of time.
+pub(in crate::api) struct RunTimeline {
+    from: Wall,
+    step: String,
+    complete_since: Option<Wall>,
+    frequent_jobs: Option<u64>,
+    steps: Vec<TimelineStep>,
+}
+
+impl RunTimeline {
+    fn new(steps: &Steps, ended: &EndedRuns, frequent: Option<bool>, due: &[u64]) -> Self {
+        let step = |(number, due): (i64, &u64)| TimelineStep {
+            at: steps.start(number).wall(),
+            ended: ended.between(steps.start(number), steps.start(number + 1), frequent),
+            due: *due,
+        };
+        Self {
+            from: steps.start(0).wall(),
+            step: duration::format(steps.length()),
+            complete_since: ended.complete_since(),
+            frequent_jobs: None,
+            steps: (0..).zip(due).map(step).collect(),
+        }
+    }
+}
+
+json_object! {
+    timeline: RunTimeline;
+    /// The beginning of the first step.
+    from: Wall = timeline.from;
+    /// The length of a step.
+    step: &str = &timeline.step;
+    /// The time since which all runs are counted. Before it, those in the histories are.
+    complete_since: Option<Wall> = timeline.complete_since;
+    /// How many jobs run more often than hourly, in the timeline of all jobs.
+    frequent_jobs: Maybe<u64> = Maybe(timeline.frequent_jobs);
+    /// The steps.
+    steps: &Vec<TimelineStep> = &timeline.steps;
+}
+
+struct TimelineStep {
+    at: Wall,
+    ended: OutcomeCounts,
+    due: u64,
+}
+
+impl TimelineStep {
+    /// How many runs ended with this outcome; nothing if there are none.
+    fn count(&self, outcome: &str) -> Maybe<u32> {
+        let counts = OUTCOMES.iter().zip(self.ended);
+        let found = counts.filter(|(name, _)| **name == outcome).map(|(_, count)| count);
+        Maybe(found.into_iter().next().filter(|count| *count > 0))
+    }
+}
+
+json_object! {
+    step: TimelineStep;
+    /// The beginning of the step.
+    at: Wall = step.at;
+    /// Runs that started in it and succeeded.
+    succeeded: Maybe<u32> = step.count("succeeded");
+    /// Runs that failed.
+    failed: Maybe<u32> = step.count("failed");
+    /// Runs that took too long.
+    timed_out: Maybe<u32> = step.count("timed_out");
+    /// Runs that were killed.
+    killed: Maybe<u32> = step.count("killed");
+    /// Runs of which nobody knows how they ended.
+    lost: Maybe<u32> = step.count("lost");
+    /// Runs that were not to start.
+    skipped: Maybe<u32> = step.count("skipped");
+    /// Runs that could not start in time.
+    missed: Maybe<u32> = step.count("missed");
+    /// Due times that are still to come.
+    due: Maybe<u64> = Maybe(Some(step.due).filter(|due| *due > 0));
+}
+
+/// Lists the jobs that are due until a time, soonest first, each with the number of its due times.
+pub(in crate::api) fn upcoming(call: &Call<'_>) -> Handled {
+    let page = Page::limited(call, UPCOMING_MAX, UPCOMING_MAX)?;
+    let fields = Fields::of(call, UpcomingJob::KEYS.iter().copied())?;
+    let now = call.view.now.wall.second();
+    let until =
+        call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
+    let (responder, mut progress, mut objects) = (Responder::of(call), None, Vec::new());
+    Ok(search::start(call.view, move |view, budget| {
+        let (jobs, total, counter) = once(&mut progress, || {
+            let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
+            let total = jobs.count_before(until.0.saturating_add(1));
+            let counter = DueCounter::new(now, vec![until]);
+            Ok((jobs.snapshot(page.positions(total)).peekable(), total, counter))
+        })?;
+        while let Some(&(next, id)) = jobs.peek() {
+            if let Some(job) = view.state.job(id) {
+                let Ok(counts) = counter.count(view, job, budget) else {
+                    return Ok(too_much_work());
+                };
+                let count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
+                let next = Second(next).wall();
+                objects.push(UpcomingJob { job_name: &job.name, next, count }.to_json());
+            }
+            jobs.next();
+        }
+        let mut body = Vec::new();
+        fields.put_array(objects.drain(..), &mut body);
+        Ok(responder.json(body, Some(*total)))
+    }))
+}
+
+/// Lists the jobs that need someone, the newest trouble first.
+pub(in crate::api) fn attention(call: &Call<'_>) -> Handled {
+    let mut troubles = Troubles::new(Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?);
+    let responder = Responder::of(call);
+    Ok(search::start(call.view, move |view, budget| {
+        let (found, total) = troubles.step(view, budget)?;
+        Ok(responder.json(Vec::from(found).to_json(), total))
+    }))
+}
+
+/// Finds a page of the jobs that need someone, in steps.
+pub(super) struct Troubles {
+    page: Page,
+    /// The jobs that are still to be read.
+    jobs: Option<Snapshot>,
+    found: Vec<JobTrouble>,
+}
+
+impl Troubles {
+    pub(in crate::api) fn new(page: Page) -> Self {
+        Self { page, jobs: None, found: Vec::new() }
+    }
+
+    /// Reads the next jobs. The last step returns the page.
+    pub(in crate::api) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+    ) -> Result<Window<JobTrouble>, Pending> {
+        let (now, is_paused) = (view.now.wall.second(), view.state.paused().is_some());
+        let jobs = once(&mut self.jobs, || {
+            let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
+            Ok(jobs.snapshot(0..jobs.count_before(now.0.saturating_add(1))).reversed())
+        })?;
+        while self.found.len() < self.page.items_needed() {
+            let Some((_, id)) = next_within(budget, jobs)? else { break };
+            budget.spend(1);
+            let trouble = view.state.job(id).map(|job| JobTrouble::of(view, job, budget));
+            self.found.extend(trouble.and_then(|trouble| trouble.at(now, is_paused)));
+        }
+        Ok(self.page.window(self.found.drain(..)))
+    }
+}
+
+/// A job that is due.
+pub(in crate::api) struct UpcomingJob<'a> {
+    job_name: &'a str,
+    next: Wall,
+    count: u64,
+}
+
+json_object! {
+    job: UpcomingJob<'_>;
+    /// The name of the job.
+    job_name: &str = job.job_name;
+    /// The next due time.
+    next: Wall = job.next;
+    /// The number of due times until the end of the list.
+    count: u64 = job.count;
+}

@@ -1,0 +1,12 @@
+//! The types of the fields in the table of [`super::spec`].
+//!
+//! [`value`] says what each type must do, and has the simple ones. The other files have the types
+//! of one field or of a few related ones.
+
+pub mod http;
+pub mod notify;
+pub mod policy;
+pub mod process;
+pub mod processors;
+pub mod recipient;
+pub mod value;

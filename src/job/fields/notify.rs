@@ -1,0 +1,429 @@
+//! `notify`: who is told when something goes wrong with a job, and when it works again.
+//!
+//! The value is a list of rules. A single rule may also be given as an object. An empty list stands
+//! for the rules in the configuration of the agent, and `"none"` for nobody.
+
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+
+use super::value::{
+    FieldType, Invalid, MASK, OptionalDuration, Word, asks_for_nothing, check_text,
+};
+use crate::job::shell_words::command_words;
+use crate::json::write::Object;
+use crate::json::{kind, quoted, shown};
+
+/// Most rules of one job.
+pub const RULES_MAX: usize = 8;
+/// Longest recipient, in bytes.
+pub const RECIPIENT_MAX_BYTES: usize = 2_048;
+/// Most failures in a row that a rule waits for.
+pub const AFTER_MAX: u64 = 1_000;
+/// How often a rule may repeat that a job is still in trouble.
+const REMIND: OptionalDuration = OptionalDuration {
+    range: Duration::from_secs(60)..=Duration::from_secs(365 * 86_400),
+    zero_is_none: true,
+};
+/// The value that stands for no notices at all.
+const NONE: &str = "none";
+
+/// What a notice is about.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum NoticeKind {
+    /// The job has failed.
+    Failure,
+    /// The job works again.
+    Recovery,
+    /// Due times of the job were missed, or nobody knows how a run has ended.
+    Missed,
+    /// A success of the job is overdue.
+    Late,
+    /// A run takes much longer than usual.
+    Long,
+    /// A run has started.
+    Start,
+    /// A run has succeeded.
+    Success,
+    /// The job is still in trouble.
+    Reminder,
+    /// The job changes between failures and successes all the time.
+    Unstable,
+    /// Nothing has happened: somebody tests whether the recipient can be reached.
+    Test,
+}
+
+impl NoticeKind {
+    /// Whether the job is in trouble from this notice on, until a notice says otherwise.
+    pub fn is_trouble(self) -> bool {
+        matches!(self, Self::Failure | Self::Late | Self::Long | Self::Unstable)
+    }
+}
+
+/// The kinds that a rule can choose.
+impl Word for NoticeKind {
+    const WORDS: &'static [(Self, &'static str)] = &[
+        (Self::Failure, "failure"),
+        (Self::Recovery, "recovery"),
+        (Self::Missed, "missed"),
+        (Self::Late, "late"),
+        (Self::Long, "long"),
+        (Self::Start, "start"),
+        (Self::Success, "success"),
+    ];
+}
+
+/// What a rule tells if it does not say.
+const USUAL: [NoticeKind; 5] = [
+    NoticeKind::Failure,
+    NoticeKind::Recovery,
+    NoticeKind::Missed,
+    NoticeKind::Late,
+    NoticeKind::Long,
+];
+
+/// Who is told, and what.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NoticeRule {
+    /// Mail addresses, separated by commas; empty if there is none.
+    pub mail: String,
+    /// A program with its arguments, which gets the notice as JSON on its standard input.
+    pub command: String,
+    /// A URL that gets the notice as JSON.
+    pub webhook: String,
+    /// What is told, in order and without duplicates.
+    pub on: Vec<NoticeKind>,
+    /// How many failures in a row count as trouble, 1-[`AFTER_MAX`].
+    pub after: u64,
+    /// How often it is repeated that the job is still in trouble.
+    pub remind: Option<Duration>,
+}
+
+impl Default for NoticeRule {
+    fn default() -> Self {
+        let (mail, command, webhook) = Default::default();
+        Self { mail, command, webhook, on: USUAL.into(), after: 1, remind: None }
+    }
+}
+
+const MAIL: &str = "mail";
+const COMMAND: &str = "command";
+const WEBHOOK: &str = "webhook";
+const KEYS: [&str; 6] = [MAIL, COMMAND, WEBHOOK, "on", "after", "remind"];
+/// The names under which the secret texts of a job are kept when a client sends their masks.
+const SECRETS: [[&str; 2]; RULES_MAX] = [
+    ["0.command", "0.webhook"],
+    ["1.command", "1.webhook"],
+    ["2.command", "2.webhook"],
+    ["3.command", "3.webhook"],
+    ["4.command", "4.webhook"],
+    ["5.command", "5.webhook"],
+    ["6.command", "6.webhook"],
+    ["7.command", "7.webhook"],
+];
+
+impl NoticeRule {
+    /// Reads a rule from its JSON object.
+    fn from_json(object: &Map<String, Value>) -> Result<Self, Invalid> {
+        let mut rule = Self::default();
+        for (key, value) in object.iter().filter(|(_, value)| !value.is_null()) {
+            let refused = |why: String| Invalid::in_part(key, why);
+            let text = || match value {
+                Value::String(text) => Ok(text.trim()),
+                other => Err(refused(format!("must be a text, not {}", kind(other)))),
+            };
+            match key.as_str() {
+                MAIL => rule.mail = addresses(text()?).map_err(refused)?,
+                COMMAND => rule.command = program(text()?).map_err(refused)?,
+                WEBHOOK => rule.webhook = url(text()?).map_err(refused)?,
+                "on" => rule.on = kinds(value).map_err(refused)?,
+                "after" => {
+                    let range = 1..=AFTER_MAX;
+                    let must = |_| refused(format!("must be {}", u64::describe(&range)));
+                    rule.after.read(value, &range).map_err(must)?;
+                }
+                "remind" => {
+                    let must =
+                        |_| refused(format!("must be {}", Option::<Duration>::describe(&REMIND)));
+                    rule.remind.read(value, &REMIND).map_err(must)?;
+                }
+                _ => return Err(refused(format!("is no key; the keys are {}", KEYS.join(", ")))),
+            }
+        }
+        let names_nobody =
+            [&rule.mail, &rule.command, &rule.webhook].iter().all(|to| to.is_empty());
+        if names_nobody && !rule.on.is_empty() {
+            Err(Invalid::because("names nobody; give mail, command or webhook"))
+        } else {
+            Ok(rule)
+        }
+    }
+
+    /// Appends the rule as JSON, without the keys that have their usual values.
+    fn write(&self, out: &mut Vec<u8>) {
+        let Self { mail, command, webhook, on, after, remind } = self;
+        let mut object = Object::begin(out);
+        for (key, text) in [(MAIL, mail), (COMMAND, command), (WEBHOOK, webhook)] {
+            if !text.is_empty() {
+                object.text(key, text);
+            }
+        }
+        if *on != USUAL {
+            let words: Vec<String> = on.iter().map(|kind| kind.as_str().to_owned()).collect();
+            object.list("on", &words);
+        }
+        if *after > 1 {
+            object.number("after", *after);
+        }
+        if remind.is_some() {
+            remind.write(object.key("remind"));
+        }
+        object.end();
+    }
+}
+
+/// The rules in the stored value of `notify`; none if that is missing.
+pub fn stored_rules(json: &[u8]) -> Vec<NoticeRule> {
+    let mut rules = Vec::new();
+    // Nearly all jobs have none, and this is read after each of their runs.
+    if json == b"[]" {
+        return rules;
+    }
+    if let Ok(json) = serde_json::from_slice(json) {
+        let _ = FieldType::read(&mut rules, &json, &());
+    }
+    rules
+}
+
+/// Mail addresses or names of local users, separated by `, `.
+///
+/// # Errors
+/// What is wrong with `text`, as a clause.
+pub fn addresses(text: &str) -> Result<String, String> {
+    check_text(text, RECIPIENT_MAX_BYTES)?;
+    let all: Vec<&str> = text.split(',').map(str::trim).filter(|one| !one.is_empty()).collect();
+    let is_strange = |c: char| c.is_control() || c.is_whitespace() || "<>()[]:;\"\\|".contains(c);
+    match all.iter().find(|one| one.contains(is_strange) || one.starts_with('-')) {
+        Some(one) => Err(format!("{} is no mail address; write ann@example.org", quoted(one))),
+        None => Ok(all.join(", ")),
+    }
+}
+
+/// A program with its arguments, as it was written.
+///
+/// # Errors
+/// What is wrong with `text`, as a clause.
+pub fn program(text: &str) -> Result<String, String> {
+    check_text(text, RECIPIENT_MAX_BYTES)?;
+    if !text.is_empty() {
+        command_words(text).map_err(|mistake| mistake.to_string())?;
+    }
+    Ok(text.to_owned())
+}
+
+/// A URL, as it was written.
+///
+/// # Errors
+/// What is wrong with `text`, as a clause.
+pub fn url(text: &str) -> Result<String, String> {
+    check_text(text, RECIPIENT_MAX_BYTES)?;
+    let scheme = text.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
+    let is_http = matches!(scheme.as_deref(), Some("http" | "https"));
+    if text.is_empty()
+        || text == MASK
+        || is_http && !text.contains(|c: char| c.is_control() || c == ' ')
+    {
+        Ok(text.to_owned())
+    } else {
+        Err(format!("{} is no URL for HTTP", quoted(text)))
+    }
+}
+
+/// A list of kinds, or a text with commas. `none` stands for an empty list.
+///
+/// # Errors
+/// What is wrong with `json`, as a clause.
+pub fn kinds(json: &Value) -> Result<Vec<NoticeKind>, String> {
+    let words: Vec<&str> = match json {
+        Value::Array(words) => words.iter().map(|word| word.as_str().unwrap_or("")).collect(),
+        Value::String(text) if text.trim() == NONE => Vec::new(),
+        Value::String(text) => text.split(',').map(str::trim).collect(),
+        other => return Err(format!("must be a list of words, not {}", kind(other))),
+    };
+    let read = |word: &&str| {
+        let known = NoticeKind::from_word(&word.to_ascii_lowercase());
+        known
+            .ok_or_else(|| format!("must hold {}, not {}", NoticeKind::describe(&()), quoted(word)))
+    };
+    let mut kinds: Vec<NoticeKind> = words.iter().map(read).collect::<Result<_, _>>()?;
+    kinds.sort_unstable();
+    kinds.dedup();
+    Ok(kinds)
+}
+
+impl FieldType for Vec<NoticeRule> {
+    type Bounds = ();
+
+    fn read(&mut self, json: &Value, (): &()) -> Result<(), Invalid> {
+        let nobody = || NoticeRule { on: Vec::new(), ..NoticeRule::default() };
+        let read = |json: &Value| match json {
+            Value::Object(object) => NoticeRule::from_json(object),
+            other => Err(Invalid::because(format!("must be an object, not {}", shown(other)))),
+        };
+        *self = match json {
+            Value::String(text) if text.trim() == NONE => vec![nobody()],
+            // Files of jobs have only texts.
+            Value::String(text) if text.trim_start().starts_with(['[', '{']) => {
+                let json = serde_json::from_str(text).map_err(|_| Invalid::Value)?;
+                return self.read(&json, &());
+            }
+            _ if asks_for_nothing(json) => Self::new(),
+            Value::Object(_) => vec![read(json)?],
+            Value::Array(rules) if rules.len() > RULES_MAX => {
+                let why = format!("has {} rules, at most {RULES_MAX} are allowed", rules.len());
+                return Err(Invalid::because(why));
+            }
+            Value::Array(rules) => {
+                let rules = rules.iter().enumerate().map(|(at, rule)| {
+                    read(rule).map_err(|invalid| match invalid {
+                        Invalid::Because { part, why } => {
+                            Invalid::Because { part: format!("[{at}]{part}"), why }
+                        }
+                        Invalid::Value => Invalid::Value,
+                    })
+                });
+                rules.collect::<Result<_, _>>()?
+            }
+            _ => return Err(Invalid::Value),
+        };
+        Ok(())
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(b'[');
+        for (at, rule) in self.iter().enumerate() {
+            out.extend((at > 0).then_some(b','));
+            rule.write(out);
+        }
+        out.push(b']');
+    }
+
+    fn describe((): &()) -> String {
+        let keys = KEYS.join(", ");
+        format!("\"none\", or an object or a list of objects with the keys {keys}")
+    }
+
+    fn json_schema((): &()) -> Value {
+        let text = json!({ "type": "string", "maxLength": RECIPIENT_MAX_BYTES });
+        let rule = json!({
+            "type": "object",
+            "properties": {
+                (MAIL): text,
+                (COMMAND): text,
+                (WEBHOOK): { "type": "string", "pattern": "^https?://[!-~]+$" },
+                "on": { "type": "array", "items": NoticeKind::json_schema(&()) },
+                "after": u64::json_schema(&(1..=AFTER_MAX)),
+                "remind": Option::<Duration>::json_schema(&REMIND),
+            },
+            "additionalProperties": false,
+        });
+        json!({ "type": "array", "maxItems": RULES_MAX, "items": rule })
+    }
+
+    fn texts(&mut self) -> Vec<(&str, &mut String)> {
+        let texts = self.iter_mut().zip(&SECRETS).flat_map(|(rule, [command, webhook])| {
+            [(*command, &mut rule.command), (*webhook, &mut rule.webhook)]
+        });
+        texts.filter(|(_, text)| !text.is_empty()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The canonical form of `json`, or the message that refuses it.
+    fn read(json: &Value) -> String {
+        let mut rules = Vec::new();
+        match FieldType::read(&mut rules, json, &()) {
+            Err(Invalid::Because { part, why }) => return format!("notify{part}: {why}"),
+            Err(Invalid::Value) => return "invalid".into(),
+            Ok(()) => {}
+        }
+        let mut out = Vec::new();
+        FieldType::write(&rules, &mut out);
+        let text = String::from_utf8(out).unwrap();
+        let mut again: Vec<NoticeRule> = Vec::new();
+        let is_read = FieldType::read(&mut again, &serde_json::from_str(&text).unwrap(), &());
+        assert!(is_read.is_ok() && again == rules, "{text} is read as it was written");
+        text
+    }
+
+    #[test]
+    fn rules_are_read_in_every_spelling() {
+        for (json, expected) in [
+            (json!([]), "[]"),
+            (json!(null), "[]"),
+            (json!({}), "[]"),
+            (json!("none"), r#"[{"on":[]}]"#),
+            (json!({ "mail": "ann@example.org" }), r#"[{"mail":"ann@example.org"}]"#),
+            (json!({ "mail": " root,bob@x.org ," }), r#"[{"mail":"root, bob@x.org"}]"#),
+            (
+                json!([{ "command": "notify 'a b'", "on": "success, failure,success" }]),
+                r#"[{"command":"notify 'a b'","on":["failure","success"]}]"#,
+            ),
+            (
+                json!({ "webhook": "https://x.org/a?b", "after": "2", "remind": "24h" }),
+                r#"[{"webhook":"https://x.org/a?b","after":2,"remind":"24h0m0s"}]"#,
+            ),
+            (json!({ "mail": "a", "after": 1, "remind": "" }), r#"[{"mail":"a"}]"#),
+            (json!({ "mail": "a", "on": null, "after": null }), r#"[{"mail":"a"}]"#),
+        ] {
+            assert_eq!(read(&json), expected, "{json}");
+        }
+    }
+
+    #[test]
+    fn wrong_rules_are_refused_with_the_place_and_the_reason() {
+        let many = vec![json!({ "mail": "a" }); RULES_MAX + 1];
+        for (json, expected) in [
+            (json!(5), "invalid"),
+            (json!("ann@example.org"), "invalid"),
+            (json!(many), "notify: has 9 rules, at most 8 are allowed"),
+            (json!([{ "on": ["late"] }]), "notify[0]: names nobody; give mail, command or webhook"),
+            (json!(["a"]), r#"notify[0]: must be an object, not "a""#),
+            (
+                json!({ "mial": "a" }),
+                "notify.mial: is no key; the keys are mail, command, webhook, \
+                                      on, after, remind",
+            ),
+            (
+                json!({ "mail": "a\nBcc: b" }),
+                r#"notify.mail: "a\nBcc: b" is no mail address; write ann@example.org"#,
+            ),
+            (
+                json!({ "mail": "-oQ/tmp" }),
+                r#"notify.mail: "-oQ/tmp" is no mail address; write ann@example.org"#,
+            ),
+            (json!({ "webhook": "ftp://x" }), r#"notify.webhook: "ftp://x" is no URL for HTTP"#),
+            (json!({ "mail": "a", "after": 0 }), "notify.after: must be a whole number 1-1000"),
+        ] {
+            assert_eq!(read(&json), expected, "{json}");
+        }
+        assert!(read(&json!({ "mail": "a", "on": ["fail"] })).contains("not \"fail\""));
+        assert!(read(&json!({ "command": "a 'b" })).starts_with("notify.command: "));
+        let long = "x".repeat(RECIPIENT_MAX_BYTES + 1);
+        assert!(read(&json!({ "mail": long })).contains("at most 2048 are allowed"));
+    }
+
+    #[test]
+    fn only_commands_and_urls_are_secret() {
+        let mut rules = Vec::new();
+        let json = json!([{ "mail": "a" }, { "command": "b", "webhook": "http://c" }]);
+        assert!(FieldType::read(&mut rules, &json, &()).is_ok());
+        let texts: Vec<(String, String)> =
+            rules.texts().into_iter().map(|(key, text)| (key.into(), text.clone())).collect();
+        let expected = [("1.command", "b"), ("1.webhook", "http://c")];
+        assert_eq!(texts, expected.map(|(key, text)| (key.to_owned(), text.to_owned())));
+    }
+}

@@ -1,0 +1,147 @@
+//! `processors`: Dkron's plugins for the output of a run, of which three work here.
+//!
+//! The history keeps the output whatever Dkron's key `forward` says, because clients of version
+//! 0.1.0 find it there.
+//!
+//! The stored form has only these three. The job object shows what the client has sent, which
+//! [`SentValues`](crate::job::dkron::as_sent::SentValues) keeps. Older definitions have only that,
+//! and their processors do nothing until a client sends them again.
+
+use serde_json::{Map, Value, json};
+
+use super::process::PATH_MAX_BYTES;
+use super::value::{FieldType, Invalid, asks_for_nothing};
+use crate::json::write::Object;
+use crate::json::{kind, quoted};
+
+/// Where the output of a run goes besides the history.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Processors {
+    /// The log of the agent on the node that has run the job.
+    pub log: bool,
+    /// The syslog of that node.
+    pub syslog: bool,
+    /// The folder for a file with the output of each run, on the node that runs the job. Empty if
+    /// there is to be none.
+    pub files: String,
+}
+
+const LOG: &str = "log";
+const SYSLOG: &str = "syslog";
+const FILES: &str = "files";
+/// The key of `files` with the folder.
+const LOG_DIR: &str = "log_dir";
+/// Dkron's folder if the key is missing.
+const LOG_DIR_DEFAULT: &str = "/var/log/dkron";
+/// The stored form has the folder behind this, as the name of a processor without an object. Nodes
+/// that don't know `files` yet ignore that.
+pub(in crate::job) const STORED_FILES: &str = "files=";
+/// The other processor that Dkron has without a licence. It does something even if its object is
+/// empty.
+const FLUENT: &str = "fluent";
+
+impl Processors {
+    /// The file for the output of the run with the id `execution`.
+    pub fn file(&self, execution: &str) -> Option<String> {
+        let folder = self.files.trim_end_matches('/');
+        (!self.files.is_empty()).then(|| format!("{folder}/{execution}.log"))
+    }
+
+    fn place(&mut self, name: &str) -> Option<&mut bool> {
+        match name {
+            LOG => Some(&mut self.log),
+            SYSLOG => Some(&mut self.syslog),
+            _ => None,
+        }
+    }
+}
+
+impl FieldType for Processors {
+    type Bounds = ();
+
+    fn read(&mut self, json: &Value, (): &()) -> Result<(), Invalid> {
+        *self = Self::default();
+        let processors = match json {
+            Value::Object(processors) => processors,
+            _ if asks_for_nothing(json) => return Ok(()),
+            _ => return Err(Invalid::Value),
+        };
+        for (name, config) in processors {
+            if let (Some(folder), Value::Null) = (name.strip_prefix(STORED_FILES), config) {
+                self.files = usable(folder).unwrap_or_default().into();
+            }
+            if let (FILES, Value::Object(config)) = (&**name, config) {
+                self.files = folder(config).unwrap_or_default().into();
+            }
+            let place = self.place(name);
+            match config {
+                Value::Null => continue,
+                Value::Object(_) => {}
+                // This is the stored form.
+                Value::Bool(true) if place.is_some() => {}
+                other => {
+                    let why = format!("must be an object, not {}", kind(other));
+                    return Err(Invalid::in_part(name, why));
+                }
+            }
+            if let Some(place) = place {
+                *place = true;
+            }
+        }
+        Ok(())
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        let mut object = Object::begin(out);
+        for (name, is_wanted) in [(LOG, self.log), (SYSLOG, self.syslog)] {
+            if is_wanted {
+                object.flag(name, true);
+            }
+        }
+        if !self.files.is_empty() {
+            object.raw(&format!("{STORED_FILES}{}", self.files), "null");
+        }
+        object.end();
+    }
+
+    fn describe((): &()) -> String {
+        "an object with an object for each processor".into()
+    }
+
+    fn json_schema((): &()) -> Value {
+        let config = json!({ "type": ["object", "boolean", "null"] });
+        json!({ "type": "object", "additionalProperties": config })
+    }
+}
+
+/// The folder that the object of `files` names; `None` if no file can be there.
+fn folder(config: &Map<String, Value>) -> Option<&str> {
+    match config.get(LOG_DIR) {
+        None | Some(Value::Null) => Some(LOG_DIR_DEFAULT),
+        Some(Value::String(folder)) if folder.trim().is_empty() => Some(LOG_DIR_DEFAULT),
+        Some(Value::String(folder)) => usable(folder.trim()),
+        Some(_) => None,
+    }
+}
+
+fn usable(folder: &str) -> Option<&str> {
+    let is_short = folder.len() <= PATH_MAX_BYTES;
+    Some(folder).filter(|folder| folder.starts_with('/') && is_short && !folder.contains('\0'))
+}
+
+/// The warnings about the processors in a request that have no effect.
+pub(in crate::job) fn warnings(request: &Map<String, Value>) -> Vec<String> {
+    let Some(Value::Object(processors)) = request.get("processors") else { return Vec::new() };
+    let warning = |(name, config): (&String, &Value)| {
+        if let (FILES, Value::Object(config)) = (&**name, config) {
+            let what = "processors: \"files\" has no effect: log_dir must be a path from / on";
+            return folder(config).is_none().then(|| what.to_owned());
+        }
+        let asks = |config: &Map<String, Value>| !config.is_empty() || name == FLUENT;
+        let has_effect = Processors::default().place(name).is_some();
+        let is_wanted = !has_effect && config.as_object().is_some_and(asks);
+        let name = is_wanted.then(|| quoted(name))?;
+        Some(format!("processors: {name} has no effect; the history keeps the output"))
+    };
+    processors.iter().filter_map(warning).collect()
+}

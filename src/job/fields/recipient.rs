@@ -1,0 +1,106 @@
+//! The recipients of notices.
+
+use std::borrow::Cow;
+
+use super::notify::{addresses, stored_rules};
+use crate::ident::RecipientId;
+use crate::job::NoticeRule;
+use crate::job::format::canonical::peek;
+use crate::rng::stable_hash;
+
+/// Somebody who can be told something.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Recipient {
+    /// Mail addresses or local users, separated by commas.
+    Mail(String),
+    /// A program with its arguments.
+    Command(String),
+    /// A URL.
+    Webhook(String),
+}
+
+impl Recipient {
+    /// The id of the recipient, which every node computes alike.
+    pub fn id(&self) -> RecipientId {
+        let (kind, address) = match self {
+            Self::Mail(address) => ("mail", address),
+            Self::Command(address) => ("command", address),
+            Self::Webhook(address) => ("webhook", address),
+        };
+        RecipientId(stable_hash(format!("{kind} {address}").as_bytes()))
+    }
+
+    /// The recipient in a log, without what may be secret: of a command only the program, and of a
+    /// URL only the server.
+    pub fn label(&self) -> String {
+        match self {
+            Self::Mail(addresses) => addresses.clone(),
+            Self::Command(command) => {
+                command.split_whitespace().next().unwrap_or_default().to_owned()
+            }
+            Self::Webhook(url) => {
+                let (scheme, rest) = url.split_once("://").unwrap_or_default();
+                let server = rest.split(['/', '?', '#']).next().unwrap_or_default();
+                let server = server.rsplit('@').next().unwrap_or_default();
+                format!("{scheme}://{server}")
+            }
+        }
+    }
+}
+
+/// The address in the rules of the agent that stands for the `owner_email` of a job.
+pub const OWNER: &str = "owner_email";
+
+/// The rules of a job with the stored definition `spec`: its own, or else `defaults`.
+pub fn rules<'r>(spec: &[u8], defaults: &'r [NoticeRule]) -> Cow<'r, [NoticeRule]> {
+    let [owner, own] = peek(spec, [OWNER, "notify"]);
+    match stored_rules(own) {
+        rules if !rules.is_empty() => Cow::Owned(rules),
+        _ if defaults.iter().any(|rule| names_owner(&rule.mail)) => {
+            let owner: String = serde_json::from_slice(owner).unwrap_or_default();
+            defaults.iter().map(|rule| for_owner(rule, &owner)).collect()
+        }
+        _ => Cow::Borrowed(defaults),
+    }
+}
+
+fn names_owner(addresses: &str) -> bool {
+    addresses.split(", ").any(|address| address == OWNER)
+}
+
+/// `rule` with the addresses of the owner of a job, if they are valid.
+fn for_owner(rule: &NoticeRule, owner: &str) -> NoticeRule {
+    let owner = addresses(owner).unwrap_or_default();
+    let all = rule.mail.split(", ").map(|address| if address == OWNER { &*owner } else { address });
+    let all: Vec<&str> = all.filter(|address| !address.is_empty()).collect();
+    NoticeRule { mail: all.join(", "), ..rule.clone() }
+}
+
+/// The recipients of a rule.
+pub fn recipients(rule: &NoticeRule) -> impl Iterator<Item = Recipient> + '_ {
+    let all = [
+        (&rule.mail, Recipient::Mail as fn(String) -> Recipient),
+        (&rule.command, Recipient::Command),
+        (&rule.webhook, Recipient::Webhook),
+    ];
+    let named = all.into_iter().filter(|(address, _)| !address.is_empty());
+    named.map(|(address, recipient)| recipient(address.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::Spec;
+
+    #[test]
+    fn stored_rules_can_be_peeked_at() {
+        let rule = |mail: &str| NoticeRule { mail: mail.into(), ..NoticeRule::default() };
+        let notify = vec![rule("a, b"), rule("c")];
+        let expect = Some(std::time::Duration::from_secs(3_600));
+        let spec = Spec { name: "x".into(), notify: notify.clone(), expect, ..Spec::default() };
+        let bytes = spec.to_bytes();
+        let [own, next] = peek(&bytes, ["notify", "expect"]);
+        assert_eq!(stored_rules(own), notify);
+        assert_eq!(next, b"\"1h0m0s\"");
+    }
+}
