@@ -68,7 +68,7 @@ number!(
 );
 number!(
     /// The number of a notice, counted from 1 in the order in which notices were decided.
-    NoticeId(u64)
+    NotificationId(u64)
 );
 number!(
     /// The id of a recipient of notices: a hash of its kind and its address.

@@ -28,7 +28,7 @@
 //!   clock, a time zone, a schedule or a setting.
 //! - An effect that depends on a write leaves the node only after that write is on disk.
 //! - A single node is a cluster with one voter. No code asks how many voters there are.
-//! - Tests can break each rule that the safety of a cluster depends on ([`mistake`]). A simulated
+//! - Tests can break each rule that the safety of a cluster depends on ([`fault`]). A simulated
 //!   cluster must then fail.
 //! - A module uses only modules that are listed above it here, except that those of the first group
 //!   may use each other. `tests/tidy` checks this and the code style.
@@ -49,9 +49,9 @@ extern crate self as bellwether;
 // Vocabulary: these use only the standard library.
 pub mod buffer;
 pub mod codec;
+pub mod fault;
 pub mod ident;
 pub mod key_value;
-pub mod mistake;
 pub mod rng;
 pub mod text;
 pub mod time;
@@ -88,7 +88,7 @@ pub mod settings;
 // The routes of the API.
 pub mod api;
 // Who is told that something went wrong.
-pub mod notice;
+pub mod notification;
 // The state machine that contains all of them.
 pub mod node;
 

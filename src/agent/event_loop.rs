@@ -43,7 +43,7 @@ use crate::exec::order::LauncherEvent;
 use crate::ident::{RunId, StreamId};
 use crate::mesh::Beginning;
 use crate::metrics::SystemMeasures;
-use crate::node::{Effect, Input, Node, Note, Produced};
+use crate::node::{Effect, Input, LogRecord, Node, Produced};
 use crate::sys::clock::{self, Alarm, WallTimer};
 use crate::sys::file::Dir;
 use crate::sys::process::ProcessEnd;
@@ -267,7 +267,7 @@ impl Agent<'_> {
                 Effect::Publish(run, lines) => {
                     self.publisher.publish(&run, &lines, &self.zones, self.now);
                 }
-                Effect::Log(note) => log_note(&note),
+                Effect::Log(note) => write_log(&note),
                 Effect::Exit => self.begin_exit(),
             }
         }
@@ -289,7 +289,7 @@ impl Agent<'_> {
 
     fn grant(&mut self, request: ConnRequest) {
         match request {
-            ConnRequest::Answer(id, peer, request) => {
+            ConnRequest::Respond(id, peer, request) => {
                 self.input(Input::Request { id, peer, request });
             }
             ConnRequest::Body(id, piece) => self.input(Input::Body(id, piece)),
@@ -475,7 +475,7 @@ impl Agent<'_> {
 }
 
 /// Writes a message of the node to the log.
-fn log_note(note: &Note) {
+fn write_log(note: &LogRecord) {
     if note.level <= log::max_level() {
         let fields = note.fields.as_slice();
         let mut record = log::Record::builder();

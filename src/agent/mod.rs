@@ -36,7 +36,7 @@ use ::log::{error, info, warn};
 
 use crate::api::HostRule;
 use crate::mesh::Beginning;
-use crate::notice::NoticeSettings;
+use crate::notification::NotificationSettings;
 use crate::settings::Settings;
 use crate::sys::{process, service};
 use disk::datadir;
@@ -72,8 +72,9 @@ pub struct AgentSettings {
     /// How long a graceful shutdown may take. After that, the agent ends immediately.
     pub leave_timeout: Duration,
     /// Who is told of the trouble of jobs, and how.
-    pub notices: NoticeSettings,
-    /// The file with the password for [`NoticeSettings::mail_server`], if the settings have none.
+    pub notifications: NotificationSettings,
+    /// The file with the password for [`NotificationSettings::mail_server`], if the settings have
+    /// none.
     pub mail_password_file: Option<PathBuf>,
     /// How this node communicates with other nodes; `None` for a cluster of one node, which opens
     /// no port for other nodes.

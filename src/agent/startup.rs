@@ -19,8 +19,8 @@ use crate::launcher;
 use crate::mesh::gossip::Meta;
 use crate::mesh::seal::NodeIdentity;
 use crate::mesh::{LocalNode, Mesh, Randoms};
-use crate::node::{self, Level, Note};
-use crate::notice::NoticeSettings;
+use crate::node::{self, Level, LogRecord};
+use crate::notification::NotificationSettings;
 use crate::sys::file::Dir;
 use crate::sys::{random, tcp, unix_socket};
 use crate::time::Now;
@@ -65,17 +65,17 @@ pub(super) fn node_settings(
         restored_at_once: crate::store::RESTORED_AT_ONCE,
         seed,
         warnings,
-        notices: notices(settings)?,
+        notifications: notifications(settings)?,
     })
 }
 
-/// The settings for notices, with the password of the mail server.
-fn notices(settings: &AgentSettings) -> Result<NoticeSettings, String> {
-    let mut notices = settings.notices.clone();
+/// The settings for notifications, with the password of the mail server.
+fn notifications(settings: &AgentSettings) -> Result<NotificationSettings, String> {
+    let mut notifications = settings.notifications.clone();
     if let Some(path) = &settings.mail_password_file {
-        notices.set_mail_password(secrets::read_password(path)?);
+        notifications.set_mail_password(secrets::read_password(path)?);
     }
-    Ok(notices)
+    Ok(notifications)
 }
 
 /// Opens the data directory.
@@ -187,7 +187,7 @@ pub(super) fn listen(
 
 /// The log message with the data directory and the addresses on which the agent listens. It shows
 /// the port that the system has chosen instead of port 0.
-pub(super) fn listening(listeners: &[Listener], settings: &AgentSettings) -> Note {
+pub(super) fn listening(listeners: &[Listener], settings: &AgentSettings) -> LogRecord {
     let dir = settings
         .values
         .data_dir
@@ -203,5 +203,5 @@ pub(super) fn listening(listeners: &[Listener], settings: &AgentSettings) -> Not
     let sockets = [dir.join(API_SOCKET)].into_iter().chain(settings.values.socket.clone());
     fields.extend(sockets.map(|path| ("socket", path.display().to_string())));
     fields.extend(settings.peers.as_ref().map(|peers| ("nodes", peers.bind.to_string())));
-    Note { level: Level::Info, message: "listening", fields }
+    LogRecord { level: Level::Info, message: "listening", fields }
 }

@@ -26,7 +26,7 @@ mod runs;
 mod status;
 
 pub use auth::authorize::{
-    ANSWER_FIELDS, Caller, CallerOrigin, ForeignPage, HostRule, Role, SENT_FIELDS, TokenRefusal,
+    ANSWER_FIELDS, Caller, CallerOrigin, ForeignPage, HostRule, Role, SENT_FIELDS, TokenError,
     check_origin, forwarded,
 };
 pub use auth::tokens::{ApiToken, TokenCheck, TokenFileError, read_tokens, token_line};
@@ -38,8 +38,8 @@ pub use dashboard::dashboard_page;
 pub use error::{ApiError, ErrorCode, Remedy};
 pub use host::HostStatus;
 pub use index::Overview;
-pub use jobs::definition::{RunOnce, StoredAnswer};
-pub use jobs::notify::{NoticeTest, NoticeTestResult};
+pub use jobs::definition::{RunOnce, StoredJobResponse};
+pub use jobs::notify::{NotificationTest, NotificationTestResult};
 pub use jobs::render::JobStyle;
 pub use jobs::trigger::{RunWait, group_of, runs_of_group};
 pub use response::search::Search;
@@ -60,7 +60,7 @@ use router::route::ReplyBody;
 use crate::cron::Zones;
 use crate::http::{Body, Request, Response};
 use crate::ident::{Epoch, Index, JobId, NodeId};
-use crate::job::NoticeRule;
+use crate::job::NotificationRule;
 use crate::run::dispatch::Dispatch;
 use crate::run::session::Sessions;
 use crate::schedule::Scheduler;
@@ -115,7 +115,7 @@ pub struct ApiView<'a> {
     /// The settings that stand by themselves.
     pub settings: &'a Settings,
     /// Who is told about jobs that have no rules of their own.
-    pub notice_rules: &'a [NoticeRule],
+    pub notification_rules: &'a [NotificationRule],
     /// This node.
     pub me: NodeId,
     /// The name of this node.
@@ -148,7 +148,7 @@ pub struct ApiView<'a> {
 
 /// The result of a handler.
 #[derive(Debug)]
-pub enum Answer {
+pub enum ApiAction {
     /// A response that can be sent at once.
     Now(Response),
     /// A large response: the head without a body, and the stream that produces the body in pieces.
@@ -169,7 +169,7 @@ pub enum Answer {
     /// voter whose journal is the most complete.
     Transfer(Option<NodeId>),
     /// The leader must send a test to everybody who is told about a job, and then respond.
-    TestNotices(NoticeTest),
+    TestNotifications(NotificationTest),
     /// The response must include every change that was confirmed before the request arrived. When
     /// that is certain, the caller passes the request to [`handle`] again, without [`CONSISTENT`].
     Consistent,
@@ -240,7 +240,7 @@ pub struct ChangeRequest {
 #[derive(Debug)]
 pub enum OnApplied {
     /// The stored job as JSON.
-    Stored(StoredAnswer),
+    Stored(StoredJobResponse),
     /// The job as JSON, with the journal index of the claim in a header.
     Claimed {
         /// How the client gets the job.
@@ -256,12 +256,12 @@ pub enum OnApplied {
 }
 
 /// Handles one request of `peer`.
-pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> Answer {
+pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAction {
     let bound = view.api_address;
     view.api_address = bound.and_then(|bound| authorize::called_address(bound, request));
     let handled = match dashboard_page(request) {
         Some(page) => authorize::check_host(&view, request, peer)
-            .map(|()| Answer::Now(page))
+            .map(|()| ApiAction::Now(page))
             .map_err(Into::into),
         None => {
             let request = &*authorize::received(request, peer);
@@ -274,7 +274,7 @@ pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> Answer
             if let (Body::Bytes(body), true) = (&mut refused.body, wants_pretty(request)) {
                 *body = crate::job::pretty(body);
             }
-            Answer::Now(refused)
+            ApiAction::Now(refused)
         }
     }
 }
@@ -317,8 +317,8 @@ pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: In
 ///
 /// # Errors
 /// A sentence that says why the job can't run at the moment.
-pub fn claim_by_hand(view: &ApiView<'_>, job: &Job) -> Result<Record, String> {
-    trigger::claim_by_hand(view, job, false).map(Record::Claim).map_err(|error| error.message)
+pub fn claim_manually(view: &ApiView<'_>, job: &Job) -> Result<Record, String> {
+    trigger::claim_manually(view, job, false).map(Record::Claim).map_err(|error| error.message)
 }
 
 /// The response of a node that has left the cluster: the members as this node last knew them.
@@ -381,24 +381,24 @@ fn answer(
     };
     let call = Call::new(view, peer, request, (&found.route.query, &found.segments));
     if let Some(wait) = trigger::wait(&call)?.filter(|_| !is_dry) {
-        return Ok(Answer::Wait(Box::new(wait)));
+        return Ok(ApiAction::Wait(Box::new(wait)));
     }
     let repeat = key.as_ref().and_then(|key| idempotency::repeat(view, key, call.job_style()));
     // A repeated restore can only be recognised after its whole body is read.
     if let Some(response) = repeat.filter(|_| !found.route.is_streamed) {
-        return Ok(Answer::Now(response));
+        return Ok(ApiAction::Now(response));
     }
     // The node must know that a request is a restore, to forward its body in pieces.
     let is_forwarded = !found.route.is_local && !found.route.is_streamed;
     if found.route.changes && view.leads.is_none() && is_forwarded {
-        return Ok(Answer::Forward);
+        return Ok(ApiAction::Forward);
     }
     let consistent = request.query.iter().any(|(key, _)| key == CONSISTENT);
     if consistent && !found.route.changes && !found.route.on_worker {
-        return Ok(Answer::Consistent);
+        return Ok(ApiAction::Consistent);
     }
     if found.route.role.is_some() && view.state.is_half_restored() {
-        return Ok(Answer::Later);
+        return Ok(ApiAction::Later);
     }
     let mut answer = (found.route.handler)(&call)?;
     if is_dry {
@@ -406,25 +406,25 @@ fn answer(
     }
     match &mut answer {
         // Repeating these decisions of an operator is harmless, so they need no idempotency key.
-        Answer::Change(change) if idempotency::is_decision(&change.record) => {}
-        Answer::Change(change) => {
+        ApiAction::Change(change) if idempotency::is_decision(&change.record) => {}
+        ApiAction::Change(change) => {
             let status = idempotency::status_of(&change.then);
             change.key = key.map(|key| RequestKey { status, ..key });
         }
-        Answer::Restore(restore) => restore.key = key,
-        Answer::Now(_)
-        | Answer::Stream(..)
-        | Answer::Output(_)
-        | Answer::Metrics
-        | Answer::LeaderMetrics
-        | Answer::Leave
-        | Answer::Transfer(_)
-        | Answer::TestNotices(_)
-        | Answer::Consistent
-        | Answer::Later
-        | Answer::Search(_)
-        | Answer::Wait(_)
-        | Answer::Forward => {}
+        ApiAction::Restore(restore) => restore.key = key,
+        ApiAction::Now(_)
+        | ApiAction::Stream(..)
+        | ApiAction::Output(_)
+        | ApiAction::Metrics
+        | ApiAction::LeaderMetrics
+        | ApiAction::Leave
+        | ApiAction::Transfer(_)
+        | ApiAction::TestNotifications(_)
+        | ApiAction::Consistent
+        | ApiAction::Later
+        | ApiAction::Search(_)
+        | ApiAction::Wait(_)
+        | ApiAction::Forward => {}
     }
     Ok(answer)
 }
@@ -434,7 +434,7 @@ fn wants_pretty(request: &Request) -> bool {
 }
 
 /// The result of a handler: an answer, or an error response that ends the handler early.
-type Handled = Result<Answer, ApiError>;
+type Handled = Result<ApiAction, ApiError>;
 
 #[cfg(test)]
 mod tests;

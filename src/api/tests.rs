@@ -57,7 +57,7 @@ struct World {
     settings: Settings,
     hosts: HostRule,
     host: HostStatus,
-    notice_rules: Vec<NoticeRule>,
+    notification_rules: Vec<NotificationRule>,
     is_server: bool,
     live: BTreeSet<NodeId>,
     api_address: Option<SocketAddr>,
@@ -85,7 +85,7 @@ impl World {
                 origins: vec!["https://board.example".into()],
             },
             host: HostStatus::default(),
-            notice_rules: Vec::new(),
+            notification_rules: Vec::new(),
             is_server: true,
             live: BTreeSet::new(),
             api_address: None,
@@ -142,7 +142,7 @@ impl World {
             zones: &self.zones,
             default_zone: "UTC",
             settings: &self.settings,
-            notice_rules: &self.notice_rules,
+            notification_rules: &self.notification_rules,
             me: node(1),
             node_name: "n1",
             api_address: self.api_address,
@@ -163,18 +163,18 @@ impl World {
     /// Handles a request: makes its change, reads its stream to the end, and returns the response.
     fn answer(&mut self, request: &Request) -> Response {
         let answer = match handle(self.view(), request, &self.peer) {
-            Answer::Now(response) => response,
-            Answer::Leave => left(&self.view()),
-            Answer::Transfer(_) => handed_over(&self.view()),
-            Answer::TestNotices(test) => test.response(&Vec::new()),
-            Answer::Consistent => {
+            ApiAction::Now(response) => response,
+            ApiAction::Leave => left(&self.view()),
+            ApiAction::Transfer(_) => handed_over(&self.view()),
+            ApiAction::TestNotifications(test) => test.response(&Vec::new()),
+            ApiAction::Consistent => {
                 let query = |(key, _): &(String, String)| key != CONSISTENT;
                 let mut request = request.clone();
                 request.query.retain(query);
                 self.answer(&request)
             }
-            Answer::Later => panic!("no restore is partly applied"),
-            Answer::Wait(wait) => {
+            ApiAction::Later => panic!("no restore is partly applied"),
+            ApiAction::Wait(wait) => {
                 let mut request = request.clone();
                 request.query.retain(|(key, _)| key != WAIT);
                 let response = self.answer(&request);
@@ -184,29 +184,29 @@ impl World {
                 head.body = Body::Bytes(self.read(&mut stream));
                 head
             }
-            Answer::Search(search) => {
+            ApiAction::Search(search) => {
                 let (mut head, stream) = self.finish(*search);
                 if let Some(mut stream) = stream {
                     head.body = Body::Bytes(self.read(&mut stream));
                 }
                 head
             }
-            Answer::Forward => {
+            ApiAction::Forward => {
                 unavailable(ErrorCode::NoLeader, "the node would forward this to the leader")
             }
-            Answer::Stream(mut head, mut stream) => {
+            ApiAction::Stream(mut head, mut stream) => {
                 head.body = Body::Bytes(self.read(&mut stream));
                 head
             }
-            Answer::Output(wanted) => return self.output(&wanted),
-            Answer::Metrics => {
+            ApiAction::Output(wanted) => return self.output(&wanted),
+            ApiAction::Metrics => {
                 Response::new(200, Body::Bytes(b"0".into())).header("Content-Type", "text/plain")
             }
-            Answer::LeaderMetrics => {
+            ApiAction::LeaderMetrics => {
                 unavailable(ErrorCode::NoLeader, "the node would ask the leader")
             }
-            Answer::Change(change) => self.change(*change),
-            Answer::Restore(mut restore) => match self.restore(&mut restore, &request.body) {
+            ApiAction::Change(change) => self.change(*change),
+            ApiAction::Restore(mut restore) => match self.restore(&mut restore, &request.body) {
                 Ok(response) => response,
                 Err(response) => {
                     let nothing = store::RestoreCommit { restore: 1, jobs: None, replace: false };
@@ -320,11 +320,11 @@ impl World {
         let entry = Entry::decode(index, Epoch(1), kind, store::SCHEMA, &payload);
         assert_eq!(entry.unwrap().record, record);
         assert!(!matches!(self.apply(record), store::StateChange::Void(_)));
-        if let OnApplied::Stored(StoredAnswer { run_once, .. }) = &mut then {
+        if let OnApplied::Stored(StoredJobResponse { run_once, .. }) = &mut then {
             if wanted {
                 *run_once = RunOnce::Done;
                 let job = lock.job(&self.state).unwrap();
-                let claim = claim_by_hand(&self.view(), job).unwrap();
+                let claim = claim_manually(&self.view(), job).unwrap();
                 self.apply(keyed(claim, key));
             }
         }

@@ -34,7 +34,7 @@ pub(super) fn parse(
         let occur = if setting.values_max > 1 { Occur::Multi } else { Occur::Optional };
         options.opt("", setting.name, "", "", has_value, occur);
     }
-    let matches = options.parse(words).map_err(|fail| complaint(fail, table.clone(), words))?;
+    let matches = options.parse(words).map_err(|fail| error(fail, table.clone(), words))?;
     let mut given = Vec::new();
     for setting in table {
         let mut texts = matches.opt_strs(setting.name);
@@ -47,7 +47,7 @@ pub(super) fn parse(
     Ok(ParsedArgs { given, wants_help: matches.opt_present("help"), free: matches.free })
 }
 
-fn complaint(
+fn error(
     fail: Fail,
     table: impl Iterator<Item = &'static Setting> + Clone,
     words: &[String],

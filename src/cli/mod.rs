@@ -47,7 +47,7 @@ use table::Action;
 pub const USAGE: u8 = 2;
 
 /// Maximum number of errors that are printed at once.
-const COMPLAINTS_MAX: usize = 20;
+const ERRORS_MAX: usize = 20;
 
 /// The action that a command line requests.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -92,7 +92,7 @@ pub enum Invocation {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UsageError {
     /// The errors, one clause each. Never empty.
-    pub complaints: Vec<String>,
+    pub errors: Vec<String>,
     /// The command whose help explains more; `None` for the overview.
     pub see: Option<&'static str>,
 }
@@ -175,11 +175,11 @@ pub fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> ExitCode {
-    let refuse = |complaints| UsageError { complaints, see: Some("agent") };
+    let refuse = |errors| UsageError { errors, see: Some("agent") };
     let done = match action {
         Invocation::Agent(given) => match load::run_agent(&given, world) {
             Ok(code) => Ok(code),
-            Err(complaints) => Ok(refuse(complaints).report(err)),
+            Err(errors) => Ok(refuse(errors).report(err)),
         },
         Invocation::Launcher(settings, policy) => {
             let policy = policy.map(|path| launcher::PolicyFile { path });
@@ -252,8 +252,8 @@ pub(crate) fn print(text: &str, out: &mut dyn Write) -> ExitCode {
 }
 
 impl UsageError {
-    fn of(see: Option<&'static str>, complaint: impl Into<String>) -> Self {
-        Self { complaints: vec![complaint.into()], see }
+    fn of(see: Option<&'static str>, error: impl Into<String>) -> Self {
+        Self { errors: vec![error.into()], see }
     }
 
     /// Writes the errors to `err` and returns the exit code. Ignores a failed write.
@@ -265,10 +265,10 @@ impl UsageError {
 
 impl fmt::Display for UsageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for complaint in self.complaints.iter().take(COMPLAINTS_MAX) {
-            writeln!(f, "bellwether: {complaint}")?;
+        for error in self.errors.iter().take(ERRORS_MAX) {
+            writeln!(f, "bellwether: {error}")?;
         }
-        if let Some(more) = self.complaints.len().checked_sub(COMPLAINTS_MAX).filter(|n| *n > 0) {
+        if let Some(more) = self.errors.len().checked_sub(ERRORS_MAX).filter(|n| *n > 0) {
             writeln!(f, "bellwether: and {more} more")?;
         }
         let (space, verb) = if let Some(verb) = self.see { (" ", verb) } else { ("", "") };
@@ -314,7 +314,7 @@ fn completion_action(line: &CommandLine) -> Result<Invocation, String> {
 
 fn help_action(line: &CommandLine) -> Result<Invocation, String> {
     let Some((first, rest)) = line.args.split_first() else { return Ok(Invocation::Help(None)) };
-    match parser::find(first, rest).map_err(|error| error.complaints.concat())? {
+    match parser::find(first, rest).map_err(|error| error.errors.concat())? {
         Named::Family { name, .. } => Ok(Invocation::Help(Some(name))),
         Named::Command(row, words) => match words.first() {
             None => Ok(Invocation::Help(Some(row.command.name))),

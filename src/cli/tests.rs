@@ -4,7 +4,7 @@ mod commands;
 mod files;
 mod layers;
 mod lines;
-mod notices;
+mod notifications;
 mod pages;
 mod pass_env;
 mod peers;
@@ -45,7 +45,7 @@ pub(crate) fn logged<T>(act: impl FnOnce() -> T) -> (T, String) {
 }
 
 /// Carries `action` out. Returns the exit code, and the lines for standard error.
-pub(crate) fn run_verb(
+pub(crate) fn run_command(
     action: Invocation,
     world: &World,
     out: &mut dyn Write,
@@ -103,6 +103,6 @@ fn load_in(flags: &[&str], world: &World) -> Result<AgentSettings, Vec<String>> 
     match parse(&line) {
         Ok(Invocation::Agent(given)) => load::load(given, world),
         Ok(other) => panic!("{line:?} is {other:?}"),
-        Err(refusal) => Err(refusal.complaints),
+        Err(refusal) => Err(refusal.errors),
     }
 }

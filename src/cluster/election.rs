@@ -281,7 +281,7 @@ impl Election {
         if promise != (Promise { epoch, to: Some(self.me) }) {
             return false;
         }
-        self.deadline = Some(context.now + self.patience(CANDIDACY));
+        self.deadline = Some(context.now + self.timeout(CANDIDACY));
         self.request_votes(context);
         self.vote_received(self.me, epoch, context)
     }
@@ -291,14 +291,14 @@ impl Election {
     /// before it tries again.
     pub(super) fn vote_refused(&mut self, epoch: Epoch, now: Mono) {
         if matches!(self.role, VoterRole::Candidate { epoch: wanted, .. } if wanted == epoch) {
-            let until = now + self.patience(BULLY);
+            let until = now + self.timeout(BULLY);
             self.deadline = self.deadline.map(|at| at.min(until));
         }
     }
 
     /// How long a candidate waits: at least `least`, and long enough if other disks are as slow as
     /// its own. They may be slower still, so it waits longer after each failure.
-    fn patience(&self, least: Duration) -> Duration {
+    fn timeout(&self, least: Duration) -> Duration {
         let slowest = self.writes.iter().max().copied().unwrap_or_default();
         let wait = least * 2u32.saturating_pow(self.failures.min(16));
         wait.max(slowest * WRITES_FACTOR).min(CANDIDACY_MAX)

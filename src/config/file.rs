@@ -1,12 +1,12 @@
 //! The configuration file: `key = value` lines, where keys are the names of the flags.
 
-use super::given::{Complaint, GivenSetting, SettingSource};
+use super::given::{GivenSetting, SettingError, SettingSource};
 use crate::settings::types::Setting;
 use crate::text::quoted;
 use crate::{key_value, settings, text};
 
 /// The settings in the file `name`, which contains `bytes`, and all errors in it.
-pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<Complaint>) {
+pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {
     let (entries, errors) = key_value::parse(name, bytes, setting);
     let place = |line, column| SettingSource::File(name.into(), line, column);
     let given = entries.into_iter().map(|entry| GivenSetting {
@@ -16,7 +16,7 @@ pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<Complai
     });
     let errors = errors
         .into_iter()
-        .map(|error| Complaint { place: place(error.line, error.column), text: error.message });
+        .map(|error| SettingError { place: place(error.line, error.column), text: error.message });
     (given.collect(), errors.collect())
 }
 

@@ -28,7 +28,7 @@ pub enum SettingSource {
 
 /// An error in the settings.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Complaint {
+pub(crate) struct SettingError {
     /// Where it was given.
     pub(crate) place: SettingSource,
     /// The whole message.
@@ -39,7 +39,7 @@ pub(crate) struct Complaint {
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) warnings: Vec<String>,
-    pub(super) complaints: Vec<Complaint>,
+    pub(super) errors: Vec<SettingError>,
 }
 
 impl Findings {
@@ -49,9 +49,9 @@ impl Findings {
     }
 
     /// Adds an error in the value `given`.
-    pub(super) fn complain(&mut self, given: &GivenSetting, why: impl fmt::Display) {
+    pub(super) fn add_error(&mut self, given: &GivenSetting, why: impl fmt::Display) {
         let (place, text) = (given.place.clone(), format!("{given}: {why}"));
-        self.complaints.push(Complaint { place, text });
+        self.errors.push(SettingError { place, text });
     }
 }
 

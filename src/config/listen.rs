@@ -39,9 +39,9 @@ impl Findings {
                 other => unreachable!("http-addr is no address: {other:?}"),
             };
             if exact.port() != 0 && addresses.contains(&exact) {
-                self.complain(given, format_args!("{exact} is given twice"));
+                self.add_error(given, format_args!("{exact} is given twice"));
             } else if !is_open && !is_loopback(exact) {
-                self.complain(given, refusal(given, exact));
+                self.add_error(given, refusal(given, exact));
             }
             addresses.push(exact);
         }
@@ -53,7 +53,7 @@ impl Findings {
             (Some(given), Some(_)) => {
                 let what =
                     "every request over TCP needs a token then, so anonymous must not be set";
-                self.complain(given, what);
+                self.add_error(given, what);
             }
             (None, Some(role)) => self.warn_of_everyone(role, &addresses),
             (None, None) => {}

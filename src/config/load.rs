@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::given::{Complaint, Findings, GivenSetting, SettingSource};
+use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::value::{Value, Values};
 use super::{World, file, listen, pass_env, value};
 use crate::agent::AgentSettings;
 use crate::api::{HostRule, Role};
-use crate::notice::NoticeSettings;
+use crate::notification::NotificationSettings;
 use crate::settings::Settings;
 use crate::settings::types::{Setting, Support, VARIABLE_PREFIX, ValueKind};
 use crate::text::{escape_control, quoted};
@@ -161,7 +161,7 @@ impl Sum {
                 }
                 (Some(_), None) => {
                     let text = format!("{name}: is not UTF-8");
-                    self.found.complaints.push(Complaint { place: SettingSource::Variable, text });
+                    self.found.errors.push(SettingError { place: SettingSource::Variable, text });
                 }
                 (None, _) => {
                     let near = settings::suggest(short, settings::all()).and_then(settings::find);
@@ -179,16 +179,16 @@ impl Sum {
         let name = escape_control(&path.to_string_lossy());
         match (world.read_file)(path, key_value::FILE_MAX_BYTES as u64 + 1) {
             Ok(bytes) => {
-                let (given, complaints) = file::parse(&name, &bytes);
+                let (given, errors) = file::parse(&name, &bytes);
                 self.given.extend(given);
-                self.found.complaints.extend(complaints);
+                self.found.errors.extend(errors);
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound && !must_exist => {}
             Err(error) => {
                 let text = format!("{name}: cannot be read: {error}");
                 self.found
-                    .complaints
-                    .push(Complaint { place: SettingSource::File(name, 0, 0), text });
+                    .errors
+                    .push(SettingError { place: SettingSource::File(name, 0, 0), text });
             }
         }
     }
@@ -204,26 +204,26 @@ impl Sum {
         let guests = listen::guests(values, role(values));
         if let Some(given) = values.given("timezone").filter(|g| !(world.knows_zone)(&g.text)) {
             let what = format!("{} is not a time zone of this system", quoted(&given.text));
-            self.found.complain(given, what);
+            self.found.add_error(given, what);
         }
         let tags = self.tags(values);
         let peers = self.found.peers(values);
-        let notices = self.found.notices(values, world);
+        let notifications = self.found.notifications(values, world);
         let job_env = pass_env::choose(values, &world.variables, &mut self.found);
         self.found.unused_proxies(&job_env, world);
         if let Some(given) = values.given("spool-dir") {
             if values.flag("own-launcher") == Some(false) {
                 let what = "is for an agent with own-launcher; write it into the policy file";
-                self.found.complain(given, what);
+                self.found.add_error(given, what);
             }
         }
         let usual = if world.is_first_process { CONTAINER_WAIT } else { LEAVE_TIMEOUT };
         let leave_timeout = values.duration("leave-timeout").unwrap_or(usual);
-        let Findings { warnings, mut complaints } = self.found;
-        if !complaints.is_empty() {
+        let Findings { warnings, mut errors } = self.found;
+        if !errors.is_empty() {
             // The sort is stable: errors of one source stay in the order in which they were found.
-            complaints.sort_by(|a, b| a.place.cmp(&b.place));
-            return Err(complaints.into_iter().map(|complaint| complaint.text).collect());
+            errors.sort_by(|a, b| a.place.cmp(&b.place));
+            return Err(errors.into_iter().map(|error| error.text).collect());
         }
         let node_name = values.text("node-name").unwrap_or_else(|| clean_name(&world.hostname));
         Ok(AgentSettings {
@@ -234,7 +234,7 @@ impl Sum {
                 origins: sorted(values.texts("cors-origin")),
             },
             guests,
-            notices: NoticeSettings { node_name: node_name.clone(), ..notices },
+            notifications: NotificationSettings { node_name: node_name.clone(), ..notifications },
             mail_password_file: values.text("mail-password-file").map(PathBuf::from),
             node_name,
             tags,
@@ -259,7 +259,7 @@ impl Sum {
                     }
                 }
                 Support::Refused(why) => {
-                    self.found.complain(&given, format_args!("is refused: {why}"));
+                    self.found.add_error(&given, format_args!("is refused: {why}"));
                 }
             }
         }
@@ -276,12 +276,12 @@ impl Sum {
                 Ok(value) => {
                     let max = given.setting.values_max;
                     if values.add(given.clone(), value) > max {
-                        self.found.complain(&given, format_args!("has more than {max} values"));
+                        self.found.add_error(&given, format_args!("has more than {max} values"));
                     }
                 }
                 Err(why) => {
                     values.broken.push(given.setting.name);
-                    self.found.complain(&given, why);
+                    self.found.add_error(&given, why);
                 }
             }
         }
@@ -295,7 +295,7 @@ impl Sum {
             if let Value::Pair(key, value) = value {
                 if tags.insert(key.clone(), value.clone()).is_some() {
                     let what = format!("the key {} is given twice", quoted(key));
-                    self.found.complain(given, what);
+                    self.found.add_error(given, what);
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! The settings for notices: who is told what about jobs without rules of their own, and how.
+//! The settings for notifications: who is told what about jobs without rules of their own, and how.
 //!
 //! Dkron's settings for notifications are among them. They choose recipients and formats, but the
 //! recipients are told once per trouble instead of once per run.
@@ -8,8 +8,10 @@ use super::given::{Findings, SettingSource};
 use super::notify_value::is_url;
 use super::value::{Address, Value, Values};
 use crate::job::fields::notify::kinds;
-use crate::job::{NoticeKind, NoticeRule};
-use crate::notice::{Heartbeat, MailServer, NoticeSettings, OWNER, Template, WebhookFormat};
+use crate::job::{NotificationKind, NotificationRule};
+use crate::notification::{
+    Heartbeat, MailServer, NotificationSettings, OWNER, Template, WebhookFormat,
+};
 use crate::settings::dkron::SMTP_PORT;
 
 /// The variables from which curl takes a proxy.
@@ -17,8 +19,8 @@ const PROXY_VARIABLES: [&str; 5] =
     ["http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
 
 impl Findings {
-    /// The settings of the agent for notices, without the password in `mail-password-file`.
-    pub(super) fn notices(&mut self, values: &Values, world: &World) -> NoticeSettings {
+    /// The settings of the agent for notifications, without the password in `mail-password-file`.
+    pub(super) fn notifications(&mut self, values: &Values, world: &World) -> NotificationSettings {
         let text = |name| values.text(name).unwrap_or_default();
         let mail_server = self.mail_server(values);
         let mail_from = match values.text("mail-from") {
@@ -30,7 +32,7 @@ impl Findings {
         let start_webhook =
             format(values, ["pre-webhook-endpoint", "pre-webhook-payload", "pre-webhook-headers"]);
         let owner = mail_server.as_ref().map(|_| OWNER.to_owned());
-        let rule = NoticeRule {
+        let rule = NotificationRule {
             mail: values.text("notify-mail").or(owner).unwrap_or_default(),
             command: text("notify-command"),
             webhook: text("notify-webhook"),
@@ -38,13 +40,13 @@ impl Findings {
             after: values.count("notify-after"),
             remind: values.duration("notify-remind"),
         };
-        let only = |webhook: &WebhookFormat, on: &[NoticeKind]| {
+        let only = |webhook: &WebhookFormat, on: &[NotificationKind]| {
             let (mail, command, webhook) = (String::new(), String::new(), webhook.url.clone());
-            NoticeRule { mail, command, webhook, on: on.into(), ..rule.clone() }
+            NotificationRule { mail, command, webhook, on: on.into(), ..rule.clone() }
         };
-        let mut rules: Vec<NoticeRule> =
+        let mut rules: Vec<NotificationRule> =
             webhook.iter().map(|webhook| only(webhook, &rule.on)).collect();
-        rules.extend(start_webhook.iter().map(|webhook| only(webhook, &[NoticeKind::Start])));
+        rules.extend(start_webhook.iter().map(|webhook| only(webhook, &[NotificationKind::Start])));
         if [&rule.mail, &rule.command, &rule.webhook].iter().any(|to| !to.is_empty()) {
             rules.insert(0, rule);
         }
@@ -65,7 +67,7 @@ impl Findings {
                 Heartbeat::Command(heartbeat)
             }
         });
-        NoticeSettings {
+        NotificationSettings {
             rules,
             mail_from,
             mail_subject_prefix: text("mail-subject-prefix"),
@@ -95,7 +97,7 @@ impl Findings {
     fn mail_server(&mut self, values: &Values) -> Option<MailServer> {
         if let Some(given) = values.given("mail-password") {
             if values.given("mail-password-file").is_some() {
-                self.complain(given, "is given beside mail-password-file");
+                self.add_error(given, "is given beside mail-password-file");
             } else if given.place == SettingSource::Flag {
                 self.warn(format!(
                     "{given}: every user of this host can read the password in the list of \
@@ -112,7 +114,7 @@ impl Findings {
                 (if address.is_ipv6() { format!("[{host}]") } else { host }, address.port())
             }
             _ => {
-                self.complain(given, "must be the name or the address of a host");
+                self.add_error(given, "must be the name or the address of a host");
                 return None;
             }
         };

@@ -1,12 +1,12 @@
-//! The texts that settings about notices accept.
+//! The texts that settings about notifications accept.
 
 use crate::job::fields::http;
 use crate::job::fields::notify::{addresses, kinds, program, url};
-use crate::notice::Template;
-use crate::settings::types::NoticeValue;
+use crate::notification::Template;
+use crate::settings::types::NotificationValue;
 use crate::text::quoted;
 
-impl NoticeValue {
+impl NotificationValue {
     /// Checks a value, and returns it in its usual form.
     ///
     /// # Errors

@@ -84,7 +84,7 @@ pub(super) fn choose(
                 "{count} variables with {bytes} bytes are too many; at most {PASSED_MAX} with \
                  {PASSED_MAX_BYTES} bytes are passed to jobs"
             );
-            found.complain(given, why);
+            found.add_error(given, why);
         }
     }
     texts

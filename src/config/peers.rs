@@ -56,7 +56,7 @@ impl Findings {
                 }
                 Value::HostPort(name, port) => NodeAddress::Name(name.clone(), *port),
                 _ => {
-                    self.complain(given, "is not the address of one node");
+                    self.add_error(given, "is not the address of one node");
                     continue;
                 }
             };
@@ -70,12 +70,12 @@ impl Findings {
     fn check_role(&mut self, given: &GivenSetting, peers: &Peers) {
         let Peers { expect, server, work, .. } = *peers;
         if !server && expect > 1 {
-            self.complain(given, "only servers create a cluster, as bootstrap-expect asks for");
+            self.add_error(given, "only servers create a cluster, as bootstrap-expect asks for");
         } else if !server && peers.join.is_empty() {
             let line = [("join", "ADDRESS", "in addition, with the address of a server")];
-            self.complain(given, format!("a worker needs a cluster{}", given.remedies(&line)));
+            self.add_error(given, format!("a worker needs a cluster{}", given.remedies(&line)));
         } else if !server && !work {
-            self.complain(given, "a worker with work = false would do nothing");
+            self.add_error(given, "a worker with work = false would do nothing");
         }
         if expect == 2 {
             self.warn(
@@ -92,10 +92,10 @@ impl Findings {
         let mut gossip = file.map(KeySource::File);
         if let Some((given, text)) = values.given("encrypt").zip(values.text("encrypt")) {
             if gossip.is_some() {
-                self.complain(given, "is given beside encrypt-file; write the key into that file");
+                self.add_error(given, "is given beside encrypt-file; write the key into that file");
             }
             if let Err(error) = Keys::parse(&text, KeyPurpose::Gossip) {
-                self.complain(given, error.what);
+                self.add_error(given, error.what);
             }
             if given.place == SettingSource::Flag {
                 self.warn(format!(
@@ -111,11 +111,11 @@ impl Findings {
         ] {
             let Some(given) = values.given(name) else { continue };
             if for_server != server {
-                self.complain(given, other);
+                self.add_error(given, other);
             } else if gossip.is_none() {
                 let line = [("encrypt-file", "FILE", "in addition, with the key of all nodes")];
                 let remedies = given.remedies(&line);
-                self.complain(
+                self.add_error(
                     given,
                     format!("it does not protect the messages of all nodes{remedies}"),
                 );
@@ -140,7 +140,7 @@ impl Findings {
         let advertise = address("advertise-addr").and_then(|(given, address)| match address {
             Address::Exact(exact) if !exact.ip().is_unspecified() => Some(exact),
             Address::Exact(_) | Address::Port(_) => {
-                self.complain(given, "must be one address at which others reach this node");
+                self.add_error(given, "must be one address at which others reach this node");
                 None
             }
         });
@@ -158,10 +158,10 @@ impl Findings {
         let own = [("bind-addr", "ADDRESS", "with an address of this host that others can reach")];
         if bind.ip().is_unspecified() && values.given("advertise-addr").is_none() {
             let why = "means all addresses of this host, and others need to know one of them";
-            self.complain(given, format!("{bind} {why}{}", given.remedies(&one)));
+            self.add_error(given, format!("{bind} {why}{}", given.remedies(&one)));
         } else if let Some(far) = join.iter().find(|far| is_far(far) && is_loopback(told)) {
             let why = format!("{far} is not on loopback, and could not reach this node at {told}");
-            self.complain(asked, format!("{why}{}", asked.remedies(&own)));
+            self.add_error(asked, format!("{why}{}", asked.remedies(&own)));
         }
         let open = [bind, told].into_iter().find(|address| !is_loopback(*address));
         if let Some(open) = open.filter(|_| !has_key) {
@@ -170,7 +170,7 @@ impl Findings {
                     "insecure: anyone who reaches {open} can run any command on every node"
                 ));
             } else {
-                self.complain(given, keyless(given, open));
+                self.add_error(given, keyless(given, open));
             }
         }
         (bind, advertise)

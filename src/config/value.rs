@@ -175,7 +175,7 @@ pub(crate) fn read(kind: &ValueKind, text: &str) -> Result<Value, String> {
             Ok(time) => Ok(Value::Duration(Some(time))),
             Err(error) => Err(format!("{} {error}, or never", quoted(text))),
         },
-        ValueKind::Notice(kind) => kind.read(text).map(Value::Text),
+        ValueKind::Notification(kind) => kind.read(text).map(Value::Text),
         ValueKind::Word(words, synonyms) => word(text, words, synonyms).map(Value::Text),
     }
 }

@@ -16,7 +16,7 @@ use crate::ident::RunId;
 pub const NICE_MAX: u64 = 19;
 /// The variable with the path of the file that gets a copy of the output of a run.
 pub const OUTPUT_FILE: &str = "BELLWETHER_OUTPUT_FILE";
-/// Marks the ids of the processes that deliver notices. No record has such a high index.
+/// Marks the ids of the processes that deliver notifications. No record has such a high index.
 pub const DELIVERY: u64 = 1 << 63;
 /// Commands that only a shell has. On some systems a few of them are also programs, but these can't
 /// change the shell that the author of the command has in mind.
@@ -45,7 +45,7 @@ pub struct ProcessLimits {
 
 fields!(ProcessLimits { memory, cpu_seconds, open_files, processes, nice });
 
-/// Whether `run` is the id of a process that delivers notices.
+/// Whether `run` is the id of a process that delivers notifications.
 pub fn is_delivery(run: RunId) -> bool {
     run.group.0 & DELIVERY != 0
 }

@@ -3,9 +3,9 @@
 //! The caller owns the buffer for the body. The buffer grows with the received data, not with the
 //! announced length.
 
+use super::error::{HttpError, RequestPart};
 use super::head::LineScanner;
 use super::limits::Limits;
-use super::refusal::{HttpRefusal, RequestPart};
 use super::request::{BodyLength, check_trailers};
 
 /// Maximum number of digits in a chunk size, including leading zeros.
@@ -58,7 +58,7 @@ impl BodyReader {
         input: &[u8],
         body: &mut Vec<u8>,
         limits: &Limits,
-    ) -> Result<(usize, bool), HttpRefusal> {
+    ) -> Result<(usize, bool), HttpError> {
         let mut used = 0;
         while let Some((taken, next)) = self.read_part(&input[used..], body, limits)? {
             used += taken;
@@ -74,7 +74,7 @@ impl BodyReader {
         input: &[u8],
         body: &mut Vec<u8>,
         limits: &Limits,
-    ) -> Result<Option<(usize, BodyPart)>, HttpRefusal> {
+    ) -> Result<Option<(usize, BodyPart)>, HttpError> {
         Ok(match (self.next, input) {
             (BodyPart::End, _) | (_, []) | (BodyPart::DataEnd, [b'\r']) => None,
             (BodyPart::Data(missing), _) => {
@@ -88,10 +88,10 @@ impl BodyReader {
                 Some((data.len(), next))
             }
             (BodyPart::DataEnd, [b'\r', b'\n', ..]) => Some((2, BodyPart::Size)),
-            (BodyPart::DataEnd, [b'\r', ..]) => return Err(HttpRefusal::BARE_BREAK),
-            (BodyPart::DataEnd, _) => return Err(HttpRefusal::CHUNK_END),
+            (BodyPart::DataEnd, [b'\r', ..]) => return Err(HttpError::BARE_BREAK),
+            (BodyPart::DataEnd, _) => return Err(HttpError::CHUNK_END),
             (BodyPart::Size, [first, ..]) if !first.is_ascii_hexdigit() => {
-                return Err(HttpRefusal::CHUNK_SIZE);
+                return Err(HttpError::CHUNK_SIZE);
             }
             (BodyPart::Size, _) => self.read_size(input, limits)?,
             (BodyPart::Trailers, _) => match self.lines.section_end(input, 0, limits)? {
@@ -108,9 +108,9 @@ impl BodyReader {
         &mut self,
         input: &[u8],
         limits: &Limits,
-    ) -> Result<Option<(usize, BodyPart)>, HttpRefusal> {
+    ) -> Result<Option<(usize, BodyPart)>, HttpError> {
         let max = limits.header_max_bytes;
-        let too_large = || HttpRefusal::too_large(RequestPart::Extensions, max);
+        let too_large = || HttpError::too_large(RequestPart::Extensions, max);
         let line_max = SIZE_MAX_DIGITS + 3 + max - self.extension_bytes;
         let Some(line) = self.lines.next(input, line_max, too_large)? else { return Ok(None) };
         self.lines = LineScanner::default();
@@ -120,11 +120,11 @@ impl BodyReader {
         let size = usize::from_str_radix(&String::from_utf8_lossy(digits), 16);
         let size = size.unwrap_or(usize::MAX);
         if size > self.left {
-            return Err(HttpRefusal::too_large(RequestPart::Body, self.max));
+            return Err(HttpError::too_large(RequestPart::Body, self.max));
         }
         let has_extension = extension.trim_ascii_start().starts_with(b";");
         if digits.len() > SIZE_MAX_DIGITS || !(extension.is_empty() || has_extension) {
-            return Err(HttpRefusal::CHUNK_SIZE);
+            return Err(HttpError::CHUNK_SIZE);
         }
         self.left -= size;
         self.extension_bytes += extension.len().saturating_sub(1);

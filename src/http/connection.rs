@@ -13,9 +13,9 @@ mod sending;
 
 use std::sync::Arc;
 
+use super::error::HttpError;
 use super::head::HeadScanner;
 use super::limits::ListenerSettings;
-use super::refusal::HttpRefusal;
 use super::request::Request;
 use super::response::{Body, Framing, Response};
 use super::upload::{BodyPiece, IncomingBody};
@@ -63,7 +63,7 @@ enum ConnectionPhase {
     /// the body is streamed.
     Request(Box<Request>),
     /// The caller has the request and must answer it.
-    Answering,
+    Responding,
     /// The head of the answer is in the output, and the caller adds the body in pieces.
     Streaming(StreamId),
     /// The last answer is complete, but not sent yet. `linger` is true if the client may still be
@@ -117,7 +117,7 @@ impl Connection {
             ConnectionPhase::Lingering(_) => self.discard(bytes.len()),
             ConnectionPhase::Head(..)
             | ConnectionPhase::Request(_)
-            | ConnectionPhase::Answering
+            | ConnectionPhase::Responding
             | ConnectionPhase::Streaming(_) => {
                 self.input.end().extend_from_slice(bytes);
                 self.advance(now);
@@ -147,7 +147,7 @@ impl Connection {
         if self.body.as_ref().is_some_and(|body| !body.is_streamed) {
             return None;
         }
-        match std::mem::replace(&mut self.phase, ConnectionPhase::Answering) {
+        match std::mem::replace(&mut self.phase, ConnectionPhase::Responding) {
             ConnectionPhase::Request(request) => {
                 self.input.shrink();
                 Some(*request)
@@ -194,7 +194,7 @@ impl Connection {
     /// Whether the request that was polled last must still be answered. If its body is malformed,
     /// late or truncated, the connection answers it.
     pub fn is_answering(&self) -> bool {
-        matches!(self.phase, ConnectionPhase::Answering)
+        matches!(self.phase, ConnectionPhase::Responding)
     }
 
     /// Answers the request that was polled last. If a part of its body is missing, the connection
@@ -278,7 +278,7 @@ impl Connection {
     pub fn handle_timeout(&mut self, now: Now) {
         while let Some((_, late_part)) = self.next_deadline().filter(|(at, _)| *at <= now.mono) {
             match late_part {
-                Some(part) => self.refuse(&HttpRefusal::too_slow(part), now),
+                Some(part) => self.refuse(&HttpError::too_slow(part), now),
                 None => self.abort(),
             }
         }
@@ -317,13 +317,13 @@ impl Connection {
         !self.peer_closed
             && match self.phase {
                 ConnectionPhase::Head(..) => self.input.is_empty() || self.has_room(),
-                ConnectionPhase::Request(_) | ConnectionPhase::Answering
+                ConnectionPhase::Request(_) | ConnectionPhase::Responding
                     if self.is_reading_body() =>
                 {
                     self.body.as_ref().is_some_and(IncomingBody::wants_read)
                 }
                 ConnectionPhase::Request(_)
-                | ConnectionPhase::Answering
+                | ConnectionPhase::Responding
                 | ConnectionPhase::Streaming(_) => self.input.is_empty(),
                 ConnectionPhase::Closing { .. } | ConnectionPhase::Lingering(_) => {
                     self.discarded < self.settings.limits.linger_max_bytes
@@ -365,7 +365,7 @@ impl Connection {
             ConnectionPhase::Lingering(since) => return Some(since),
             ConnectionPhase::Head(..) => true,
             ConnectionPhase::Request(_) => self.is_reading_body(),
-            ConnectionPhase::Answering
+            ConnectionPhase::Responding
             | ConnectionPhase::Streaming(_)
             | ConnectionPhase::Closing { .. }
             | ConnectionPhase::Done => false,

@@ -5,8 +5,8 @@
 
 use std::ops::Range;
 
+use super::error::{HttpError, RequestPart};
 use super::limits::Limits;
-use super::refusal::{HttpRefusal, RequestPart};
 use super::request::{METHOD_MAX_BYTES, check_request_line};
 
 /// Maximum size of the spaces, the version and the line end in a request line, in bytes.
@@ -31,8 +31,8 @@ impl LineScanner {
         &mut self,
         input: &[u8],
         max: usize,
-        too_large: impl FnOnce() -> HttpRefusal,
-    ) -> Result<Option<Range<usize>>, HttpRefusal> {
+        too_large: impl FnOnce() -> HttpError,
+    ) -> Result<Option<Range<usize>>, HttpError> {
         let input = input.get(..max).unwrap_or(input);
         let rest = input.get(self.seen..).unwrap_or_default();
         let is_control = |byte: &u8| byte.is_ascii_control() && *byte != b'\t';
@@ -44,8 +44,8 @@ impl LineScanner {
             }
             [] | [b'\r'] if input.len() == max => Err(too_large()),
             [] | [b'\r'] => Ok(None),
-            [b'\r' | b'\n', ..] => Err(HttpRefusal::BARE_BREAK),
-            [byte, ..] => Err(HttpRefusal::bad_byte(*byte, "a line of the request")),
+            [b'\r' | b'\n', ..] => Err(HttpError::BARE_BREAK),
+            [byte, ..] => Err(HttpError::bad_byte(*byte, "a line of the request")),
         }
     }
 
@@ -59,9 +59,9 @@ impl LineScanner {
         input: &[u8],
         from: usize,
         limits: &Limits,
-    ) -> Result<Option<usize>, HttpRefusal> {
+    ) -> Result<Option<usize>, HttpError> {
         let max = limits.header_max_bytes;
-        let too_large = || HttpRefusal::too_large(RequestPart::Fields, max);
+        let too_large = || HttpError::too_large(RequestPart::Fields, max);
         while let Some(line) = self.next(input, from + max, too_large)? {
             if line.len() == 2 {
                 return Ok(Some(line.end));
@@ -91,11 +91,11 @@ impl HeadScanner {
         &mut self,
         input: &[u8],
         limits: &Limits,
-    ) -> Result<Option<usize>, HttpRefusal> {
+    ) -> Result<Option<usize>, HttpError> {
         let max = limits.target_max_bytes;
         while self.fields_at.is_none() {
             let line_max = self.skipped + METHOD_MAX_BYTES + max + VERSION_MAX_BYTES;
-            let too_large = || HttpRefusal::too_large(RequestPart::Target, max);
+            let too_large = || HttpError::too_large(RequestPart::Target, max);
             let Some(line) = self.lines.next(input, line_max, too_large)? else { return Ok(None) };
             if line == (0..2) {
                 self.skipped = 2;

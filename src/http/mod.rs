@@ -10,9 +10,9 @@
 
 mod body;
 mod connection;
+mod error;
 mod head;
 mod limits;
-mod refusal;
 mod request;
 mod response;
 mod target;

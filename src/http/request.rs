@@ -5,8 +5,8 @@
 
 use std::fmt;
 
+use super::error::{HttpError, RequestPart};
 use super::limits::Limits;
-use super::refusal::{HttpRefusal, RequestPart};
 use super::target::{self, Target, TargetError};
 
 /// Longest method, in bytes. The longest one registered with IANA has 17.
@@ -138,15 +138,15 @@ const WHITE: [char; 2] = [' ', '\t'];
 ///
 /// # Errors
 /// A malformed line, another version of HTTP, and a method or target that is too long.
-pub(super) fn check_request_line(line: &[u8], limits: &Limits) -> Result<(), HttpRefusal> {
+pub(super) fn check_request_line(line: &[u8], limits: &Limits) -> Result<(), HttpError> {
     let mut parsed = httparse::Request::new(&mut []);
     match parsed.parse(line) {
         Ok(_) if parsed.version.is_some() => {}
         Err(httparse::Error::Version | httparse::Error::NewLine) if has_other_version(line) => {
-            return Err(HttpRefusal::VERSION);
+            return Err(HttpError::VERSION);
         }
         // The parser skips an empty line without an error.
-        Ok(_) | Err(_) => return Err(HttpRefusal::REQUEST_LINE),
+        Ok(_) | Err(_) => return Err(HttpError::REQUEST_LINE),
     }
     let length = |part: Option<&str>| part.map_or(0, str::len);
     for (length, part, max) in [
@@ -154,7 +154,7 @@ pub(super) fn check_request_line(line: &[u8], limits: &Limits) -> Result<(), Htt
         (length(parsed.path), RequestPart::Target, limits.target_max_bytes),
     ] {
         if length > max {
-            return Err(HttpRefusal::too_large(part, max));
+            return Err(HttpError::too_large(part, max));
         }
     }
     Ok(())
@@ -172,7 +172,7 @@ fn has_other_version(line: &[u8]) -> bool {
 ///
 /// # Errors
 /// Fields that are malformed or too many.
-pub(super) fn check_trailers(section: &[u8], limits: &Limits) -> Result<(), HttpRefusal> {
+pub(super) fn check_trailers(section: &[u8], limits: &Limits) -> Result<(), HttpError> {
     let mut fields = vec![httparse::EMPTY_HEADER; limits.fields_max];
     match httparse::parse_headers(section, &mut fields) {
         Ok(_) => Ok(()),
@@ -180,12 +180,12 @@ pub(super) fn check_trailers(section: &[u8], limits: &Limits) -> Result<(), Http
     }
 }
 
-fn bad_fields(error: httparse::Error, limits: &Limits) -> HttpRefusal {
+fn bad_fields(error: httparse::Error, limits: &Limits) -> HttpError {
     match error {
         httparse::Error::TooManyHeaders => {
-            HttpRefusal::too_large(RequestPart::FieldCount, limits.fields_max)
+            HttpError::too_large(RequestPart::FieldCount, limits.fields_max)
         }
-        _ => HttpRefusal::FIELD_LINE,
+        _ => HttpError::FIELD_LINE,
     }
 }
 
@@ -220,7 +220,7 @@ impl Head {
     ///
     /// # Errors
     /// Malformed fields, and everything that makes the length of the body or the target ambiguous.
-    pub(super) fn parse(bytes: &[u8], limits: &Limits) -> Result<Self, HttpRefusal> {
+    pub(super) fn parse(bytes: &[u8], limits: &Limits) -> Result<Self, HttpError> {
         let lines = bytes.iter().filter(|byte| **byte == b'\n').count();
         let mut fields = vec![httparse::EMPTY_HEADER; lines.min(limits.fields_max)];
         let mut parsed = httparse::Request::new(&mut fields);
@@ -228,7 +228,7 @@ impl Head {
         let version_10 = parsed.version == Some(0);
         let method = Method::from_name(parsed.method.unwrap_or_default());
         if method.name() == "CONNECT" {
-            return Err(HttpRefusal::TUNNEL);
+            return Err(HttpError::TUNNEL);
         }
         let mut headers = Headers::default();
         for field in parsed.headers.iter() {
@@ -244,7 +244,7 @@ impl Head {
         let request = Request {
             method,
             path: target.path.to_owned(),
-            query: target::pairs(target.query).map_err(HttpRefusal::query)?,
+            query: target::pairs(target.query).map_err(HttpError::query)?,
             host: target.authority.map(str::to_owned).or(host),
             body: Vec::new(),
             version_10,
@@ -255,13 +255,13 @@ impl Head {
     }
 }
 
-fn host(headers: &Headers, version_10: bool) -> Result<Option<String>, HttpRefusal> {
+fn host(headers: &Headers, version_10: bool) -> Result<Option<String>, HttpError> {
     let mut hosts = headers.all("host");
     match (hosts.next(), hosts.next()) {
-        (_, Some(_)) => Err(HttpRefusal::HOST_REPEATED),
+        (_, Some(_)) => Err(HttpError::HOST_REPEATED),
         (Some(host), None) => target::check_host(host).map(|()| Some(host.to_owned())),
         (None, None) if version_10 => Ok(None),
-        (None, None) => Err(HttpRefusal::HOST_MISSING),
+        (None, None) => Err(HttpError::HOST_MISSING),
     }
 }
 
@@ -269,42 +269,42 @@ fn body_length(
     headers: &Headers,
     version_10: bool,
     body_max: usize,
-) -> Result<BodyLength, HttpRefusal> {
+) -> Result<BodyLength, HttpError> {
     let codings: Vec<&str> = headers.all("transfer-encoding").collect();
     let lengths: Vec<&str> = headers.all("content-length").collect();
     let body = match (codings.as_slice(), lengths.as_slice()) {
         ([], []) => BodyLength::Known(0),
         ([], [length]) => BodyLength::Known(parse_length(length)?),
-        ([], _) => return Err(HttpRefusal::LENGTH),
-        (_, [_, ..]) => return Err(HttpRefusal::LENGTH_AND_CODING),
-        (_, []) if version_10 => return Err(HttpRefusal::CODING_IN_HTTP_10),
+        ([], _) => return Err(HttpError::LENGTH),
+        (_, [_, ..]) => return Err(HttpError::LENGTH_AND_CODING),
+        (_, []) if version_10 => return Err(HttpError::CODING_IN_HTTP_10),
         ([coding], []) if coding.eq_ignore_ascii_case("chunked") => BodyLength::Chunked,
-        (_, []) => return Err(HttpRefusal::CODING),
+        (_, []) => return Err(HttpError::CODING),
     };
     if matches!(body, BodyLength::Known(bytes) if bytes > body_max) {
-        return Err(HttpRefusal::too_large(RequestPart::Body, body_max));
+        return Err(HttpError::too_large(RequestPart::Body, body_max));
     }
     if headers.all("content-encoding").any(|coding| !coding.eq_ignore_ascii_case("identity")) {
-        return Err(HttpRefusal::CONTENT_ENCODING);
+        return Err(HttpError::CONTENT_ENCODING);
     }
     Ok(body)
 }
 
 /// Parses a `Content-Length`. A number that does not fit in a `usize` is valid, but too large.
-fn parse_length(digits: &str) -> Result<usize, HttpRefusal> {
+fn parse_length(digits: &str) -> Result<usize, HttpError> {
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(HttpRefusal::LENGTH);
+        return Err(HttpError::LENGTH);
     }
     Ok(digits.parse().unwrap_or(usize::MAX))
 }
 
 /// HTTP/1.0 has no interim responses, so an expectation in it is ignored (RFC 9110, 10.1.1).
-fn expects_continue(headers: &Headers, version_10: bool) -> Result<bool, HttpRefusal> {
+fn expects_continue(headers: &Headers, version_10: bool) -> Result<bool, HttpError> {
     let expectations: Vec<&str> = headers.list("expect").filter(|_| !version_10).collect();
     if expectations.iter().all(|text| text.eq_ignore_ascii_case("100-continue")) {
         Ok(!expectations.is_empty())
     } else {
-        Err(HttpRefusal::EXPECTATION)
+        Err(HttpError::EXPECTATION)
     }
 }
 

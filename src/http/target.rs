@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use super::refusal::HttpRefusal;
+use super::error::HttpError;
 
 /// Why a part of a target is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -47,12 +47,12 @@ pub(super) struct Target<'a> {
 
 impl<'a> Target<'a> {
     /// Splits `target`. Only the method OPTIONS may have the target `*`.
-    pub(super) fn parse(target: &'a str, is_options: bool) -> Result<Self, HttpRefusal> {
+    pub(super) fn parse(target: &'a str, is_options: bool) -> Result<Self, HttpError> {
         if let Some(byte) = target.bytes().find(|byte| !byte.is_ascii()) {
-            return Err(HttpRefusal::bad_byte(byte, "the request target"));
+            return Err(HttpError::bad_byte(byte, "the request target"));
         }
         if target.contains('#') {
-            return Err(HttpRefusal::TARGET_FORM);
+            return Err(HttpError::TARGET_FORM);
         }
         if target == "*" && is_options {
             return Ok(Target { path: target, query: "", authority: None });
@@ -61,10 +61,10 @@ impl<'a> Target<'a> {
             let (path, query) = target.split_once('?').unwrap_or((target, ""));
             return Ok(Target { path, query, authority: None });
         }
-        let rest = without_scheme(target).ok_or(HttpRefusal::TARGET_FORM)?;
+        let rest = without_scheme(target).ok_or(HttpError::TARGET_FORM)?;
         let (authority, rest) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if authority.is_empty() {
-            return Err(HttpRefusal::TARGET_FORM);
+            return Err(HttpError::TARGET_FORM);
         }
         check_host(authority)?;
         let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
@@ -75,9 +75,9 @@ impl<'a> Target<'a> {
 
 /// Checks that `host` is empty or `name[:port]`, where the name may be an IPv6 address in brackets.
 /// Other names consist of letters, digits, `-`, `.`, `_` and `~`.
-pub(super) fn check_host(host: &str) -> Result<(), HttpRefusal> {
+pub(super) fn check_host(host: &str) -> Result<(), HttpError> {
     let (name_is_valid, port) = if let Some(rest) = host.strip_prefix('[') {
-        let (address, port) = rest.split_once(']').ok_or(HttpRefusal::HOST_INVALID)?;
+        let (address, port) = rest.split_once(']').ok_or(HttpError::HOST_INVALID)?;
         let allowed = |b: u8| b.is_ascii_hexdigit() || matches!(b, b':' | b'.');
         (!address.is_empty() && address.bytes().all(allowed), port)
     } else {
@@ -89,7 +89,7 @@ pub(super) fn check_host(host: &str) -> Result<(), HttpRefusal> {
         Some(digits) => digits.len() <= 5 && digits.bytes().all(|b| b.is_ascii_digit()),
         None => port.is_empty(),
     };
-    if name_is_valid && port_is_valid { Ok(()) } else { Err(HttpRefusal::HOST_INVALID) }
+    if name_is_valid && port_is_valid { Ok(()) } else { Err(HttpError::HOST_INVALID) }
 }
 
 /// The decoded segments of `path`. A `/` at the end is ignored.
@@ -169,19 +169,19 @@ mod tests {
             ("http://n1:8080/v1?x", absolute("n1:8080", "/v1", "x")),
             ("HTTPS://n1", absolute("n1", "/", "")),
             ("http://[::1]:80?x=1", absolute("[::1]:80", "/", "x=1")),
-            ("http://", Err(HttpRefusal::TARGET_FORM)),
-            ("http:///v1", Err(HttpRefusal::TARGET_FORM)),
-            ("http://user@n1/", Err(HttpRefusal::HOST_INVALID)),
-            ("http://n1:x/", Err(HttpRefusal::HOST_INVALID)),
-            ("ftp://n1/", Err(HttpRefusal::TARGET_FORM)),
-            ("v1/jobs", Err(HttpRefusal::TARGET_FORM)),
-            ("?a", Err(HttpRefusal::TARGET_FORM)),
-            ("*", Err(HttpRefusal::TARGET_FORM)),
+            ("http://", Err(HttpError::TARGET_FORM)),
+            ("http:///v1", Err(HttpError::TARGET_FORM)),
+            ("http://user@n1/", Err(HttpError::HOST_INVALID)),
+            ("http://n1:x/", Err(HttpError::HOST_INVALID)),
+            ("ftp://n1/", Err(HttpError::TARGET_FORM)),
+            ("v1/jobs", Err(HttpError::TARGET_FORM)),
+            ("?a", Err(HttpError::TARGET_FORM)),
+            ("*", Err(HttpError::TARGET_FORM)),
         ] {
             assert_eq!(Target::parse(target, false), wanted, "{target}");
         }
         assert_eq!(Target::parse("*", true), origin("*", ""));
-        assert_eq!(Target::parse("*x", true), Err(HttpRefusal::TARGET_FORM));
+        assert_eq!(Target::parse("*x", true), Err(HttpError::TARGET_FORM));
     }
 
     #[test]
@@ -193,7 +193,7 @@ mod tests {
             ":80", "a b", "a,b", "a/b", "u@h", "h:8a", "h:123456", "h:1:2", "[]", "[::1", "[::1]x",
             "[g]", "é", "h%41", "a\\b", "a#b",
         ] {
-            assert_eq!(check_host(host), Err(HttpRefusal::HOST_INVALID), "{host}");
+            assert_eq!(check_host(host), Err(HttpError::HOST_INVALID), "{host}");
         }
     }
 

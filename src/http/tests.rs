@@ -24,13 +24,13 @@ struct Peer {
 
 /// A response as a client reads it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Answer {
+struct ParsedResponse {
     status: u16,
     headers: Vec<(String, String)>,
     body: Vec<u8>,
 }
 
-impl Answer {
+impl ParsedResponse {
     fn header(&self, name: &str) -> Option<&str> {
         let mut values = self.headers.iter().filter(|(n, _)| n.eq_ignore_ascii_case(name));
         let value = values.next().map(|(_, value)| value.as_str());
@@ -100,7 +100,7 @@ impl Peer {
         self.connection.handle_timeout(self.now);
     }
 
-    fn answers(&self) -> Vec<Answer> {
+    fn answers(&self) -> Vec<ParsedResponse> {
         let heads: Vec<bool> = self.requests.iter().map(|r| r.method == Method::Head).collect();
         read_answers(&self.wire, &heads)
     }
@@ -112,7 +112,7 @@ impl Peer {
 
 /// Reads responses like a strict client, and skips interim ones. `heads` says which requests were
 /// HEAD.
-fn read_answers(mut wire: &[u8], heads: &[bool]) -> Vec<Answer> {
+fn read_answers(mut wire: &[u8], heads: &[bool]) -> Vec<ParsedResponse> {
     let mut answers = Vec::new();
     while !wire.is_empty() {
         let shown = String::from_utf8_lossy(wire);
@@ -129,7 +129,7 @@ fn read_answers(mut wire: &[u8], heads: &[bool]) -> Vec<Answer> {
         }
         let headers = lines.map(|line| line.split_once(": ").unwrap());
         let headers = headers.map(|(n, v)| (n.to_owned(), v.to_owned())).collect();
-        let mut answer = Answer { status, headers, body: Vec::new() };
+        let mut answer = ParsedResponse { status, headers, body: Vec::new() };
         let is_head = heads.get(answers.len()).copied().unwrap_or(false);
         if is_head || matches!(status, 204 | 304) {
         } else if let Some(length) = answer.header("content-length") {
@@ -164,7 +164,7 @@ fn read_chunks(mut wire: &[u8]) -> (Vec<u8>, &[u8]) {
 /// Sends `input`, cut in many ways, and returns the requests and answers, which must be the same
 /// each time and follow [`check_rules`].
 #[track_caller]
-fn converse(input: &[u8]) -> (Vec<Request>, Vec<Answer>) {
+fn converse(input: &[u8]) -> (Vec<Request>, Vec<ParsedResponse>) {
     let whole = in_pieces(input, &[]);
     check_rules(&whole, input);
     let each: Vec<usize> = (1..input.len()).collect();

@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use super::body::BodyReader;
+use super::error::HttpError;
 use super::limits::Limits;
-use super::refusal::HttpRefusal;
 use super::request::BodyLength;
 use crate::time::Mono;
 
@@ -64,7 +64,7 @@ impl IncomingBody {
         input: &[u8],
         limits: &Limits,
         now: Mono,
-    ) -> Result<usize, HttpRefusal> {
+    ) -> Result<usize, HttpError> {
         if self.piece.is_last || input.is_empty() {
             return Ok(0);
         }

@@ -49,4 +49,4 @@ macro_rules! count {
 }
 
 count!(NodeId ClusterId StoreId Boot Epoch Index JobId Instance BootId RequestId StreamId Ticket);
-count!(NoticeId RecipientId);
+count!(NotificationId RecipientId);

@@ -25,13 +25,13 @@ pub(crate) mod testing;
 
 pub use dkron::spelling::Mode;
 pub use error::DefinitionError;
-pub use fields::notify::{NoticeKind, NoticeRule};
+pub use fields::notify::{NotificationKind, NotificationRule};
 pub use fields::policy::{Catchup, Concurrency, RunOn};
 pub use fields::process::{Executor, Shell};
 pub use fields::processors::Processors;
 pub use format::backup::{Kept, render_kept};
 pub use format::render::{
-    Counts, Pretty, RunTotals, Status, UndeliveredNotice, differences, pretty, render,
+    Counts, Pretty, RunTotals, Status, UndeliveredNotification, differences, pretty, render,
 };
 pub use format::request::{Context, Draft, known_keys};
 pub use format::schema::{definition_schema, job_schema};

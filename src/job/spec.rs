@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
-use super::fields::notify::NoticeRule;
+use super::fields::notify::NotificationRule;
 use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
 use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user, secret_headers};
 use super::fields::processors::Processors;
@@ -271,7 +271,7 @@ job_fields! {
     idempotent: bool = false, (), "false", example = "true";
     /// Who is told when something goes wrong with the job, and when it works again; by default what
     /// the configuration of the agent says.
-    notify: Vec<NoticeRule> = Vec::new(), (), "[]", is_secret = true, schema = |_| 5,
+    notify: Vec<NotificationRule> = Vec::new(), (), "[]", is_secret = true, schema = |_| 5,
         example = r#"[{"mail": "ops@example.org", "after": 2}]"#;
     /// The longest time from one success to the next, after which the job is late; by default this
     /// depends on the schedule.

@@ -9,7 +9,7 @@ use crate::rng::Rng;
 use crate::time::{Second, Wall};
 
 use super::dkron::as_sent::SentValues;
-use super::fields::notify::{NoticeKind, NoticeRule};
+use super::fields::notify::{NotificationKind, NotificationRule};
 use super::fields::process::Executor;
 use super::fields::value::{TIME_MAX, Word};
 use super::{
@@ -129,9 +129,9 @@ pub(crate) fn random_spec(rng: &mut Rng) -> Spec {
     spec
 }
 
-fn random_rule(rng: &mut Rng) -> NoticeRule {
-    let on = NoticeKind::WORDS.iter().map(|(kind, _)| *kind);
-    NoticeRule {
+fn random_rule(rng: &mut Rng) -> NotificationRule {
+    let on = NotificationKind::WORDS.iter().map(|(kind, _)| *kind);
+    NotificationRule {
         mail: ["", "ops@example.org, root"][rng.below(2) as usize].into(),
         command: ["", "tell 'a \"b\"'"][rng.below(2) as usize].into(),
         webhook: "http://127.0.0.1/".into(),

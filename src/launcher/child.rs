@@ -45,7 +45,7 @@ pub(super) struct Surroundings {
 }
 
 /// Why a process can't be started: the step, its errno, and a sentence, or an empty text.
-pub(super) type StartRefusal = (StartStage, i32, String);
+pub(super) type SpawnError = (StartStage, i32, String);
 
 impl Surroundings {
     /// Looks up the properties.
@@ -98,7 +98,7 @@ impl Surroundings {
     }
 
     /// Starts the process of `order`. Does not wait for its execve(2).
-    pub(super) fn start(&self, order: &SpawnOrder) -> Result<Child, StartRefusal> {
+    pub(super) fn start(&self, order: &SpawnOrder) -> Result<Child, SpawnError> {
         let at = |stage| {
             move |error: io::Error| (stage, error.raw_os_error().unwrap_or(0), String::new())
         };

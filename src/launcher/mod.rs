@@ -12,7 +12,6 @@ mod child;
 mod ends;
 mod explain;
 mod grants;
-mod heritage;
 mod link;
 mod policy;
 mod policy_file;
@@ -25,6 +24,7 @@ mod spool;
 mod table;
 #[cfg(test)]
 mod testing;
+mod upgrade_state;
 mod users;
 
 pub use grants::Grants;
@@ -43,7 +43,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use heritage::Heritage;
+use upgrade_state::UpgradeState;
 
 use crate::exec::order::ExitStatus;
 use crate::sys::file::{Access, Dir};
@@ -98,10 +98,10 @@ pub fn run(settings: &LauncherSettings, policy: Option<PolicyFile>) -> ExitCode 
     // be called `exe`.
     let _ = process::set_name(c"bellwether");
     let dir = settings.dir.display();
-    let heritage = match settings.resume {
+    let upgrade_state = match settings.resume {
         None => Ok(None),
         Some(Resume::Check) => {
-            return match Heritage::read(io::stdin()) {
+            return match UpgradeState::read(io::stdin()) {
                 Ok(_) => ExitCode::SUCCESS,
                 Err(error) => {
                     log::error!(why:% = error; "cannot read the state of the launcher");
@@ -109,9 +109,11 @@ pub fn run(settings: &LauncherSettings, policy: Option<PolicyFile>) -> ExitCode 
                 }
             };
         }
-        Some(Resume::From(descriptor)) => Heritage::take(descriptor).map(Some),
+        Some(Resume::From(descriptor)) => UpgradeState::take(descriptor).map(Some),
     };
-    match heritage.and_then(|heritage| service::Service::open(settings, policy, heritage)) {
+    match upgrade_state
+        .and_then(|upgrade_state| service::Service::open(settings, policy, upgrade_state))
+    {
         Ok(Some(mut service)) => {
             if let Err(error) = sys::service::notify("READY=1") {
                 log::warn!(why:% = error; "cannot notify the service manager");

@@ -22,7 +22,6 @@ use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
 use super::child::{Children, Surroundings};
-use super::heritage::Heritage;
 use super::link::AgentLink;
 use super::policy::Policy;
 use super::policy_file::PolicyFile;
@@ -31,6 +30,7 @@ use super::reload::ReloadReport;
 use super::slot::LeaderExit;
 use super::spool::Spool;
 use super::table::{LauncherEffect, Table};
+use super::upgrade_state::UpgradeState;
 use super::{IDLE_EXIT, LauncherSettings, PID, SOCKET, ends, take_lock};
 use crate::exec::order::{Process, SpawnOrder};
 use crate::ident::{BootId, Instance, RunId};
@@ -108,10 +108,10 @@ impl Service {
     pub(super) fn open(
         settings: &LauncherSettings,
         policy: Option<PolicyFile>,
-        heritage: Option<Heritage>,
+        upgrade_state: Option<UpgradeState>,
     ) -> io::Result<Option<Self>> {
         // The policy says with whose rights this process accesses files from now on.
-        let agent = heritage.as_ref().and_then(|left| left.agent);
+        let agent = upgrade_state.as_ref().and_then(|left| left.agent);
         let policy = Policy::open(policy, agent, &settings.dir)?;
         let dir = Dir::create(&settings.dir)?;
         signal::ignore_broken_pipes()?;
@@ -119,11 +119,12 @@ impl Service {
         process::become_subreaper()?;
         // Best effort: older kernels don't support this; jobs then start later under load.
         let _ = process::ask_for_short_slices();
-        if let Some(Heritage { descriptors: (soft, hard), .. }) = heritage {
+        if let Some(UpgradeState { descriptors: (soft, hard), .. }) = upgrade_state {
             limits::remember_original(limits::Limit { soft, hard });
         }
         let descriptors = limits::raise_descriptors()?;
-        let place = heritage.as_ref().map_or_else(|| occupy(&dir), |left| left.place().map(Some));
+        let place =
+            upgrade_state.as_ref().map_or_else(|| occupy(&dir), |left| left.place().map(Some));
         let Some((lock, listener)) = place? else { return Ok(None) };
         let mut listener = UnixListener::from_std(listener);
         let poll = Poll::new()?;
@@ -160,8 +161,8 @@ impl Service {
             successor: None,
             heir: None,
         };
-        match heritage {
-            Some(heritage) => service.resume(heritage)?,
+        match upgrade_state {
+            Some(upgrade_state) => service.resume(upgrade_state)?,
             None => service.take_earlier_ends(),
         }
         Ok(Some(service))
@@ -515,7 +516,7 @@ mod tests {
     use crate::sys::process::PidFd;
     use crate::sys::spawn::in_fork;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     /// A launcher in this process that runs one turn at a time, and the messages to its agent.
     struct Rig {
@@ -560,7 +561,7 @@ mod tests {
         /// One turn with all that has happened by now.
         fn turn(&mut self) {
             let mut events = Events::with_capacity(1_024);
-            self.service.poll.poll(&mut events, Some(PATIENCE)).unwrap();
+            self.service.poll.poll(&mut events, Some(TIMEOUT)).unwrap();
             self.service.turn(&events).unwrap();
             let mut buffer = [0; 4_096];
             while let Ok(count) = self.agent.read(&mut buffer) {
@@ -591,7 +592,7 @@ mod tests {
             }
             let (pid, _) = rig.service.children.pid_of(run(1)).unwrap();
             let gone = PidFd::open(pid).unwrap().unwrap();
-            assert!(crate::sys::file::wait_readable(gone.as_fd(), PATIENCE).unwrap());
+            assert!(crate::sys::file::wait_readable(gone.as_fd(), TIMEOUT).unwrap());
             assert!(rig.ended.is_empty(), "it has not been looked at");
             let last = COMMANDS_PER_TURN as u64 + 1;
             rig.order(2..=last + 1);

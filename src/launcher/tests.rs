@@ -18,7 +18,7 @@ use crate::sys::process;
 use crate::sys::process::PidFd;
 use crate::sys::signal::FatalSignal;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// When an idle launcher ends. An agent of a test connects before that, even on a busy machine.
 const IDLE_EXIT: Duration = Duration::from_secs(2);
@@ -55,7 +55,7 @@ impl Rig {
     }
 
     fn wait_for_end(&self) -> bool {
-        file::wait_readable(self.ended.as_fd(), PATIENCE).unwrap()
+        file::wait_readable(self.ended.as_fd(), TIMEOUT).unwrap()
     }
 }
 
@@ -81,7 +81,7 @@ impl Agent {
     }
 
     fn speaking(version: u32, dir: &Dir) -> Self {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut stream = loop {
             match connect(dir) {
                 Ok(stream) => break stream,
@@ -110,7 +110,7 @@ impl Agent {
             if let Some(event) = self.reader.next().unwrap() {
                 return event;
             }
-            assert!(file::wait_readable(self.stream.as_fd(), PATIENCE).unwrap(), "no news");
+            assert!(file::wait_readable(self.stream.as_fd(), TIMEOUT).unwrap(), "no news");
             match self.stream.read(&mut buffer) {
                 Ok(0) => return LauncherEvent::Gone,
                 Ok(count) => self.reader.push(&buffer[..count]),
@@ -199,7 +199,7 @@ fn text(exit: &Exit) -> String {
 fn wait_until_gone(process: Process) {
     let Some(fd) = PidFd::open(Pid::new(process.pid).unwrap()).unwrap() else { return };
     let same = process::is_alive(process.pid, process.start_ticks, process.boot).unwrap();
-    assert!(!same || file::wait_readable(fd.as_fd(), PATIENCE).unwrap(), "{process:?} lives on");
+    assert!(!same || file::wait_readable(fd.as_fd(), TIMEOUT).unwrap(), "{process:?} lives on");
 }
 
 #[test]
@@ -429,7 +429,7 @@ fn a_job_that_ignores_term_is_killed_with_its_whole_group() {
         assert!(exit.duration_ms >= timeout_ms + 150, "{exit:?}");
         let sleeper = Pid::new(text(&exit).trim().parse().unwrap()).unwrap();
         if let Some(fd) = PidFd::open(sleeper).unwrap() {
-            assert!(file::wait_readable(fd.as_fd(), PATIENCE).unwrap(), "its child lives on");
+            assert!(file::wait_readable(fd.as_fd(), TIMEOUT).unwrap(), "its child lives on");
         }
     }
 }
@@ -487,7 +487,7 @@ fn the_next_agent_hears_what_happened_while_none_was_there() {
     let instance = agent.instance;
     drop(agent);
     // The job opens its end when it comes to it; this open waits for that.
-    let until_made = Instant::now() + PATIENCE;
+    let until_made = Instant::now() + TIMEOUT;
     while !std::fs::exists(&fifo).unwrap() {
         assert!(Instant::now() < until_made);
         std::thread::yield_now();
@@ -561,7 +561,7 @@ fn a_run_ends_with_its_leader_and_no_zombie_stays() {
     let orphan = Pid::new(text(&exit).trim().parse().unwrap()).unwrap();
     let held = PidFd::open(orphan).unwrap().unwrap();
     std::fs::write(&fifo, "go\n").unwrap();
-    assert!(file::wait_readable(held.as_fd(), PATIENCE).unwrap());
+    assert!(file::wait_readable(held.as_fd(), TIMEOUT).unwrap());
     // A later child is reaped in a later turn: so the orphan has been reaped before.
     agent.shell(2, "exit 0");
     agent.end(2);
@@ -588,7 +588,7 @@ fn a_stranger_to_the_protocol_is_dropped_and_the_next_served() {
     ] {
         let mut stream = connect(&rig.dir).unwrap();
         stream.set_nonblocking(false).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(bytes).unwrap();
         let mut reader = EventReader::default();
         let mut answer = Vec::new();
@@ -612,7 +612,7 @@ fn a_second_connection_waits_for_the_end_of_the_first() {
     first.end(1);
     assert!(!file::wait_readable(second.as_fd(), Duration::ZERO).unwrap());
     drop(first);
-    assert!(file::wait_readable(second.as_fd(), PATIENCE).unwrap());
+    assert!(file::wait_readable(second.as_fd(), TIMEOUT).unwrap());
 }
 
 #[test]
@@ -674,7 +674,7 @@ fn a_launcher_ends_when_its_directory_was_deleted_and_nothing_is_alive() {
         let _ = std::fs::remove_dir_all(rig.temp.path().join("data"));
     }
     assert!(!file::wait_readable(rig.ended.as_fd(), IDLE_EXIT * 11 / 10).unwrap());
-    let until_made = Instant::now() + PATIENCE;
+    let until_made = Instant::now() + TIMEOUT;
     while !std::fs::exists(&fifo).unwrap() {
         assert!(Instant::now() < until_made);
         std::thread::yield_now();
@@ -699,7 +699,7 @@ fn a_launcher_is_started_detached() {
     assert!(made.unwrap().success());
     let pid = start(&exe, temp.path()).unwrap();
     let fd = PidFd::open(pid).unwrap().unwrap();
-    assert!(file::wait_readable(fd.as_fd(), PATIENCE).unwrap());
+    assert!(file::wait_readable(fd.as_fd(), TIMEOUT).unwrap());
     assert!(process::reap(pid).unwrap().is_some());
     let log = std::fs::read_to_string(temp.path().join(LOG)).unwrap();
     let pid = pid.get();
@@ -745,7 +745,7 @@ fn the_whole_output_is_in_the_spool_and_a_silent_run_touches_no_disk() {
     // An open run can be read, too.
     agent.shell(3, "echo begun; exec sleep 600");
     agent.running(3);
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while spooled(&rig, 3) != b"begun\n" {
         assert!(Instant::now() < until);
         std::thread::yield_now();

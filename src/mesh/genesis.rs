@@ -41,12 +41,12 @@ pub enum GenesisMessage {
     /// The sender has agreed to the genesis of this cluster.
     Agree(ClusterId),
     /// The sender does not agree to it.
-    Refuse(ClusterId, GenesisRefusal),
+    Refuse(ClusterId, GenesisError),
 }
 
 /// Why a node does not agree to a genesis.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum GenesisRefusal {
+pub enum GenesisError {
     /// The node has agreed to another genesis.
     Another,
     /// The node expects this many servers, but the genesis has another number of servers.
@@ -75,7 +75,7 @@ variants!(GenesisMessage "message of a founder" {
 });
 
 /// One byte: the number of servers that the node expects, or 0.
-impl Codec for GenesisRefusal {
+impl Codec for GenesisError {
     fn encode(&self, out: &mut Encoder) {
         out.u8(if let Self::Expects(count) = self { *count } else { 0 });
     }
@@ -86,7 +86,7 @@ impl Codec for GenesisRefusal {
     }
 }
 
-impl fmt::Display for GenesisRefusal {
+impl fmt::Display for GenesisError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Another => f.write_str("has agreed to found another cluster"),
@@ -120,7 +120,7 @@ pub struct Founding {
     /// The genesis that this node has agreed to, and whether it is saved.
     agreed: Option<(Genesis, bool)>,
     agree: BTreeSet<NodeId>,
-    refuse: BTreeMap<NodeId, GenesisRefusal>,
+    refuse: BTreeMap<NodeId, GenesisError>,
     ask_at: Mono,
     stands: bool,
     out: VecDeque<GenesisAction>,
@@ -241,7 +241,7 @@ impl Founding {
     }
 
     /// The founders that have not agreed yet, with the reason if it is known.
-    pub fn missing(&self) -> Vec<(NodeId, Option<GenesisRefusal>)> {
+    pub fn missing(&self) -> Vec<(NodeId, Option<GenesisError>)> {
         let founders = self.agreed().map(|genesis| genesis.founders.nodes()).unwrap_or_default();
         let missing = founders.iter().filter(|node| !self.agree.contains(node));
         missing.map(|node| (*node, self.refuse.get(node).copied())).collect()
@@ -280,9 +280,9 @@ impl Founding {
                 // asks again.
                 durable.then_some(GenesisMessage::Agree(cluster))
             }
-            Some(_) => Some(GenesisMessage::Refuse(cluster, GenesisRefusal::Another)),
+            Some(_) => Some(GenesisMessage::Refuse(cluster, GenesisError::Another)),
             None if founders.nodes().len() != usize::from(self.expect) => {
-                Some(GenesisMessage::Refuse(cluster, GenesisRefusal::Expects(self.expect)))
+                Some(GenesisMessage::Refuse(cluster, GenesisError::Expects(self.expect)))
             }
             None => {
                 self.agree_to(genesis);

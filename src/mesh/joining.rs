@@ -2,7 +2,7 @@
 //! empty servers, or joins the first cluster that it finds.
 
 use super::streams::GENESIS;
-use super::{Beginning, Lane, Mesh, MeshAction, MeshNotice, NodeIdentity, ProvenRole};
+use super::{Beginning, Lane, Mesh, MeshAction, MeshLogEvent, NodeIdentity, ProvenRole};
 use crate::codec::Codec;
 use crate::ident::{ClusterId, NodeId};
 use crate::mesh::genesis::{Founding, GenesisAction, GenesisMessage};
@@ -93,7 +93,7 @@ impl Mesh {
             None => self.name_of(node),
             Some(why) => format!("{} ({why})", self.name_of(node)),
         });
-        let waits = MeshNotice::Waits(seen, expect, missing.collect());
+        let waits = MeshLogEvent::Waits(seen, expect, missing.collect());
         if self.waits.as_ref() != Some(&waits) {
             self.waits = Some(waits.clone());
             self.notify(waits);

@@ -146,7 +146,7 @@ pub enum MeshAction {
     /// This node belongs to a cluster now. Start it again as a member. This is the last action.
     Begin(Beginning),
     /// Write to the log.
-    Log(MeshNotice),
+    Log(MeshLogEvent),
     /// This node has announced that it leaves, and may stop.
     Left,
 }
@@ -162,7 +162,7 @@ pub enum Beginning {
 
 /// An event for the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum MeshNotice {
+pub enum MeshLogEvent {
     /// The state of a member has changed.
     Member(NodeId, String, MemberStatus),
     /// A node was refused, for this reason.
@@ -208,8 +208,8 @@ pub struct Mesh {
     /// open another one, and when it may try again.
     lost: BTreeMap<NodeId, (u32, Mono)>,
     founding: Option<Founding>,
-    /// The last [`MeshNotice::Waits`].
-    waits: Option<MeshNotice>,
+    /// The last [`MeshLogEvent::Waits`].
+    waits: Option<MeshLogEvent>,
     has_begun: bool,
     /// Nodes that have closed a stream during its handshake, to be reported.
     hung_up: Vec<SocketAddr>,
@@ -238,7 +238,7 @@ impl Mesh {
         let name = meta.name.clone();
         let mut gossip = Gossip::new(LocalMember { node, boot, meta }, randoms.seed)?;
         let seeks = cluster == ClusterId(0) && founding.is_none();
-        let actions = seeks.then_some(MeshAction::Log(MeshNotice::Seeks));
+        let actions = seeks.then_some(MeshAction::Log(MeshLogEvent::Seeks));
         gossip.set_join(join, now.mono);
         let mut mesh = Self {
             me: identity,
@@ -391,7 +391,7 @@ impl Mesh {
         match event {
             MembershipEvent::Member { node, state, .. } => {
                 let name = self.name_of(node);
-                self.notify(MeshNotice::Member(node, name, state));
+                self.notify(MeshLogEvent::Member(node, name, state));
                 self.nodes_changed();
             }
             MembershipEvent::Described(node) | MembershipEvent::Removed(node) => {
@@ -401,10 +401,10 @@ impl Mesh {
                 }
                 self.nodes_changed();
             }
-            MembershipEvent::DuplicateNode(_) => self.notify(MeshNotice::DuplicateNode),
-            MembershipEvent::CannotRefute => self.notify(MeshNotice::CannotRefute),
+            MembershipEvent::DuplicateNode(_) => self.notify(MeshLogEvent::DuplicateNode),
+            MembershipEvent::CannotRefute => self.notify(MeshLogEvent::CannotRefute),
             MembershipEvent::Foreign(cluster, from) => {
-                self.notify(MeshNotice::Foreign(cluster, from));
+                self.notify(MeshLogEvent::Foreign(cluster, from));
             }
             MembershipEvent::LeaveAnnounced => self.actions.push_back(MeshAction::Left),
         }
@@ -439,7 +439,7 @@ impl Mesh {
         name.cloned().unwrap_or_else(|| node.to_string())
     }
 
-    fn notify(&mut self, notice: MeshNotice) {
+    fn notify(&mut self, notice: MeshLogEvent) {
         self.actions.push_back(MeshAction::Log(notice));
     }
 
@@ -449,7 +449,7 @@ impl Mesh {
         let key = (node.ip(), why.clone());
         if self.refusals.len() < REFUSALS_REPORTED_MAX && !self.refusals.contains_key(&key) {
             self.refusals.insert(key, now);
-            self.notify(MeshNotice::Refused(node, why));
+            self.notify(MeshLogEvent::Refused(node, why));
         }
     }
 }

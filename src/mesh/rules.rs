@@ -1,6 +1,6 @@
 //! The rules that decide which other nodes a node accepts.
 //!
-//! A test build can break some of these rules on purpose, see [`crate::mistake`]. At least one test
+//! A test build can break some of these rules on purpose, see [`crate::fault`]. At least one test
 //! must then fail.
 //!
 //! [`Starts`] detects a data directory that was restored from an older copy. Such a directory lacks
@@ -13,8 +13,8 @@
 use std::collections::BTreeMap;
 
 use super::NodeIdentity;
+use crate::fault::{InjectedFault, is_injected};
 use crate::ident::{Boot, ClusterId, NodeId, StoreId};
-use crate::mistake::{Mistake, made};
 
 /// Maximum number of nodes whose starts this node remembers. The starts of all other nodes are
 /// known only from the registry.
@@ -31,7 +31,7 @@ pub(super) fn may_talk(one: ClusterId, other: ClusterId) -> bool {
 
 /// Whether a datagram may be opened: only if its counter `is_new`, so that a replay is refused.
 pub(super) fn may_open(is_new: bool) -> bool {
-    is_new || made(Mistake::ReplayWindowOff)
+    is_new || is_injected(InjectedFault::ReplayWindowOff)
 }
 
 /// What is known about the starts of a node.
@@ -66,14 +66,14 @@ impl Starts {
         let known = self.get(peer.node);
         let own = KnownStarts { store: peer.store, boot: peer.boot, refused: None };
         let mut met = known.or(registered).unwrap_or(own);
-        if met.store != peer.store && !made(Mistake::WipedSameId) {
+        if met.store != peer.store && !is_injected(InjectedFault::WipedSameId) {
             return Err(REPLACED);
         }
         if let Some(registered) = registered.filter(|registered| registered.store == met.store) {
             met.boot = met.boot.max(registered.boot);
             met.refused = met.refused.max(registered.refused);
         }
-        let is_accepted = met.accepts(peer) || made(Mistake::RolledBackDisk);
+        let is_accepted = met.accepts(peer) || is_injected(InjectedFault::RolledBackDisk);
         if is_accepted {
             met.boot = met.boot.max(peer.boot);
         } else if peer.boot > met.boot {

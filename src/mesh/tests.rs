@@ -23,7 +23,7 @@ struct Machine {
     agreed: Option<Genesis>,
     mesh: Option<Mesh>,
     received: Vec<(NodeId, ProvenRole, u64)>,
-    news: Vec<MeshNotice>,
+    news: Vec<MeshLogEvent>,
     /// The nodes whose machines have refused a stream.
     gone: Vec<NodeId>,
     /// Until then, its socket accepts streams although the agent has ended.
@@ -379,8 +379,8 @@ fn servers_notice_at_once_that_the_process_of_another_has_ended() {
     world.pass(100 * MS);
     for at in 1..3 {
         assert_eq!(world.machines[at].gone, [ended], "{at}");
-        let is_refusal = |notice: &&MeshNotice| match notice {
-            MeshNotice::Refused(_, why) => why.contains("stream"),
+        let is_refusal = |notice: &&MeshLogEvent| match notice {
+            MeshLogEvent::Refused(_, why) => why.contains("stream"),
             _ => false,
         };
         assert_eq!(world.machines[at].news.iter().find(is_refusal), None, "{at}");
@@ -422,7 +422,7 @@ fn founders_wait_for_each_other_and_report_who_is_missing() {
     world.add(3, true, 0, gossip_key());
     world.pass(60 * SECOND);
     assert_eq!(world.clusters(), [ClusterId(0); 2]);
-    assert_eq!(world.machines[0].news.last(), Some(&MeshNotice::Waits(2, 3, Vec::new())));
+    assert_eq!(world.machines[0].news.last(), Some(&MeshLogEvent::Waits(2, 3, Vec::new())));
     world.add(3, true, 0, gossip_key());
     world.pass(20 * SECOND);
     assert_ne!(world.clusters()[0], ClusterId(0));
@@ -575,8 +575,8 @@ fn a_flood_of_streams_closes_the_oldest_and_never_a_new_one() {
 }
 
 /// Whether somebody was refused for a reason that contains `what`.
-fn was_refused(news: &[MeshNotice], what: &str) -> bool {
-    news.iter().any(|news| matches!(news, MeshNotice::Refused(_, why) if why.contains(what)))
+fn was_refused(news: &[MeshLogEvent], what: &str) -> bool {
+    news.iter().any(|news| matches!(news, MeshLogEvent::Refused(_, why) if why.contains(what)))
 }
 
 /// A data directory was copied and started while its node ran: the later start took the place of

@@ -53,7 +53,7 @@ impl Node {
     /// Continues with a record that takes more than one turn, and then with the records after it.
     pub(super) fn continue_applying(&mut self) {
         let core = &mut self.core;
-        if let Some(change) = core.state.go_on(core.settings.restored_at_once) {
+        if let Some(change) = core.state.step(core.settings.restored_at_once) {
             self.applied(change);
             self.apply_up_to(self.core.committed);
         }

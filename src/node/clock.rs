@@ -20,12 +20,12 @@ use crate::time::{Mono, Now, Second, Wall};
 /// A clock that shows an earlier time than 2026-01-01T00:00:00Z is wrong.
 pub const RELEASE: Wall = Wall(1_767_225_600_000);
 /// How long a node waits after its start for a wrong clock to be set.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const CLOCK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A leader decides nothing while its clock differs by more than this from the voters' clocks.
 pub(super) const OFF_MS: i64 = 5_000;
 /// After this time with a wrong clock, a leader hands over.
-const OFF_PATIENCE: Duration = Duration::from_secs(10);
+const OFF_TIMEOUT: Duration = Duration::from_secs(10);
 /// When the clock goes forward at once by more than this, the journal says so: it explains why runs
 /// were missed.
 const JUMP_MS: i64 = 10_000;
@@ -65,7 +65,7 @@ impl ClockGuard {
         Self {
             last: now,
             found: newest,
-            distrust_until: wrong.then(|| now.mono + PATIENCE),
+            distrust_until: wrong.then(|| now.mono + CLOCK_TIMEOUT),
             voters: None,
             off_since: None,
         }
@@ -134,7 +134,7 @@ impl ClockGuard {
     /// The median of the voters' clocks, if this clock has been wrong for so long that another node
     /// should lead.
     pub(super) fn off_for_long(&self, now: Now) -> Option<Wall> {
-        let long = self.off_since.is_some_and(|at| now.mono.since(at) >= OFF_PATIENCE);
+        let long = self.off_since.is_some_and(|at| now.mono.since(at) >= OFF_TIMEOUT);
         self.voters.filter(|_| long)
     }
 
@@ -146,7 +146,7 @@ impl ClockGuard {
     /// When [`ClockGuard::check`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
         // After this deadline, no timeout is needed: each answer of a voter causes a turn.
-        let off = self.off_since.map(|at| at + OFF_PATIENCE).filter(|&at| at > self.last.mono);
+        let off = self.off_since.map(|at| at + OFF_TIMEOUT).filter(|&at| at > self.last.mono);
         self.distrust_until.into_iter().chain(off).min()
     }
 }
@@ -193,7 +193,7 @@ impl Node {
         let leader = self.leader.as_ref().filter(|_| core.may_decide())?;
         let has_room = leader.room(core) != Some(0);
         let due = core.scheduler.next_alarm().filter(|_| has_room);
-        let next = [due, leader.notices_alarm()].into_iter().flatten().min();
+        let next = [due, leader.notifications_alarm()].into_iter().flatten().min();
         // If this clock is ahead of the voters' clocks, their time decides what is due.
         let ahead = core.clock.ahead_ms();
         next.map(|due| Wall(due.wall().0.saturating_add(ahead)))
@@ -213,21 +213,24 @@ impl Core {
 
     /// Lets jobs go on at once that were decided by a clock that showed a later time. Logs how many
     /// have to wait.
-    pub(super) fn go_on_after_set_back(&mut self) {
+    pub(super) fn continue_after_set_back(&mut self) {
         let to = self.now.wall.second();
         let record = |jobs: &[JobId]| Record::ClockSetBack(SetBack { to, jobs: jobs.into() });
-        let can_go_on = record(&[]).schema() <= self.state.schema();
-        let found = self.scheduler.set_back(&self.state, can_go_on, self.now);
-        let Some(SetBackJobs { go_on, waiting, until, is_pause_ahead }) = found else { return };
-        let mut fields = vec![("go_on", go_on.len().to_string()), ("wait", waiting.to_string())];
+        let can_continue = record(&[]).schema() <= self.state.schema();
+        let found = self.scheduler.set_back(&self.state, can_continue, self.now);
+        let Some(SetBackJobs { continuing, waiting, until, is_pause_ahead }) = found else {
+            return;
+        };
+        let mut fields =
+            vec![("go_on", continuing.len().to_string()), ("wait", waiting.to_string())];
         fields.extend(until.map(|until| ("until", format_utc(until.wall()))));
         let message = "the clock was set back: jobs at fixed times that were decided wait, and \
                        others go on at once";
         self.log(Level::Warn, message, fields);
-        for jobs in go_on.chunks(SET_BACK_MAX) {
+        for jobs in continuing.chunks(SET_BACK_MAX) {
             self.append(record(jobs), BY_NODE);
         }
-        if go_on.is_empty() && is_pause_ahead && can_go_on {
+        if continuing.is_empty() && is_pause_ahead && can_continue {
             self.append(record(&[]), BY_NODE);
         }
     }

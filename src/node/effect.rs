@@ -197,7 +197,7 @@ pub enum Effect {
     /// Write these lines of the output of a run to the logs that it names.
     Publish(Box<LoggedRun>, Vec<String>),
     /// Write a line to the log.
-    Log(Note),
+    Log(LogRecord),
     /// Send all waiting data, then end the process.
     Exit,
 }
@@ -221,8 +221,8 @@ pub enum PeerMessage {
     /// A client's request that only the leader can serve. The sender has authenticated the client.
     Forward(u64, Caller, Box<Request>),
     /// The answer to [`PeerMessage::Forward`], and the last record that the leader had applied. If
-    /// a restore is answered without a body, [`PeerMessage::AnswerWanted`] asks for the body.
-    Answer(u64, Index, Box<Response>),
+    /// a restore is answered without a body, [`PeerMessage::ResponseWanted`] asks for the body.
+    Response(u64, Index, Box<Response>),
     /// A part of a snapshot.
     SnapshotPart(SnapshotPart),
     /// Asks for a part of the snapshot at this index, by its number.
@@ -234,9 +234,9 @@ pub enum PeerMessage {
     BodyPiece(u64, u64, Option<BodyPiece>),
     /// Asks the leader for a piece of its answer to a forwarded restore. The numbers are those of
     /// [`PeerMessage::Forward`] and of the piece, counted from 0.
-    AnswerWanted(u64, u64),
-    /// The answer to [`PeerMessage::AnswerWanted`]; `None` if the leader does not have the piece.
-    AnswerPiece(u64, u64, Option<BodyPiece>),
+    ResponseWanted(u64, u64),
+    /// The answer to [`PeerMessage::ResponseWanted`]; `None` if the leader does not have the piece.
+    ResponsePiece(u64, u64, Option<BodyPiece>),
     /// A server asks for the output of a run of the receiver. Version 0.1.0 does not know this.
     ReadOutput(OutputQuestion),
     /// The answer to [`PeerMessage::ReadOutput`], with the number of the question.
@@ -275,7 +275,7 @@ pub struct Batch {
 
 /// A log line.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Note {
+pub struct LogRecord {
     /// Its severity.
     pub level: Level,
     /// What happened: a fixed text.

@@ -158,7 +158,7 @@ impl Core {
         };
         let applied = self.state.applied();
         let answer = |headers, body| {
-            PeerMessage::Answer(number, applied, Box::new(Response { status, headers, body }))
+            PeerMessage::Response(number, applied, Box::new(Response { status, headers, body }))
         };
         let message = answer(headers.clone(), body);
         let (me, config) = (self.identity.node, self.consensus.config_at());

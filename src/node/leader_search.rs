@@ -18,7 +18,7 @@ use crate::time::{Mono, Now};
 /// Most servers that are remembered: all voters and learners, and some former ones.
 const SERVERS_MAX: usize = 16;
 /// How long a node without a session waits before it asks, and again before it asks the next.
-const PATIENCE: Duration = Duration::from_secs(3);
+const SEARCH_INTERVAL: Duration = Duration::from_secs(3);
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// How long an answer counts if it does not result in a session.
 const BELIEVED: Duration = Duration::from_secs(10);
@@ -46,7 +46,7 @@ impl LeaderSearch {
     /// Notes that the leader is known at `now`. The node asks for it again only if there is no
     /// session for a while.
     pub(super) fn postpone(&mut self, now: Mono) {
-        (self.named_at, self.ask_at) = (now, now + PATIENCE);
+        (self.named_at, self.ask_at) = (now, now + SEARCH_INTERVAL);
     }
 
     /// The leader and its epoch, if a server or the session has confirmed them recently.

@@ -36,7 +36,7 @@ const JOURNAL: Metric = Metric::gauge(
 const BUILD: Metric = Metric::gauge("bellwether_build_info", "The versions that this node uses.");
 const OPEN_RUNS: Metric = Metric::gauge("bellwether_open_runs", "Runs that have not ended.");
 const MEMBERS: Metric = Metric::gauge("bellwether_members", "Nodes of the cluster by status.");
-const NOTICES: Metric = Metric::counter(
+const NOTIFICATIONS: Metric = Metric::counter(
     "bellwether_notices_total",
     "Notices about jobs by result since this node became the leader.",
 );
@@ -116,7 +116,7 @@ impl Core {
             ("failed", counts.failed),
             ("dropped", counts.dropped),
         ];
-        NOTICES.by(out, "result", results.map(|(result, count)| (result, count as f64)));
+        NOTIFICATIONS.by(out, "result", results.map(|(result, count)| (result, count as f64)));
     }
 }
 

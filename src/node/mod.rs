@@ -28,9 +28,9 @@ mod sessions;
 mod transfer;
 mod wire;
 
-pub use clock::{PATIENCE, RELEASE};
+pub use clock::{CLOCK_TIMEOUT, RELEASE};
 pub use effect::{
-    Batch, DirectoryIdentity, DiskSpace, Durable, Effect, Input, Level, Note, PeerMessage,
+    Batch, DirectoryIdentity, DiskSpace, Durable, Effect, Input, Level, LogRecord, PeerMessage,
     Produced, RecoveredData, SnapshotNews, SnapshotPart, SnapshotWork,
 };
 pub use wire::{CHUNK_BYTES, FrameContent, PART_BYTES};
@@ -47,7 +47,7 @@ use crate::http::Request;
 use crate::ident::{Index, NodeId, RequestId, RunId, StreamId, Ticket};
 use crate::mesh::Starts;
 use crate::metrics::Histogram;
-use crate::notice::{NoticeSettings, Outbox};
+use crate::notification::{NotificationSettings, Outbox};
 use crate::run::runs_log::RunsRecord;
 use crate::run::session::{self, LeaderSession};
 use crate::run::worker::Worker;
@@ -118,7 +118,7 @@ pub struct NodeSettings {
     /// The warnings that `/ready` always shows, as codes.
     pub warnings: Vec<&'static str>,
     /// Who is told what goes wrong.
-    pub notices: NoticeSettings,
+    pub notifications: NotificationSettings,
 }
 
 /// One node.
@@ -162,7 +162,7 @@ struct Core {
     starts: Starts,
     search: LeaderSearch,
     worker: Worker,
-    /// The processes of the launcher that deliver notices.
+    /// The processes of the launcher that deliver notifications.
     deliveries: BTreeMap<RunId, ListedRun>,
     host: crate::api::HostStatus,
     forwards: Forwards,
@@ -317,7 +317,7 @@ impl Node {
             Input::Tick | Input::ClockSet => {}
             Input::Request { id, peer, request } => {
                 // No other work waits for such an answer, and what is due has its tick.
-                if core.answer_at_once(leader, ClientRequest { id, peer, request }) && is_calm {
+                if core.handle_request(leader, ClientRequest { id, peer, request }) && is_calm {
                     return;
                 }
             }
@@ -355,7 +355,9 @@ impl Node {
                     core.scheduler.zones_changed(&core.state, &*core.zones);
                 }
             }
-            Input::MailPassword(password) => core.settings.notices.set_mail_password(password),
+            Input::MailPassword(password) => {
+                core.settings.notifications.set_mail_password(password)
+            }
             Input::Policy(status) => core.host.set_policy(Some(*status)),
             Input::Problems(kind, messages) => core.host.set_problems(kind, messages),
             Input::Peer(from, message) => self.receive(from, message),
@@ -383,7 +385,7 @@ impl Node {
         if is_tick {
             self.continue_applying();
             let core = &mut self.core;
-            core.scheduler.go_on(&core.state, &*core.zones, core.settings.read_at_once);
+            core.scheduler.step(&core.state, &*core.zones, core.settings.read_at_once);
             core.search_on(self.leader.as_mut());
         }
         let core = &mut self.core;
@@ -403,11 +405,11 @@ impl Node {
                 leader.change_voters(core);
                 // The scheduler claims due times for nodes with a session.
                 leader.maintain_sessions(core);
-                leader.answer_late(core);
+                leader.respond_late(core);
                 leader.claim_due_times(core);
                 // A restore replaces the jobs only when nothing is due.
                 leader.continue_restore(core, is_tick);
-                leader.send_notices(core);
+                leader.send_notifications(core);
             }
         }
         core.worker.tick(now);
@@ -488,7 +490,7 @@ impl Node {
 
 impl Core {
     fn log(&mut self, level: Level, message: &'static str, fields: Vec<(&'static str, String)>) {
-        self.effects.push_back(Effect::Log(Note { level, message, fields }));
+        self.effects.push_back(Effect::Log(LogRecord { level, message, fields }));
     }
 }
 

@@ -23,7 +23,7 @@ use crate::time::Mono;
 const READERS_MAX: usize = 256;
 /// How long to wait for an answer before the question is repeated, and before it is given up.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client that follows a run waits for the next look at its output.
 const FOLLOW_PAUSE: Duration = Duration::from_millis(250);
 /// Every so many looks, the node also looks for output after a missing part, which takes longer.
@@ -67,7 +67,7 @@ enum ReaderStep {
     /// The disk reads the end of the output in the journal.
     ReadsEnd,
     /// The node of the run is asked this question.
-    Asked { question: OutputQuestion, again_at: Mono, late_at: Mono },
+    SentRequest { question: OutputQuestion, again_at: Mono, late_at: Mono },
     /// There was no new output. The node is asked again at this time.
     Rests(Mono),
     /// The next part of the response; `None` if it can't be continued.
@@ -84,7 +84,7 @@ impl OutputReaders {
     /// When [`Core::read_outputs_on`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
         let times = self.by_stream.values().filter_map(|reader| match reader.step {
-            ReaderStep::Asked { again_at: at, .. } | ReaderStep::Rests(at) => Some(at),
+            ReaderStep::SentRequest { again_at: at, .. } | ReaderStep::Rests(at) => Some(at),
             ReaderStep::Unasked | ReaderStep::ReadsEnd | ReaderStep::Here(_) => None,
         });
         times.min()
@@ -120,7 +120,9 @@ impl Core {
                 self.read_on(id);
                 Produced::Waiting
             }
-            step @ (ReaderStep::ReadsEnd | ReaderStep::Asked { .. } | ReaderStep::Rests(_)) => {
+            step @ (ReaderStep::ReadsEnd
+            | ReaderStep::SentRequest { .. }
+            | ReaderStep::Rests(_)) => {
                 reader.step = step;
                 Produced::Waiting
             }
@@ -157,7 +159,7 @@ impl Core {
     /// Handles the answer of the node `from` to a question.
     pub(super) fn output_received(&mut self, from: NodeId, number: u64, part: OutputPart) {
         let is_asked = |reader: &OutputReader| {
-            let ReaderStep::Asked { question, .. } = reader.step else { return false };
+            let ReaderStep::SentRequest { question, .. } = reader.step else { return false };
             (question.number, question.run.node) == (number, from)
                 && (question.offset, question.looks_around) == (part.wanted, part.looked_around)
         };
@@ -176,8 +178,10 @@ impl Core {
         for id in self.outputs.by_stream.keys().copied().collect::<Vec<_>>() {
             let Some(reader) = self.outputs.by_stream.get_mut(&id) else { continue };
             match &mut reader.step {
-                ReaderStep::Asked { late_at, .. } if *late_at <= now => self.give_up_output(id),
-                ReaderStep::Asked { question, again_at, .. } if *again_at <= now => {
+                ReaderStep::SentRequest { late_at, .. } if *late_at <= now => {
+                    self.give_up_output(id)
+                }
+                ReaderStep::SentRequest { question, again_at, .. } if *again_at <= now => {
                     *again_at = now + ASK_AGAIN;
                     let question = *question;
                     self.send_question(question);
@@ -245,8 +249,8 @@ impl Core {
         self.outputs.next_question += 1;
         let number = self.outputs.next_question;
         let question = OutputQuestion { number, run, offset, looks_around };
-        let (again_at, late_at) = (self.now.mono + ASK_AGAIN, self.now.mono + PATIENCE);
-        reader.step = ReaderStep::Asked { question, again_at, late_at };
+        let (again_at, late_at) = (self.now.mono + ASK_AGAIN, self.now.mono + RESPONSE_TIMEOUT);
+        reader.step = ReaderStep::SentRequest { question, again_at, late_at };
         self.send_question(question);
     }
 

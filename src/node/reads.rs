@@ -43,7 +43,7 @@ enum Requester {
     /// Another node, and its number for the read.
     Node(NodeId, u64),
     /// A client whose request changes nothing, and the response that it gets.
-    Answered(RequestId, Response),
+    Responded(RequestId, Response),
 }
 
 /// What a read waits for.
@@ -86,7 +86,7 @@ impl Core {
     /// Sends a response that says how things are, and not what was changed, when it is certain that
     /// no other leader has changed them before.
     pub(super) fn reply_when_certain(&mut self, id: RequestId, response: Response) {
-        self.wait_to_read(Requester::Answered(id, response), ReadWait::Majority);
+        self.wait_to_read(Requester::Responded(id, response), ReadWait::Majority);
     }
 
     /// Lets a read wait until the restore that is being applied is in force.
@@ -117,9 +117,9 @@ impl Core {
     pub(super) fn read_confirmed(&mut self, number: u64, index: Option<Index>) {
         let Some(waiting) = self.reads.waiting.get_mut(&number) else { return };
         match (&waiting.requester, index) {
-            (Requester::Answered(..), _) => {
+            (Requester::Responded(..), _) => {
                 let waiting = self.reads.waiting.remove(&number);
-                if let Some(Requester::Answered(id, response)) = waiting.map(|read| read.requester)
+                if let Some(Requester::Responded(id, response)) = waiting.map(|read| read.requester)
                 {
                     self.reply(id, if index.is_some() { response } else { no_leader() });
                 }
@@ -157,7 +157,7 @@ impl Core {
                         self.reply(asked.id, no_leader());
                     }
                 }
-                Some(WaitingRead { requester: Requester::Answered(id, _), .. }) => {
+                Some(WaitingRead { requester: Requester::Responded(id, _), .. }) => {
                     self.reply(id, no_leader());
                 }
                 // The other node has its own timeout.
@@ -175,7 +175,7 @@ impl Core {
                     self.reply(asked.id, overloaded_by("too many reads are waiting"));
                 }
                 Requester::Node(to, theirs) => self.send(to, PeerMessage::ReadAt(theirs, None)),
-                Requester::Answered(id, _) => {
+                Requester::Responded(id, _) => {
                     self.reply(id, overloaded_by("too many reads are waiting"));
                 }
             };
@@ -211,7 +211,7 @@ mod tests {
         sync(&mut node);
         let now = node.core.now;
         for _ in 0..=SERVED_AT_ONCE {
-            let requester = Requester::Answered(RequestId(1), no_leader());
+            let requester = Requester::Responded(RequestId(1), no_leader());
             node.core.wait_to_read(requester, ReadWait::Applied(Index(0)));
         }
         for (count, timeout) in [(SERVED_AT_ONCE, Some(now.mono)), (1, None)] {

@@ -74,7 +74,7 @@ impl Core {
         id: StreamId,
         outputs: Vec<(Index, Option<Vec<u8>>)>,
     ) {
-        if leader.is_some_and(|leader| leader.notice_outputs(self, id, &outputs)) {
+        if leader.is_some_and(|leader| leader.notification_outputs(self, id, &outputs)) {
             return;
         }
         if let Some((stream, waits)) = self.streams.get_mut(&id) {

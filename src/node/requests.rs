@@ -4,16 +4,16 @@ use super::effect::Effect;
 use super::leader::Leader;
 use super::replies::{disk_full, handing_over, stopping};
 use super::{ClientRequest, Core, DiskSpace, Leaving};
-use crate::api::{self, Answer, ApiView, LeaderView};
+use crate::api::{self, ApiAction, ApiView, LeaderView};
 
 impl Core {
     /// Answers a request, or lets it wait.
     pub(super) fn request(&mut self, leader: Option<&mut Leader>, asked: ClientRequest) {
-        self.answer_at_once(leader, asked);
+        self.handle_request(leader, asked);
     }
 
     /// Does the same, and returns whether the answer was there at once and nothing has changed.
-    pub(super) fn answer_at_once(
+    pub(super) fn handle_request(
         &mut self,
         mut leader: Option<&mut Leader>,
         asked: ClientRequest,
@@ -26,41 +26,50 @@ impl Core {
         let id = asked.id;
         let answer = api::handle(self.view(leader.as_deref()), &asked.request, &asked.peer);
         match (answer, leader) {
-            (Answer::Now(response), _) => {
+            (ApiAction::Now(response), _) => {
                 self.reply(id, response);
                 return true;
             }
-            (Answer::Stream(head, stream), _) => self.reply_stream(id, head, *stream),
-            (Answer::Output(wanted), _) => self.begin_output(id, wanted),
-            (Answer::Metrics, _) => self.effects.push_back(Effect::Measure(id)),
-            (Answer::LeaderMetrics, _) => self.forward_restore(asked),
-            (Answer::Consistent, leader) => self.read(leader.as_deref(), asked),
-            (Answer::Later, _) => self.read_after_restore(asked),
-            (Answer::Wait(wait), leader) => self.run_and_wait(leader, asked, *wait),
-            (Answer::Search(search), leader) => self.search(leader, asked, *search),
-            (Answer::Restore(_), None) => self.forward_restore(asked),
-            (Answer::Leave | Answer::Change(_) | Answer::Restore(_) | Answer::Transfer(_), _)
-                if self.leaving != Leaving::No =>
-            {
+            (ApiAction::Stream(head, stream), _) => self.reply_stream(id, head, *stream),
+            (ApiAction::Output(wanted), _) => self.begin_output(id, wanted),
+            (ApiAction::Metrics, _) => self.effects.push_back(Effect::Measure(id)),
+            (ApiAction::LeaderMetrics, _) => self.forward_streamed(asked),
+            (ApiAction::Consistent, leader) => self.read(leader.as_deref(), asked),
+            (ApiAction::Later, _) => self.read_after_restore(asked),
+            (ApiAction::Wait(wait), leader) => self.run_and_wait(leader, asked, *wait),
+            (ApiAction::Search(search), leader) => self.search(leader, asked, *search),
+            (ApiAction::Restore(_), None) => self.forward_streamed(asked),
+            (
+                ApiAction::Leave
+                | ApiAction::Change(_)
+                | ApiAction::Restore(_)
+                | ApiAction::Transfer(_),
+                _,
+            ) if self.leaving != Leaving::No => {
                 self.reply(id, stopping());
             }
-            (Answer::Change(_) | Answer::Restore(_), _) if self.handover.is_some() => {
+            (ApiAction::Change(_) | ApiAction::Restore(_), _) if self.handover.is_some() => {
                 self.reply(id, handing_over());
             }
-            (Answer::Leave | Answer::Change(_) | Answer::Restore(_), _)
+            (ApiAction::Leave | ApiAction::Change(_) | ApiAction::Restore(_), _)
                 if self.space != DiskSpace::Enough =>
             {
                 self.reply(id, disk_full());
             }
-            (Answer::TestNotices(test), Some(leader)) => leader.test_notices(self, id, test),
-            (Answer::Leave, leader) => self.leave(leader, id),
-            (Answer::Change(change), Some(leader)) => leader.make_change(self, asked, *change),
-            (Answer::Restore(restore), Some(leader)) => {
+            (ApiAction::TestNotifications(test), Some(leader)) => {
+                leader.test_notifications(self, id, test)
+            }
+            (ApiAction::Leave, leader) => self.leave(leader, id),
+            (ApiAction::Change(change), Some(leader)) => leader.make_change(self, asked, *change),
+            (ApiAction::Restore(restore), Some(leader)) => {
                 leader.begin_restore(self, id, restore, asked.request.body);
             }
-            (Answer::Transfer(to), Some(leader)) => leader.hand_over(self, to, Some(id)),
+            (ApiAction::Transfer(to), Some(leader)) => leader.hand_over(self, to, Some(id)),
             (
-                Answer::Forward | Answer::Change(_) | Answer::Transfer(_) | Answer::TestNotices(_),
+                ApiAction::Forward
+                | ApiAction::Change(_)
+                | ApiAction::Transfer(_)
+                | ApiAction::TestNotifications(_),
                 _,
             ) => self.forward(asked),
         }
@@ -79,7 +88,7 @@ impl Core {
             zones: &*self.zones,
             default_zone: &self.settings.default_zone,
             settings: &self.settings.values,
-            notice_rules: &self.settings.notices.rules,
+            notification_rules: &self.settings.notifications.rules,
             me: self.identity.node,
             node_name: &self.settings.name,
             api_address: self.settings.api_address,

@@ -1,8 +1,8 @@
 //! The rules on which a node's guarantees depend. A test build can break each of them on purpose,
-//! see [`crate::mistake`]. The simulation of a cluster must then find a fault.
+//! see [`crate::fault`]. The simulation of a cluster must then find a fault.
 
 use super::{Core, DiskSpace, Leaving};
-use crate::mistake::{Mistake, made};
+use crate::fault::{InjectedFault, is_injected};
 use crate::store::{MemberState, Record};
 use crate::time::Second;
 
@@ -43,7 +43,7 @@ impl Core {
 /// The schema in which a leader that reads schemas up to `newest` writes `record`: the oldest one
 /// that can express the record, because other servers may be unable to read newer ones.
 pub(super) fn schema_of(record: &Record, newest: u16) -> u16 {
-    if made(Mistake::NewestSchema) {
+    if is_injected(InjectedFault::NewestSchema) {
         return newest;
     }
     record.schema()
@@ -51,18 +51,18 @@ pub(super) fn schema_of(record: &Record, newest: u16) -> u16 {
 
 /// Whether a leader applies a claim, and starts its runs, only after that is committed.
 pub(super) fn claims_wait_for_commit() -> bool {
-    !made(Mistake::StartBeforeCommit)
+    !is_injected(InjectedFault::StartBeforeCommit)
 }
 
 /// Whether a leader serves a consistent read only after a majority has confirmed that it leads.
 pub(super) fn read_needs_majority() -> bool {
-    !made(Mistake::ReadWithoutRound)
+    !is_injected(InjectedFault::ReadWithoutRound)
 }
 
 /// The mark of a job after an edit that requests `mark`. The new mark is never earlier than the
 /// last `decided` due time.
 pub(super) fn mark_after_edit(mark: Option<Second>, decided: Option<Second>) -> Option<Second> {
-    if made(Mistake::MarkNotResetOnEdit) {
+    if is_injected(InjectedFault::MarkNotResetOnEdit) {
         return None;
     }
     mark.map(|mark| decided.map_or(mark, |decided| mark.max(decided)))
@@ -70,11 +70,11 @@ pub(super) fn mark_after_edit(mark: Option<Second>, decided: Option<Second>) -> 
 
 /// Whether a step of the wall clock by `step_ms` milliseconds moves the marks of the jobs back.
 pub(super) fn is_correction(step_ms: i64) -> bool {
-    step_ms < if made(Mistake::BackStepRefires) { -STEP_MS } else { -CORRECTION_MS }
+    step_ms < if is_injected(InjectedFault::BackStepRefires) { -STEP_MS } else { -CORRECTION_MS }
 }
 
 /// Whether the node accepts the clock after the waiting time, even if it still seems wrong, and
 /// corrects the marks of the jobs.
 pub(super) fn wrong_clock_is_believed() -> bool {
-    !made(Mistake::FutureClockBlocks)
+    !is_injected(InjectedFault::FutureClockBlocks)
 }

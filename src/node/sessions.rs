@@ -66,7 +66,7 @@ impl Node {
             PeerMessage::Forward(number, peer, request) => {
                 core.receive_forwarded(leader, from, number, peer, request);
             }
-            PeerMessage::Answer(number, applied, answer) => {
+            PeerMessage::Response(number, applied, answer) => {
                 core.forward_answered(from, number, applied, *answer);
             }
             PeerMessage::BodyWanted(number, at) => core.body_wanted((from, number), at),
@@ -75,8 +75,8 @@ impl Node {
                     leader.receive_forwarded_piece(core, (from, number), at, piece);
                 }
             }
-            PeerMessage::AnswerWanted(number, at) => self.results_wanted((from, number), at),
-            PeerMessage::AnswerPiece(number, at, piece) => {
+            PeerMessage::ResponseWanted(number, at) => self.results_wanted((from, number), at),
+            PeerMessage::ResponsePiece(number, at, piece) => {
                 core.results_received((from, number), at, piece);
             }
             PeerMessage::ReadOutput(question) => {

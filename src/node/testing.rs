@@ -111,7 +111,7 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
         restored_at_once: 2,
         seed: 0x5eed_5eed_5eed_5eed,
         warnings: Vec::new(),
-        notices: crate::notice::NoticeSettings::default(),
+        notifications: crate::notification::NotificationSettings::default(),
         encrypted: false,
     };
     Node::new(settings, Box::new(zones()), found, at(seconds))

@@ -18,7 +18,7 @@ use crate::mesh::ProvenRole;
 use crate::run::session::{SessionBody, SessionMessage};
 use crate::run::wire::KINDS as SESSION_KINDS;
 use crate::store::{Member, MemberState};
-use requests::{sent_answer, sent_request};
+use requests::{sent_request, sent_response};
 use std::ops::RangeInclusive;
 
 /// Bytes of a snapshot in one part. The last chunk may exceed this.
@@ -39,7 +39,7 @@ variants!(PeerMessage "kind" {
     Consensus = 0 (envelope: elsewhere),
     Session = 1 (message: elsewhere),
     Forward = 32 (number, caller, request: sent_request),
-    Answer = 33 (number, applied: limited, response: sent_answer),
+    Response = 33 (number, applied: limited, response: sent_response),
     SnapshotPart = 34 (part),
     SnapshotWanted = 35 (index: limited, number),
     WhoLeads = 36,
@@ -48,8 +48,8 @@ variants!(PeerMessage "kind" {
     ReadAt = 39 (number, index: limited),
     BodyWanted = 40 (number, piece),
     BodyPiece = 41 (number, at, piece),
-    AnswerWanted = 42 (number, piece),
-    AnswerPiece = 43 (number, at, piece),
+    ResponseWanted = 42 (number, piece),
+    ResponsePiece = 43 (number, at, piece),
     ReadOutput = 44 (question),
     OutputPart = 45 (number, part),
 });
@@ -111,13 +111,13 @@ impl FrameContent {
             | PeerMessage::ReadIndex(_)
             | PeerMessage::ReadAt(..)
             | PeerMessage::Forward(..)
-            | PeerMessage::Answer(..)
+            | PeerMessage::Response(..)
             | PeerMessage::SnapshotPart(_)
             | PeerMessage::SnapshotWanted(..)
             | PeerMessage::BodyWanted(..)
             | PeerMessage::BodyPiece(..)
-            | PeerMessage::AnswerWanted(..)
-            | PeerMessage::AnswerPiece(..)
+            | PeerMessage::ResponseWanted(..)
+            | PeerMessage::ResponsePiece(..)
             | PeerMessage::ReadOutput(_) => false,
         }
     }
@@ -140,13 +140,13 @@ impl PeerMessage {
             | Self::ReadIndex(_)
             | Self::ReadAt(..)
             | Self::Forward(..)
-            | Self::Answer(..)
+            | Self::Response(..)
             | Self::SnapshotPart(_)
             | Self::SnapshotWanted(..)
             | Self::BodyWanted(..)
             | Self::BodyPiece(..)
-            | Self::AnswerWanted(..)
-            | Self::AnswerPiece(..)
+            | Self::ResponseWanted(..)
+            | Self::ResponsePiece(..)
             | Self::OutputPart(..) => Some(ProvenRole::Server),
         }
     }
@@ -196,7 +196,7 @@ impl PeerMessage {
         match self {
             Self::Session(message) => message.check(),
             Self::Forward(_, caller, request) => requests::check_forward(caller, request),
-            Self::Answer(_, _, response) => requests::check_answer(response),
+            Self::Response(_, _, response) => requests::check_answer(response),
             Self::OutputPart(_, part)
                 if part.bytes.len() > PIECE_BYTES || part.kept.len() > RANGES_MAX =>
             {

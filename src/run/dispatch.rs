@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 pub use contacts::{BY_HAND_MAX, OpenRunCounts, WAITING_PER_NODE};
-use contacts::{WaitingRuns, is_by_hand};
+use contacts::{WaitingRuns, is_manual};
 use retries::PendingRetries;
 
 use super::launch;
@@ -69,7 +69,7 @@ pub enum RunContact {
 struct Tracked {
     contact: RunContact,
     /// Whether a user has started it.
-    by_hand: bool,
+    manual: bool,
     /// The run must not be ordered before this time.
     not_before: Mono,
     /// No process may be started for the run after this time.
@@ -116,9 +116,9 @@ impl Dispatch {
         for (run, job) in runs.filter(|&(run, _)| rules::is_asked_about(run)) {
             let deadline = now.mono + launch::late_time_left(state, scheduler, job, run, now.wall);
             let (contact, not_before) = (RunContact::Nothing, not_before(state, job, run, now));
-            let by_hand = is_by_hand(state, job, run);
+            let manual = is_manual(state, job, run);
             let is_ordered = false;
-            new.track(run, Tracked { contact, by_hand, not_before, deadline, is_ordered });
+            new.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
             new.checks.arm(now.mono + LOST_GRACE, run);
             new.lost.extend(state.lost_run(run).map(|_| run));
         }
@@ -212,8 +212,8 @@ impl Dispatch {
 
     /// When [`Dispatch::tick`] must be called at the latest.
     pub fn poll_timeout(&self) -> Option<Mono> {
-        let may_go_on = !self.waits_for_disk && self.tasks.len() < ORDERS_PER_TURN;
-        self.checks.next_deadline().filter(|_| may_go_on)
+        let may_continue = !self.waits_for_disk && self.tasks.len() < ORDERS_PER_TURN;
+        self.checks.next_deadline().filter(|_| may_continue)
     }
 
     /// Orders retries whose time has come, and gives up the runs of nodes without a session. Runs

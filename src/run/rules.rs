@@ -1,11 +1,11 @@
 //! The rules that prevent a run from being lost or started twice. A test build can break each of
-//! them on purpose, see [`crate::mistake`]. The simulation of a cluster must then find a fault.
+//! them on purpose, see [`crate::fault`]. The simulation of a cluster must then find a fault.
 
 use std::time::Duration;
 
+use crate::fault::{InjectedFault, is_injected};
 use crate::ident::{Epoch, RunId};
 use crate::job::Spec;
-use crate::mistake::{Mistake, made};
 
 /// The longest time that a run stays open while its node has no session. After that, the run is
 /// lost.
@@ -20,17 +20,17 @@ pub(super) fn is_asked_about(run: RunId) -> bool {
 
 /// Whether a new leader decides the retries that the last one has not decided.
 pub(super) fn retries_are_owed() -> bool {
-    !made(Mistake::RetryLostOnFailover)
+    !is_injected(InjectedFault::RetryLostOnFailover)
 }
 
 /// Whether the leader repeats in each session which runs of the node must end.
 pub(super) fn kill_is_repeated() -> bool {
-    !made(Mistake::KillLostOnFailover)
+    !is_injected(InjectedFault::KillLostOnFailover)
 }
 
 /// Whether a started run whose node can't be reached is recorded as lost, not as missed.
 pub(super) fn started_run_is_lost() -> bool {
-    !made(Mistake::MissedWrittenForStarted)
+    !is_injected(InjectedFault::MissedWrittenForStarted)
 }
 
 /// How long after the end of the last session a run of `spec` is lost: when its timeout must have
@@ -43,35 +43,35 @@ pub(super) fn lost_after(spec: Option<&Spec>) -> Duration {
 
 /// How many of the targets of a claim are ordered to start their runs: all.
 pub(super) fn targets_ordered() -> usize {
-    if made(Mistake::SecondTargetRefused) { 1 } else { usize::MAX }
+    if is_injected(InjectedFault::SecondTargetRefused) { 1 } else { usize::MAX }
 }
 
 /// Whether a run waits until its node has a session, as long as its deadline allows.
 pub(super) fn run_waits_for_session() -> bool {
-    !made(Mistake::NoSessionMeansSkip)
+    !is_injected(InjectedFault::NoSessionMeansSkip)
 }
 
 /// Whether a node takes orders only from its leader, in their session.
 pub(super) fn order_needs_session() -> bool {
-    !made(Mistake::LowEpochObeyed)
+    !is_injected(InjectedFault::LowEpochObeyed)
 }
 
 /// Whether a node that has seen a leader of the epoch `seen` obeys one of the epoch `epoch`.
 pub(super) fn may_obey(epoch: Epoch, seen: Epoch) -> bool {
-    epoch >= seen || made(Mistake::LowEpochObeyed)
+    epoch >= seen || is_injected(InjectedFault::LowEpochObeyed)
 }
 
 /// Whether a worker that has accepted a run ignores further orders to start it.
 pub(super) fn run_starts_once() -> bool {
-    !made(Mistake::NoWorkerDedup)
+    !is_injected(InjectedFault::NoWorkerDedup)
 }
 
 /// Whether a worker requests a process only after the acceptance of the run is on disk.
 pub(super) fn acceptance_is_durable_first() -> bool {
-    !made(Mistake::AcceptedNotFsynced)
+    !is_injected(InjectedFault::AcceptedNotFsynced)
 }
 
 /// Whether a run that may have had a process is never started again.
 pub(super) fn lost_run_stays_lost() -> bool {
-    !made(Mistake::LostIsRetried)
+    !is_injected(InjectedFault::LostIsRetried)
 }

@@ -26,7 +26,7 @@ pub enum RunPhase {
     /// `Accepted` is on disk. No launcher was asked yet, because none is connected.
     Accepted(Box<SpawnOrder>),
     /// This launcher was asked for a process, or may have been asked before a restart.
-    Asked(Instance),
+    SentRequest(Instance),
     /// This launcher has started the process at this time.
     Running(Instance, Process, Wall),
     /// The launcher of the process is gone. The last value says whether this node ends the process.
@@ -89,7 +89,7 @@ impl RunPhase {
     /// The report to the leader about a run in this phase.
     pub(super) fn report(&self) -> RunReport {
         match self {
-            Self::Accepting(_) | Self::Accepted(_) | Self::Asked(_) => RunReport::Starting,
+            Self::Accepting(_) | Self::Accepted(_) | Self::SentRequest(_) => RunReport::Starting,
             Self::Running(_, _, started) | Self::Orphaned(_, started, _) => {
                 RunReport::Running(*started)
             }
@@ -105,7 +105,7 @@ pub fn step(run: RunId, phase: RunPhase, event: RunEvent, now: Wall) -> Transiti
     match phase {
         RunPhase::Accepting(order) => accepting(run, order, event),
         RunPhase::Accepted(order) => accepted(run, order, event),
-        RunPhase::Asked(instance) => asked(run, instance, event, now),
+        RunPhase::SentRequest(instance) => asked(run, instance, event, now),
         RunPhase::Running(instance, process, started) => {
             running(run, instance, process, started, event, now)
         }
@@ -191,11 +191,11 @@ fn asked(run: RunId, asked: Instance, event: RunEvent, now: Wall) -> Transition 
         }
         RunEvent::Listed(ListedRun::Disturbed(exit, failure)) => disturbed(run, exit, &failure),
         RunEvent::Refused => never_started(run),
-        RunEvent::Killed => (Some(RunPhase::Asked(asked)), vec![kill(run)]),
+        RunEvent::Killed => (Some(RunPhase::SentRequest(asked)), vec![kill(run)]),
         RunEvent::Durable(_)
         | RunEvent::ProcessGone(_)
         | RunEvent::TimedOut
-        | RunEvent::Settled => stay(RunPhase::Asked(asked)),
+        | RunEvent::Settled => stay(RunPhase::SentRequest(asked)),
     }
 }
 
@@ -284,7 +284,7 @@ fn ask(run: RunId, mut order: Box<SpawnOrder>, launcher: Launcher) -> Transition
         Some(instance) if instance == order.instance => {
             let spawn = WorkerTask::Launcher(LauncherCommand::Spawn(*order));
             let report = WorkerTask::Report(run, RunReport::Starting);
-            (Some(RunPhase::Asked(instance)), vec![spawn, report])
+            (Some(RunPhase::SentRequest(instance)), vec![spawn, report])
         }
         Some(instance) => {
             order.instance = instance;

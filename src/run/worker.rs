@@ -94,7 +94,7 @@ impl Worker {
                 self.runs.remove(run);
                 return;
             }
-            RunsRecord::Accepted { run, instance } => (run, RunPhase::Asked(instance)),
+            RunsRecord::Accepted { run, instance } => (run, RunPhase::SentRequest(instance)),
             RunsRecord::Spawned { run, instance, process, started } => {
                 (run, RunPhase::Running(instance, process, started))
             }
@@ -113,7 +113,9 @@ impl Worker {
                 RunPhase::Accepting(order) | RunPhase::Accepted(order) => {
                     RunsRecord::Accepted { run, instance: order.instance }
                 }
-                RunPhase::Asked(instance) => RunsRecord::Accepted { run, instance: *instance },
+                RunPhase::SentRequest(instance) => {
+                    RunsRecord::Accepted { run, instance: *instance }
+                }
                 &RunPhase::Running(instance, process, started) => {
                     RunsRecord::Spawned { run, instance, process, started }
                 }
@@ -262,7 +264,7 @@ impl Worker {
         self.runs.iter().any(|(_, held)| match held.phase {
             RunPhase::Accepting(_)
             | RunPhase::Accepted(_)
-            | RunPhase::Asked(_)
+            | RunPhase::SentRequest(_)
             | RunPhase::Running(..)
             | RunPhase::Ending(..) => true,
             RunPhase::Orphaned(..) | RunPhase::Ended(..) => false,

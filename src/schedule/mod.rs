@@ -45,7 +45,7 @@ pub use targets::{
 pub const JOBS_PER_POLL: usize = 256;
 /// Most claims of one job in one decision.
 pub const CLAIMS_PER_DECISION: usize = 100;
-/// How many jobs the leader passes to one call of [`Scheduler::go_on`]. Parsing their schedules
+/// How many jobs the leader passes to one call of [`Scheduler::step`]. Parsing their schedules
 /// takes a few milliseconds.
 pub const READ_AT_ONCE: usize = 2_048;
 /// How many unused plans may be kept, in addition to two for each job.
@@ -347,19 +347,19 @@ impl Scheduler {
         spec
     }
 
-    /// Must be called when a restore has stored or deleted many jobs at once. [`Scheduler::go_on`]
+    /// Must be called when a restore has stored or deleted many jobs at once. [`Scheduler::step`]
     /// then reads them in steps. Due times in the meantime are decided afterwards.
     pub fn jobs_restored(&mut self) {
         (self.unread, self.checks_clock) = (Some(JobId(0)), true);
     }
 
-    /// Whether [`Scheduler::go_on`] has jobs to read.
+    /// Whether [`Scheduler::step`] has jobs to read.
     pub fn is_behind(&self) -> bool {
         self.unread.is_some()
     }
 
     /// Reads the schedules of the next `count` jobs after a restore.
-    pub fn go_on(&mut self, state: &State, zones: &dyn Zones, count: usize) {
+    pub fn step(&mut self, state: &State, zones: &dyn Zones, count: usize) {
         let Some(from) = self.unread else { return };
         let next: Vec<&Job> = state.jobs_from(from).take(count).collect();
         self.unread = match next.last() {

@@ -1,11 +1,11 @@
 //! The rules that determine which due times are claimed and that no due time is lost. Tests break
-//! some of these rules on purpose to prove that the simulated cluster detects the mistake, see
-//! [`crate::mistake`].
+//! some of these rules on purpose to prove that the simulated cluster detects the fault, see
+//! [`crate::fault`].
 
 use super::{Scheduler, Timeline, whole_seconds};
+use crate::fault::{InjectedFault, is_injected};
 use crate::ident::Index;
 use crate::job::{Catchup, Spec};
-use crate::mistake::{Mistake, made};
 use crate::store::Job;
 use crate::time::Second;
 
@@ -63,7 +63,7 @@ impl Scheduler {
 /// A new leader decides all due times since the last decided one, even those that passed while
 /// there was no leader.
 pub(super) fn owed_timeline(timeline: Timeline<'_>, live_since: Second) -> Timeline<'_> {
-    if made(Mistake::ResumeFromNow) {
+    if is_injected(InjectedFault::ResumeFromNow) {
         return Timeline { starts: timeline.starts.max(Some(live_since)), ..timeline };
     }
     timeline
@@ -72,10 +72,10 @@ pub(super) fn owed_timeline(timeline: Timeline<'_>, live_since: Second) -> Timel
 /// Returns the last record whose end of a parent job a new leader ignores. This is 0, so that it
 /// ignores none.
 pub(super) fn forgotten_ends(applied: Index) -> Index {
-    if made(Mistake::ChildLostOnFailover) { applied } else { Index(0) }
+    if is_injected(InjectedFault::ChildLostOnFailover) { applied } else { Index(0) }
 }
 
 /// Due times before those that are `claimed` always need a skip record.
 pub(super) fn skip_needs_record(claimed: &[Second]) -> bool {
-    claimed.is_empty() || !made(Mistake::SkipWithoutRecord)
+    claimed.is_empty() || !is_injected(InjectedFault::SkipWithoutRecord)
 }

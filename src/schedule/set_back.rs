@@ -24,7 +24,7 @@ const WAIT_MAX: i64 = 3 * 3_600;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SetBackJobs {
     /// The jobs that go on at once, in order of id.
-    pub go_on: Vec<JobId>,
+    pub continuing: Vec<JobId>,
     /// The number of jobs that wait.
     pub waiting: usize,
     /// When the last of them goes on.
@@ -35,8 +35,8 @@ pub struct SetBackJobs {
 
 impl Scheduler {
     /// Finds the jobs that were decided ahead of the clock, if this was not checked since the clock
-    /// was set, or since this node began to lead. If `can_go_on` is false, all of them wait.
-    pub fn set_back(&mut self, state: &State, can_go_on: bool, now: Now) -> Option<SetBackJobs> {
+    /// was set, or since this node began to lead. If `can_continue` is false, all of them wait.
+    pub fn set_back(&mut self, state: &State, can_continue: bool, now: Now) -> Option<SetBackJobs> {
         if !self.checks_clock || self.is_behind() {
             return None;
         }
@@ -49,8 +49,8 @@ impl Scheduler {
             let plan = self.jobs.get(&job.id).and_then(|scheduled| scheduled.plan_of(job));
             let Some(plan) = plan.filter(|_| !job.waits_for_start()) else { continue };
             let timeline = timeline(plan, job);
-            if can_go_on && timeline.may_go_on(job, now) {
-                found.go_on.push(job.id);
+            if can_continue && timeline.may_continue(job, now) {
+                found.continuing.push(job.id);
             } else if !job.facts.disabled
                 && timeline.next_after(now).is_some_and(|due| due <= job.decided_until)
             {
@@ -60,7 +60,7 @@ impl Scheduler {
         }
         let is_new = found.until.is_some() && found.until != self.waits_until;
         self.waits_until = found.until;
-        (is_new || !found.go_on.is_empty() || is_pause_ahead && can_go_on).then_some(found)
+        (is_new || !found.continuing.is_empty() || is_pause_ahead && can_continue).then_some(found)
     }
 
     /// Whether a job still waits because the clock was set back.
@@ -71,7 +71,7 @@ impl Scheduler {
 
 impl Timeline<'_> {
     /// Whether `job` may go on at once although it was decided until after `now`.
-    fn may_go_on(&self, job: &Job, now: Second) -> bool {
+    fn may_continue(&self, job: &Job, now: Second) -> bool {
         let mark = job.decided_until;
         let Some(next) = self.next_after(now).filter(|&due| due <= mark) else {
             return job.anchor > now && self.schedule.is_every();

@@ -386,7 +386,7 @@ fn restored_jobs_are_read_in_steps_without_losing_due_times() {
     assert_eq!(shown(&leader), None);
     let mut turns = 0;
     while leader.scheduler.is_behind() {
-        leader.scheduler.go_on(&leader.state, &Utc, 2);
+        leader.scheduler.step(&leader.state, &Utc, 2);
         turns += 1;
     }
     assert!(turns > 2, "{turns}");
@@ -524,11 +524,12 @@ fn jobs_that_follow_elapsed_time_go_on_after_the_clock_was_set_back() {
         leader.scheduler.clock_jumped(&leader.state, at(now));
         let found = leader.scheduler.set_back(&leader.state, true, at(now));
         let until = |found: &SetBackJobs| found.until.map(|until| until.0 - BEGIN);
-        let shown = found.as_ref().map(|found| (found.go_on.len(), found.waiting, until(found)));
+        let shown =
+            found.as_ref().map(|found| (found.continuing.len(), found.waiting, until(found)));
         assert_eq!(shown, wanted, "{what}");
         let is_waiting = wanted.is_some_and(|(_, waiting, _)| waiting > 0);
         assert_eq!(leader.scheduler.waits_for_clock(at(now)), is_waiting, "{what}");
-        let jobs = found.map_or(Vec::new(), |found| found.go_on);
+        let jobs = found.map_or(Vec::new(), |found| found.continuing);
         leader.apply(Record::ClockSetBack(SetBack { to: at(now).wall.second(), jobs }), at(now));
         leader.scheduler.clock_jumped(&leader.state, at(now));
         let again = leader.scheduler.set_back(&leader.state, true, at(now));

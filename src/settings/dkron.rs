@@ -2,7 +2,7 @@
 //! either works unchanged, or the error message explains why a setting is refused. The source is
 //! `dkron agent --help` of versions 0.7.2 and 4.
 
-use super::types::{Fallback, NoticeValue, Setting, Support, ValueKind};
+use super::types::{Fallback, NotificationValue, Setting, Support, ValueKind};
 
 const CRONITOR: &str = "give the URL of a monitor as heartbeat, or to notify-webhook";
 const METRICS_PUSH: &str = "metrics are not sent anywhere";
@@ -41,35 +41,48 @@ pub(super) const DKRON: &[Setting] = &[
         "A file with that password. Only the user of the agent or root may have access to the \
          file, but the group of the agent may read a file of root. SIGHUP reads it again.",
     ),
-    Setting::new("mail-from", "ADDRESS", ValueKind::Notice(NoticeValue::Addresses))
+    Setting::new("mail-from", "ADDRESS", ValueKind::Notification(NotificationValue::Addresses))
         .or_else("what sendmail chooses, or bellwether at the host name if mail-host is set")
         .help("The sender of mails."),
     Setting::new("mail-subject-prefix", "TEXT", ValueKind::Text)
         .help("Begins the subject of each mail with TEXT."),
-    Setting::new("mail-payload", "TEMPLATE", ValueKind::Notice(NoticeValue::Template)).help(
-        "The text of mails, in which names such as {{ .JobName }} and {{ .Output }} stand for \
+    Setting::new("mail-payload", "TEMPLATE", ValueKind::Notification(NotificationValue::Template))
+        .help(
+            "The text of mails, in which names such as {{ .JobName }} and {{ .Output }} stand for \
          values. docs/notices.md lists them.",
-    ),
-    Setting::new("webhook-endpoint", "URL", ValueKind::Notice(NoticeValue::Url)).help(
+        ),
+    Setting::new("webhook-endpoint", "URL", ValueKind::Notification(NotificationValue::Url)).help(
         "Sends messages to this URL, too, in the format of the next two settings. As in Dkron, \
          but once per trouble instead of once per run.",
     ),
-    Setting::new("webhook-url", "URL", ValueKind::Notice(NoticeValue::Url))
+    Setting::new("webhook-url", "URL", ValueKind::Notification(NotificationValue::Url))
         .help("The same as webhook-endpoint."),
-    Setting::new("webhook-payload", "TEMPLATE", ValueKind::Notice(NoticeValue::Template))
-        .or_else("JSON, as for notify-webhook")
-        .help("The body of these requests."),
-    Setting::new("webhook-headers", "HEADER", ValueKind::Notice(NoticeValue::Header))
+    Setting::new(
+        "webhook-payload",
+        "TEMPLATE",
+        ValueKind::Notification(NotificationValue::Template),
+    )
+    .or_else("JSON, as for notify-webhook")
+    .help("The body of these requests."),
+    Setting::new("webhook-headers", "HEADER", ValueKind::Notification(NotificationValue::Header))
         .up_to(HEADERS_MAX)
         .help("Adds a header to these requests."),
-    Setting::new("pre-webhook-endpoint", "URL", ValueKind::Notice(NoticeValue::Url))
+    Setting::new("pre-webhook-endpoint", "URL", ValueKind::Notification(NotificationValue::Url))
         .help("Tells this URL of each run that starts."),
-    Setting::new("pre-webhook-payload", "TEMPLATE", ValueKind::Notice(NoticeValue::Template))
-        .or_else("JSON, as for notify-webhook")
-        .help("The body of these requests."),
-    Setting::new("pre-webhook-headers", "HEADER", ValueKind::Notice(NoticeValue::Header))
-        .up_to(HEADERS_MAX)
-        .help("Adds a header to these requests."),
+    Setting::new(
+        "pre-webhook-payload",
+        "TEMPLATE",
+        ValueKind::Notification(NotificationValue::Template),
+    )
+    .or_else("JSON, as for notify-webhook")
+    .help("The body of these requests."),
+    Setting::new(
+        "pre-webhook-headers",
+        "HEADER",
+        ValueKind::Notification(NotificationValue::Header),
+    )
+    .up_to(HEADERS_MAX)
+    .help("Adds a header to these requests."),
     ignored("ui", ValueKind::Flag, "the dashboard is always there"),
     ignored("ui-dir", ValueKind::Text, "the dashboard is a part of the program"),
     ignored("disable-usage-stats", ValueKind::Flag, "nothing is ever reported to anyone"),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use log::Level;
 
 use super::Source;
-use super::types::{NoticeValue, Setting, ValueKind};
+use super::types::{NotificationValue, Setting, ValueKind};
 use crate::cluster::VOTERS_MAX;
 use crate::exec::output::SPOOL_MAX_BYTES;
 use crate::job::RunOn;
@@ -253,7 +253,7 @@ settings! {
         "Adds dkron_job_executions_succeeded_total and dkron_job_executions_failed_total to \
          /metrics, for alerts that were written for Dkron.",
     ) => metrics_dkron: bool;
-    Setting::new("notify-mail", "ADDRESSES", ValueKind::Notice(NoticeValue::Addresses))
+    Setting::new("notify-mail", "ADDRESSES", ValueKind::Notification(NotificationValue::Addresses))
         .or_else("owner_email, if mail-host is set")
         .help(
             "Mails these people, separated by commas, when a job is in trouble and when it works \
@@ -261,13 +261,14 @@ settings! {
              and the next five are for jobs that have no notify of their own, and should be the \
              same on all servers.",
         );
-    Setting::new("notify-command", "COMMAND", ValueKind::Notice(NoticeValue::Command)).help(
+    Setting::new("notify-command", "COMMAND", ValueKind::Notification(NotificationValue::Command))
+    .help(
         "Runs this program for each message, with the message as JSON on its standard input. The \
          message is delivered if it exits with 0.",
     );
-    Setting::new("notify-webhook", "URL", ValueKind::Notice(NoticeValue::Url))
+    Setting::new("notify-webhook", "URL", ValueKind::Notification(NotificationValue::Url))
         .help("Sends each message as JSON to this URL, with the method POST.");
-    Setting::new("notify-on", "EVENTS", ValueKind::Notice(NoticeValue::Events))
+    Setting::new("notify-on", "EVENTS", ValueKind::Notification(NotificationValue::Events))
         .or("failure, recovery, missed, late, long")
         .help("What is told. The events start and success can be added.");
     Setting::new("notify-after", "COUNT", ValueKind::Count(1..=AFTER_MAX))
@@ -275,9 +276,14 @@ settings! {
         .help("Tells of failures only when there are COUNT of them in a row.");
     Setting::new("notify-remind", "DURATION", REMIND)
         .help("Repeats at these intervals that a job is still in trouble.");
-    Setting::new("notify-url", "URL", ValueKind::Notice(NoticeValue::Url))
+    Setting::new("notify-url", "URL", ValueKind::Notification(NotificationValue::Url))
         .help("The address of the dashboard, for links in messages.");
-    Setting::new("heartbeat", "URL | COMMAND", ValueKind::Notice(NoticeValue::UrlOrCommand)).help(
+    Setting::new(
+        "heartbeat",
+        "URL | COMMAND",
+        ValueKind::Notification(NotificationValue::UrlOrCommand),
+    )
+    .help(
         "Requests this URL, or runs this program, every minute while the cluster works. Somebody \
          who waits for it learns when all servers are down.",
     );

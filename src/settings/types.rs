@@ -66,15 +66,15 @@ pub enum ValueKind {
     DurationOrNever,
     /// `user:NAME ROLE` or `group:NAME ROLE`.
     SocketRole,
-    /// A text for notices.
-    Notice(NoticeValue),
+    /// A text for notifications.
+    Notification(NotificationValue),
     /// One of these words, or a synonym for one of them.
     Word(&'static [&'static str], &'static [(&'static str, &'static str)]),
 }
 
-/// Which texts a setting about notices accepts.
+/// Which texts a setting about notifications accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum NoticeValue {
+pub enum NotificationValue {
     /// Mail addresses, separated by commas.
     Addresses,
     /// A program with its arguments.

@@ -33,7 +33,7 @@ pub struct RequestKey {
 
 /// The stored answer to a request with an idempotency key.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Answered {
+pub struct StoredResponse {
     /// The key and the answer's status.
     pub key: RequestKey,
     /// When it was answered.
@@ -48,15 +48,19 @@ pub struct Answered {
 
 /// All stored answers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Answers {
-    by_index: BTreeMap<Index, Answered>,
+pub(super) struct StoredResponses {
+    by_index: BTreeMap<Index, StoredResponse>,
     by_key: BTreeMap<String, Index>,
 }
 
-impl Answers {
+impl StoredResponses {
     /// Stores the answer of the record at `index`. Returns the answers that it replaces: an older
     /// one with the same key, and the oldest beyond [`ANSWERS_MAX`].
-    pub(super) fn put(&mut self, index: Index, answered: Answered) -> Vec<(Index, Answered)> {
+    pub(super) fn put(
+        &mut self,
+        index: Index,
+        answered: StoredResponse,
+    ) -> Vec<(Index, StoredResponse)> {
         let mut dropped = Vec::new();
         if let Some(older) = self.by_key.insert(answered.key.text.clone(), index) {
             dropped.extend(self.by_index.remove_entry(&older));
@@ -70,19 +74,23 @@ impl Answers {
 
     /// Removes and returns the oldest answer if it has expired at `now`. Call this until it returns
     /// `None`.
-    pub(super) fn expire(&mut self, now: Wall) -> Option<(Index, Answered)> {
+    pub(super) fn expire(&mut self, now: Wall) -> Option<(Index, StoredResponse)> {
         let is_old = self.by_index.first_key_value().is_some_and(|(_, first)| !is_kept(first, now));
         is_old.then(|| self.drop_oldest())?
     }
 
     /// The answers of the records from `from` to `to`, both included, oldest first.
-    pub(super) fn range(&self, from: Index, to: Index) -> impl Iterator<Item = (Index, &Answered)> {
+    pub(super) fn range(
+        &self,
+        from: Index,
+        to: Index,
+    ) -> impl Iterator<Item = (Index, &StoredResponse)> {
         let to = to.max(from);
         self.by_index.range(from..=to).map(|(&index, answered)| (index, answered))
     }
 
     /// The answer to the request with the key `text`, unless it has expired at `now`.
-    pub(super) fn get(&self, text: &str, now: Wall) -> Option<(Index, &Answered)> {
+    pub(super) fn get(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
         let index = *self.by_key.get(text)?;
         let answered = self.by_index.get(&index)?;
         is_kept(answered, now).then_some((index, answered))
@@ -91,11 +99,11 @@ impl Answers {
     /// All answers, oldest first.
     pub(super) fn iter(
         &self,
-    ) -> impl ExactSizeIterator<Item = (Index, &Answered)> + DoubleEndedIterator {
+    ) -> impl ExactSizeIterator<Item = (Index, &StoredResponse)> + DoubleEndedIterator {
         self.by_index.iter().map(|(&index, answered)| (index, answered))
     }
 
-    fn drop_oldest(&mut self) -> Option<(Index, Answered)> {
+    fn drop_oldest(&mut self) -> Option<(Index, StoredResponse)> {
         let (index, oldest) = self.by_index.pop_first()?;
         self.by_key.remove(&oldest.key.text);
         Some((index, oldest))
@@ -110,7 +118,7 @@ impl Answers {
     }
 }
 
-fn is_kept(answered: &Answered, now: Wall) -> bool {
+fn is_kept(answered: &StoredResponse, now: Wall) -> bool {
     now.ms_since(answered.wall) < ANSWER_KEPT_MS
 }
 
@@ -118,8 +126,8 @@ fn is_kept(answered: &Answered, now: Wall) -> bool {
 mod tests {
     use super::*;
 
-    fn answered(text: &str, at: i64) -> Answered {
-        Answered {
+    fn answered(text: &str, at: i64) -> StoredResponse {
+        StoredResponse {
             key: RequestKey { text: text.into(), print: 7, status: 201 },
             wall: Wall(at),
             job: JobId(1),
@@ -130,7 +138,7 @@ mod tests {
 
     #[test]
     fn an_answer_is_kept_for_an_hour() {
-        let mut answers = Answers::default();
+        let mut answers = StoredResponses::default();
         answers.put(Index(1), answered("k", 1_000));
         for (later, kept) in [(0, true), (ANSWER_KEPT_MS - 1, true), (ANSWER_KEPT_MS, false)] {
             let found = answers.get("k", Wall(1_000 + later));
@@ -139,13 +147,13 @@ mod tests {
         answers.expire(Wall(1_000 + ANSWER_KEPT_MS - 1));
         assert_eq!(answers.iter().len(), 1);
         answers.expire(Wall(1_000 + ANSWER_KEPT_MS));
-        assert_eq!(answers, Answers::default());
+        assert_eq!(answers, StoredResponses::default());
         assert_eq!(answers.get("k", Wall(1_000)), None);
     }
 
     #[test]
     fn the_oldest_answers_are_dropped_beyond_the_limit() {
-        let mut answers = Answers::default();
+        let mut answers = StoredResponses::default();
         for index in 0..=ANSWERS_MAX as u64 {
             answers.put(Index(index), answered(&index.to_string(), 5));
         }
@@ -157,7 +165,7 @@ mod tests {
 
     #[test]
     fn reusing_a_key_replaces_its_answer() {
-        let mut answers = Answers::default();
+        let mut answers = StoredResponses::default();
         answers.put(Index(1), answered("k", 1));
         answers.put(Index(2), answered("k", 2));
         answers.check();

@@ -15,7 +15,7 @@ mod idempotency;
 mod interruptions;
 mod jobs;
 mod members;
-mod notices;
+mod notifications;
 mod operations;
 mod record;
 mod replay;
@@ -26,7 +26,7 @@ mod unapplied;
 
 pub use crate::job::{Counts, Status};
 pub use audit::{AUDIT_MAX, AuditEntry};
-pub use idempotency::{ANSWERS_MAX, Answered, KEY_MAX_BYTES, RequestKey};
+pub use idempotency::{ANSWERS_MAX, KEY_MAX_BYTES, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
 };
@@ -36,9 +36,12 @@ pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::revisions::DELETED_MAX;
 pub use jobs::{Job, REVISIONS_MAX, Revision};
 pub use members::FORMER_NAMES_MAX;
-pub use notices::{Notice, NoticeChanges, Notices, SettledNotices, TOLD_MAX, Told, WAITING_MAX};
+pub use notifications::{
+    Notification, NotificationChanges, Notifications, SettledNotifications, TOLD_MAX, Told,
+    WAITING_MAX,
+};
 pub use record::change::{AuditAction, ChainError, Restored, StateChange};
-pub use record::codec::{ACTOR_MAX_BYTES, NOTICES_SCHEMA, SCHEMA, output_in};
+pub use record::codec::{ACTOR_MAX_BYTES, NOTIFICATIONS_SCHEMA, SCHEMA, output_in};
 pub use record::{
     Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, Member,
     MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, SET_BACK_MAX,
@@ -56,7 +59,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use audit::AuditTrail;
-use idempotency::Answers;
+use idempotency::StoredResponses;
 use interruptions::Interruptions;
 use jobs::Timings;
 use jobs::dependencies::Chains;
@@ -96,14 +99,14 @@ pub struct State {
     deletions: BTreeSet<(Index, JobId)>,
     audit: AuditTrail,
     interruptions: Interruptions,
-    notices: Notices,
+    notifications: Notifications,
     /// Every run that has not ended, with its job.
     open: BTreeMap<RunId, JobId>,
     /// Every failed run that still needs a retry, with its job.
     owed: BTreeMap<RunId, JobId>,
     /// Every run that was given up as lost but may still be alive, with its job.
     lost: BTreeMap<RunId, JobId>,
-    answers: Answers,
+    answers: StoredResponses,
     /// Index of the newest checkpoint record.
     checkpoint: Option<Index>,
     /// The snapshot in progress.
@@ -131,13 +134,13 @@ impl State {
         loop {
             match change {
                 Some(change) => return change,
-                None => change = self.go_on(RESTORED_AT_ONCE),
+                None => change = self.step(RESTORED_AT_ONCE),
             }
         }
     }
 
     /// Starts to apply the next committed record. Returns what it changed, or `None` if the record
-    /// changes more than `jobs` jobs: then call [`State::go_on`] until that returns the change. The
+    /// changes more than `jobs` jobs: then call [`State::step`] until that returns the change. The
     /// record counts as applied only after its last step.
     ///
     /// # Panics
@@ -157,10 +160,10 @@ impl State {
         }
         self.newest_wall = self.newest_wall.max(entry.wall);
         while let Some((index, answered)) = self.answers.expire(self.newest_wall) {
-            self.save_answer(index, answered);
+            self.save_response(index, answered);
         }
         let Some(change) = self.apply_record(entry.record, entry.index, wall) else {
-            return self.go_on(jobs);
+            return self.step(jobs);
         };
         self.applied = entry.index;
         self.keep_audit(&change, entry.index, wall);
@@ -209,8 +212,8 @@ impl State {
                 self.keep_interruption(interruption);
                 StateChange::Noted
             }
-            Record::Notices(changes) => {
-                self.notices.apply(*changes, wall);
+            Record::Notifications(changes) => {
+                self.notifications.apply(*changes, wall);
                 StateChange::Noted
             }
             Record::Keyed(keyed) => return self.apply_keyed(*keyed, index, wall),
@@ -272,9 +275,9 @@ impl State {
             _ => deleted.or_else(|| self.job(job).map(|job| Rc::clone(&job.name))),
         };
         if let Some(name) = name {
-            let answered = Answered { key, wall, job, name, claimed };
+            let answered = StoredResponse { key, wall, job, name, claimed };
             for (index, dropped) in self.answers.put(index, answered) {
-                self.save_answer(index, dropped);
+                self.save_response(index, dropped);
             }
         }
         change
@@ -391,7 +394,7 @@ impl State {
 
     /// The stored answer to the request with the idempotency key `text`, and the index of its
     /// record. `None` when the key is unknown or its answer is at least an hour old at `now`.
-    pub fn answered(&self, text: &str, now: Wall) -> Option<(Index, &Answered)> {
+    pub fn answered(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
         self.answers.get(text, now)
     }
 

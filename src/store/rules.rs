@@ -1,10 +1,11 @@
 //! The rules on which the guarantees of the replicated state depend. A test build can break some of
-//! them on purpose, see [`crate::mistake`]. The simulation of a cluster must then find a fault.
+//! them on purpose, see [`crate::fault`]. The simulation of a cluster must then find a fault.
 
 use super::State;
 use super::record::{Claim, Entry, Finished, Reason, Retry, Skip};
+use crate::fault;
+use crate::fault::{InjectedFault, is_injected};
 use crate::ident::JobId;
-use crate::mistake::{self, Mistake, made};
 use crate::time::Wall;
 
 impl State {
@@ -51,16 +52,16 @@ impl State {
 
 /// When a record takes effect: at the wall time in it, which is the same on every node.
 pub(super) fn time_of(entry: &Entry) -> Wall {
-    let clock = if made(Mistake::ApplyReadsClock) { mistake::clock() } else { 0 };
+    let clock = if is_injected(InjectedFault::ApplyReadsClock) { fault::clock() } else { 0 };
     Wall(entry.wall.0 + clock)
 }
 
 /// Whether all due times during a pause count as decided, so that they are never run.
 pub(super) fn pause_decides() -> bool {
-    !made(Mistake::PauseIsOwed)
+    !is_injected(InjectedFault::PauseIsOwed)
 }
 
 /// Whether a snapshot contains the open fires with their runs.
 pub(super) fn snapshot_has_open_fires() -> bool {
-    !made(Mistake::SnapshotWithoutOpenRuns)
+    !is_injected(InjectedFault::SnapshotWithoutOpenRuns)
 }

@@ -24,13 +24,13 @@ mod snapshots;
 use std::fmt::Write as _;
 
 use super::*;
-use crate::ident::{Boot, ClusterId, NoticeId, RecipientId, StoreId};
-use crate::job::NoticeKind;
+use crate::ident::{Boot, ClusterId, NotificationId, RecipientId, StoreId};
+use crate::job::NotificationKind;
 use crate::rng::Rng;
 use crate::time::Wall;
 use encoding::decode;
 use idempotency::with_key;
-use random_histories::go_on;
+use random_histories::apply_random;
 use random_records::{
     KINDS, any, any_bytes, any_facts, any_key, any_number, any_operation, any_record, any_text,
     maybe, mutate, part_of,

@@ -56,7 +56,7 @@ impl Record {
             | Self::Retry(_)
             | Self::HistoryCleared(_)
             | Self::Interruption(_)
-            | Self::Notices(_)
+            | Self::Notifications(_)
             | Self::Operation(Operation::Kill(_)) => Affected::Nothing,
         }
     }

@@ -27,10 +27,10 @@ use super::invalid;
 ///
 /// # Errors
 /// Those of setsockopt(2).
-pub fn give_up_after(socket: &impl AsFd, patience: Duration) -> io::Result<()> {
-    let ms = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+pub fn give_up_after(socket: &impl AsFd, timeout: Duration) -> io::Result<()> {
+    let ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
     sockopt::set_tcp_user_timeout(socket, ms)?;
-    sockopt::set_tcp_keepidle(socket, patience.max(Duration::from_secs(1)))?;
+    sockopt::set_tcp_keepidle(socket, timeout.max(Duration::from_secs(1)))?;
     sockopt::set_tcp_keepintvl(socket, Duration::from_secs(1))?;
     Ok(sockopt::set_socket_keepalive(socket, true)?)
 }

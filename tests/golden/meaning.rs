@@ -10,7 +10,7 @@ use bellwether::exec::order::{
 };
 use bellwether::ident::{Boot, BootId, ClusterId, Epoch, Index, Instance, NodeId, RunId, StoreId};
 use bellwether::launcher::protocol::{self, LauncherReply};
-use bellwether::mesh::genesis::{Genesis, GenesisMessage, GenesisRefusal};
+use bellwether::mesh::genesis::{Genesis, GenesisError, GenesisMessage};
 use bellwether::mesh::gossip::{
     Datagram, Description, GossipBody, GossipHeader, List, MemberStatus, Meta, Update,
 };
@@ -80,8 +80,8 @@ fn founders_tell_what_they_told() {
     for (name, word) in [
         ("propose", GenesisMessage::Propose(genesis)),
         ("agree", GenesisMessage::Agree(CLUSTER)),
-        ("refuse-another", GenesisMessage::Refuse(CLUSTER, GenesisRefusal::Another)),
-        ("refuse-expects", GenesisMessage::Refuse(CLUSTER, GenesisRefusal::Expects(5))),
+        ("refuse-another", GenesisMessage::Refuse(CLUSTER, GenesisError::Another)),
+        ("refuse-expects", GenesisMessage::Refuse(CLUSTER, GenesisError::Expects(5))),
     ] {
         check("founding", name, &word.to_bytes());
     }

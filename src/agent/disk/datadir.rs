@@ -392,7 +392,7 @@ mod tests {
     fn verb(line: &[&str], dir: &Path) -> (bool, String) {
         let words = line.iter().map(Into::into).chain([dir.into()]);
         let action = cli::try_parse_from(words).unwrap();
-        let (code, said) = cli::tests::run_verb(action, &World::real(), &mut Vec::new());
+        let (code, said) = cli::tests::run_command(action, &World::real(), &mut Vec::new());
         (code == std::process::ExitCode::SUCCESS, said)
     }
 

@@ -7,7 +7,7 @@ use crate::agent::disk::datadir;
 use crate::ident::NodeId;
 use crate::mesh::gossip::MemberStatus;
 use crate::mesh::seal::NodeIdentity;
-use crate::mesh::{Lane, MeshAction, MeshNotice, ProvenRole};
+use crate::mesh::{Lane, MeshAction, MeshLogEvent, ProvenRole};
 use crate::node::{Input, PeerMessage};
 
 impl Agent<'_> {
@@ -32,7 +32,7 @@ impl Agent<'_> {
                 MeshAction::Gone(node) => self.input(Input::PeerGone(node)),
                 MeshAction::Live(live) => self.input(Input::Live(live)),
                 MeshAction::Servers(servers) => self.input(Input::Servers(servers)),
-                MeshAction::Log(notice) => log_notice(notice, &peers.join),
+                MeshAction::Log(event) => log_mesh_event(event, &peers.join),
             }
         }
     }
@@ -79,9 +79,9 @@ fn refuse_message(from: NodeId, why: &str) {
 }
 
 /// Logs a message of the mesh. `join` are the nodes through which this node joins a cluster.
-fn log_notice(notice: MeshNotice, join: &str) {
-    match notice {
-        MeshNotice::Member(node, name, status) => {
+fn log_mesh_event(event: MeshLogEvent, join: &str) {
+    match event {
+        MeshLogEvent::Member(node, name, status) => {
             let (level, message) = match status {
                 MemberStatus::Alive => (Level::Info, "a node is reachable"),
                 MemberStatus::Suspect => (Level::Debug, "a node does not answer"),
@@ -90,20 +90,20 @@ fn log_notice(notice: MeshNotice, join: &str) {
             };
             log!(level, name, node:%; "{message}");
         }
-        MeshNotice::Refused(address, why) => warn!(address:%, why; "refused"),
-        MeshNotice::Foreign(cluster, address) => {
+        MeshLogEvent::Refused(address, why) => warn!(address:%, why; "refused"),
+        MeshLogEvent::Foreign(cluster, address) => {
             warn!(address:%, cluster:%; "a node of another cluster contacts this one");
         }
-        MeshNotice::DuplicateNode => error!(
+        MeshLogEvent::DuplicateNode => error!(
             by = "bellwether reset --rejoin DIR";
             "the data directory of this node was copied, and another agent runs with the copy; \
              stop one of the two, and make its directory that of a new node"
         ),
-        MeshNotice::CannotRefute => {
+        MeshLogEvent::CannotRefute => {
             error!("another process sends messages in the name of this node; restart it");
         }
-        MeshNotice::Seeks => info!(by = join; "looks for a cluster to join"),
-        MeshNotice::Waits(seen, expected, missing) => {
+        MeshLogEvent::Seeks => info!(by = join; "looks for a cluster to join"),
+        MeshLogEvent::Waits(seen, expected, missing) => {
             let message = "waits for servers to found a cluster with";
             match missing.as_slice() {
                 [] => info!(seen, expected; "{message}"),

@@ -11,7 +11,7 @@ use mio::{Interest, Poll, Token, Waker};
 
 use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
-use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, log_note};
+use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
 use crate::agent::disk::datadir::OpenDirectory;
 use crate::agent::disk::space::Room;
 use crate::agent::metrics::Meter;
@@ -69,7 +69,7 @@ impl<'a> Agent<'a> {
         let node_settings = startup::node_settings(settings, &zones, seed, opened.warnings)?;
         let dir = opened.dir;
         let node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
-        log_note(&startup::listening(&listeners, settings));
+        write_log(&startup::listening(&listeners, settings));
         let link = launcher_link(settings, &dir).map_err(failed("open the data directory"))?;
         Ok(Self {
             poll,

@@ -52,7 +52,7 @@ pub(super) struct Conn {
 #[derive(Debug)]
 pub(in crate::agent) enum ConnRequest {
     /// The answer to this request.
-    Answer(RequestId, Caller, Box<Request>),
+    Respond(RequestId, Caller, Box<Request>),
     /// Nothing. The connection delivers the piece of the body that the node waits for, or `None` if
     /// the body was truncated.
     Body(RequestId, Option<BodyPiece>),

@@ -8,14 +8,14 @@ use std::time::Duration;
 use mio::event::Source;
 use mio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-use crate::api::{Caller, CallerOrigin, HostRule, Role, TokenCheck, TokenRefusal};
+use crate::api::{Caller, CallerOrigin, HostRule, Role, TokenCheck, TokenError};
 use crate::http::Request;
 use crate::sys::tcp::{self, SocketOwner};
 use crate::sys::{unix_socket, user};
 use crate::time::Mono;
 
 /// How long a client may be unreachable before its connection is closed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Who may call the API besides root and the user of the agent. The settings name each account as
 /// an [`Account`](crate::agent::Account), which a lookup turns into a [`SocketUser`].
@@ -130,10 +130,10 @@ impl Listener {
                 // Without this option answers are only slower.
                 let _ = stream.set_nodelay(true);
                 // Without this one, a client that vanishes while it waits is never noticed.
-                let _ = tcp::give_up_after(&stream, PATIENCE);
+                let _ = tcp::give_up_after(&stream, CLIENT_TIMEOUT);
                 let needs_token = access.tokens.is_some();
                 let caller = if needs_token {
-                    let origin = CallerOrigin::WithoutToken(TokenRefusal::Missing);
+                    let origin = CallerOrigin::WithoutToken(TokenError::Missing);
                     Caller { role: None, who: address.to_string(), origin }
                 } else {
                     guests.network_caller(address, owner(&stream, from))

@@ -36,7 +36,7 @@ const READ_BYTES: usize = 64 * 1024;
 /// How long accepting pauses when the system has no descriptor or memory left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a stream waits for a peer that acknowledges nothing.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STREAM_TIMEOUT: Duration = Duration::from_secs(5);
 /// Attempts to find a port that is free for both datagrams and streams.
 const PORT_TRIES: usize = 16;
 
@@ -251,7 +251,7 @@ impl PeerSockets {
     fn add(&mut self, id: LinkId, mut tcp: TcpStream, is_connected: bool, registry: &Registry) {
         // Best effort: without these, heartbeats are late, or a dead peer is noticed late.
         let _ = tcp.set_nodelay(true);
-        let _ = tcp::give_up_after(&tcp, PATIENCE);
+        let _ = tcp::give_up_after(&tcp, STREAM_TIMEOUT);
         let token = Token(FIRST_STREAM + id.0 as usize);
         let interest = Interest::READABLE | Interest::WRITABLE;
         if registry.register(&mut tcp, token, interest).is_err() {

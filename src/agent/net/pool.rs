@@ -153,7 +153,7 @@ impl Conns {
                 conn.request = Some(id);
                 self.requests.insert(id, token);
                 let caller = conn.accepted.caller.clone();
-                wanted.push(ConnRequest::Answer(id, caller, Box::new(request)));
+                wanted.push(ConnRequest::Respond(id, caller, Box::new(request)));
             }
             if is_before_write {
                 conn.write(now);

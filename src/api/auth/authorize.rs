@@ -71,7 +71,7 @@ pub enum CallerOrigin {
     /// Over a network connection, with a valid token.
     WithToken,
     /// Over a network connection that needs a token, without a valid one.
-    WithoutToken(TokenRefusal),
+    WithoutToken(TokenError),
     /// Over the Unix socket, which browsers can't use.
     UnixSocket,
     /// From another node, which has already checked the request.
@@ -80,7 +80,7 @@ pub enum CallerOrigin {
 
 /// Why a request that needs a token is not authorised.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum TokenRefusal {
+pub enum TokenError {
     /// It has no token.
     Missing,
     /// Its token is unknown.
@@ -210,14 +210,14 @@ fn stranger(origin: CallerOrigin) -> ApiError {
                             setting socket-role names";
             return ApiError::new(ErrorCode::Forbidden, sentence);
         }
-        CallerOrigin::WithoutToken(TokenRefusal::TooMany) => {
+        CallerOrigin::WithoutToken(TokenError::TooMany) => {
             let sentence = "too many wrong tokens have come from this address; wait for a second";
             return ApiError::new(ErrorCode::TooMany, sentence);
         }
-        CallerOrigin::WithoutToken(TokenRefusal::Missing) => {
+        CallerOrigin::WithoutToken(TokenError::Missing) => {
             ("Bearer", format!("a token is needed, as in \"Authorization: Bearer TOKEN\"; {how}"))
         }
-        CallerOrigin::WithoutToken(TokenRefusal::Wrong) => {
+        CallerOrigin::WithoutToken(TokenError::Wrong) => {
             let sentence = format!("the token is not in the token-file of this node; {how}");
             ("Bearer error=\"invalid_token\"", sentence)
         }

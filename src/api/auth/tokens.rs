@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 
-use super::authorize::{Caller, CallerOrigin, Role, TokenRefusal};
+use super::authorize::{Caller, CallerOrigin, Role, TokenError};
 use crate::http::Request;
 use crate::ident;
 use crate::text::from_base64;
@@ -197,7 +197,7 @@ impl TokenCheck {
         };
         let mut sent = request.headers.all("Authorization");
         let credentials = match (sent.next(), sent.next()) {
-            (None, _) => return refused(TokenRefusal::Missing),
+            (None, _) => return refused(TokenError::Missing),
             (Some(value), None) => Credentials::read(value),
             (Some(_), Some(_)) => None,
         };
@@ -209,11 +209,11 @@ impl TokenCheck {
                 let who = format!("{} from {from}", token.name);
                 Caller { role: Some(token.role), who, origin: CallerOrigin::WithToken }
             }
-            Some(_) => refused(TokenRefusal::TooMany),
-            None if is_limited => refused(TokenRefusal::TooMany),
+            Some(_) => refused(TokenError::TooMany),
+            None if is_limited => refused(TokenError::TooMany),
             None => {
                 self.count_wrong(from, now);
-                refused(TokenRefusal::Wrong)
+                refused(TokenError::Wrong)
             }
         }
     }

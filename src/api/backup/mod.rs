@@ -26,7 +26,7 @@ use super::jobs::definition::{OldZones, context, invalid, user_warning};
 use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::router::idempotency;
 use super::router::params::{PARTIAL, REPLACE};
-use super::{Answer, ApiView, Call, Handled, JobStyle};
+use super::{ApiAction, ApiView, Call, Handled, JobStyle};
 use crate::http::{Body, BodyPiece, Response, Streamed};
 use crate::ident::JobId;
 use crate::job::warnings::{lasting, limited};
@@ -106,7 +106,7 @@ pub(super) fn backup(call: &Call<'_>) -> Handled {
     };
     let head = Response::new(200, Body::Empty).header("Content-Type", "application/x-ndjson");
     let lines = Items::Backup(BackupLines::new(call.view, backup));
-    Ok(Answer::Stream(head, Box::new(ResponseStream::new(lines, false))))
+    Ok(ApiAction::Stream(head, Box::new(ResponseStream::new(lines, false))))
 }
 
 /// Handles `POST /v1/restore`.
@@ -120,7 +120,7 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
     }
     let plan = RestorePlan::of(call)?;
     let (replace, partial) = (call.has(&REPLACE), call.has(&PARTIAL));
-    Ok(Answer::Restore(Box::new(Restore {
+    Ok(ApiAction::Restore(Box::new(Restore {
         reader: ObjectReader::new(is("multipart/").then_some(kind)),
         is_begun: false,
         names: BTreeMap::new(),

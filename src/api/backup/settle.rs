@@ -23,12 +23,12 @@ const NAMED_MAX: usize = 10;
 #[derive(Debug)]
 pub(super) struct Link {
     /// Empty if the job has no parent.
-    pub(in crate::api) parent: String,
-    pub(in crate::api) is_ephemeral: bool,
+    pub(super) parent: String,
+    pub(super) is_ephemeral: bool,
 }
 
 /// The jobs of a restore, by name.
-pub(in crate::api) type Links = BTreeMap<String, Link>;
+pub(super) type Links = BTreeMap<String, Link>;
 
 /// Jobs to delete, each after its child jobs.
 pub(in crate::api) type Pruned = Vec<(Rc<str>, Authorized<JobId>)>;

@@ -2,7 +2,7 @@
 
 use crate::api::response::paging::Page;
 use crate::api::router::params::{ACTION, SUBJECT, WHO};
-use crate::api::{Answer, Call, Handled};
+use crate::api::{ApiAction, Call, Handled};
 use crate::json::object::{JsonValue, json_object};
 use crate::store::AuditEntry;
 use crate::time::Wall;
@@ -29,7 +29,7 @@ pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
     shown.truncate(SHOWN_MAX);
     let shown: Vec<Change<'_>> = shown.into_iter().map(Change).collect();
     let response = call.json(200, shown.to_json());
-    Ok(Answer::Now(response.header("X-Total-Count", total.to_string())))
+    Ok(ApiAction::Now(response.header("X-Total-Count", total.to_string())))
 }
 
 /// One change, as the API shows it.

@@ -16,7 +16,7 @@ use super::host::DEFINITION_UNREADABLE;
 use super::response::paging::Page;
 use super::router::params::{CLUSTER, MEMBER_SORT};
 use super::runs::render::contact;
-use super::{Answer, ApiView, Call, Handled, Role};
+use super::{ApiAction, ApiView, Call, Handled, Role};
 use crate::http::Response;
 use crate::ident::NodeId;
 use crate::job::fields::value::Texts;
@@ -34,7 +34,7 @@ const FAILED: (u8, &str) = (4, "failed");
 const HEARD_WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) fn status(call: &Call<'_>) -> Handled {
-    Ok(Answer::Now(call.json(200, NodeStatus(call.view, call.peer.role).to_json())))
+    Ok(ApiAction::Now(call.json(200, NodeStatus(call.view, call.peer.role).to_json())))
 }
 
 /// The state of this node, and the role of the caller. All values inside its objects are texts, as
@@ -117,7 +117,7 @@ json_object! {
 pub(super) fn members(call: &Call<'_>) -> Handled {
     let (leads, has_leader) = (call.view.leads.is_some(), call.view.leader.is_some());
     if call.has(&CLUSTER) && !leads && has_leader {
-        return Ok(Answer::Forward);
+        return Ok(ApiAction::Forward);
     }
     let page = Page::of(call, false)?;
     let mut members: Vec<&Member> = call.view.state.members().collect();
@@ -131,12 +131,12 @@ pub(super) fn members(call: &Call<'_>) -> Handled {
     }
     let count = members.len().to_string();
     let body = array(call.view, page.cut(members).into());
-    Ok(Answer::Now(call.json(200, body).header("X-Total-Count", count)))
+    Ok(ApiAction::Now(call.json(200, body).header("X-Total-Count", count)))
 }
 
 pub(super) fn leader(call: &Call<'_>) -> Handled {
     match leader_json(call.view) {
-        Some(body) => Ok(Answer::Now(call.json(200, body))),
+        Some(body) => Ok(ApiAction::Now(call.json(200, body))),
         None => Err(ApiError::new(ErrorCode::NoLeader, "there is no leader at the moment")),
     }
 }
@@ -159,7 +159,7 @@ pub(super) fn next_leader(view: &ApiView<'_>, to: Option<NodeId>) -> Response {
 pub(super) fn is_leader(call: &Call<'_>) -> Handled {
     let leads = call.view.leader.is_some_and(|(id, _)| id == call.view.me);
     let (status, words) = if leads { (200, "I am a leader") } else { (404, "I am a follower") };
-    Ok(Answer::Now(call.json(status, Value::from(words).to_string().into_bytes())))
+    Ok(ApiAction::Now(call.json(status, Value::from(words).to_string().into_bytes())))
 }
 
 pub(super) fn leave(call: &Call<'_>) -> Handled {
@@ -169,12 +169,12 @@ pub(super) fn leave(call: &Call<'_>) -> Handled {
             "nobody is there to write it down; try again",
         ));
     }
-    Ok(Answer::Leave)
+    Ok(ApiAction::Leave)
 }
 
 /// Reports only that the process responds.
 pub(super) fn health(call: &Call<'_>) -> Handled {
-    Ok(Answer::Now(call.json(200, Health.to_json())))
+    Ok(ApiAction::Now(call.json(200, Health.to_json())))
 }
 
 pub(super) struct Health;
@@ -190,7 +190,7 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
     // `Host` is not checked here, so without a token the caller may be a foreign web page.
     let role = call.peer.role.filter(|_| call.peer.origin != CallerOrigin::Network);
     let body = Readiness(call.view, role).to_json();
-    Ok(Answer::Now(if call.view.not_ready.is_empty() {
+    Ok(ApiAction::Now(if call.view.not_ready.is_empty() {
         call.json(200, body)
     } else {
         call.json(503, body).header("Retry-After", "1")
@@ -258,9 +258,9 @@ json_object! {
 /// The metrics of this node. With `?cluster`, any server answers like the leader.
 pub(super) fn metrics(call: &Call<'_>) -> Handled {
     match call.has(&CLUSTER) && call.view.leads.is_none() {
-        true if call.view.is_server => Ok(Answer::LeaderMetrics),
+        true if call.view.is_server => Ok(ApiAction::LeaderMetrics),
         true => Err(ApiError::new(ErrorCode::NotAServer, "this node is a worker; ask a server")),
-        false => Ok(Answer::Metrics),
+        false => Ok(ApiAction::Metrics),
     }
 }
 

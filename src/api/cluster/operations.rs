@@ -14,7 +14,7 @@ use crate::api::jobs::definition::{malformed, optional_object};
 use crate::api::router::params::NOTE;
 use crate::api::runs::render::{Shown, Style};
 use crate::api::{
-    Answer, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, runs,
+    ApiAction, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, runs,
 };
 use crate::http::Response;
 use crate::ident::{JobId, NodeId, RunId};
@@ -35,8 +35,8 @@ pub(in crate::api) fn kill(call: &Call<'_>) -> Handled {
     let state = call.view.state;
     let is_over = |execution: &Execution| {
         let run = execution.id();
-        let may_go_on = state.open_run(run).or(state.owed_retry(run)).or(state.lost_run(run));
-        execution.run.killed != Killed::No || may_go_on.is_none()
+        let may_continue = state.open_run(run).or(state.owed_retry(run)).or(state.lost_run(run));
+        execution.run.killed != Killed::No || may_continue.is_none()
     };
     end(call, &is_over, &|execution| {
         execution.run.killed = Killed::OnRequest;
@@ -77,10 +77,10 @@ fn end(
     let over = found.as_ref().ok().filter(|(_, execution)| is_over(execution));
     match over {
         Some((job, execution)) if call.peer.origin == CallerOrigin::Forwarded => {
-            Ok(Answer::Now(shown(call, job, execution)))
+            Ok(ApiAction::Now(shown(call, job, execution)))
         }
         Some((job, execution)) => runs::single(call, job, &Shown::Run(*execution)),
-        None if call.view.leads.is_none() => Ok(Answer::Forward),
+        None if call.view.leads.is_none() => Ok(ApiAction::Forward),
         None => {
             let (job, mut execution) = found?;
             let change = decide(&mut execution)?;
@@ -120,7 +120,7 @@ pub(in crate::api) fn undrain(call: &Call<'_>) -> Handled {
 
 /// Shows whether the cluster is paused, since when, and the note about it.
 pub(in crate::api) fn pause_state(call: &Call<'_>) -> Handled {
-    Ok(Answer::Now(call.json(200, PauseState::of(call.view).to_json())))
+    Ok(ApiAction::Now(call.json(200, PauseState::of(call.view).to_json())))
 }
 
 /// Whether the cluster is paused.
@@ -188,7 +188,7 @@ fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
     object.drained = drained;
     let response = call.json(200, object.to_json());
     if call.view.state.is_drained(member.id) == drained {
-        return Ok(Answer::Now(response));
+        return Ok(ApiAction::Now(response));
     }
     let change = Change::Operation(Operation::Drain(member.id, drained));
     Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(response)))

@@ -10,7 +10,7 @@ use super::{MemberObject, member_named};
 use crate::api::change::Change;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
-use crate::api::{Answer, ApiView, Call, ChangeLock, Handled, OnApplied, cluster, conflict};
+use crate::api::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, cluster, conflict};
 use crate::cluster::VOTERS_MAX;
 use crate::ident::NodeId;
 use crate::json::object::{JsonValue, json_object};
@@ -21,7 +21,7 @@ use crate::store::{Member, MemberState, Servers};
 const NAMED_MAX: usize = 16;
 
 pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
-    Ok(Answer::Now(call.json(200, shown(call.view))))
+    Ok(ApiAction::Now(call.json(200, shown(call.view))))
 }
 
 /// Adds the nodes in `add` to the wanted voters and removes those in `remove`.
@@ -66,7 +66,7 @@ pub(in crate::api) fn transfer(call: &Call<'_>) -> Handled {
     if voters.as_slice() == [call.view.me] {
         return Err(conflict("there is no other voter that could lead"));
     }
-    Ok(Answer::Transfer(to))
+    Ok(ApiAction::Transfer(to))
 }
 
 /// The current and the wanted voters as JSON.

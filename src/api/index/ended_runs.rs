@@ -100,7 +100,7 @@ impl EndedRuns {
     }
 
     /// Reads the next histories. Returns whether all are read.
-    pub(in crate::api) fn go_on(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
+    pub(in crate::api) fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
         let state = view.state;
         let (until, _) = *self.since.get_or_insert((state.applied(), state.newest_wall()));
         while !self.is_read && !budget.is_spent() {

@@ -68,7 +68,7 @@ impl Overview {
             _ if view.scheduler.is_behind() => false,
             Need::List(query) => self.lists.fill(view, query, budget),
             Need::Timeline(steps) => {
-                self.ended.go_on(view, budget) && self.due.fill(view, steps, budget)
+                self.ended.step(view, budget) && self.due.fill(view, steps, budget)
             }
             Need::Second(steps) => self.due_at_once.fill(view, steps, budget),
         }

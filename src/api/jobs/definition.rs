@@ -114,7 +114,7 @@ pub(in crate::api) fn only(view: &ApiView<'_>, fields: &Fields, mut object: Vec<
 
 /// The response to a request that stores a job.
 #[derive(Debug, Default)]
-pub struct StoredAnswer {
+pub struct StoredJobResponse {
     /// 200 or 201. A response with status 201 has a `Location` header.
     pub status: u16,
     /// Warnings about the definition.
@@ -131,7 +131,7 @@ pub struct StoredAnswer {
     pub run_once: RunOnce,
 }
 
-impl StoredAnswer {
+impl StoredJobResponse {
     /// The response for the job `name`, whose compact JSON is `body`.
     pub(in crate::api) fn response(
         &self,

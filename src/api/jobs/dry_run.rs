@@ -5,7 +5,7 @@
 
 use super::{preview, render};
 use crate::api::cluster::voters;
-use crate::api::{Answer, ApiView, ChangeRequest, JobStyle, NoticeTest, OnApplied, left};
+use crate::api::{ApiAction, ApiView, ChangeRequest, JobStyle, NotificationTest, OnApplied, left};
 use crate::http::Response;
 use crate::job::warnings::limited;
 use crate::job::{Counts, RunTotals, Spec};
@@ -13,15 +13,17 @@ use crate::store::{JobPut, Record};
 use crate::time::Second;
 
 /// The answer without the change that `answer` wants.
-pub(in crate::api) fn planned(view: &ApiView<'_>, answer: Answer) -> Answer {
+pub(in crate::api) fn planned(view: &ApiView<'_>, answer: ApiAction) -> ApiAction {
     match answer {
-        Answer::Change(mut change) if change.instead.is_none() => {
+        ApiAction::Change(mut change) if change.instead.is_none() => {
             change.instead = Some(response(view, &change));
-            Answer::Change(change)
+            ApiAction::Change(change)
         }
-        Answer::Leave => Answer::Now(left(view)),
-        Answer::Transfer(to) => Answer::Now(crate::api::cluster::next_leader(view, to)),
-        Answer::TestNotices(test) => Answer::TestNotices(NoticeTest { sends: false, ..test }),
+        ApiAction::Leave => ApiAction::Now(left(view)),
+        ApiAction::Transfer(to) => ApiAction::Now(crate::api::cluster::next_leader(view, to)),
+        ApiAction::TestNotifications(test) => {
+            ApiAction::TestNotifications(NotificationTest { sends: false, ..test })
+        }
         other => other,
     }
 }

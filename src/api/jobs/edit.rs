@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::definition::{
     FILE, OldZones, context, ephemeral_parent, invalid, optional_object, user_warning,
 };
-use super::trigger::{claim_by_hand, unreadable};
+use super::trigger::{claim_manually, unreadable};
 use super::{definition, render};
 use crate::api::change::{Authorized, Change, Times};
 use crate::api::error::{ApiError, ErrorCode};
@@ -13,7 +13,7 @@ use crate::api::response::etag::check_version;
 use crate::api::response::fields::Fields;
 use crate::api::router::params::{KILL, REASON, RUN_ON_CREATE};
 use crate::api::{
-    Answer, ApiView, Call, ChangeLock, Handled, OnApplied, RunOnce, StoredAnswer, applied,
+    ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
 };
 use crate::cron;
 use crate::http::Response;
@@ -73,7 +73,11 @@ pub(in crate::api) fn clear_history(call: &Call<'_>) -> Handled {
     let change = Change::ClearHistory(call.editor().change(call.view, job)?);
     check_version(call, Some(job))?;
     let lock = ChangeLock::Job(job.name.to_string());
-    let then = StoredAnswer { status: 200, pretty: call.wants_pretty(), ..StoredAnswer::default() };
+    let then = StoredJobResponse {
+        status: 200,
+        pretty: call.wants_pretty(),
+        ..StoredJobResponse::default()
+    };
     Ok(call.change(lock, change, OnApplied::Stored(then)))
 }
 
@@ -103,7 +107,13 @@ fn put(call: &Call<'_>, mode: Mode, draft: Draft, mut warnings: Vec<String>) -> 
     check_parent(view, job.spec()).map_err(|error| error.of_job(&name))?;
     warnings.extend(user_warning(view, job.spec()));
     let run_once = if call.has(&RUN_ON_CREATE) { RunOnce::Wanted } else { RunOnce::No };
-    let then = StoredAnswer { status: 201, warnings, fields, run_once, ..StoredAnswer::default() };
+    let then = StoredJobResponse {
+        status: 201,
+        warnings,
+        fields,
+        run_once,
+        ..StoredJobResponse::default()
+    };
     store(call, old.as_ref(), job, then)
 }
 
@@ -121,15 +131,16 @@ fn set_disabled(call: &Call<'_>, disabled: bool) -> Handled {
         error.code = ErrorCode::Malformed;
         error
     })?;
-    store(call, Some(&old), job, StoredAnswer { status: 200, ..StoredAnswer::default() })
+    store(call, Some(&old), job, StoredJobResponse { status: 200, ..StoredJobResponse::default() })
 }
 
 /// Authorizes and stores `job`, which replaces the definition `old`.
-fn store(call: &Call<'_>, old: Option<&Spec>, job: ValidJob, then: StoredAnswer) -> Handled {
+fn store(call: &Call<'_>, old: Option<&Spec>, job: ValidJob, then: StoredJobResponse) -> Handled {
     let times = times(old, job.spec(), call.view.now.wall.second());
     let put = call.editor().put(call.view, &job, times)?;
     let warnings = [job.warnings, then.warnings].concat();
-    let then = StoredAnswer { warnings, ignored: job.ignored, pretty: call.wants_pretty(), ..then };
+    let then =
+        StoredJobResponse { warnings, ignored: job.ignored, pretty: call.wants_pretty(), ..then };
     let stored = call.view.state.job_named(&put.name);
     // The response to a request with a key is kept, and only a record can do that.
     if let Some(job) = stored.filter(|job| put.leaves_unchanged(job) && !call.has_key()) {
@@ -137,7 +148,7 @@ fn store(call: &Call<'_>, old: Option<&Spec>, job: ValidJob, then: StoredAnswer)
     }
     let lock = ChangeLock::Job(put.name.clone());
     let mut answer = call.change(lock, Change::Put(put), OnApplied::Stored(then));
-    if let Answer::Change(change) = &mut answer {
+    if let ApiAction::Change(change) = &mut answer {
         change.settle = stored.map(|job| job.id);
     }
     Ok(answer)
@@ -165,12 +176,12 @@ fn unchanged(
     call: &Call<'_>,
     job: &Job,
     put: Authorized<JobPut>,
-    mut then: StoredAnswer,
-) -> Answer {
+    mut then: StoredJobResponse,
+) -> ApiAction {
     then.is_unchanged = true;
     let lock = ChangeLock::Job(job.name.to_string());
     if then.run_once == RunOnce::Wanted {
-        match claim_by_hand(call.view, job, false) {
+        match claim_manually(call.view, job, false) {
             Ok(claim) => {
                 then.run_once = RunOnce::Done;
                 return call.change(lock, Change::Claim(claim), OnApplied::Stored(then));
@@ -180,9 +191,9 @@ fn unchanged(
         then.run_once = RunOnce::No;
     }
     let response = applied(call.view, &lock, OnApplied::Stored(then), Index(0));
-    let nothing = OnApplied::Stored(StoredAnswer::default());
+    let nothing = OnApplied::Stored(StoredJobResponse::default());
     let mut answer = call.change(lock, Change::Put(put), nothing);
-    if let Answer::Change(change) = &mut answer {
+    if let ApiAction::Change(change) = &mut answer {
         change.instead = Some(response);
     }
     answer

@@ -27,7 +27,7 @@ use super::response::paging::{JobQuery, Page};
 use super::response::search::once;
 use super::response::stream::{Items, ResponseStream};
 use super::response::{fingerprint, search};
-use super::{Answer, Call, Handled, JobStyle};
+use super::{ApiAction, Call, Handled, JobStyle};
 use crate::http::{Body, Response};
 use crate::job::{RunTotals, known_keys, pretty};
 use crate::rng::stable_hash;
@@ -75,13 +75,13 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
     if !render::has_many_children(view, job) {
         let body = if style.pretty { pretty(&body) } else { body };
         let tag = job_tag(job, stable_hash(&body));
-        return Ok(Answer::Now(tagged(call.headers(), tag, Response::json(200, body))));
+        return Ok(ApiAction::Now(tagged(call.headers(), tag, Response::json(200, body))));
     }
     // Any record may have changed the children.
     let tag = job_tag(job, stable_hash(&body) ^ view.state.applied().0);
     let head = tagged(call.headers(), tag, Response::new(200, Body::Empty));
     let stream = Box::new(ResponseStream::of_parent(ParentObject::new(job, body), style));
-    Ok(if head.status == 304 { Answer::Now(head) } else { Answer::Stream(head, stream) })
+    Ok(if head.status == 304 { ApiAction::Now(head) } else { ApiAction::Stream(head, stream) })
 }
 
 /// A page of a sorted list. Jobs with the number [`Rank::LAST`] come last in both directions.

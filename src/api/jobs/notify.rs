@@ -1,6 +1,6 @@
 //! Tests whether those who are to be told about a job can be reached.
 
-use crate::api::{Answer, Call, Handled};
+use crate::api::{ApiAction, Call, Handled};
 use crate::http::Response;
 use crate::ident::JobId;
 use crate::job::pretty;
@@ -8,7 +8,7 @@ use crate::json::object::{JsonValue, json_object};
 
 /// A request to send a test to everybody who is told about a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct NoticeTest {
+pub struct NotificationTest {
     /// The job.
     pub job: JobId,
     /// Whether messages are sent. A dry run only lists the recipients.
@@ -19,7 +19,7 @@ pub struct NoticeTest {
 
 /// What became of a test message.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct NoticeTestResult {
+pub struct NotificationTestResult {
     /// The recipient, without what may be secret.
     pub to: String,
     /// Whether the message was delivered, or why not. `None` if nothing was sent.
@@ -27,7 +27,7 @@ pub struct NoticeTestResult {
 }
 
 json_object! {
-    test: NoticeTestResult;
+    test: NotificationTestResult;
     /// Who gets notices about the job: mail addresses, a program, or the server of a URL.
     to: &str = &test.to;
     /// Whether the test was delivered; null if none was sent.
@@ -36,7 +36,7 @@ json_object! {
     reason: &str = test.reason();
 }
 
-impl NoticeTestResult {
+impl NotificationTestResult {
     fn reason(&self) -> &str {
         match &self.result {
             Some(Err(reason)) => reason,
@@ -45,9 +45,9 @@ impl NoticeTestResult {
     }
 }
 
-impl NoticeTest {
+impl NotificationTest {
     /// The response with what became of each message.
-    pub fn response(&self, results: &Vec<NoticeTestResult>) -> Response {
+    pub fn response(&self, results: &Vec<NotificationTestResult>) -> Response {
         let json = results.to_json();
         Response::json(200, if self.pretty { pretty(&json) } else { json })
     }
@@ -56,5 +56,5 @@ impl NoticeTest {
 /// Sends a test to everybody who is told about a job.
 pub(in crate::api) fn test(call: &Call<'_>) -> Handled {
     let (job, pretty) = (call.job()?.id, call.wants_pretty());
-    Ok(Answer::TestNotices(NoticeTest { job, sends: true, pretty }))
+    Ok(ApiAction::TestNotifications(NotificationTest { job, sends: true, pretty }))
 }

@@ -8,7 +8,7 @@ use crate::api::response::search;
 use crate::api::response::search::Outcome;
 use crate::api::router::call::{bad_query, known_zone};
 use crate::api::router::params::{COUNT, EXPLAIN, NAME, SCHEDULE, TIMEZONE};
-use crate::api::{Answer, ApiView, Call, Handled};
+use crate::api::{ApiAction, ApiView, Call, Handled};
 use crate::cron::{self, Explanation, Expression, JobTraits, Zone, civil};
 use crate::http::Response;
 use crate::job::{Spec, pretty};
@@ -26,13 +26,13 @@ pub(in crate::api) fn of_job(call: &Call<'_>) -> Handled {
     if !spec.parent_job.is_empty() {
         let body =
             if call.has(&EXPLAIN) { SchedulePreview::default().to_json() } else { b"[]".to_vec() };
-        return Ok(Answer::Now(call.json(200, body)));
+        return Ok(ApiAction::Now(call.json(200, body)));
     }
     let zone = spec_zone(call.view, &spec)?;
     let times = next_times(call.view, &spec, &zone, (job.anchor, job.decided_until), count)?;
     match cron::parse(&spec.schedule).ok().filter(|_| call.has(&EXPLAIN)) {
         Some(expression) => explained(call, &expression, &zone, &job.name, &times),
-        None => Ok(Answer::Now(call.json(200, shown_times(&times, &zone).to_json()))),
+        None => Ok(ApiAction::Now(call.json(200, shown_times(&times, &zone).to_json()))),
     }
 }
 
@@ -87,7 +87,7 @@ pub(in crate::api) fn of_schedule(call: &Call<'_>) -> Handled {
     if call.has(&EXPLAIN) {
         explained(call, &expression, &zone, name, &times)
     } else {
-        Ok(Answer::Now(call.json(200, shown_times(&times, &zone).to_json())))
+        Ok(ApiAction::Now(call.json(200, shown_times(&times, &zone).to_json())))
     }
 }
 

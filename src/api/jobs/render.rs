@@ -11,7 +11,7 @@ use crate::job::fields::recipient::{Recipient, recipients, rules};
 use crate::job::fields::value::Texts;
 use crate::job::format::canonical::{masked, peek};
 use crate::job::warnings::{self, TagLookup, limited};
-use crate::job::{RunTotals, UndeliveredNotice, pretty, render};
+use crate::job::{RunTotals, UndeliveredNotification, pretty, render};
 use crate::json::object::JsonValue;
 use crate::schedule::fits;
 use crate::store::Job;
@@ -191,32 +191,36 @@ fn dependents(view: &ApiView<'_>, job: &Job) -> Vec<String> {
 }
 
 /// The oldest notice about `job` for each recipient that should have got it by now.
-pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<UndeliveredNotice> {
-    if view.state.notices().recipients().next().is_none() {
+pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<UndeliveredNotification> {
+    if view.state.notifications().recipients().next().is_none() {
         return Vec::new();
     }
     let all: BTreeSet<Recipient> =
-        rules(&job.spec, view.notice_rules).iter().flat_map(recipients).collect();
+        rules(&job.spec, view.notification_rules).iter().flat_map(recipients).collect();
     all.iter().filter_map(|to| undelivered_to(view, job, to)).collect()
 }
 
 /// The oldest notice for each recipient that should have got it by now, for at most `max` of them.
-pub(in crate::api) fn undelivered(view: &ApiView<'_>, max: usize) -> Vec<UndeliveredNotice> {
-    let notices = view.state.notices();
+pub(in crate::api) fn undelivered(view: &ApiView<'_>, max: usize) -> Vec<UndeliveredNotification> {
+    let notifications = view.state.notifications();
     let oldest = |id| {
-        let (_, notice) = notices.waiting(id).next()?;
-        let job = view.state.job(notice.job)?;
-        let rules = rules(&job.spec, view.notice_rules);
+        let (_, notification) = notifications.waiting(id).next()?;
+        let job = view.state.job(notification.job)?;
+        let rules = rules(&job.spec, view.notification_rules);
         let to = rules.iter().flat_map(recipients).find(|to| to.id() == id)?;
         undelivered_to(view, job, &to)
     };
-    notices.recipients().take(RECIPIENTS_MAX).filter_map(oldest).take(max).collect()
+    notifications.recipients().take(RECIPIENTS_MAX).filter_map(oldest).take(max).collect()
 }
 
-fn undelivered_to(view: &ApiView<'_>, job: &Job, to: &Recipient) -> Option<UndeliveredNotice> {
-    let mut waiting = view.state.notices().waiting(to.id());
-    let (_, notice) = waiting.find(|(_, notice)| notice.job == job.id)?;
-    let (job_name, to, since) = (job.name.to_string(), to.label(), notice.at);
+fn undelivered_to(
+    view: &ApiView<'_>,
+    job: &Job,
+    to: &Recipient,
+) -> Option<UndeliveredNotification> {
+    let mut waiting = view.state.notifications().waiting(to.id());
+    let (_, notification) = waiting.find(|(_, notification)| notification.job == job.id)?;
+    let (job_name, to, since) = (job.name.to_string(), to.label(), notification.at);
     let is_late = view.now.wall.ms_since(since) > SHOWN_AFTER_MS;
-    is_late.then_some(UndeliveredNotice { job_name, to, since })
+    is_late.then_some(UndeliveredNotification { job_name, to, since })
 }

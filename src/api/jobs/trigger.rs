@@ -28,7 +28,7 @@ pub(in crate::api) fn run(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     check_version(call, Some(job))?;
     let force = call.has(&FORCE);
-    let claim = claim_by_hand(call.view, job, force)?;
+    let claim = claim_manually(call.view, job, force)?;
     let lock = ChangeLock::Job(job.name.to_string());
     Ok(call.change(lock, Change::Claim(claim), OnApplied::Claimed { style: call.job_style() }))
 }
@@ -85,7 +85,7 @@ pub fn runs_of_group(
 /// If the cluster is paused and `force` is false; if the job forbids overlapping runs and a run is
 /// open or will be retried; if the queue of the job is full; if too many runs by hand wait; if no
 /// node may run the job; or if too few of these nodes are reachable.
-pub(in crate::api) fn claim_by_hand(
+pub(in crate::api) fn claim_manually(
     view: &ApiView<'_>,
     job: &Job,
     force: bool,
@@ -105,7 +105,7 @@ pub(in crate::api) fn claim_by_hand(
             return Err(error(ErrorCode::Overlap, sentence));
         }
     }
-    if view.leads.is_some_and(|leads| !leads.dispatch.has_room_by_hand()) {
+    if view.leads.is_some_and(|leads| !leads.dispatch.has_room_for_manual()) {
         let sentence = format!("{BY_HAND_MAX} such runs wait to be started; try again in a moment");
         return Err(error(ErrorCode::Overloaded, sentence));
     }

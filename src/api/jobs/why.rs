@@ -9,7 +9,7 @@ pub(in crate::api) mod reply;
 
 use crate::api::response::stream::{Items, ResponseStream};
 use crate::api::runs::render::Shown;
-use crate::api::{Answer, ApiView, Call, Handled};
+use crate::api::{ApiAction, ApiView, Call, Handled};
 use crate::cron::civil::format_in;
 use crate::cron::{JobTraits, Schedule, Zone};
 use crate::http::{Body, Response};
@@ -61,15 +61,15 @@ pub(in crate::api) fn explain(call: &Call<'_>) -> Handled {
     question.add_context(&mut explained);
     // Only the leader knows what an open run waits for.
     if matches!(explained.slug, "waiting" | "running") && view.leads.is_none() {
-        return Ok(Answer::Forward);
+        return Ok(ApiAction::Forward);
     }
     let reply = question.reply(explained);
     let Some((_, record)) = reply.explained.pending else {
-        return Ok(Answer::Now(call.json(200, reply.to_json())));
+        return Ok(ApiAction::Now(call.json(200, reply.to_json())));
     };
     let stream =
         ResponseStream::new(Items::Why(Some(Box::new(reply)), record), call.wants_pretty());
-    Ok(Answer::Stream(Response::new(200, Body::Empty), Box::new(stream.single())))
+    Ok(ApiAction::Stream(Response::new(200, Body::Empty), Box::new(stream.single())))
 }
 
 impl WhyQuestion<'_> {

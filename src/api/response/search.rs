@@ -8,7 +8,7 @@ use std::fmt;
 
 use super::stream::ResponseStream;
 use crate::api::index::{Need, Overview, Pending};
-use crate::api::{Answer, ApiView};
+use crate::api::{ApiAction, ApiView};
 use crate::http::Response;
 use crate::schedule::Budget;
 
@@ -34,12 +34,12 @@ pub struct Search {
 pub(in crate::api) fn start(
     view: &ApiView<'_>,
     task: impl FnMut(&ApiView<'_>, &mut Budget) -> Result<Outcome, Pending> + 'static,
-) -> Answer {
+) -> ApiAction {
     let mut search = Search { task: Box::new(task), need: None };
     match search.resume(view) {
-        Some((response, None)) => Answer::Now(response),
-        Some((head, Some(stream))) => Answer::Stream(head, stream),
-        None => Answer::Search(Box::new(search)),
+        Some((response, None)) => ApiAction::Now(response),
+        Some((head, Some(stream))) => ApiAction::Stream(head, stream),
+        None => ApiAction::Search(Box::new(search)),
     }
 }
 

@@ -312,7 +312,7 @@ impl BackupLines {
             out.extend_from_slice(format!("{head}\n").as_bytes());
         }
         let jobs = &mut self.jobs;
-        let step = self.backup.go_on(view.state, &mut |job| {
+        let step = self.backup.step(view.state, &mut |job| {
             let kept = Kept {
                 counts: job.counts(),
                 created_at: Some(job.created),

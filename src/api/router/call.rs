@@ -10,7 +10,9 @@ use super::params::{LOCAL_ZONE, Param, ParamKind};
 use crate::api::auth::authorize::Caller;
 use crate::api::change::{Change, Editor};
 use crate::api::error::{ApiError, ErrorCode};
-use crate::api::{Answer, ApiView, ChangeLock, ChangeRequest, JobStyle, OnApplied, wants_pretty};
+use crate::api::{
+    ApiAction, ApiView, ChangeLock, ChangeRequest, JobStyle, OnApplied, wants_pretty,
+};
 use crate::cron::moment::{self, Direction, Form, Moment};
 use crate::cron::{Zone, duration};
 use crate::http::{Headers, Request, Response};
@@ -224,10 +226,18 @@ impl<'a> Call<'a> {
         lock: ChangeLock,
         change: Change,
         then: OnApplied,
-    ) -> Answer {
+    ) -> ApiAction {
         let (record, actor) = (change.into(), self.peer.who.clone());
         let (settle, instead, key) = (None, None, None);
-        Answer::Change(Box::new(ChangeRequest { lock, settle, record, instead, actor, key, then }))
+        ApiAction::Change(Box::new(ChangeRequest {
+            lock,
+            settle,
+            record,
+            instead,
+            actor,
+            key,
+            then,
+        }))
     }
 
     pub(in crate::api) fn json(&self, status: u16, body: Vec<u8>) -> Response {

@@ -10,7 +10,7 @@ use crate::api::cluster::operations::PauseState;
 use crate::api::cluster::voters::VoterList;
 use crate::api::cluster::{Health, MemberObject, NodeStatus, Readiness};
 use crate::api::error::ApiError;
-use crate::api::jobs::notify::NoticeTestResult;
+use crate::api::jobs::notify::NotificationTestResult;
 use crate::api::jobs::preview::SchedulePreview;
 use crate::api::jobs::why::WhyReply;
 use crate::api::runs::execution::ExecutionObject;
@@ -189,7 +189,9 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
         }
         ReplyBody::Upcoming => ("the jobs that are due", list(UpcomingJob::schema())),
         ReplyBody::Attention => ("the jobs that need someone", list(JobTrouble::schema())),
-        ReplyBody::NoticeTests => ("what became of each message", list(NoticeTestResult::schema())),
+        ReplyBody::NotificationTests => {
+            ("what became of each message", list(NotificationTestResult::schema()))
+        }
         ReplyBody::Timeline => ("what ended and what is due in each step", RunTimeline::schema()),
         ReplyBody::Execution => ("the execution", reference("Execution")),
         ReplyBody::Executions => ("the executions", list(reference("Execution"))),

@@ -64,7 +64,7 @@ pub(in crate::api) enum ReplyBody {
     /// The jobs that need someone.
     Attention,
     /// What became of test messages.
-    NoticeTests,
+    NotificationTests,
     /// Numbers of runs and due times in steps of time.
     Timeline,
     Execution,

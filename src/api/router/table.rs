@@ -21,7 +21,7 @@ use crate::api::error::{ApiError, ErrorCode};
 use crate::api::jobs::{edit, notify, preview, trigger, why};
 use crate::api::runs::{all_jobs, output};
 use crate::api::status::{summary, timeline};
-use crate::api::{Answer, Call, Handled, backup, cluster, jobs, runs};
+use crate::api::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 use crate::http::{Method, Request, Response};
 
 /// The route of a request, and the segments of its path that have names in the table.
@@ -86,7 +86,7 @@ fn jobs_routes() -> Vec<Route> {
             Post,
             "/v1/jobs/{job}/notify-test",
             Role::Run,
-            ReplyBody::NoticeTests,
+            ReplyBody::NotificationTests,
             notify::test,
         )
         .does("Send a test to everybody who is told about a job"),
@@ -291,7 +291,7 @@ fn describe(call: &Call<'_>) -> Handled {
             return Err(SCHEMA.invalid("must be the name of one of the components/schemas"));
         }
     }
-    Ok(Answer::Now(call.json(200, document.to_string().into_bytes())))
+    Ok(ApiAction::Now(call.json(200, document.to_string().into_bytes())))
 }
 
 /// The segments that have names in `path`; `None` if it is another path.

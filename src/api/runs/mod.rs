@@ -24,7 +24,7 @@ use super::response::search::{Outcome, next_within};
 use super::response::stream::{ExecutionItem, Items, ResponseStream};
 use super::response::{fingerprint, search};
 use super::router::params::{OPEN_RUN_SORT, OUTPUT_MAX, RUN_SORT};
-use super::{Answer, ApiView, Call, Handled};
+use super::{ApiAction, ApiView, Call, Handled};
 use crate::cron::civil::format_utc;
 use crate::http::{Body, Response};
 use crate::ident::{Index, JobId, RunId};
@@ -117,7 +117,7 @@ pub(super) fn unknown() -> ApiError {
 pub(super) fn single(call: &Call<'_>, job: &Job, found: &Shown<'_>) -> Handled {
     let items = Items::Executions([(job.id, ExecutionItem::of(found))].into(), style(call, false)?);
     let stream = ResponseStream::new(items, call.wants_pretty()).single();
-    Ok(Answer::Stream(Response::new(200, Body::Empty), Box::new(stream)))
+    Ok(ApiAction::Stream(Response::new(200, Body::Empty), Box::new(stream)))
 }
 
 /// Lists all open runs of the cluster, oldest first. The list includes runs that were given up as
@@ -221,7 +221,7 @@ impl RunList {
         view: &ApiView<'_>,
         mut items: VecDeque<(JobId, ExecutionItem)>,
         total: usize,
-    ) -> Answer {
+    ) -> ApiAction {
         search::start(view, move |_, _| Ok(self.respond(std::mem::take(&mut items), Some(total))))
     }
 }

@@ -7,7 +7,7 @@ use super::find_named;
 use super::render::Shown;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::router::params::FOLLOW;
-use crate::api::{Answer, Call, Handled};
+use crate::api::{ApiAction, Call, Handled};
 use crate::http::{Body, Headers, Response};
 use crate::ident::{JobId, RunId};
 
@@ -39,11 +39,11 @@ enum ByteRange {
 pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
     let (job, Shown::Run(execution)) = find_named(call, call.segment(0), call.segment(1))? else {
         // Nothing was run, so nothing was printed.
-        return Ok(Answer::Now(as_text(Response::new(200, Body::Empty))));
+        return Ok(ApiAction::Now(as_text(Response::new(200, Body::Empty))));
     };
     let follows = call.has(&FOLLOW);
     let range = if follows { None } else { range_of(call.headers()) };
-    Ok(Answer::Output(OutputRequest { job: job.id, run: execution.id(), follows, range }))
+    Ok(ApiAction::Output(OutputRequest { job: job.id, run: execution.id(), follows, range }))
 }
 
 impl OutputRequest {

@@ -25,7 +25,7 @@ use crate::api::runs::query::RunQuery;
 use crate::api::runs::render::Style;
 use crate::api::{ApiView, Call, Handled};
 use crate::ident::JobId;
-use crate::job::UndeliveredNotice;
+use crate::job::UndeliveredNotification;
 use crate::json::object::{JsonValue, json_object};
 use crate::time::{Second, Wall};
 
@@ -95,7 +95,7 @@ json_object! {
     /// The newest missed and lost runs of the last 24 hours.
     unstarted: RunRows<'_> = RunRows(summary.view, summary.unstarted);
     /// The notices that could not be delivered yet, the oldest for each recipient.
-    undelivered: Vec<UndeliveredNotice> = undelivered(summary.view, SHOWN_MAX);
+    undelivered: Vec<UndeliveredNotification> = undelivered(summary.view, SHOWN_MAX);
     /// The number of open runs.
     open_runs: u64 = summary.open_count as u64;
     /// The oldest of them.

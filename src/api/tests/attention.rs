@@ -1,7 +1,7 @@
 //! Tests of the list of jobs that need someone.
 
 use super::*;
-use crate::job::NoticeKind;
+use crate::job::NotificationKind;
 use crate::job::fields::recipient::Recipient;
 
 fn wait(world: &mut World, minutes: i64) {
@@ -98,8 +98,8 @@ fn a_job_without_an_expected_success_is_late() {
 #[test]
 fn notices_that_wait_for_long_are_shown_with_their_recipient() {
     let mut world = World::new();
-    let rule = |mail: &str| NoticeRule { mail: mail.into(), ..NoticeRule::default() };
-    world.notice_rules = vec![rule("ops@example.org")];
+    let rule = |mail: &str| NotificationRule { mail: mail.into(), ..NotificationRule::default() };
+    world.notification_rules = vec![rule("ops@example.org")];
     let hook = r#""notify":{"webhook":"https://u:pass@example.org/hook?token=x"}"#;
     for (job, more) in [("a", ""), ("b", hook), ("c", r#""notify":{"mail":"other"}"#)] {
         world.body(&put(job, more), 201);
@@ -107,27 +107,28 @@ fn notices_that_wait_for_long_are_shown_with_their_recipient() {
     let hook = Recipient::Webhook("https://u:pass@example.org/hook?token=x".into());
     let decided =
         [("a", Recipient::Mail("ops@example.org".into())), ("b", hook.clone()), ("c", hook)];
-    let decided = decided.map(|(job, to)| store::Notice {
+    let decided = decided.map(|(job, to)| store::Notification {
         job: world.state.job_named(job).unwrap().id,
         recipient: to.id(),
-        kind: NoticeKind::Failure,
+        kind: NotificationKind::Failure,
         at: NOON,
         since: NOON,
         count: 1,
         run: None,
         first: None,
     });
-    let changes = store::NoticeChanges { decided: decided.into(), ..Default::default() };
-    world.apply(Record::Notices(Box::new(changes)));
-    let notice = |job: &str, to: &str| {
+    let changes = store::NotificationChanges { decided: decided.into(), ..Default::default() };
+    world.apply(Record::Notifications(Box::new(changes)));
+    let notification = |job: &str, to: &str| {
         format!(r#"{{"job_name":"{job}","to":"{to}","since":"2026-06-01T12:00:00Z"}}"#)
     };
-    let [mail, hook] = [notice("a", "ops@example.org"), notice("b", "https://example.org")];
+    let [mail, hook] =
+        [notification("a", "ops@example.org"), notification("b", "https://example.org")];
     for (minutes, is_late) in [(1, false), (1, true)] {
         wait(&mut world, minutes);
-        let shown = |notice: &str| {
+        let shown = |notification: &str| {
             if is_late {
-                format!(r#"200 | ~ "undelivered":[{notice}]"#)
+                format!(r#"200 | ~ "undelivered":[{notification}]"#)
             } else {
                 "200 | ! since".into()
             }

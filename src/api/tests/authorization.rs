@@ -110,7 +110,7 @@ fn a_backup_and_replace_need_the_role_admin() {
 fn a_restore_fails_if_a_job_was_given_to_another_user_meanwhile() {
     for mut world in [upgraded(), world_with("", false)] {
         let (request, writer) = (request("POST /v1/restore"), peer(Some(Role::Write)));
-        let Answer::Restore(mut restore) = handle(world.view(), &request, &writer) else {
+        let ApiAction::Restore(mut restore) = handle(world.view(), &request, &writer) else {
             panic!("it is allowed")
         };
         let bytes = br#"[{"name":"a","schedule":"@daily","command":"x"}]"#.to_vec();

@@ -60,7 +60,7 @@ fn a_backup_shows_the_state_at_its_beginning() {
         &request("GET /v1/backup?pretty"),
         &world.peer,
     ) {
-        Answer::Stream(_, stream) => stream,
+        ApiAction::Stream(_, stream) => stream,
         other => panic!("not streamed: {other:?}"),
     };
     let wanted = {
@@ -94,8 +94,8 @@ fn too_many_simultaneous_backups_are_refused() {
     let mut world = World::new();
     world.body(&put("a", ""), 201);
     let begin = |world: &World| handle(world.view(), &request("GET /v1/backup"), &world.peer);
-    let mut streams: Vec<Answer> = (0..BACKUPS_MAX).map(|_| begin(&world)).collect();
-    assert!(streams.iter().all(|answer| matches!(answer, Answer::Stream(..))));
+    let mut streams: Vec<ApiAction> = (0..BACKUPS_MAX).map(|_| begin(&world)).collect();
+    assert!(streams.iter().all(|answer| matches!(answer, ApiAction::Stream(..))));
     world.talk(&[("GET /v1/backup", "503 | ~ \"code\":\"overloaded\" | ~ 4 backups")]);
     streams.pop();
     world.talk(&[("GET /v1/backup", "200 | ~ \"jobs\":1")]);
@@ -108,7 +108,7 @@ fn a_backup_ends_without_a_last_line_if_too_much_changes() {
     let mut world = World::new();
     world.body(&put("a", ""), 201);
     let answer = handle(world.view(), &request("GET /v1/backup"), &world.peer);
-    let Answer::Stream(_, mut stream) = answer else { panic!("not streamed") };
+    let ApiAction::Stream(_, mut stream) = answer else { panic!("not streamed") };
     world.apply(Record::ClockCorrected { to: world.now.wall.second() });
     let mut all = Vec::new();
     assert_eq!(stream.produce(&world.view(), &mut all), StreamProgress::Cut);

@@ -100,7 +100,7 @@ fn a_job_comes_back_as_it_was_sent_when_every_server_can_store_that() {
         r#"~ "timezone":"UTC" | ~ "concurrency":"allow" | ~ "env":"A=1,B=2","timeout":"1m0s"}"#;
     for (mut world, shown, schema) in [(World::new(), canonical, 1), (upgraded(), sent, 2)] {
         let request = request(&put("a", body));
-        let Answer::Change(change) = handle(world.view(), &request, &world.peer) else {
+        let ApiAction::Change(change) = handle(world.view(), &request, &world.peer) else {
             panic!("the job is valid")
         };
         assert_eq!(change.record.schema(), schema);
@@ -130,7 +130,7 @@ fn a_job_with_processors_can_be_changed_during_an_upgrade() {
         let mut world = World::new();
         world.apply(Record::Node(Member { schema, ..member(1, "n1") }));
         let request = request(&put("a", keys));
-        let Answer::Change(change) = handle(world.view(), &request, &world.peer) else {
+        let ApiAction::Change(change) = handle(world.view(), &request, &world.peer) else {
             panic!("the job is valid")
         };
         assert_eq!(change.record.schema(), schema.min(3));
@@ -155,7 +155,7 @@ fn names_in_every_language_are_found_by_their_path() {
     ]);
     let change = |name: &str, more: &str| {
         let request = request(&put(name, more));
-        let Answer::Change(change) = handle(world.view(), &request, &world.peer) else {
+        let ApiAction::Change(change) = handle(world.view(), &request, &world.peer) else {
             panic!("the job is valid")
         };
         change.record.schema()

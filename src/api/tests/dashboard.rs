@@ -14,7 +14,7 @@ fn ask(text: &str) -> Response {
     (world.is_server, world.established) = (false, false);
     world.not_ready = vec![STARTING];
     match handle(world.view(), &request(text), &peer(None)) {
-        Answer::Now(response) => response,
+        ApiAction::Now(response) => response,
         other => panic!("{text}: {other:?}"),
     }
 }

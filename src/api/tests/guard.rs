@@ -183,12 +183,12 @@ fn callers_without_a_role_get_a_helpful_error() {
     world.peer.origin = CallerOrigin::UnixSocket;
     world.talk(&[("GET /v1/jobs", "403 | ~ \"code\":\"forbidden\""), ("GET /ready", "200")]);
     for (why, wanted) in [
-        (TokenRefusal::Missing, "401 | WWW-Authenticate: Bearer | ~ Authorization: Bearer TOKEN"),
+        (TokenError::Missing, "401 | WWW-Authenticate: Bearer | ~ Authorization: Bearer TOKEN"),
         (
-            TokenRefusal::Wrong,
+            TokenError::Wrong,
             "401 | WWW-Authenticate: Bearer error=\"invalid_token\" | ~ not in the token-file",
         ),
-        (TokenRefusal::TooMany, "429 | Retry-After: 1 | -WWW-Authenticate | ~ wait for a second"),
+        (TokenError::TooMany, "429 | Retry-After: 1 | -WWW-Authenticate | ~ wait for a second"),
     ] {
         world.peer.origin = CallerOrigin::WithoutToken(why);
         world.talk(&[("GET /v1/jobs", wanted), ("GET /health", "200"), ("GET /v1/x", "404")]);

@@ -250,7 +250,7 @@ fn random_body(rng: &mut Rng, route: &route::Route, name: &str) -> Value {
 
 #[test]
 fn a_backup_restores_after_any_accepted_changes() {
-    let routes = router::table::ROUTES.iter().filter(|route| route.changes);
+    let routes = table::ROUTES.iter().filter(|route| route.changes);
     let routes: Vec<_> =
         routes.filter(|route| route.path.contains("/jobs") || route.is_streamed).collect();
     let mut accepted = 0;

@@ -82,7 +82,7 @@ fn the_leader_shows_when_each_node_last_answered() {
     assert_eq!(world.body("GET /v1/members?cluster", 200)[1]["last_seen"], Value::Null);
     let follower = ApiView { leader: Some((node(2), Epoch(1))), ..world.view() };
     let forwarded = handle(follower, &request("GET /v1/members?cluster"), &world.peer);
-    assert!(matches!(forwarded, Answer::Forward));
+    assert!(matches!(forwarded, ApiAction::Forward));
 }
 
 /// Everyone who may start jobs could fill the memory.
@@ -429,7 +429,7 @@ fn a_paused_cluster_shows_the_pause_and_needs_force_for_manual_runs() {
     ]);
     assert!(matches!(
         handle(world.view(), &request("POST /v1/pause"), &world.peer),
-        Answer::Change(change)
+        ApiAction::Change(change)
             if change.record == Record::Operation(Operation::Pause(String::new()))
     ));
 }

@@ -9,7 +9,10 @@ const ROLES: [&str; 5] = ["none", "read", "run", "write", "admin"];
 
 /// Whether the node leaves or hands over, which changes nothing in the state.
 fn is_told_to_the_node(world: &World, text: &str) -> bool {
-    matches!(handle(world.view(), &request(text), &world.peer), Answer::Leave | Answer::Transfer(_))
+    matches!(
+        handle(world.view(), &request(text), &world.peer),
+        ApiAction::Leave | ApiAction::Transfer(_)
+    )
 }
 
 #[test]

@@ -70,9 +70,9 @@ fn get_while(world: &mut World, target: &str, between: impl Fn(&mut World)) -> (
     let mut turns = 1;
     let (head, stream) =
         match handle(world.view(), &request(&format!("GET /v1/{target}")), &world.peer) {
-            Answer::Now(response) => (response, None),
-            Answer::Stream(head, stream) => (head, Some(stream)),
-            Answer::Search(mut search) => loop {
+            ApiAction::Now(response) => (response, None),
+            ApiAction::Stream(head, stream) => (head, Some(stream)),
+            ApiAction::Search(mut search) => loop {
                 turns += 1;
                 assert!(turns < 500, "{target} does not end");
                 between(world);
@@ -231,7 +231,7 @@ fn a_large_restore_is_checked_in_steps_and_compares_a_limited_number_of_jobs() {
     let metadata = || [("set".to_owned(), "s".to_owned())].into();
     let world = world_of(JOBS + 1, |_| Spec { metadata: metadata(), ..scheduled("@daily") });
     let request = request("POST /v1/restore?set=s&prune");
-    let Answer::Restore(mut restore) = handle(world.view(), &request, &peer(Some(Role::Write)))
+    let ApiAction::Restore(mut restore) = handle(world.view(), &request, &peer(Some(Role::Write)))
     else {
         panic!("it is allowed")
     };

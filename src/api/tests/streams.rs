@@ -5,8 +5,8 @@ use crate::rng::Rng;
 
 fn stream(world: &mut World, text: &str) -> Box<ResponseStream> {
     match handle(world.view(), &request(text), &world.peer) {
-        Answer::Stream(_, stream) => stream,
-        Answer::Search(search) => world.finish(*search).1.expect("a stream"),
+        ApiAction::Stream(_, stream) => stream,
+        ApiAction::Search(search) => world.finish(*search).1.expect("a stream"),
         other => panic!("{text} is not streamed: {other:?}"),
     }
 }

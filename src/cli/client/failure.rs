@@ -3,7 +3,7 @@
 
 use std::io;
 
-use super::http::{NoAnswer, REFUSED};
+use super::http::{NoResponse, REFUSED};
 use crate::api::{ApiError, ErrorCode, Remedy};
 use crate::cli::USAGE;
 use crate::cli::command::CommandLine;
@@ -74,8 +74,8 @@ impl Failure {
     }
 }
 
-impl From<NoAnswer> for Failure {
-    fn from(why: NoAnswer) -> Self {
+impl From<NoResponse> for Failure {
+    fn from(why: NoResponse) -> Self {
         Self::new(why.exit_code(), why.to_string())
     }
 }

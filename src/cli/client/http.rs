@@ -32,7 +32,7 @@ const TOKEN_PLACE: &str = ".config/bellwether/token";
 /// The exit code when the agent refuses.
 pub(in crate::cli) const REFUSED: u8 = 1;
 /// The exit code when no agent answers, or the cluster has no leader.
-pub(in crate::cli) const NO_ANSWER: u8 = 3;
+pub(in crate::cli) const NO_RESPONSE: u8 = 3;
 /// The exit code when nobody knows whether a change was made.
 pub(in crate::cli) const UNKNOWN: u8 = 4;
 
@@ -59,7 +59,7 @@ pub(in crate::cli) enum RequestBody {
 }
 
 /// The answer to a request.
-pub(in crate::cli) struct ClientAnswer {
+pub(in crate::cli) struct ClientResponse {
     pub(in crate::cli) status: u16,
     /// How many items a list has before it is cut into pages.
     pub(in crate::cli) total: Option<u64>,
@@ -73,7 +73,7 @@ pub(in crate::cli) struct ClientAnswer {
 
 /// Why there is no answer.
 #[derive(Debug)]
-pub(in crate::cli) struct NoAnswer {
+pub(in crate::cli) struct NoResponse {
     sentence: String,
     /// Whether the request may have changed something: it was sent, and nobody has answered.
     may_have_changed: bool,
@@ -87,7 +87,10 @@ enum Stream {
 impl Client {
     /// Connects to the agent at `address`, which is the path of a socket or `HOST:PORT`. Without an
     /// address, the environment variable `BELLWETHER_ADDR` and then the usual places decide.
-    pub(in crate::cli) fn connect(address: Option<&str>, world: &World) -> Result<Self, NoAnswer> {
+    pub(in crate::cli) fn connect(
+        address: Option<&str>,
+        world: &World,
+    ) -> Result<Self, NoResponse> {
         let variable = world.variable("BELLWETHER_ADDR").filter(|text| !text.is_empty());
         let places = match address.or(variable.as_deref()) {
             Some(address) => vec![address],
@@ -108,7 +111,7 @@ impl Client {
             false => "",
         };
         let sentence = format!("no agent answers; tried {}{hint}", tried.join(", "));
-        Err(NoAnswer { sentence, may_have_changed: false })
+        Err(NoResponse { sentence, may_have_changed: false })
     }
 
     fn at(place: &str) -> io::Result<Self> {
@@ -148,10 +151,10 @@ impl Client {
     }
 
     /// Adds the token of the user, if there is one.
-    fn with_token(self, world: &World) -> Result<Self, NoAnswer> {
+    fn with_token(self, world: &World) -> Result<Self, NoResponse> {
         let token = match self.stream {
             Stream::Tcp(_) => {
-                let refuse = |sentence| NoAnswer { sentence, may_have_changed: false };
+                let refuse = |sentence| NoResponse { sentence, may_have_changed: false };
                 token_of_user(world).map_err(refuse)?
             }
             Stream::Unix(_) => None,
@@ -160,12 +163,12 @@ impl Client {
     }
 
     /// Limits how long the agent may say nothing.
-    pub(in crate::cli) fn with_patience(self, limit: Duration) -> Result<Self, NoAnswer> {
+    pub(in crate::cli) fn with_timeout(self, limit: Duration) -> Result<Self, NoResponse> {
         let set = match &self.stream {
             Stream::Tcp(stream) => stream.set_read_timeout(Some(limit)),
             Stream::Unix(stream) => stream.set_read_timeout(Some(limit)),
         };
-        set.map(|()| self).map_err(|error| NoAnswer::of(&error, false))
+        set.map(|()| self).map_err(|error| NoResponse::of(&error, false))
     }
 
     /// Sends a request and reads the head of the answer. `target` is a path with an optional query.
@@ -174,7 +177,7 @@ impl Client {
         method: &str,
         target: &str,
         sent: RequestBody,
-    ) -> Result<ClientAnswer, NoAnswer> {
+    ) -> Result<ClientResponse, NoResponse> {
         let host = &self.host;
         let mut head =
             format!("{method} {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n");
@@ -201,8 +204,8 @@ impl Client {
             RequestBody::Stream(body) => copy_in_chunks(body, &mut self.stream),
         });
         // An agent may refuse a long body before it has read it, and its answer says why.
-        ClientAnswer::read(self.stream, method != "HEAD")
-            .map_err(|error| NoAnswer::of(&written.err().unwrap_or(error), is_change(method)))
+        ClientResponse::read(self.stream, method != "HEAD")
+            .map_err(|error| NoResponse::of(&written.err().unwrap_or(error), is_change(method)))
     }
 }
 
@@ -225,12 +228,12 @@ impl RequestBody {
     }
 }
 
-impl ClientAnswer {
+impl ClientResponse {
     /// The exit code that says whether the agent did what was asked.
     pub(in crate::cli) fn exit_code(&self) -> u8 {
         match self.status {
             200..400 => 0,
-            503 => NO_ANSWER,
+            503 => NO_RESPONSE,
             504 => UNKNOWN,
             _ => REFUSED,
         }
@@ -431,10 +434,10 @@ fn wrong(what: &'static str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, what)
 }
 
-impl NoAnswer {
+impl NoResponse {
     /// The exit code, which tells whether a change may have been made.
     pub(in crate::cli) fn exit_code(&self) -> u8 {
-        if self.may_have_changed { UNKNOWN } else { NO_ANSWER }
+        if self.may_have_changed { UNKNOWN } else { NO_RESPONSE }
     }
 
     fn of(error: &io::Error, may_have_changed: bool) -> Self {
@@ -448,7 +451,7 @@ impl NoAnswer {
     }
 }
 
-impl fmt::Display for NoAnswer {
+impl fmt::Display for NoResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.sentence)
     }
@@ -488,7 +491,7 @@ mod tests {
         let (mut server, client) = UnixStream::pair().unwrap();
         server.write_all(text.as_bytes()).unwrap();
         drop(server);
-        let mut answer = ClientAnswer::read(Stream::Unix(client), true)?;
+        let mut answer = ClientResponse::read(Stream::Unix(client), true)?;
         let mut body = String::new();
         answer.body.read_to_string(&mut body).map(|_| (answer.status, body))
     }

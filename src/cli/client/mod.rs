@@ -21,7 +21,7 @@ use crate::config::World;
 pub(super) use crate::text::percent_encoded as in_path;
 use crate::text::{escape_control, nearest, quoted};
 use failure::Failure;
-use http::{Client, ClientAnswer, NO_ANSWER, RequestBody};
+use http::{Client, ClientResponse, NO_RESPONSE, RequestBody};
 
 /// The longest response that is read as a whole. A list is read piece by piece.
 const RESPONSE_MAX_BYTES: u64 = 16 * 1024 * 1024;
@@ -105,7 +105,7 @@ impl<'a> ApiClient<'a> {
     }
 
     /// Sends a request, and returns the response whatever its status is.
-    pub(super) fn exchange(&self, mut request: Request) -> Result<ClientAnswer, Failure> {
+    pub(super) fn exchange(&self, mut request: Request) -> Result<ClientResponse, Failure> {
         if request.may_change {
             let command = self.line.command;
             assert!(command.effect == Effect::Changes, "{} must change nothing", command.name);
@@ -121,14 +121,14 @@ impl<'a> ApiClient<'a> {
         let mut client = Client::connect(address, self.world)?;
         self.address.get_or_init(|| client.address().to_owned());
         if request.has_timeout {
-            client = client.with_patience(self.timeout.get())?;
+            client = client.with_timeout(self.timeout.get())?;
         }
         let header = request.header.iter().map(|(name, value)| (*name, value.as_str()));
         Ok(client.with_fields(header).request(&request.method, &request.target, request.body)?)
     }
 
     /// Sends a request, and returns the response unless it is an error.
-    pub(super) fn send(&self, request: Request) -> Result<ClientAnswer, Failure> {
+    pub(super) fn send(&self, request: Request) -> Result<ClientResponse, Failure> {
         self.accepted(self.exchange(request)?)
     }
 
@@ -138,7 +138,7 @@ impl<'a> ApiClient<'a> {
     }
 
     /// The response to a GET request, whose body can be read while it arrives.
-    pub(super) fn open(&self, target: &str) -> Result<ClientAnswer, Failure> {
+    pub(super) fn open(&self, target: &str) -> Result<ClientResponse, Failure> {
         self.send(Request::get(target))
     }
 
@@ -148,7 +148,7 @@ impl<'a> ApiClient<'a> {
 
     /// The response that a change of an existing object would get; `None` if the agent or its
     /// leader has no dry runs.
-    pub(super) fn preview(&self, request: Request) -> Result<Option<ClientAnswer>, Failure> {
+    pub(super) fn preview(&self, request: Request) -> Result<Option<ClientResponse>, Failure> {
         if !self.has_dry_runs()? {
             return Ok(None);
         }
@@ -182,7 +182,7 @@ impl<'a> ApiClient<'a> {
         Ok(*self.has_dry_runs.get_or_init(|| parameters.any(|known| known["name"] == "dry-run")))
     }
 
-    fn accepted(&self, response: ClientAnswer) -> Result<ClientAnswer, Failure> {
+    fn accepted(&self, response: ClientResponse) -> Result<ClientResponse, Failure> {
         let (status, code) = (response.status, response.exit_code());
         if code == 0 {
             return Ok(response);
@@ -254,9 +254,9 @@ pub(super) fn job_path(name: &str) -> String {
 }
 
 /// The JSON value in a response.
-pub(super) fn value_of(response: ClientAnswer) -> Result<Value, Failure> {
+pub(super) fn value_of(response: ClientResponse) -> Result<Value, Failure> {
     serde_json::from_reader(BufReader::new(response.body.take(RESPONSE_MAX_BYTES)))
-        .map_err(|error| Failure::new(NO_ANSWER, format!("the response is incomplete: {error}")))
+        .map_err(|error| Failure::new(NO_RESPONSE, format!("the response is incomplete: {error}")))
 }
 
 /// The value under `key` as a string without control characters; empty if there is none.

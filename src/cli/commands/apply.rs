@@ -14,7 +14,7 @@ use crate::cli::client::{Request, text};
 use crate::cli::context::Context;
 use crate::cli::format::report::{Report, confirm_removals};
 use crate::cli::format::table::each;
-use crate::job::format::file::{FILE_MAX_BYTES, FileJob, FileMistake, parse};
+use crate::job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
 use crate::text::{escape_control, quoted};
 
 /// The name of a file for standard input.
@@ -93,7 +93,7 @@ fn load(path: &str) -> Result<Jobs, String> {
 /// # Errors
 /// A line for each error.
 pub(super) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob>, String> {
-    let located = |(line, message): &FileMistake| format!("{file}:{line}: {message}");
+    let located = |(line, message): &FileError| format!("{file}:{line}: {message}");
     let jobs =
         parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))?;
     jobs.iter()

@@ -10,7 +10,7 @@ use tempfile::NamedTempFile;
 use crate::api::ApiError;
 use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{ClientAnswer, RequestBody};
+use crate::cli::client::http::{ClientResponse, RequestBody};
 use crate::cli::context::{Context, count_of_jobs};
 use crate::cli::format::report::{Report, confirm_removals};
 use crate::cli::format::table::{copy, each};
@@ -57,7 +57,7 @@ fn folder_of(path: &Path) -> &Path {
 }
 
 /// Writes a backup to `place` when it is complete. Returns the number of its jobs.
-fn save(response: ClientAnswer, place: &Path) -> io::Result<usize> {
+fn save(response: ClientResponse, place: &Path) -> io::Result<usize> {
     // Nobody else can read a temporary file.
     let mut file = NamedTempFile::new_in(folder_of(place))?;
     let count = write_jobs(response, &mut file)?;
@@ -67,7 +67,7 @@ fn save(response: ClientAnswer, place: &Path) -> io::Result<usize> {
 }
 
 /// Copies a backup to `file`. Returns the number of its jobs.
-fn write_jobs(mut response: ClientAnswer, file: &mut impl Write) -> io::Result<usize> {
+fn write_jobs(mut response: ClientResponse, file: &mut impl Write) -> io::Result<usize> {
     let (mut buffer, mut lines) = (vec![0; 64 * 1024], 0);
     loop {
         match response.read_some(&mut buffer).map_err(io::Error::other)? {

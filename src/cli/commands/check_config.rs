@@ -37,23 +37,23 @@ pub(in crate::cli) fn run(
         Some(path) => vec![(path, kind_of(path, &peek(path, world)))],
         None => installed(world),
     };
-    let (mut valid, mut complaints, mut see) = (String::new(), Vec::new(), None);
+    let (mut valid, mut errors, mut see) = (String::new(), Vec::new(), None);
     for (path, kind) in files {
         let name = escape_control(&path.to_string_lossy());
-        let (errors, help) = match kind {
+        let (found, help) = match kind {
             FileKind::Configuration => (check_configuration(path, world), "agent"),
             FileKind::Policy => (check_policy(path, &name, world), "launcher"),
             FileKind::Tokens => (secrets::read_token_file(path).errors, "keygen"),
         };
-        if errors.is_empty() {
+        if found.is_empty() {
             valid += &format!("{name}: OK\n");
         } else {
             see.get_or_insert(help);
         }
-        complaints.extend(errors);
+        errors.extend(found);
     }
     let code = print(&valid, out);
-    if complaints.is_empty() { code } else { UsageError { complaints, see }.report(err) }
+    if errors.is_empty() { code } else { UsageError { errors, see }.report(err) }
 }
 
 /// The files in `/etc/bellwether`. If there are none, the configuration file counts as missing.

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::selection;
 use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{ClientAnswer, NO_ANSWER, UNKNOWN};
+use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
 use crate::cli::client::{Request, in_path, items, job_path, text};
 use crate::cli::context::Context;
 use crate::cli::format::table::copy;
@@ -67,14 +67,14 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Requests a run. If nobody knows whether it was started, the same request is sent again, so that
 /// the job runs once.
-fn start(cx: &Context<'_>, request: impl Fn() -> Request) -> Result<ClientAnswer, Failure> {
+fn start(cx: &Context<'_>, request: impl Fn() -> Request) -> Result<ClientResponse, Failure> {
     let key = random::u64().map_err(|error| Failure::refused(error.to_string()))?;
     let mut unknown = None;
     for _ in 0..TRIES {
         match cx.client.send(request().header("Idempotency-Key", format!("{key:016x}"))) {
             Err(failure) if failure.code == UNKNOWN => unknown = Some(failure),
             // The agent that got the first request may be starting again.
-            Err(failure) if failure.code == NO_ANSWER && unknown.is_some() => {}
+            Err(failure) if failure.code == NO_RESPONSE && unknown.is_some() => {}
             other => return other,
         }
         pause();
@@ -88,7 +88,7 @@ fn follow_group(cx: &Context<'_>, path: &str, group: u64) -> Result<u8, Failure>
     let job = cx.client.get(path)?;
     let detach = Detach::new();
     let mut shown: Vec<String> = Vec::new();
-    let mut patience = RETRY_WITHIN;
+    let mut tries_left = RETRY_WITHIN;
     loop {
         let runs = runs_of(cx, path, group)?;
         let new = runs.iter().find(|run| !shown.contains(&text(run, "id")));
@@ -97,7 +97,7 @@ fn follow_group(cx: &Context<'_>, path: &str, group: u64) -> Result<u8, Failure>
             log::info!("run {id} on {}", text(run, "node_name"));
             detach.is_at(&id);
             shown.push(id.clone());
-            patience = RETRY_WITHIN;
+            tries_left = RETRY_WITHIN;
             let run = follow_run(cx, path, &id, 0)?;
             cx.end_line();
             let next = if may_be_retried(&run, &job) { "; it is tried again" } else { "" };
@@ -107,8 +107,8 @@ fn follow_group(cx: &Context<'_>, path: &str, group: u64) -> Result<u8, Failure>
         let last = last_attempts(&runs);
         // A retry appears a moment after the run has failed.
         if runs.is_empty() || last.iter().any(|run| may_be_retried(run, &job)) {
-            patience = patience.saturating_sub(1);
-            if patience > 0 {
+            tries_left = tries_left.saturating_sub(1);
+            if tries_left > 0 {
                 pause();
                 continue;
             }
@@ -331,13 +331,13 @@ fn tail_offset(output: impl Read, lines: u64) -> io::Result<u64> {
     Ok(starts.front().copied().unwrap_or(0))
 }
 
-fn copy_from(cx: &Context<'_>, mut response: ClientAnswer, offset: u64) -> Result<(), Failure> {
+fn copy_from(cx: &Context<'_>, mut response: ClientResponse, offset: u64) -> Result<(), Failure> {
     io::copy(&mut response.body.by_ref().take(offset), &mut io::sink()).map_err(incomplete)?;
     copy(cx, response)
 }
 
 fn incomplete(error: io::Error) -> Failure {
-    Failure::new(NO_ANSWER, format!("the output is incomplete: {error}"))
+    Failure::new(NO_RESPONSE, format!("the output is incomplete: {error}"))
 }
 
 /// Ends runs, or all open runs of jobs.

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::follow::run_with_id;
 use crate::api::ErrorCode;
 use crate::cli::client::failure::Failure;
-use crate::cli::client::http::ClientAnswer;
+use crate::cli::client::http::ClientResponse;
 use crate::cli::client::{in_path, job_path, text, value_of};
 use crate::cli::commands;
 use crate::cli::context::Context;
@@ -82,7 +82,7 @@ fn check_words(cx: &Context<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-fn job_table(cx: &Context<'_>, response: ClientAnswer) -> Result<(), Failure> {
+fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
     let (zone, user, command) =
         (("TIMEZONE", "timezone"), ("USER", "run_as_user"), ("COMMAND", "command"));
     let more: &[_] = match Format::of(cx) {

@@ -15,7 +15,7 @@ use crate::cli::format::table::{Format, copy, length};
 use crate::text::escape_control;
 
 /// How long the agent may say nothing: less than a health check may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// How many jobs that need someone are shown, and how many runs.
 const JOBS_SHOWN: usize = 10;
 const RUNS_SHOWN: usize = 3;
@@ -40,7 +40,7 @@ const REASONS: [(&str, &str); 11] = [
 /// Shows the state of the jobs and the cluster. The exit code is 1 if the node is not ready, or
 /// could not load one of its files.
 pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    cx.client.timeout.set(PATIENCE);
+    cx.client.timeout.set(TIMEOUT);
     let ready = value_of(cx.client.exchange(Request::get("/ready"))?)?;
     let is_ready = ready["ready"] == true;
     let is_healthy =

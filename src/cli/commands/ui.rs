@@ -17,7 +17,7 @@ use super::keygen::new_token;
 use crate::api::{ANSWER_FIELDS, HostRule, Role, SENT_FIELDS, TokenCheck};
 use crate::api::{check_origin, dashboard_page, read_tokens, token_line};
 use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{Client, ClientAnswer, RequestBody};
+use crate::cli::client::http::{Client, ClientResponse, RequestBody};
 use crate::cli::client::in_path;
 use crate::cli::context::Context;
 use crate::config::World;
@@ -29,7 +29,7 @@ use crate::sys::clock;
 /// however many tabs it has.
 const CONNECTIONS_MAX: usize = 64;
 /// How long the agent may say nothing.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The size of the pieces in which an answer is passed on.
 const PIECE_BYTES: usize = 16 * 1024;
 /// The only names by which a browser on this host calls the port, also through `ssh -L`.
@@ -155,7 +155,7 @@ impl<'a> Gate<'a> {
     ///
     /// # Errors
     /// The response, if the agent need not or must not see the request, or does not answer.
-    fn ask(&self, request: &Request, stream: &TcpStream) -> Result<ClientAnswer, Response> {
+    fn ask(&self, request: &Request, stream: &TcpStream) -> Result<ClientResponse, Response> {
         let host = request.host.as_deref().unwrap_or_default();
         let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
         if !HOSTS.iter().any(|known| known.eq_ignore_ascii_case(name)) {
@@ -176,7 +176,7 @@ impl<'a> Gate<'a> {
         });
         let client = Client::connect(self.address, self.world);
         client
-            .and_then(|client| client.with_patience(PATIENCE))
+            .and_then(|client| client.with_timeout(TIMEOUT))
             .and_then(|client| {
                 client.with_fields(fields).request(request.method.name(), &target(request), sent)
             })
@@ -219,7 +219,7 @@ fn target(request: &Request) -> String {
 }
 
 /// The response to the browser, whose body follows in pieces.
-fn head_of(answer: &ClientAnswer) -> Response {
+fn head_of(answer: &ClientResponse) -> Response {
     let mut response = Response::new(answer.status, Body::Stream(StreamId(0)));
     for (name, value) in &answer.fields {
         let mut known = ANSWER_FIELDS.iter().chain(&MORE_ANSWERED);

@@ -6,7 +6,7 @@ use serde::de::{Deserializer as _, SeqAccess, Visitor};
 use serde_json::Value;
 
 use crate::cli::client::failure::Failure;
-use crate::cli::client::http::{ClientAnswer, NO_ANSWER};
+use crate::cli::client::http::{ClientResponse, NO_RESPONSE};
 use crate::cli::client::text;
 use crate::cli::context::Context;
 use crate::cron::{civil, duration};
@@ -83,7 +83,7 @@ impl Lines {
 /// Prints the texts under `key` of all objects in a list, a line each.
 pub(in crate::cli) fn names(
     cx: &Context<'_>,
-    answer: ClientAnswer,
+    answer: ClientResponse,
     key: &str,
 ) -> Result<(), Failure> {
     let mut lines = Lines::default();
@@ -210,7 +210,7 @@ fn wrap(line: &str, columns: usize) -> String {
 
 /// Calls `take` with each value of a list, as soon as it has arrived.
 pub(in crate::cli) fn each(
-    answer: ClientAnswer,
+    answer: ClientResponse,
     take: &mut dyn FnMut(&Value) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     struct Each<'a>(&'a mut dyn FnMut(&Value) -> Result<(), Failure>, &'a mut Option<Failure>);
@@ -241,17 +241,17 @@ pub(in crate::cli) fn each(
         (Some(failure), _) => Err(failure),
         (None, Ok(())) => Ok(()),
         (None, Err(error)) => {
-            Err(Failure::new(NO_ANSWER, format!("the answer is not complete: {error}")))
+            Err(Failure::new(NO_RESPONSE, format!("the answer is not complete: {error}")))
         }
     }
 }
 
 /// Copies the body of an answer to the output, as it arrives.
-pub(in crate::cli) fn copy(cx: &Context<'_>, mut answer: ClientAnswer) -> Result<(), Failure> {
+pub(in crate::cli) fn copy(cx: &Context<'_>, mut answer: ClientResponse) -> Result<(), Failure> {
     let mut buffer = vec![0; 64 * 1024];
     loop {
         let read = answer.read_some(&mut buffer);
-        match read.map_err(|sentence| Failure::new(NO_ANSWER, sentence))? {
+        match read.map_err(|sentence| Failure::new(NO_RESPONSE, sentence))? {
             [] => return Ok(()),
             piece => cx.print(piece)?,
         }

@@ -73,7 +73,7 @@ fn sentences(setting: &Setting) -> Vec<String> {
         | ValueKind::Pair
         | ValueKind::Tag(_)
         | ValueKind::SocketRole
-        | ValueKind::Notice(_)
+        | ValueKind::Notification(_)
         | ValueKind::Size(_)
         | ValueKind::Duration(_)
         | ValueKind::DurationOrNever => {}
@@ -116,7 +116,7 @@ fn example(setting: &Setting) -> &'static str {
         ValueKind::Variable => "LANG",
         ValueKind::Zone => "Europe/Paris",
         ValueKind::SocketRole => "group:adm read",
-        ValueKind::Notice(kind) => kind.example(),
+        ValueKind::Notification(kind) => kind.example(),
         ValueKind::Path if setting.name == "socket" => "/run/bellwether/api.sock",
         ValueKind::Path if setting.name == "token-file" => "/etc/bellwether/tokens",
         ValueKind::Path => "/etc/bellwether/cluster.key",

@@ -21,7 +21,7 @@ fn value_for(kind: Kind) -> &'static str {
 
 #[track_caller]
 fn error(line: &[&str]) -> String {
-    parse(line).expect_err(&line.join(" ")).complaints.concat()
+    parse(line).expect_err(&line.join(" ")).errors.concat()
 }
 
 /// The commands whose options are in their rows.
@@ -153,7 +153,7 @@ fn the_names_that_people_try_work_or_name_the_right_command() {
     ] {
         match parse(&line.split(' ').collect::<Vec<_>>()) {
             Ok(_) => assert_eq!(command_line(line).command.name, name),
-            Err(error) => assert!(error.complaints[0].contains(name), "{line}: {error}"),
+            Err(error) => assert!(error.errors[0].contains(name), "{line}: {error}"),
         }
     }
 }

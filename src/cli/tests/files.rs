@@ -7,9 +7,9 @@ use crate::rng::Rng;
 
 /// `name=text@line:column` of each value, or the complaints.
 fn read(text: &[u8]) -> Result<String, Vec<String>> {
-    let (given, complaints) = parse("f", text);
-    if !complaints.is_empty() {
-        return Err(complaints.into_iter().map(|complaint| complaint.text).collect());
+    let (given, errors) = parse("f", text);
+    if !errors.is_empty() {
+        return Err(errors.into_iter().map(|error| error.text).collect());
     }
     let show = |given: &GivenSetting| match &given.place {
         crate::config::given::SettingSource::File(_, line, column) => {
@@ -85,9 +85,9 @@ fn each_wrong_line_is_named_with_its_place() {
             &["f:1:1: \"x\" is not a setting", "f:3:1: \"y\" has no \"=\"; write key = value"],
         ),
     ];
-    for (text, complaints) in rows {
-        let complaints = complaints.iter().map(|text| text.to_string()).collect();
-        assert_eq!(read(text), Err(complaints), "{:?}", String::from_utf8_lossy(text));
+    for (text, errors) in rows {
+        let errors = errors.iter().map(|text| text.to_string()).collect();
+        assert_eq!(read(text), Err(errors), "{:?}", String::from_utf8_lossy(text));
     }
 }
 
@@ -97,8 +97,8 @@ fn a_line_and_a_file_have_a_largest_size() {
     let line = |bytes: usize| format!("{start}{}", "x".repeat(bytes - start.len()));
     assert!(read(line(LINE_MAX_BYTES).as_bytes()).is_ok());
     assert!(read(format!("{}\r\n", line(LINE_MAX_BYTES)).as_bytes()).is_ok());
-    let complaints = read(line(LINE_MAX_BYTES + 1).as_bytes());
-    assert_eq!(complaints, Err(vec!["f:1:4097: the line is longer than 4096 bytes".into()]));
+    let errors = read(line(LINE_MAX_BYTES + 1).as_bytes());
+    assert_eq!(errors, Err(vec!["f:1:4097: the line is longer than 4096 bytes".into()]));
 
     let mut text = "#\n".repeat(FILE_MAX_BYTES / 2).into_bytes();
     assert_eq!(read(&text), Ok(String::new()));
@@ -131,7 +131,7 @@ fn arbitrary_bytes_never_panic_and_places_are_inside() {
             .flat_map(|_| pieces[rng.below(pieces.len() as u64) as usize].iter().copied())
             .collect();
         let lines: Vec<&[u8]> = lines(&text).collect();
-        let (given, complaints) = parse("f", &text);
+        let (given, errors) = parse("f", &text);
         for given in given {
             let crate::config::given::SettingSource::File(_, line, column) = given.place else {
                 panic!("seed {seed}")
@@ -139,14 +139,14 @@ fn arbitrary_bytes_never_panic_and_places_are_inside() {
             let rest = &lines[line - 1][column - 1..];
             assert!(rest.starts_with(given.text.as_bytes()), "seed {seed}: {text:?}");
         }
-        for complaint in complaints {
-            let crate::config::given::SettingSource::File(_, line, column) = complaint.place else {
+        for error in errors {
+            let crate::config::given::SettingSource::File(_, line, column) = error.place else {
                 panic!("{seed}")
             };
             if line == 0 {
                 continue;
             }
-            assert!(column <= lines[line - 1].len() + 1, "seed {seed}: {}", complaint.text);
+            assert!(column <= lines[line - 1].len() + 1, "seed {seed}: {}", error.text);
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::api::{HostRule, Role};
 use crate::config::{file, load};
 use crate::job::RunOn;
 use crate::node::Level;
-use crate::notice::NoticeSettings;
+use crate::notification::NotificationSettings;
 use crate::rng::Rng;
 use crate::settings::Settings;
 use crate::settings::types::{Setting, Support};
@@ -21,8 +21,8 @@ fn file(text: &str) -> (tempfile::NamedTempFile, String) {
     (file, path)
 }
 
-fn no_notices(node_name: &str) -> NoticeSettings {
-    NoticeSettings { node_name: node_name.into(), ..NoticeSettings::default() }
+fn no_notifications(node_name: &str) -> NotificationSettings {
+    NotificationSettings { node_name: node_name.into(), ..NotificationSettings::default() }
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn nothing_given_is_a_node_on_loopback() {
             job_env: Vec::new(),
             stops_jobs: false,
             leave_timeout: Duration::from_secs(15),
-            notices: no_notices("alpha.example"),
+            notifications: no_notifications("alpha.example"),
             mail_password_file: None,
             peers: None,
             warnings: Vec::new(),
@@ -117,7 +117,7 @@ fn everything_given_arrives() {
             job_env: Vec::new(),
             stops_jobs: false,
             leave_timeout: Duration::from_secs(60),
-            notices: no_notices("beta"),
+            notifications: no_notifications("beta"),
             mail_password_file: None,
             peers: None,
             warnings: Vec::new(),
@@ -164,9 +164,9 @@ fn flags_win_over_variables_over_the_file_over_the_default() {
 fn a_value_that_loses_is_checked_all_the_same() {
     let (_file, path) = file("\nmax-running = none\nlog-level = x\n");
     let line = ["--config", &path, "--max-running", "0"];
-    let complaints = load(&line, &[("BELLWETHER_MAX_RUNNING", "many")]).unwrap_err();
+    let errors = load(&line, &[("BELLWETHER_MAX_RUNNING", "many")]).unwrap_err();
     assert_eq!(
-        complaints,
+        errors,
         [
             "--max-running: \"0\" is out of range (1-10000)".to_owned(),
             "BELLWETHER_MAX_RUNNING: \"many\" is not a whole number (1-10000)".to_owned(),
@@ -179,16 +179,16 @@ fn a_value_that_loses_is_checked_all_the_same() {
 #[test]
 fn one_of_several_values_is_named_at_its_own_place() {
     let (_file, path) = file("tag = a=1,  b, c=1\n");
-    let complaints = load(&["--config", &path], &[]).unwrap_err();
-    assert_eq!(complaints, [format!("{path}:1:13: tag: \"b\" has no \"=\"; write KEY=VALUE")]);
+    let errors = load(&["--config", &path], &[]).unwrap_err();
+    assert_eq!(errors, [format!("{path}:1:13: tag: \"b\" has no \"=\"; write KEY=VALUE")]);
 }
 
 #[test]
 fn the_options_of_dkron_for_its_tags_give_the_same_tags() {
     let dkron = load(&["--datacenter", "paris", "--region", "eu"], &[]).unwrap();
     assert_eq!(dkron.tags, load(&["--tag", "region=eu", "--tag", "dc=paris"], &[]).unwrap().tags);
-    let complaints = load(&["--tag", "dc=rome", "--datacenter", "paris"], &[]).unwrap_err();
-    assert_eq!(complaints, ["--datacenter: the key \"dc\" is given twice"]);
+    let errors = load(&["--tag", "dc=rome", "--datacenter", "paris"], &[]).unwrap_err();
+    assert_eq!(errors, ["--datacenter: the key \"dc\" is given twice"]);
 }
 
 #[test]
@@ -370,7 +370,7 @@ fn an_address_for_others_is_refused_with_the_lines_that_would_work() {
     let (_file, path) = file("http-addr = 0.0.0.0:9");
     let place = format!("{path}:1:13: http-addr");
     let none: &[(&str, &str)] = &[];
-    for (given, variables, complaint) in [
+    for (given, variables, error) in [
         (&["--http-addr", "0.0.0.0:9"], none, text("--http-addr", "0.0.0.0:9", flags)),
         (&["--http-addr", "[::]:9"], none, text("--http-addr", "[::]:9", flags)),
         (
@@ -400,15 +400,15 @@ fn an_address_for_others_is_refused_with_the_lines_that_would_work() {
             ),
         ),
     ] {
-        assert_eq!(load(given, variables), Err(vec![complaint]));
+        assert_eq!(load(given, variables), Err(vec![error]));
     }
     // Whose setting could not be read is told that, and no more.
-    for (name, value, complaint) in [
+    for (name, value, error) in [
         ("--anonymous", "all", "\"all\" is none of none, read, run, write, admin"),
         ("--token-file", "", "must not be empty"),
     ] {
-        let complaints = load(&["--http-addr", "0.0.0.0:9", name, value], &[]).unwrap_err();
-        assert_eq!(complaints, [format!("{name}: {complaint}")]);
+        let errors = load(&["--http-addr", "0.0.0.0:9", name, value], &[]).unwrap_err();
+        assert_eq!(errors, [format!("{name}: {error}")]);
     }
 }
 
@@ -419,7 +419,7 @@ fn other_wrong_settings_are_refused() {
         addresses.join(",")
     };
     assert!(load(&["--http-addr", &many(16)], &[]).is_ok());
-    for (flags, complaint) in [
+    for (flags, error) in [
         (["--http-addr", &many(17)], "--http-addr: has more than 16 values"),
         (["--http-addr", "[::1]:1, [::1]:1"], "--http-addr: [::1]:1 is given twice"),
         (["--tag", "a=1,a=2"], "--tag: the key \"a\" is given twice"),
@@ -435,7 +435,7 @@ fn other_wrong_settings_are_refused() {
         (["--config", "/"], "/: cannot be read: Is a directory (os error 21)"),
         (["--config", ""], "--config: must not be empty"),
     ] {
-        assert_eq!(load(&flags, &[]).unwrap_err(), [complaint], "{flags:?}");
+        assert_eq!(load(&flags, &[]).unwrap_err(), [error], "{flags:?}");
     }
 }
 
@@ -456,18 +456,18 @@ fn paths_that_only_a_shell_expands_are_refused_with_the_path_to_write() {
         ("%h/bw", whole),
         ("/srv/{{ name }}", whole),
     ] {
-        let complaint = format!("\"{path}\" is not expanded here; write {wanted}");
+        let error = format!("\"{path}\" is not expanded here; write {wanted}");
         for name in ["data-dir", "encrypt-file", "server-key", "worker-key"] {
             let flag = format!("--{name}={path}");
-            let complaints = load(&[&flag], &variables).unwrap_err();
-            assert_eq!(complaints, [format!("--{name}: {complaint}")]);
+            let errors = load(&[&flag], &variables).unwrap_err();
+            assert_eq!(errors, [format!("--{name}: {error}")]);
             let (_file, config) = file(&format!("{name} = {path}"));
-            let complaints = load(&["--config", &config], &variables).unwrap_err();
+            let errors = load(&["--config", &config], &variables).unwrap_err();
             let column = name.len() + 4;
-            assert_eq!(complaints, [format!("{config}:1:{column}: {name}: {complaint}")]);
+            assert_eq!(errors, [format!("{config}:1:{column}: {name}: {error}")]);
         }
-        let complaints = load(&["--config", path], &variables).unwrap_err();
-        assert!(complaints.contains(&format!("--config: {complaint}")), "{complaints:?}");
+        let errors = load(&["--config", path], &variables).unwrap_err();
+        assert!(errors.contains(&format!("--config: {error}")), "{errors:?}");
     }
     for path in ["/srv/a~b", "bw~", "/srv/$", "/srv/5$", "/srv/100%", "./~"] {
         assert!(load(&["--data-dir", path], &variables).is_ok(), "{path}");
@@ -483,8 +483,8 @@ fn invisible_characters_in_values_are_named() {
         ("--max-running", "\u{feff}5", "a byte-order mark (U+FEFF)"),
         ("--tag", "city=a\u{202e}b", "an invisible character (U+202E)"),
     ] {
-        let complaints = load(&[flag, text], &[]).unwrap_err();
-        assert!(complaints[0].contains(what), "{complaints:?}");
+        let errors = load(&[flag, text], &[]).unwrap_err();
+        assert!(errors[0].contains(what), "{errors:?}");
     }
 }
 
@@ -492,9 +492,9 @@ fn invisible_characters_in_values_are_named() {
 fn a_default_file_that_cannot_be_read_is_no_missing_one() {
     let mut world = world(&[]);
     world.read_file = |_, _| Err(io::ErrorKind::PermissionDenied.into());
-    let complaints = load::load(Vec::new(), &world).unwrap_err();
-    let complaint = "/etc/bellwether/bellwether.conf: cannot be read: permission denied";
-    assert_eq!(complaints, [complaint]);
+    let errors = load::load(Vec::new(), &world).unwrap_err();
+    let error = "/etc/bellwether/bellwether.conf: cannot be read: permission denied";
+    assert_eq!(errors, [error]);
 }
 
 #[test]
@@ -554,14 +554,14 @@ fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
     assert_eq!(settings.guests.of_socket, roles);
     let both = load(&["--socket", "/run/a.sock", "--http-addr", "127.0.0.1:9"], &[]).unwrap();
     assert_eq!(both.http_addrs.len(), 1);
-    for (role, complaint) in [
+    for (role, error) in [
         ("alice write", "\"alice\" is neither user:NAME nor group:NAME"),
         ("user: write", "\"user:\" is neither user:NAME nor group:NAME"),
         ("user:alice", "\"user:alice\" is not WHO ROLE, as in user:alice write"),
         ("user:alice none", "\"none\" is none of read, run, write, admin"),
     ] {
         let refused = load(&["--socket-role", role], &[]).unwrap_err();
-        assert_eq!(refused, [format!("--socket-role: {complaint}")], "{role}");
+        assert_eq!(refused, [format!("--socket-role: {error}")], "{role}");
     }
 }
 
@@ -576,7 +576,7 @@ fn an_account_that_is_not_found_fails_the_check_but_not_the_start() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, format!("socket-role = user:5 read, group:ops run, {role}")).unwrap();
         let check = Invocation::CheckConfig(Some(file.path().into()));
-        let (code, said) = run_verb(check, &world(&[]), &mut Vec::new());
+        let (code, said) = run_command(check, &world(&[]), &mut Vec::new());
         assert_eq!((code, said.matches("socket-role").count()), (USAGE.into(), 1), "{said}");
         assert!(said.contains(error), "{said}");
     }

@@ -128,9 +128,9 @@ fn a_wrong_line_is_refused_with_one_clause() {
         (&["agent", "--node-name=a", "--node-name=b"], "--node-name: is given more than once"),
         (&["agent", "--help=x"], "--help: takes no value"),
     ];
-    for (line, complaint) in rows {
-        let complaints = parse(line).map_err(|refusal| refusal.complaints);
-        assert_eq!(complaints, Err(vec![complaint.to_string()]), "{line:?}");
+    for (line, error) in rows {
+        let errors = parse(line).map_err(|refusal| refusal.errors);
+        assert_eq!(errors, Err(vec![error.to_string()]), "{line:?}");
     }
     assert!(parse(&[]).is_err());
 }
@@ -140,15 +140,15 @@ fn words_that_are_not_utf_8_are_refused() {
     use std::os::unix::ffi::OsStringExt;
     let word = OsString::from_vec(b"\xff\x1b".to_vec());
     let refusal = try_parse_from(["agent".into(), word]).unwrap_err();
-    assert_eq!(refusal.complaints, ["\"\u{fffd}\\x1b\" is not UTF-8"]);
+    assert_eq!(refusal.errors, ["\"\u{fffd}\\x1b\" is not UTF-8"]);
 }
 
 #[test]
 fn a_refusal_points_at_the_help_and_stops_after_twenty() {
-    let complaints: Vec<String> = (0..25).map(|n| n.to_string()).collect();
-    let text = UsageError { complaints: complaints.clone(), see: Some("agent") }.to_string();
+    let errors: Vec<String> = (0..25).map(|n| n.to_string()).collect();
+    let text = UsageError { errors: errors.clone(), see: Some("agent") }.to_string();
     assert!(text.ends_with("bellwether: 19\nbellwether: and 5 more\nSee: bellwether help agent\n"));
-    let text = UsageError { complaints: complaints[..20].into(), see: None }.to_string();
+    let text = UsageError { errors: errors[..20].into(), see: None }.to_string();
     assert!(text.ends_with("bellwether: 19\nSee: bellwether help\n"));
 }
 
@@ -176,7 +176,7 @@ fn an_output_that_fails_is_no_panic() {
         ),
     ] {
         for action in [Invocation::Version, Invocation::Help(None), Invocation::ExampleConfig] {
-            let (got, messages) = run_verb(action, &world(&[]), &mut Broken(kind));
+            let (got, messages) = run_command(action, &world(&[]), &mut Broken(kind));
             assert_eq!(format!("{got:?}"), format!("{code:?}"));
             assert_eq!(messages, said);
         }
@@ -189,7 +189,7 @@ fn an_output_that_fails_is_no_panic() {
 fn a_key_is_new_each_time_and_that_of_a_worker_follows_from_the_servers() {
     let print = |line: &[&str]| {
         let mut out = Vec::new();
-        let (code, messages) = run_verb(parse(line).unwrap(), &world(&[]), &mut out);
+        let (code, messages) = run_command(parse(line).unwrap(), &world(&[]), &mut out);
         let code = format!("{code:?}") == format!("{:?}", ExitCode::SUCCESS);
         (code, String::from_utf8(out).unwrap(), messages)
     };
@@ -216,7 +216,7 @@ fn a_new_token_is_shown_once_and_its_line_can_be_added_to_a_file() {
     ] {
         let line = ["keygen", "token"].iter().chain(words).copied().collect::<Vec<_>>();
         let mut out = Vec::new();
-        let (code, said) = run_verb(parse(&line).unwrap(), &world(&[]), &mut out);
+        let (code, said) = run_command(parse(&line).unwrap(), &world(&[]), &mut out);
         assert_eq!(format!("{code:?}"), format!("{:?}", ExitCode::SUCCESS));
         let out = String::from_utf8(out).unwrap();
         let token = said.split_whitespace().find(|word| word.starts_with("bw_")).unwrap();

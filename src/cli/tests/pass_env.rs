@@ -34,8 +34,8 @@ fn only_the_named_variables_and_the_time_zone_are_passed() {
         assert!(settings.warnings.iter().all(|text| text.contains(warning)), "{names:?}");
     }
     for wrong in ["DB_URL=x", "$DB_URL", "A B", "A*B", "**"] {
-        let complaints = load(&["--pass-env", wrong], variables).unwrap_err();
-        assert!(complaints[0].contains("is not the name of a variable"), "{complaints:?}");
+        let errors = load(&["--pass-env", wrong], variables).unwrap_err();
+        assert!(errors[0].contains("is not the name of a variable"), "{errors:?}");
     }
 }
 

@@ -159,10 +159,10 @@ fn settings_that_cannot_be_meant_are_refused() {
         ("--encrypt AAAA", "--encrypt", "a key has 16, 24 or 32 bytes, but this one has 3"),
         (&format!("--encrypt-file k --encrypt {KEY}"), "--encrypt", "is given beside encrypt-file"),
     ] {
-        let complaints = peers(flags).unwrap_err();
-        assert_eq!(complaints.len(), 1, "{flags}: {complaints:?}");
-        let text = complaints[0].strip_prefix(&format!("{setting}: "));
-        assert!(text.is_some_and(|text| text.contains(why)), "{flags}: {complaints:?}");
+        let errors = peers(flags).unwrap_err();
+        assert_eq!(errors.len(), 1, "{flags}: {errors:?}");
+        let text = errors[0].strip_prefix(&format!("{setting}: "));
+        assert!(text.is_some_and(|text| text.contains(why)), "{flags}: {errors:?}");
     }
 }
 
@@ -184,8 +184,8 @@ fn an_address_for_others_needs_a_key_and_is_told_how() {
         "BELLWETHER_BIND_ADDR=127.0.0.1:8946",
         "BELLWETHER_INSECURE=true",
     );
-    let complaints = load(&[], &[("BELLWETHER_BIND_ADDR", "192.0.2.1")]).unwrap_err();
-    assert_eq!(complaints, [format!("BELLWETHER_BIND_ADDR: {variables}")]);
+    let errors = load(&[], &[("BELLWETHER_BIND_ADDR", "192.0.2.1")]).unwrap_err();
+    assert_eq!(errors, [format!("BELLWETHER_BIND_ADDR: {variables}")]);
     // Another host that forwards what it hears is as open as this one.
     let forwarded = peers("--bind-addr 127.0.0.1 --advertise-addr 192.0.2.1:8946").unwrap_err();
     assert!(forwarded[0].contains(start), "{forwarded:?}");
@@ -199,7 +199,7 @@ fn check_config_reads_the_keys_that_the_file_names() {
     let check = || {
         let mut out = Vec::new();
         let action = Invocation::CheckConfig(Some(config.clone()));
-        let (_, messages) = run_verb(action, &world(&[]), &mut out);
+        let (_, messages) = run_command(action, &world(&[]), &mut out);
         String::from_utf8(out).unwrap() + &messages
     };
     assert!(check().contains("keys: cannot be read: No such file"), "{}", check());

@@ -117,7 +117,7 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
     let long = "x".repeat(200);
     let shown = format!("\"{}…\"", "x".repeat(64));
     let example = "write ADDRESS:PORT, as in 127.0.0.1:8080";
-    for (name, text, complaint) in [
+    for (name, text, error) in [
         ("server", "yes", "\"yes\" is neither true nor false".to_owned()),
         ("max-running", "x", "\"x\" is not a whole number (1-10000)".into()),
         ("max-running", "", "\"\" is not a whole number (1-10000)".into()),
@@ -231,7 +231,7 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
         ("data-dir", "", "must not be empty".into()),
         ("data-dir", &"x".repeat(4_096), "is 4096 bytes long, at most 4095 are allowed".into()),
     ] {
-        assert_eq!(read(kind(name), text), Err(complaint), "{name} {text:?}");
+        assert_eq!(read(kind(name), text), Err(error), "{name} {text:?}");
     }
     let value = format!("a={}", "x".repeat(crate::job::spec::VALUE_MAX_BYTES + 1));
     assert!(read(kind("tag"), &value[..value.len() - 1]).is_ok());

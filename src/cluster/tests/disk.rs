@@ -10,9 +10,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::super::*;
 use super::node;
+use crate::fault::{InjectedFault, is_injected};
 use crate::ident::{Epoch, Index, Lineage, NodeId, StoreId};
 use crate::journal::RawRecord;
-use crate::mistake::{Mistake, made};
 use crate::rng::{Rng, mix, stable_hash};
 
 /// The kinds of records in these simulations.
@@ -262,7 +262,7 @@ impl Disk {
             });
         }
         self.note_promise();
-        if made(Mistake::NoPromiseDisk) {
+        if is_injected(InjectedFault::NoPromiseDisk) {
             self.durable.promise = Promise::default();
         }
     }

@@ -1,124 +1,126 @@
-//! Checks that the simulations detect every deliberate mistake. Otherwise, they would prove
+//! Checks that the simulations detect every injected fault. Otherwise, they would prove
 //! nothing.
 //!
-//! Each mistake is tested in random simulations with the kinds of faults that can reveal it, or in
+//! Each fault is tested in random simulations with the kinds of failures that can reveal it, or in
 //! a scripted scenario if random faults reveal it too rarely. The same simulation without the
-//! mistake must succeed. `SIM_GATE=n` measures n times how many seeds each mistake needs.
+//! fault must succeed. `SIM_GATE=n` measures n times how many seeds each fault needs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::plan::{Kind, Outcome, Plan};
 use super::world::World;
 use super::{number, scenarios};
-use crate::mistake::{Making, Mistake};
+use crate::fault::{InjectedFault, Injection};
 
-/// Each mistake must be detected within this many seeds.
+/// Each fault must be detected within this many seeds.
 const SEEDS_MAX: u64 = 60;
 
-/// How a mistake is detected: in random simulations with these kinds of faults, or in a scripted
+/// How a fault is detected: in random simulations with these kinds of failures, or in a scripted
 /// scenario with this many voters.
 enum Shown {
     Worlds(&'static [Kind]),
     Scene(u32, fn(&mut World)),
 }
 
-fn shown_by(mistake: Mistake) -> Shown {
+fn shown_by(fault: InjectedFault) -> Shown {
     use Kind::{Crash, CrashAll, Cut, Delay, Doubled, Loss, Pause, Replay, Slow, Split};
     use Kind::{Stall, Wipe};
-    match mistake {
-        Mistake::PlainBully => Shown::Worlds(&[Crash, Split, Slow, Cut]),
-        Mistake::IndexOnly => Shown::Scene(3, scenarios::long_against_new),
-        Mistake::GossipQuorum => Shown::Worlds(&[Split, Cut, Crash]),
-        Mistake::OldEpochCount => Shown::Scene(5, scenarios::s03),
-        Mistake::AckBeforeFsync | Mistake::SelfBeforeFsync => Shown::Worlds(&[Crash, Slow]),
-        Mistake::VoteBeforeFsync => Shown::Worlds(&[Crash, Slow]),
-        Mistake::NoPromiseDisk => Shown::Worlds(&[Crash, CrashAll]),
-        Mistake::VoteTwice => Shown::Worlds(&[Split, Pause, Delay, Loss]),
-        Mistake::EpochMarkerAheadOfLog => Shown::Worlds(&[Split, Cut, Pause, Delay, Crash]),
-        Mistake::NoFence => Shown::Worlds(&[Replay, Crash, Pause, Loss]),
-        Mistake::StickyVoid => Shown::Worlds(&[Replay, Loss, Split, Delay]),
-        Mistake::TruncOnShort => Shown::Worlds(&[Delay, Doubled, Slow]),
-        Mistake::StaleCompletion => Shown::Scene(5, scenarios::s20),
-        Mistake::TwoConfigChanges => Shown::Scene(3, scenarios::out_one_by_one),
-        Mistake::WipedSameId => Shown::Worlds(&[Wipe, Wipe, Slow, Cut, Stall, Crash]),
-        Mistake::RolledBackDisk => Shown::Scene(3, scenarios::put_back_and_asked),
-        // The mistakes about encryption and runs have tests in their own modules.
-        Mistake::ReplayWindowOff
-        | Mistake::NewestSchema
-        | Mistake::StartBeforeCommit
-        | Mistake::AcceptedNotFsynced
-        | Mistake::NoWorkerDedup
-        | Mistake::LowEpochObeyed
-        | Mistake::ResumeFromNow
-        | Mistake::MarkNotResetOnEdit
-        | Mistake::SecondTargetRefused
-        | Mistake::BackStepRefires
-        | Mistake::FutureClockBlocks
-        | Mistake::LostIsRetried
-        | Mistake::RetryLostOnFailover
-        | Mistake::ChildLostOnFailover
-        | Mistake::KillLostOnFailover
-        | Mistake::PauseIsOwed
-        | Mistake::SkipWithoutRecord
-        | Mistake::NoSessionMeansSkip
-        | Mistake::MissedWrittenForStarted
-        | Mistake::SnapshotWithoutOpenRuns
-        | Mistake::ReadWithoutRound
-        | Mistake::ApplyReadsClock => panic!("{mistake:?} is not seen by servers alone"),
+    match fault {
+        InjectedFault::PlainBully => Shown::Worlds(&[Crash, Split, Slow, Cut]),
+        InjectedFault::IndexOnly => Shown::Scene(3, scenarios::long_against_new),
+        InjectedFault::GossipQuorum => Shown::Worlds(&[Split, Cut, Crash]),
+        InjectedFault::OldEpochCount => Shown::Scene(5, scenarios::s03),
+        InjectedFault::AckBeforeFsync | InjectedFault::SelfBeforeFsync => {
+            Shown::Worlds(&[Crash, Slow])
+        }
+        InjectedFault::VoteBeforeFsync => Shown::Worlds(&[Crash, Slow]),
+        InjectedFault::NoPromiseDisk => Shown::Worlds(&[Crash, CrashAll]),
+        InjectedFault::VoteTwice => Shown::Worlds(&[Split, Pause, Delay, Loss]),
+        InjectedFault::EpochMarkerAheadOfLog => Shown::Worlds(&[Split, Cut, Pause, Delay, Crash]),
+        InjectedFault::NoFence => Shown::Worlds(&[Replay, Crash, Pause, Loss]),
+        InjectedFault::StickyVoid => Shown::Worlds(&[Replay, Loss, Split, Delay]),
+        InjectedFault::TruncOnShort => Shown::Worlds(&[Delay, Doubled, Slow]),
+        InjectedFault::StaleCompletion => Shown::Scene(5, scenarios::s20),
+        InjectedFault::TwoConfigChanges => Shown::Scene(3, scenarios::out_one_by_one),
+        InjectedFault::WipedSameId => Shown::Worlds(&[Wipe, Wipe, Slow, Cut, Stall, Crash]),
+        InjectedFault::RolledBackDisk => Shown::Scene(3, scenarios::put_back_and_asked),
+        // The faults about encryption and runs have tests in their own modules.
+        InjectedFault::ReplayWindowOff
+        | InjectedFault::NewestSchema
+        | InjectedFault::StartBeforeCommit
+        | InjectedFault::AcceptedNotFsynced
+        | InjectedFault::NoWorkerDedup
+        | InjectedFault::LowEpochObeyed
+        | InjectedFault::ResumeFromNow
+        | InjectedFault::MarkNotResetOnEdit
+        | InjectedFault::SecondTargetRefused
+        | InjectedFault::BackStepRefires
+        | InjectedFault::FutureClockBlocks
+        | InjectedFault::LostIsRetried
+        | InjectedFault::RetryLostOnFailover
+        | InjectedFault::ChildLostOnFailover
+        | InjectedFault::KillLostOnFailover
+        | InjectedFault::PauseIsOwed
+        | InjectedFault::SkipWithoutRecord
+        | InjectedFault::NoSessionMeansSkip
+        | InjectedFault::MissedWrittenForStarted
+        | InjectedFault::SnapshotWithoutOpenRuns
+        | InjectedFault::ReadWithoutRound
+        | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }
 
-fn lived(plan: &Plan, mistake: Option<Mistake>) -> Outcome {
-    let _making = Making::new(mistake);
+fn lived(plan: &Plan, fault: Option<InjectedFault>) -> Outcome {
+    let _injection = Injection::new(fault);
     plan.outcome()
 }
 
 /// The violation that a scripted scenario has detected, if there is one.
-fn played(voters: u32, scene: fn(&mut World), mistake: Option<Mistake>) -> Option<String> {
-    let _making = Making::new(mistake);
+fn played(voters: u32, scene: fn(&mut World), fault: Option<InjectedFault>) -> Option<String> {
+    let _injection = Injection::new(fault);
     let mut world = scenarios::staged(voters, 0);
     world.transcript = None;
     let played = catch_unwind(AssertUnwindSafe(|| scene(&mut world)));
     world.checks.broken.or(played.err().map(|_| "the scene ends in another way".into()))
 }
 
-/// Looks for a simulation that detects `mistake`. Returns its plan, the violation, and the number
+/// Looks for a simulation that detects `fault`. Returns its plan, the violation, and the number
 /// of simulations that were needed.
-fn catch(mistake: Mistake, kinds: &[Kind], from: u64) -> Option<(Plan, String, u64)> {
+fn catch(fault: InjectedFault, kinds: &[Kind], from: u64) -> Option<(Plan, String, u64)> {
     (0..SEEDS_MAX).find_map(|nth| {
         let plan = Plan::of(from + nth, kinds);
-        let broken = lived(&plan, Some(mistake)).broken?;
+        let broken = lived(&plan, Some(fault)).broken?;
         Some((plan, broken, nth + 1))
     })
 }
 
-fn is_caught(mistake: Mistake) {
-    let kinds = match shown_by(mistake) {
+fn is_caught(fault: InjectedFault) {
+    let kinds = match shown_by(fault) {
         Shown::Worlds(kinds) => kinds,
         Shown::Scene(voters, scene) => {
-            let broken = played(voters, scene, Some(mistake));
-            println!("{mistake:?}: {}", broken.expect("the scene shows the mistake"));
-            assert_eq!(played(voters, scene, None), None, "without {mistake:?}");
+            let broken = played(voters, scene, Some(fault));
+            println!("{fault:?}: {}", broken.expect("the scene shows the fault"));
+            assert_eq!(played(voters, scene, None), None, "without {fault:?}");
             return;
         }
     };
-    let Some((plan, broken, _)) = catch(mistake, kinds, 0) else {
-        panic!("{mistake:?} is caught by none of {SEEDS_MAX} worlds");
+    let Some((plan, broken, _)) = catch(fault, kinds, 0) else {
+        panic!("{fault:?} is caught by none of {SEEDS_MAX} worlds");
     };
-    println!("{mistake:?}, seed {}: {broken}", plan.seed);
+    println!("{fault:?}, seed {}: {broken}", plan.seed);
     let sound = lived(&plan, None).broken;
-    assert_eq!(sound, None, "seed {} fails without {mistake:?}, too", plan.seed);
+    assert_eq!(sound, None, "seed {} fails without {fault:?}, too", plan.seed);
 }
 
-/// Defines one test for each mistake, with the name of the mistake.
+/// Defines one test for each fault, with the name of the fault.
 macro_rules! caught {
-    ($($name:ident $mistake:ident)*) => {
+    ($($name:ident $fault:ident)*) => {
         $(#[test]
         fn $name() {
-            is_caught(Mistake::$mistake);
+            is_caught(InjectedFault::$fault);
         })*
 
-        const ALL: &[Mistake] = &[$(Mistake::$mistake),*];
+        const ALL: &[InjectedFault] = &[$(InjectedFault::$fault),*];
     };
 }
 
@@ -142,22 +144,22 @@ caught! {
     a_disk_that_went_back_is_caught RolledBackDisk
 }
 
-/// Prints how many seeds each mistake needs. This helps to tune the simulations.
+/// Prints how many seeds each fault needs. This helps to tune the simulations.
 #[test]
-fn each_mistake_is_found_within_a_few_seeds() {
+fn each_fault_is_found_within_a_few_seeds() {
     let Some(times) = number("SIM_GATE") else { return };
-    for &mistake in ALL {
-        let Shown::Worlds(kinds) = shown_by(mistake) else { continue };
+    for &fault in ALL {
+        let Shown::Worlds(kinds) = shown_by(fault) else { continue };
         let mut took = Vec::new();
         let mut first = None;
         for time in 0..times {
-            let caught = catch(mistake, kinds, time * SEEDS_MAX);
+            let caught = catch(fault, kinds, time * SEEDS_MAX);
             took.push(caught.as_ref().map_or(SEEDS_MAX, |&(.., took)| took));
             first = first.or(caught);
         }
         took.sort_unstable();
         let (median, missed) = (took[took.len() / 2], took.iter().filter(|&&n| n == SEEDS_MAX));
-        println!("{mistake:?}: median {median} seeds, {} of {times} without", missed.count());
+        println!("{fault:?}: median {median} seeds, {} of {times} without", missed.count());
         if let Some((plan, broken, _)) = first {
             println!("    seed {}: {broken}", plan.seed);
         }

@@ -7,8 +7,8 @@ use super::super::*;
 use super::checks::Counts;
 use super::node;
 use super::world::{MS, SECOND, World};
+use crate::fault::{InjectedFault, is_injected};
 use crate::ident::{Boot, NodeId};
-use crate::mistake::{Mistake, made};
 use crate::rng::{Rng, mix};
 
 /// How long a healed cluster may take to have a leader.
@@ -278,9 +278,9 @@ pub(super) fn apply(world: &mut World, fault: Fault) {
             let disk = &mut world.servers.get_mut(&node(a)).unwrap().disk;
             disk.stalled_until = disk.stalled_until.max(now + ms * MS);
         }
-        Fault::Wipe(a) => lose_disk(world, node(a), Mistake::WipedSameId),
+        Fault::Wipe(a) => lose_disk(world, node(a), InjectedFault::WipedSameId),
         Fault::Save(a) => world.servers.get_mut(&node(a)).unwrap().disk.save(),
-        Fault::RollBack(a) => lose_disk(world, node(a), Mistake::RolledBackDisk),
+        Fault::RollBack(a) => lose_disk(world, node(a), InjectedFault::RolledBackDisk),
         Fault::Replay(count) => world.replay(count),
         Fault::Write(more) => {
             for id in world.leaders() {
@@ -305,10 +305,10 @@ pub(super) fn apply(world: &mut World, fault: Fault) {
 /// Wipes the disk of `id`, or restores an older image of it. Does nothing if too many disks were
 /// lost already, or if not all other servers could detect it, because they have never been
 /// connected to the latest start of `id`.
-fn lose_disk(world: &mut World, id: NodeId, mistake: Mistake) {
+fn lose_disk(world: &mut World, id: NodeId, mistake: InjectedFault) {
     let refused = world.servers.values().filter(|server| server.refused).count();
     let disk = &world.servers[&id].disk;
-    let start = if mistake == Mistake::WipedSameId {
+    let start = if mistake == InjectedFault::WipedSameId {
         Some(Boot(0))
     } else {
         // A single voter needs no other server.
@@ -323,12 +323,12 @@ fn lose_disk(world: &mut World, id: NodeId, mistake: Mistake) {
     }
     world.crash(id);
     let server = world.servers.get_mut(&id).unwrap();
-    if mistake == Mistake::WipedSameId {
+    if mistake == InjectedFault::WipedSameId {
         server.disk.wipe();
     } else {
         server.disk.roll_back();
     }
-    server.refused = !made(mistake);
+    server.refused = !is_injected(mistake);
 }
 
 /// A configuration that differs by one step from the newest one of `id`.

@@ -16,10 +16,10 @@ use super::narrate::message_sent;
 use super::network::Network;
 use super::transcript::Transcript;
 use super::{files, node, note};
+use crate::fault::{InjectedFault, is_injected};
 use crate::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId};
 use crate::journal::RawRecord;
 use crate::mesh::{Starts, seal::NodeIdentity};
-use crate::mistake::{Mistake, made};
 use crate::rng::{Rng, mix};
 use crate::time::{Mono, Now, Wall};
 
@@ -748,7 +748,7 @@ impl World {
     pub(super) fn change(&mut self, id: NodeId, next: Config) -> bool {
         let Some(up) = self.up(id) else { return false };
         let leads = up.consensus.election().leads().is_some();
-        let free = up.consensus.may_change_voters() || made(Mistake::TwoConfigChanges);
+        let free = up.consensus.may_change_voters() || is_injected(InjectedFault::TwoConfigChanges);
         let Some(old) = up.consensus.config().filter(|_| leads && free) else { return false };
         if !old.may_become(&next) || *old == next {
             return false;

@@ -1,7 +1,7 @@
 //! Receives requests, and enforces their time limits.
 
 use super::{Connection, ConnectionPhase, Exchange};
-use crate::http::refusal::HttpRefusal;
+use crate::http::error::HttpError;
 use crate::http::request::{Head, Method};
 use crate::http::upload::IncomingBody;
 use crate::time::{Mono, Now};
@@ -13,7 +13,7 @@ impl Connection {
         loop {
             let read_on = match self.phase {
                 ConnectionPhase::Head(..) => self.read_head(now),
-                ConnectionPhase::Request(_) | ConnectionPhase::Answering => self.read_body(now),
+                ConnectionPhase::Request(_) | ConnectionPhase::Responding => self.read_body(now),
                 ConnectionPhase::Streaming(_)
                 | ConnectionPhase::Closing { .. }
                 | ConnectionPhase::Lingering(_)
@@ -33,7 +33,7 @@ impl Connection {
     }
 
     /// Returns whether the head was complete.
-    fn read_head(&mut self, now: Now) -> Result<bool, HttpRefusal> {
+    fn read_head(&mut self, now: Now) -> Result<bool, HttpError> {
         let has_room = self.has_room();
         let ConnectionPhase::Head(scanner, started) = &mut self.phase else { return Ok(false) };
         if !has_room {
@@ -64,7 +64,7 @@ impl Connection {
     }
 
     /// Always returns false: the next head is not read before this request is answered.
-    fn read_body(&mut self, now: Now) -> Result<bool, HttpRefusal> {
+    fn read_body(&mut self, now: Now) -> Result<bool, HttpError> {
         let Some(body) = &mut self.body else { return Ok(false) };
         let used = body.read(self.input.rest(), &self.settings.limits, now.mono)?;
         self.input.consume(used);
@@ -90,7 +90,7 @@ impl Connection {
                 let has_begun = scanner.has_begun(self.input.rest());
                 self.peer_closed || (self.finishing && !has_begun)
             }
-            ConnectionPhase::Request(_) | ConnectionPhase::Answering => {
+            ConnectionPhase::Request(_) | ConnectionPhase::Responding => {
                 self.peer_closed && self.is_reading_body()
             }
             ConnectionPhase::Head(..)
@@ -113,7 +113,7 @@ impl Connection {
             ConnectionPhase::Head(_, None) if self.output.is_empty() => {
                 Some((self.quiet_since + limits.idle, None))
             }
-            ConnectionPhase::Request(_) | ConnectionPhase::Answering => {
+            ConnectionPhase::Request(_) | ConnectionPhase::Responding => {
                 let late_at = self.body.as_ref().and_then(|body| body.late_at(limits));
                 late_at.map(|at| (at, Some("body")))
             }

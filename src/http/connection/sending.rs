@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::{Connection, ConnectionPhase, Exchange};
+use crate::http::error::HttpError;
 use crate::http::head::HeadScanner;
-use crate::http::refusal::HttpRefusal;
 use crate::http::response::{self, Body, Framing, Response};
 use crate::time::Now;
 
@@ -13,7 +13,7 @@ const HEAD_BYTES: usize = 256;
 
 impl Connection {
     /// Answers a request that is malformed or late, and ends the connection.
-    pub(super) fn refuse(&mut self, refusal: &HttpRefusal, now: Now) {
+    pub(super) fn refuse(&mut self, refusal: &HttpError, now: Now) {
         let head_only = if let ConnectionPhase::Head(scanner, _) = &self.phase {
             let line = self.input.rest().get(scanner.skipped()..).unwrap_or_default();
             line.starts_with(b"HEAD ")

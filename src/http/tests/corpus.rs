@@ -1,7 +1,7 @@
 //! Which bytes are a request, and which are refused.
 
-use super::refusal::HttpRefusal;
 use super::*;
+use crate::http::error::HttpError;
 
 /// The status and code with which `input` is refused, however it is cut.
 #[track_caller]
@@ -458,7 +458,7 @@ fn the_end_of_a_line_is_searched_once() {
     let (mut arrived, mut found) = (Vec::new(), Vec::new());
     for &byte in text {
         arrived.push(byte);
-        found.extend(lines.next(&arrived, text.len(), || HttpRefusal::LENGTH).unwrap());
+        found.extend(lines.next(&arrived, text.len(), || HttpError::LENGTH).unwrap());
         if byte != b'\r' {
             *arrived.last_mut().unwrap() = 0;
         }

@@ -30,7 +30,7 @@ const NONE: &str = "none";
 
 /// What a notice is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum NoticeKind {
+pub enum NotificationKind {
     /// The job has failed.
     Failure,
     /// The job works again.
@@ -53,7 +53,7 @@ pub enum NoticeKind {
     Test,
 }
 
-impl NoticeKind {
+impl NotificationKind {
     /// Whether the job is in trouble from this notice on, until a notice says otherwise.
     pub fn is_trouble(self) -> bool {
         matches!(self, Self::Failure | Self::Late | Self::Long | Self::Unstable)
@@ -61,7 +61,7 @@ impl NoticeKind {
 }
 
 /// The kinds that a rule can choose.
-impl Word for NoticeKind {
+impl Word for NotificationKind {
     const WORDS: &'static [(Self, &'static str)] = &[
         (Self::Failure, "failure"),
         (Self::Recovery, "recovery"),
@@ -74,17 +74,17 @@ impl Word for NoticeKind {
 }
 
 /// What a rule tells if it does not say.
-const USUAL: [NoticeKind; 5] = [
-    NoticeKind::Failure,
-    NoticeKind::Recovery,
-    NoticeKind::Missed,
-    NoticeKind::Late,
-    NoticeKind::Long,
+const USUAL: [NotificationKind; 5] = [
+    NotificationKind::Failure,
+    NotificationKind::Recovery,
+    NotificationKind::Missed,
+    NotificationKind::Late,
+    NotificationKind::Long,
 ];
 
 /// Who is told, and what.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct NoticeRule {
+pub struct NotificationRule {
     /// Mail addresses, separated by commas; empty if there is none.
     pub mail: String,
     /// A program with its arguments, which gets the notice as JSON on its standard input.
@@ -92,14 +92,14 @@ pub struct NoticeRule {
     /// A URL that gets the notice as JSON.
     pub webhook: String,
     /// What is told, in order and without duplicates.
-    pub on: Vec<NoticeKind>,
+    pub on: Vec<NotificationKind>,
     /// How many failures in a row count as trouble, 1-[`AFTER_MAX`].
     pub after: u64,
     /// How often it is repeated that the job is still in trouble.
     pub remind: Option<Duration>,
 }
 
-impl Default for NoticeRule {
+impl Default for NotificationRule {
     fn default() -> Self {
         let (mail, command, webhook) = Default::default();
         Self { mail, command, webhook, on: USUAL.into(), after: 1, remind: None }
@@ -122,7 +122,7 @@ const SECRETS: [[&str; 2]; RULES_MAX] = [
     ["7.command", "7.webhook"],
 ];
 
-impl NoticeRule {
+impl NotificationRule {
     /// Reads a rule from its JSON object.
     fn from_json(object: &Map<String, Value>) -> Result<Self, Invalid> {
         let mut rule = Self::default();
@@ -183,7 +183,7 @@ impl NoticeRule {
 }
 
 /// The rules in the stored value of `notify`; none if that is missing.
-pub fn stored_rules(json: &[u8]) -> Vec<NoticeRule> {
+pub fn stored_rules(json: &[u8]) -> Vec<NotificationRule> {
     let mut rules = Vec::new();
     // Nearly all jobs have none, and this is read after each of their runs.
     if json == b"[]" {
@@ -243,7 +243,7 @@ pub fn url(text: &str) -> Result<String, String> {
 ///
 /// # Errors
 /// What is wrong with `json`, as a clause.
-pub fn kinds(json: &Value) -> Result<Vec<NoticeKind>, String> {
+pub fn kinds(json: &Value) -> Result<Vec<NotificationKind>, String> {
     let words: Vec<&str> = match json {
         Value::Array(words) => words.iter().map(|word| word.as_str().unwrap_or("")).collect(),
         Value::String(text) if text.trim() == NONE => Vec::new(),
@@ -251,23 +251,24 @@ pub fn kinds(json: &Value) -> Result<Vec<NoticeKind>, String> {
         other => return Err(format!("must be a list of words, not {}", kind(other))),
     };
     let read = |word: &&str| {
-        let known = NoticeKind::from_word(&word.to_ascii_lowercase());
-        known
-            .ok_or_else(|| format!("must hold {}, not {}", NoticeKind::describe(&()), quoted(word)))
+        let known = NotificationKind::from_word(&word.to_ascii_lowercase());
+        known.ok_or_else(|| {
+            format!("must hold {}, not {}", NotificationKind::describe(&()), quoted(word))
+        })
     };
-    let mut kinds: Vec<NoticeKind> = words.iter().map(read).collect::<Result<_, _>>()?;
+    let mut kinds: Vec<NotificationKind> = words.iter().map(read).collect::<Result<_, _>>()?;
     kinds.sort_unstable();
     kinds.dedup();
     Ok(kinds)
 }
 
-impl FieldType for Vec<NoticeRule> {
+impl FieldType for Vec<NotificationRule> {
     type Bounds = ();
 
     fn read(&mut self, json: &Value, (): &()) -> Result<(), Invalid> {
-        let nobody = || NoticeRule { on: Vec::new(), ..NoticeRule::default() };
+        let nobody = || NotificationRule { on: Vec::new(), ..NotificationRule::default() };
         let read = |json: &Value| match json {
-            Value::Object(object) => NoticeRule::from_json(object),
+            Value::Object(object) => NotificationRule::from_json(object),
             other => Err(Invalid::because(format!("must be an object, not {}", shown(other)))),
         };
         *self = match json {
@@ -321,7 +322,7 @@ impl FieldType for Vec<NoticeRule> {
                 (MAIL): text,
                 (COMMAND): text,
                 (WEBHOOK): { "type": "string", "pattern": "^https?://[!-~]+$" },
-                "on": { "type": "array", "items": NoticeKind::json_schema(&()) },
+                "on": { "type": "array", "items": NotificationKind::json_schema(&()) },
                 "after": u64::json_schema(&(1..=AFTER_MAX)),
                 "remind": Option::<Duration>::json_schema(&REMIND),
             },
@@ -353,7 +354,7 @@ mod tests {
         let mut out = Vec::new();
         FieldType::write(&rules, &mut out);
         let text = String::from_utf8(out).unwrap();
-        let mut again: Vec<NoticeRule> = Vec::new();
+        let mut again: Vec<NotificationRule> = Vec::new();
         let is_read = FieldType::read(&mut again, &serde_json::from_str(&text).unwrap(), &());
         assert!(is_read.is_ok() && again == rules, "{text} is read as it was written");
         text

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::notify::{addresses, stored_rules};
 use crate::ident::RecipientId;
-use crate::job::NoticeRule;
+use crate::job::NotificationRule;
 use crate::job::format::canonical::peek;
 use crate::rng::stable_hash;
 
@@ -52,7 +52,7 @@ impl Recipient {
 pub const OWNER: &str = "owner_email";
 
 /// The rules of a job with the stored definition `spec`: its own, or else `defaults`.
-pub fn rules<'r>(spec: &[u8], defaults: &'r [NoticeRule]) -> Cow<'r, [NoticeRule]> {
+pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [NotificationRule]> {
     let [owner, own] = peek(spec, [OWNER, "notify"]);
     match stored_rules(own) {
         rules if !rules.is_empty() => Cow::Owned(rules),
@@ -69,15 +69,15 @@ fn names_owner(addresses: &str) -> bool {
 }
 
 /// `rule` with the addresses of the owner of a job, if they are valid.
-fn for_owner(rule: &NoticeRule, owner: &str) -> NoticeRule {
+fn for_owner(rule: &NotificationRule, owner: &str) -> NotificationRule {
     let owner = addresses(owner).unwrap_or_default();
     let all = rule.mail.split(", ").map(|address| if address == OWNER { &*owner } else { address });
     let all: Vec<&str> = all.filter(|address| !address.is_empty()).collect();
-    NoticeRule { mail: all.join(", "), ..rule.clone() }
+    NotificationRule { mail: all.join(", "), ..rule.clone() }
 }
 
 /// The recipients of a rule.
-pub fn recipients(rule: &NoticeRule) -> impl Iterator<Item = Recipient> + '_ {
+pub fn recipients(rule: &NotificationRule) -> impl Iterator<Item = Recipient> + '_ {
     let all = [
         (&rule.mail, Recipient::Mail as fn(String) -> Recipient),
         (&rule.command, Recipient::Command),
@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn stored_rules_can_be_peeked_at() {
-        let rule = |mail: &str| NoticeRule { mail: mail.into(), ..NoticeRule::default() };
+        let rule =
+            |mail: &str| NotificationRule { mail: mail.into(), ..NotificationRule::default() };
         let notify = vec![rule("a, b"), rule("c")];
         let expect = Some(std::time::Duration::from_secs(3_600));
         let spec = Spec { name: "x".into(), notify: notify.clone(), expect, ..Spec::default() };

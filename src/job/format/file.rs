@@ -20,10 +20,10 @@ use crate::{cron, json, text};
 /// Largest file, in bytes.
 pub const FILE_MAX_BYTES: usize = 64 << 20;
 /// Most mistakes that are listed. The rest of such a file is not read.
-pub const MISTAKES_MAX: usize = 100;
+pub const ERRORS_MAX: usize = 100;
 
 /// A line, from 1, and what is wrong there.
-pub type FileMistake = (usize, String);
+pub type FileError = (usize, String);
 
 /// A job in a file.
 #[derive(Clone, PartialEq, Debug)]
@@ -35,7 +35,7 @@ pub struct FileJob {
     /// The line of each key.
     pub places: Vec<(String, usize)>,
     /// What is valid, but probably not meant.
-    pub warnings: Vec<FileMistake>,
+    pub warnings: Vec<FileError>,
 }
 
 impl FileJob {
@@ -55,8 +55,8 @@ impl FileJob {
 /// Reads the jobs in a file.
 ///
 /// # Errors
-/// What is wrong, up to [`MISTAKES_MAX`] mistakes.
-pub fn parse(bytes: &[u8]) -> Result<Vec<FileJob>, Vec<FileMistake>> {
+/// What is wrong, up to [`ERRORS_MAX`] mistakes.
+pub fn parse(bytes: &[u8]) -> Result<Vec<FileJob>, Vec<FileError>> {
     let mut mistakes = Vec::new();
     let jobs = read(bytes, usize::MAX, &mut mistakes);
     if mistakes.is_empty() { Ok(jobs) } else { Err(mistakes) }
@@ -66,7 +66,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<FileJob>, Vec<FileMistake>> {
 ///
 /// # Errors
 /// The first mistake.
-pub fn parse_one(text: &str) -> Result<FileJob, FileMistake> {
+pub fn parse_one(text: &str) -> Result<FileJob, FileError> {
     let mut mistakes = Vec::new();
     let job = read(text.as_bytes(), 1, &mut mistakes).pop();
     match mistakes.into_iter().next() {
@@ -79,7 +79,7 @@ const NO_NAME: &str = "a job begins with its name, as in [backup]";
 const QUOTES: &str = "the quotes are part of the value; remove them, or write it after <<END";
 
 /// Reads at most `jobs_max` jobs, and adds what is wrong to `mistakes`.
-fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileMistake>) -> Vec<FileJob> {
+fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<FileJob> {
     let mut jobs = Vec::<FileJob>::new();
     let content = if bytes.len() <= FILE_MAX_BYTES {
         text::utf8(bytes)
@@ -95,7 +95,7 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileMistake>) -> Vec<F
     };
     let line_end = if content.trim_end().contains('\n') { '\n' } else { '\r' };
     let mut lines = content.split(line_end).zip(1..);
-    while let Some((line, number)) = lines.next().filter(|_| mistakes.len() < MISTAKES_MAX) {
+    while let Some((line, number)) = lines.next().filter(|_| mistakes.len() < ERRORS_MAX) {
         let trimmed = line.trim();
         if trimmed.is_empty() || trimmed.starts_with('#') {
             continue;
@@ -581,8 +581,8 @@ mod tests {
         ] {
             assert_eq!(parse_one(text), Err((wanted.0, wanted.1.to_owned())), "{text}");
         }
-        let mistakes = parse("x\n".repeat(MISTAKES_MAX + 1).as_bytes()).expect_err("no keys");
-        assert_eq!(mistakes.len(), MISTAKES_MAX);
+        let mistakes = parse("x\n".repeat(ERRORS_MAX + 1).as_bytes()).expect_err("no keys");
+        assert_eq!(mistakes.len(), ERRORS_MAX);
     }
 
     #[test]

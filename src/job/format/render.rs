@@ -33,14 +33,14 @@ pub struct RunTotals {
     /// How many fires have failed since the last success.
     pub failures_in_a_row: u32,
     /// The notices about the job that could not be delivered yet. In lists, there are none.
-    pub undelivered: Vec<UndeliveredNotice>,
+    pub undelivered: Vec<UndeliveredNotification>,
     /// Warnings for the user. Without warnings, the key is left out.
     pub warnings: Vec<String>,
 }
 
 /// The oldest notice about a job that somebody should have got by now.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct UndeliveredNotice {
+pub struct UndeliveredNotification {
     /// The name of the job.
     pub job_name: String,
     /// The recipient, without what may be secret.
@@ -50,13 +50,13 @@ pub struct UndeliveredNotice {
 }
 
 json_object! {
-    notice: UndeliveredNotice;
+    notification: UndeliveredNotification;
     /// The name of the job.
-    job_name: &str = &notice.job_name;
+    job_name: &str = &notification.job_name;
     /// Who is to get it: mail addresses, a program, or the server of a URL.
-    to: &str = &notice.to;
+    to: &str = &notification.to;
     /// Since when it has been waiting.
-    since: Wall = notice.since;
+    since: Wall = notification.since;
 }
 
 /// The counts and the latest outcomes of a job's runs.
@@ -94,7 +94,7 @@ json_object! {
     /// How many times the job has failed since its last success.
     failures_in_a_row: u32 = totals.failures_in_a_row;
     /// Notices about the job that could not be delivered yet. Only the object of one job has them.
-    undelivered: Maybe<&Vec<UndeliveredNotice>> =
+    undelivered: Maybe<&Vec<UndeliveredNotification>> =
         Maybe(Some(&totals.undelivered).filter(|all| !all.is_empty()));
     /// What the definition asks for and does not get.
     warnings: Maybe<&Vec<String>> = Maybe(Some(&totals.warnings).filter(|all| !all.is_empty()));

@@ -11,11 +11,11 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::super::heritage::Heritage;
 use super::super::table::Table;
 use super::super::users::LOOKUP_TIMEOUT;
 use super::super::{RELOAD_SOCKET, ReloadReport};
 use super::Service;
+use crate::launcher::upgrade_state::UpgradeState;
 use crate::sys::file::{FileVersion, check_of_root};
 use crate::sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
 use crate::sys::spawn::{Image, SpawnReport, spawn};
@@ -47,15 +47,15 @@ pub(super) fn own_program() -> PathBuf {
 
 impl Service {
     /// Continues what the program before this one has left in this process.
-    pub(super) fn resume(&mut self, heritage: Heritage) -> io::Result<()> {
-        self.has_earlier_ends = heritage.has_earlier_ends;
+    pub(super) fn resume(&mut self, upgrade_state: UpgradeState) -> io::Result<()> {
+        self.has_earlier_ends = upgrade_state.has_earlier_ends;
         let is_complete = self.surroundings.policy.is_complete();
         let delay = if is_complete { Duration::ZERO } else { 2 * LOOKUP_TIMEOUT };
         self.report_by = Some(clock::mono() + delay);
-        self.table = Table::resumed(heritage.instance, heritage.slots);
+        self.table = Table::resumed(upgrade_state.instance, upgrade_state.slots);
         self.lingering = self.table.lingering();
-        self.spool.resume(heritage.spool, &self.table.open_runs());
-        for held in heritage.children {
+        self.spool.resume(upgrade_state.spool, &self.table.open_runs());
+        for held in upgrade_state.children {
             let serial = self.children.resume(&held)?;
             self.watch(serial);
         }
@@ -126,7 +126,7 @@ impl Service {
 
     /// Returns why the new program does not run in this process.
     fn execute(&self, program: &Path) -> io::Result<io::Error> {
-        let state = self.heritage().write()?;
+        let state = self.upgrade_state().write()?;
         let mut left: Vec<BorrowedFd<'_>> = self.children.descriptors();
         left.extend([state.as_fd(), self.lock.as_fd(), self.listener.as_fd()]);
         let words = words(&number(&state).to_string())?;
@@ -139,7 +139,7 @@ impl Service {
     }
 
     fn ask(&self, program: &Path) -> io::Result<(Pid, SpawnReport)> {
-        let state = self.heritage().write()?;
+        let state = self.upgrade_state().write()?;
         let image = Image {
             paths: vec![CString::new(program.as_os_str().as_bytes())?],
             words: words("check")?,
@@ -164,10 +164,10 @@ impl Service {
         Ok((spawned.pid, spawned.report))
     }
 
-    fn heritage(&self) -> Heritage {
+    fn upgrade_state(&self) -> UpgradeState {
         let descriptors = self.surroundings.descriptors;
-        Heritage {
-            format: Heritage::FORMAT,
+        UpgradeState {
+            format: UpgradeState::FORMAT,
             instance: self.table.instance(),
             slots: self.table.slots(),
             children: self.children.held(),

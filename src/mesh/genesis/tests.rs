@@ -225,13 +225,13 @@ fn missing_founders_are_named() {
     world.machines[2].expect = 5;
     world.start(2);
     (0..40).for_each(|_| world.pass());
-    assert_eq!(missing(&world), [(node(3), Some(GenesisRefusal::Expects(5)))]);
+    assert_eq!(missing(&world), [(node(3), Some(GenesisError::Expects(5)))]);
     let founders = Voters::new(vec![node(2), node(3)]).unwrap();
     world.crash(2);
     world.machines[2].disk = Some(Genesis { cluster: ClusterId(99), wall: Wall(1), founders });
     world.start(2);
     (0..40).for_each(|_| world.pass());
-    assert_eq!(missing(&world), [(node(3), Some(GenesisRefusal::Another))]);
+    assert_eq!(missing(&world), [(node(3), Some(GenesisError::Another))]);
     assert_eq!(world.stand(), 0);
     world.crash(2);
     (world.machines[2].disk, world.machines[2].expect) = (None, 3);
@@ -275,8 +275,8 @@ fn messages_are_read_as_written_and_invalid_ones_are_refused() {
         propose(1, &[7]),
         propose(u64::MAX, &[1, 2, 3, 4, 5, 6, 7]),
         GenesisMessage::Agree(ClusterId(9)),
-        GenesisMessage::Refuse(ClusterId(9), GenesisRefusal::Another),
-        GenesisMessage::Refuse(ClusterId(9), GenesisRefusal::Expects(3)),
+        GenesisMessage::Refuse(ClusterId(9), GenesisError::Another),
+        GenesisMessage::Refuse(ClusterId(9), GenesisError::Expects(3)),
     ] {
         let written = bytes(&message);
         let mut input = Decoder::new(&written);

@@ -98,7 +98,7 @@ impl PassedRestores {
 
 impl Core {
     /// Forwards a client's restore to the leader, or refuses it if there is none.
-    pub(in crate::node) fn forward_restore(&mut self, asked: ClientRequest) {
+    pub(in crate::node) fn forward_streamed(&mut self, asked: ClientRequest) {
         // The body of a request with an unusual spelling of the path is complete.
         let (request, is_whole) = (asked.id, !asked.request.body.is_empty());
         if let Some((number, leader)) = self.send_to_leader(asked) {
@@ -214,7 +214,7 @@ impl Core {
             NextPiece::NotWanted => {
                 passed.next = NextPiece::Wanted(self.now.mono + PIECE_WAIT);
                 let ((to, number), at) = (passed.from, passed.pieces);
-                self.send(to, PeerMessage::AnswerWanted(number, at));
+                self.send(to, PeerMessage::ResponseWanted(number, at));
                 Produced::Waiting
             }
             NextPiece::Wanted(late_at) => {
@@ -286,6 +286,6 @@ impl Node {
         if produced != Produced::More {
             self.core.forwards.restores.kept.retain(|kept| kept.to != to);
         }
-        self.core.send(to.0, PeerMessage::AnswerPiece(to.1, at, piece));
+        self.core.send(to.0, PeerMessage::ResponsePiece(to.1, at, piece));
     }
 }

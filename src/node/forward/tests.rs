@@ -109,8 +109,8 @@ fn first_answer(leader: &mut Node) -> Response {
                 let durable = Durable { ticket: batch.ticket, ..Durable::default() };
                 leader.handle(Input::Durable(durable), now);
             }
-            Some(Effect::Send(_, message @ PeerMessage::Answer(..))) => {
-                let PeerMessage::Answer(_, _, answer) = wired(leader, message) else { continue };
+            Some(Effect::Send(_, message @ PeerMessage::Response(..))) => {
+                let PeerMessage::Response(_, _, answer) = wired(leader, message) else { continue };
                 return *answer;
             }
             Some(_) => {}
@@ -131,14 +131,14 @@ fn an_answer_to_a_request_from_before_a_restart_is_dropped() {
         panic!("it is forwarded");
     };
     for stale in [0, 1, 2] {
-        let message = PeerMessage::Answer(stale, Index(0), answer());
+        let message = PeerMessage::Response(stale, Index(0), answer());
         node.handle(Input::Peer(other(), message), now);
         assert_eq!(replies(&mut node), [] as [u16; 0], "{stale}");
     }
-    let of_another = PeerMessage::Answer(number, Index(0), answer());
+    let of_another = PeerMessage::Response(number, Index(0), answer());
     node.handle(Input::Peer(node_id(), of_another), now);
     assert_eq!(replies(&mut node), [] as [u16; 0], "of another node");
-    node.handle(Input::Peer(other(), PeerMessage::Answer(number, Index(0), answer())), now);
+    node.handle(Input::Peer(other(), PeerMessage::Response(number, Index(0), answer())), now);
     assert_eq!(replies(&mut node), [201]);
 }
 
@@ -200,7 +200,7 @@ fn a_restore_is_forwarded_without_its_body_and_the_refusal_of_an_old_leader_is_p
     };
     let old = Box::new(api::unavailable(api::ErrorCode::NoLeader, "ask the leader itself, n1"));
     let now = node.core.now;
-    node.handle(Input::Peer(other(), PeerMessage::Answer(number, Index(0), old)), now);
+    node.handle(Input::Peer(other(), PeerMessage::Response(number, Index(0), old)), now);
     assert_eq!(replies(&mut node), [503]);
 }
 
@@ -281,7 +281,8 @@ fn a_follower_fetches_the_results_of_a_restore_and_cuts_the_answer_if_they_do_no
         else {
             panic!("it is forwarded");
         };
-        let head = PeerMessage::Answer(number, Index(0), Box::new(Response::new(200, Body::Empty)));
+        let head =
+            PeerMessage::Response(number, Index(0), Box::new(Response::new(200, Body::Empty)));
         node.handle(Input::Peer(other(), head), at(0));
         let effects: Vec<Effect> = std::iter::from_fn(|| node.poll_effect()).collect();
         let stream = effects.iter().find_map(|effect| match effect {
@@ -290,8 +291,8 @@ fn a_follower_fetches_the_results_of_a_restore_and_cuts_the_answer_if_they_do_no
         });
         let (stream, mut bytes) = (stream.expect("it is answered"), Vec::new());
         assert_eq!(node.produce(stream, &mut bytes), Produced::Waiting);
-        assert_eq!(messages(&mut node), [PeerMessage::AnswerWanted(number, 0)]);
-        node.handle(Input::Peer(from, PeerMessage::AnswerPiece(number, at_piece, piece)), at(1));
+        assert_eq!(messages(&mut node), [PeerMessage::ResponseWanted(number, 0)]);
+        node.handle(Input::Peer(from, PeerMessage::ResponsePiece(number, at_piece, piece)), at(1));
         assert_eq!(node.produce(stream, &mut bytes), expected);
         assert_eq!(bytes.is_empty(), matches!(expected, Produced::Cut | Produced::Waiting));
         if expected == Produced::Waiting {
@@ -314,7 +315,7 @@ fn an_answer_that_is_too_long_keeps_its_status() {
         let long = Response::json(201, vec![b'x'; bytes]).header("Location", "/v1/jobs/a");
         node.core.effects.clear();
         node.core.reply(id, long.clone());
-        let Some(Effect::Send(to, PeerMessage::Answer(7, _, sent))) = node.poll_effect() else {
+        let Some(Effect::Send(to, PeerMessage::Response(7, _, sent))) = node.poll_effect() else {
             panic!("it is answered");
         };
         assert_eq!((to, sent.status, &sent.headers), (other(), 201, &long.headers));
@@ -334,7 +335,7 @@ fn an_older_node_gets_no_field_that_it_does_not_know() {
         node.core.forwards.received.insert(id, (other(), 7));
         node.core.effects.clear();
         node.core.reply(id, Response::json(201, Vec::new()).header("X-Unchanged", "true"));
-        let Some(Effect::Send(_, PeerMessage::Answer(7, _, sent))) = node.poll_effect() else {
+        let Some(Effect::Send(_, PeerMessage::Response(7, _, sent))) = node.poll_effect() else {
             panic!("it is answered");
         };
         let has_field = sent.headers.iter().any(|(name, _)| *name == "X-Unchanged");

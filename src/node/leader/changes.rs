@@ -5,7 +5,7 @@
 //! that, the request is handled from the beginning.
 
 use super::Leader;
-use crate::api::{self, ChangeLock, ChangeRequest, OnApplied, RunOnce, StoredAnswer};
+use crate::api::{self, ChangeLock, ChangeRequest, OnApplied, RunOnce, StoredJobResponse};
 use crate::http::Response;
 use crate::ident::{Index, JobId, RequestId};
 use crate::node::replies::{clock_untrusted, disk_full, not_upgraded, overloaded};
@@ -172,14 +172,14 @@ impl Leader {
 
     /// Answers the request that waits for the record at `index`. First runs a job that the record
     /// has just created, if the client has asked for it with `runoncreate`.
-    pub(super) fn answer_applied(&mut self, core: &mut Core, index: Index, change: &StateChange) {
+    pub(super) fn respond_applied(&mut self, core: &mut Core, index: Index, change: &StateChange) {
         let Some(mut pending) = self.pending.remove(&index) else { return };
         let mut is_void = matches!(change, StateChange::Void(_));
-        if let OnApplied::Stored(StoredAnswer { warnings, run_once, .. }) = &mut pending.then {
+        if let OnApplied::Stored(StoredJobResponse { warnings, run_once, .. }) = &mut pending.then {
             match run_once {
                 RunOnce::Wanted if !is_void => {
                     let claim = match pending.lock.job(&core.state) {
-                        Some(job) => api::claim_by_hand(&core.view(Some(self)), job),
+                        Some(job) => api::claim_manually(&core.view(Some(self)), job),
                         None => Err("it was deleted".into()),
                     };
                     match claim {
@@ -216,7 +216,7 @@ impl Leader {
         core.reply(request, response);
     }
 
-    /// When [`Leader::answer_late`] must be called at the latest.
+    /// When [`Leader::respond_late`] must be called at the latest.
     pub(super) fn answer_timeout(&self) -> Option<Mono> {
         let waiting = self.pending.values().find(|pending| pending.request.is_some());
         waiting.map(|pending| pending.late_at)
@@ -224,7 +224,7 @@ impl Leader {
 
     /// Answers that the outcome is unknown, if a change has waited too long. Its job and its key
     /// stay locked, because it may still be applied.
-    pub(in crate::node) fn answer_late(&mut self, core: &mut Core) {
+    pub(in crate::node) fn respond_late(&mut self, core: &mut Core) {
         let now = core.now.mono;
         let late = self.pending.values_mut().take_while(|pending| pending.late_at <= now);
         for pending in late.filter(|pending| pending.request.is_some()) {

@@ -8,7 +8,7 @@ use crate::cron::civil::format_utc;
 use crate::ident::{Index, NodeId, RunId};
 use crate::job::Spec;
 use crate::node::Core;
-use crate::node::effect::{Effect, Level, Note};
+use crate::node::effect::{Effect, Level, LogRecord};
 use crate::run::launch::{execution_id, node_name};
 use crate::schedule::why_no_node;
 use crate::store::{
@@ -21,8 +21,8 @@ const LAST_LINE_MAX_CHARS: usize = 200;
 
 /// The notes about the runs that `entry` ends without success. Call this before the entry is
 /// applied. If it then changes nothing or adds a skip, the notes are wrong.
-pub(in crate::node) fn of_entry(state: &State, entry: &Entry) -> Vec<Note> {
-    let lost = |node: NodeId, reason| -> Vec<Note> {
+pub(in crate::node) fn of_entry(state: &State, entry: &Entry) -> Vec<LogRecord> {
+    let lost = |node: NodeId, reason| -> Vec<LogRecord> {
         let runs = state.open_runs().filter(|(run, _)| run.node == node);
         let note = |(run, job)| {
             let end = match state.is_queued(run) {
@@ -103,14 +103,14 @@ impl Leader {
                 SkipReason::Overlap => (Level::Info, "run skipped"),
                 _ => (Level::Warn, "run missed"),
             };
-            notes.push(Note { level, message, fields });
+            notes.push(LogRecord { level, message, fields });
         }
         core.effects.extend(notes.into_iter().map(Effect::Log));
     }
 }
 
 /// The note about the end of `run`; `None` if it succeeded or was killed on request.
-fn note(state: &State, job: &Job, run: RunId, ending: &Ending, tail: &[u8]) -> Option<Note> {
+fn note(state: &State, job: &Job, run: RunId, ending: &Ending, tail: &[u8]) -> Option<LogRecord> {
     let (level, message) = match ending.end {
         FinalState::Succeeded | FinalState::Killed => return None,
         FinalState::Failed => (Level::Warn, "run failed"),
@@ -128,7 +128,7 @@ fn note(state: &State, job: &Job, run: RunId, ending: &Ending, tail: &[u8]) -> O
         ("reason", reason),
     ];
     fields.extend(last.map(|line| ("output", line)));
-    Some(Note { level, message, fields })
+    Some(LogRecord { level, message, fields })
 }
 
 /// The last line of `output` that is not blank, shortened. The log escapes its control characters.
@@ -182,7 +182,9 @@ mod tests {
                     let durable = Durable { ticket: batch.ticket, ..Durable::default() };
                     node.handle(Input::Durable(durable), at(0));
                 }
-                Effect::Log(Note { level, message, fields }) if message.starts_with("run ") => {
+                Effect::Log(LogRecord { level, message, fields })
+                    if message.starts_with("run ") =>
+                {
                     let fields: Vec<String> =
                         fields.iter().map(|(key, value)| format!("{key}={value}")).collect();
                     lines.push(format!("{level} {message}: {}", fields.join(", ")));
@@ -275,9 +277,9 @@ mod tests {
         let mut skipped = None;
         for count in [1, 2] {
             let due = node.state().job(JOB).expect("it is kept").decided_until.plus(1);
-            let Record::Claim(by_hand) = claim(&node, vec![node_id()]) else { panic!("a claim") };
+            let Record::Claim(manual) = claim(&node, vec![node_id()]) else { panic!("a claim") };
             let trigger = FireTrigger::Schedule;
-            let scheduled = Claim { due: Some(due), trigger, ..by_hand };
+            let scheduled = Claim { due: Some(due), trigger, ..manual };
             let (index, claimed) = lines(&mut node, Record::Claim(scheduled));
             let (first, due) = (*skipped.get_or_insert(index), format_utc(due.wall()));
             let of = format!("job=a, run={first}-skip, count={count}, due={due}");

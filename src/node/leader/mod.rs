@@ -3,7 +3,7 @@
 
 mod changes;
 pub(super) mod failures;
-mod notices;
+mod notifications;
 mod notify_check;
 mod restore;
 mod workers;
@@ -24,8 +24,8 @@ use crate::store::StateChange;
 use crate::time::Mono;
 
 use changes::PendingChange;
-use notices::Notifier;
-use notify_check::NoticeTests;
+use notifications::Notifier;
+use notify_check::NotificationTests;
 use restore::Restoring;
 
 /// A new leader announces itself to this many nodes at once, and to the next ones after a pause. So
@@ -62,7 +62,7 @@ pub(super) struct Leader {
     restoring: Option<Restoring>,
     pub(super) metrics: LeaderMetrics,
     pub(super) notifier: Notifier,
-    notice_tests: NoticeTests,
+    notification_tests: NotificationTests,
 }
 
 impl Leader {
@@ -94,7 +94,7 @@ impl Leader {
             restoring: None,
             metrics: LeaderMetrics::default(),
             notifier: Notifier::new(core),
-            notice_tests: NoticeTests::default(),
+            notification_tests: NotificationTests::default(),
         };
         for (from, message) in std::mem::take(&mut core.early_messages) {
             leader.receive(core, from, message);
@@ -146,7 +146,7 @@ impl Leader {
             self.restore_timeout(),
             self.can_read_restore(core).then_some(core.now.mono),
             self.is_settling_restore().then_some(core.now.mono),
-            self.notices_timeout(core),
+            self.notifications_timeout(core),
         ];
         waits.into_iter().flatten().min()
     }
@@ -168,7 +168,7 @@ impl Leader {
     /// Lets the scheduler decide what is due, and appends its decisions.
     pub(super) fn claim_due_times(&mut self, core: &mut Core) {
         if core.may_decide() {
-            core.go_on_after_set_back();
+            core.continue_after_set_back();
         }
         // The records about jobs that were set back may not be applied yet.
         if !core.may_decide() {
@@ -201,7 +201,7 @@ impl Leader {
             core.log(Level::Info, "ephemeral job succeeded and is deleted", fields);
         }
         self.dispatch.update(&core.state, &core.scheduler, &change, core.now);
-        self.answer_applied(core, index, &change);
+        self.respond_applied(core, index, &change);
         self.restore_applied(core, index, change);
     }
 

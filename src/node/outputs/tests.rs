@@ -116,11 +116,11 @@ impl Client {
         let peer = Caller { role, who: "test".into(), origin };
         let now = node.core.now;
         node.handle(Input::Request { id: RequestId(1), peer, request }, now);
-        self.go_on(node, left);
+        self.step(node, left);
     }
 
     /// Carries out all effects.
-    fn go_on(&mut self, node: &mut Node, left: Left) {
+    fn step(&mut self, node: &mut Node, left: Left) {
         let now = node.core.now;
         while let Some(effect) = node.poll_effect() {
             match effect {
@@ -236,7 +236,7 @@ fn a_client_that_follows_a_run_gets_its_output_until_it_ends() {
             for _ in 0..2 * LOOKS_AROUND_EVERY {
                 let now = later(&node, FOLLOW_PAUSE);
                 node.handle(Input::Tick, now);
-                client.go_on(&mut node, Left { spool, tail: 0 });
+                client.step(&mut node, Left { spool, tail: 0 });
             }
             assert_eq!((&client.text, client.end), (&wanted, None));
         }
@@ -244,7 +244,7 @@ fn a_client_that_follows_a_run_gets_its_output_until_it_ends() {
         end(&mut node, of, WHOLE.len());
         let now = later(&node, FOLLOW_PAUSE);
         node.handle(Input::Tick, now);
-        client.go_on(&mut node, Left { spool: &[(0, 4), (6, 9)], tail: 2 });
+        client.step(&mut node, Left { spool: &[(0, 4), (6, 9)], tail: 2 });
         let wanted = format!("ab\nc\n{}fgh\n{}ij", gap(2), gap(1));
         assert_eq!((client.text, client.end), (wanted, Some(Produced::Done)));
     }
@@ -280,7 +280,7 @@ fn nodes_that_cannot_answer_are_named() {
         for _ in 0..5 {
             let now = later(&node, ASK_AGAIN);
             node.handle(Input::Tick, now);
-            client.go_on(&mut node, left);
+            client.step(&mut node, left);
         }
         let (status, word) = wanted.split_once(' ').expect("two words");
         assert_eq!(client.status.to_string(), status);

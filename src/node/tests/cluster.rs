@@ -8,8 +8,8 @@
 mod choices;
 mod clients;
 mod crowd;
+mod injected_faults;
 mod machine;
-mod mistakes;
 mod network;
 mod plan;
 mod restores;
@@ -20,8 +20,8 @@ mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use crate::job::NoticeRule;
-use crate::mistake::Making;
+use crate::fault::Injection;
+use crate::job::NotificationRule;
 use world::World;
 
 /// Number of simulations in an ordinary test run.
@@ -38,13 +38,13 @@ fn a_cluster_keeps_its_promises_whatever_dies() {
         }
     };
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
-    let wrong = wrong.map(|name| mistakes::named(&name).expect("a mistake of that name"));
-    let _making = Making::new(wrong);
+    let wrong = wrong.map(|name| injected_faults::named(&name).expect("a mistake of that name"));
+    let _making = Injection::new(wrong);
     let mut seen = Seen::default();
     for seed in seeds {
         let mut world = World::new(seed);
-        let rule = NoticeRule { command: "tell".into(), ..NoticeRule::default() };
-        world.notices.rules = vec![rule];
+        let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
+        world.notifications.rules = vec![rule];
         world.told = std::env::var_os("CLUSTER_TELL").is_some();
         world.watch.told = world.told;
         world.words = std::env::var("CLUSTER_TELL").is_ok_and(|what| what == "words");

@@ -39,7 +39,7 @@ pub(super) struct Launcher {
     pub(super) orphan_ends: BTreeMap<RunId, ExitStatus>,
     /// The runs that ended with their node.
     pub(super) stopped: BTreeSet<RunId>,
-    /// The processes that have delivered notices.
+    /// The processes that have delivered notifications.
     pub(super) delivered: Vec<RunId>,
     /// The runs that were started since this list was last read.
     pub(super) fresh: Vec<RunId>,
@@ -349,7 +349,7 @@ impl Launcher {
         self.processes.insert(pid, Running { process, run, ends, killed: false });
     }
 
-    /// Runs a process that delivers notices. It ends at once, and sometimes fails.
+    /// Runs a process that delivers notifications. It ends at once, and sometimes fails.
     fn deliver(&mut self, run: RunId, rng: &mut Rng, now: Now) {
         let Some(alive) = &mut self.alive else { return };
         let process = Process { pid: 1, start_ticks: 1, boot: self.boot };

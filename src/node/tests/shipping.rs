@@ -94,7 +94,7 @@ fn server(me: u32, now: Now) -> Server {
         restored_at_once: 2,
         seed: u64::from(me),
         warnings: Vec::new(),
-        notices: crate::notice::NoticeSettings::default(),
+        notifications: crate::notification::NotificationSettings::default(),
         encrypted: false,
     };
     let zones = BTreeMap::from([("UTC".to_owned(), Zone::utc())]);

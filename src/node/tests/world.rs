@@ -17,7 +17,7 @@ use crate::exec::order::{LauncherCommand, SpawnOrder};
 use crate::http::{Body, BodyPiece, Headers, Method, Request, Response};
 use crate::ident::{ClusterId, Epoch, Index, NodeId, RequestId, StoreId, StreamId};
 use crate::journal::RawRecord;
-use crate::node::{Batch, DiskSpace, Effect, Input, Node, NodeSettings, PATIENCE, Produced};
+use crate::node::{Batch, CLOCK_TIMEOUT, DiskSpace, Effect, Input, Node, NodeSettings, Produced};
 use crate::rng::{Rng, stable_hash};
 use crate::run::runs_log::RunsRecord;
 use crate::settings::Settings;
@@ -43,7 +43,7 @@ pub(super) struct World {
     disk: Disk,
     pub(super) launcher: Launcher,
     pub(super) oracle: Oracle,
-    asked: BTreeMap<u64, Asked>,
+    asked: BTreeMap<u64, SentRequest>,
     /// Long answers that are being read, and the part of each that has arrived.
     streams: BTreeMap<StreamId, Vec<u8>>,
     /// The bodies of restores that are not sent completely, and the one that the node waits for.
@@ -69,7 +69,7 @@ pub(super) struct World {
     pub(super) told: bool,
 }
 
-struct Asked {
+struct SentRequest {
     method: Method,
     path: String,
     changes: bool,
@@ -175,7 +175,7 @@ impl World {
         if let Some(node) = &mut self.node {
             node.core.settings.waiting_per_node = self.waiting_per_node;
         }
-        self.pass(PATIENCE + Duration::from_secs(20));
+        self.pass(CLOCK_TIMEOUT + Duration::from_secs(20));
         let now = self.now();
         let jobs: Vec<_> = self.oracle.state.jobs_by_name().cloned().collect();
         for job in &jobs {
@@ -382,7 +382,7 @@ impl World {
             restored_at_once: 2,
             seed: self.rng.next_u64(),
             warnings: Vec::new(),
-            notices: crate::notice::NoticeSettings::default(),
+            notifications: crate::notification::NotificationSettings::default(),
             encrypted: false,
         };
         let found = self.disk.open();
@@ -571,7 +571,7 @@ impl World {
             None => (target, Vec::new()),
         };
         let changes = method != Method::Get && !path.ends_with("/leave");
-        self.asked.insert(id, Asked { method: method.clone(), path: path.clone(), changes });
+        self.asked.insert(id, SentRequest { method: method.clone(), path: path.clone(), changes });
         let comes_in_pieces = path == "/v1/restore" && self.upload_rng.chance(1, 2);
         let mut body = body.into_bytes();
         if comes_in_pieces {

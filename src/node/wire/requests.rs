@@ -119,7 +119,7 @@ pub(super) mod sent_request {
 }
 
 /// An answer whose body is complete.
-pub(super) mod sent_answer {
+pub(super) mod sent_response {
     use super::{ANSWER_FIELDS, Body, Decoded, Decoder, Encoder, Response, at_place, place_of};
 
     pub(in super::super) fn encode(response: &Response, out: &mut Encoder) {

@@ -100,7 +100,7 @@ fn forward(peer: Caller, request: Request) -> PeerMessage {
 }
 
 fn answer(response: Response) -> PeerMessage {
-    PeerMessage::Answer(11, Index(12), Box::new(response))
+    PeerMessage::Response(11, Index(12), Box::new(response))
 }
 
 fn part(chunks: Vec<Vec<u8>>) -> SnapshotPart {
@@ -252,9 +252,9 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             "0300000000000000 0400000000000000 01 02000000 6162 01",
         ),
         (PeerMessage::BodyPiece(3, 4, None), 41, 0, "0300000000000000 0400000000000000 00"),
-        (PeerMessage::AnswerWanted(3, 4), 42, 0, "0300000000000000 0400000000000000"),
+        (PeerMessage::ResponseWanted(3, 4), 42, 0, "0300000000000000 0400000000000000"),
         (
-            PeerMessage::AnswerPiece(
+            PeerMessage::ResponsePiece(
                 3,
                 4,
                 Some(BodyPiece { bytes: b"c".to_vec(), is_last: false }),
@@ -346,8 +346,8 @@ fn a_worker_may_send_only_messages_of_workers() {
         (forward(peer(), request()), false),
         (PeerMessage::BodyWanted(1, 0), false),
         (PeerMessage::BodyPiece(1, 0, None), false),
-        (PeerMessage::AnswerWanted(1, 0), false),
-        (PeerMessage::AnswerPiece(1, 0, None), false),
+        (PeerMessage::ResponseWanted(1, 0), false),
+        (PeerMessage::ResponsePiece(1, 0, None), false),
         (output(OutputPart::default()), true),
     ] {
         assert_eq!(may(message.clone(), &worker), allowed, "{message:?}");
@@ -672,7 +672,7 @@ fn hear(leader: &mut Node, input: Input) -> Heard {
             }
             Effect::Send(_, message) => {
                 framed(&message);
-                let PeerMessage::Answer(_, _, response) = message else { continue };
+                let PeerMessage::Response(_, _, response) = message else { continue };
                 messages.answers.push(*response);
             }
             Effect::Launcher(LauncherCommand::Spawn(order)) => messages.orders.push(order),

@@ -54,7 +54,7 @@ impl OpenRunCounts {
 /// How many runs wait for their nodes.
 #[derive(Debug, Default)]
 pub(super) struct WaitingRuns {
-    by_hand: usize,
+    manual: usize,
     others: usize,
 }
 
@@ -66,13 +66,13 @@ impl Dispatch {
     }
 
     /// Whether another run may be started by hand.
-    pub fn has_room_by_hand(&self) -> bool {
-        self.waiting.by_hand < BY_HAND_MAX
+    pub fn has_room_for_manual(&self) -> bool {
+        self.waiting.manual < BY_HAND_MAX
     }
 
     /// How many runs wait until their nodes accept them.
     pub fn waiting(&self) -> usize {
-        self.waiting.by_hand + self.waiting.others
+        self.waiting.manual + self.waiting.others
     }
 
     /// Counts further open runs. Returns whether all are counted. Those that wait for other runs of
@@ -124,13 +124,13 @@ impl Dispatch {
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
         let before = std::mem::replace(&mut tracked.contact, contact);
         let waiting =
-            if tracked.by_hand { &mut self.waiting.by_hand } else { &mut self.waiting.others };
+            if tracked.manual { &mut self.waiting.manual } else { &mut self.waiting.others };
         *waiting -= usize::from(before == RunContact::Ordered);
         *waiting += usize::from(contact == RunContact::Ordered);
     }
 }
 
 /// Whether a user has started `run`.
-pub(super) fn is_by_hand(state: &State, job: JobId, run: RunId) -> bool {
+pub(super) fn is_manual(state: &State, job: JobId, run: RunId) -> bool {
     state.fire(job, run.group).is_some_and(|fire| fire.trigger == FireTrigger::Manual)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::contacts::is_by_hand;
+use super::contacts::is_manual;
 use super::{Dispatch, RunContact, Tracked, not_before};
 use crate::ident::{Index, JobId, NodeId, RunId};
 use crate::run::launch;
@@ -130,9 +130,9 @@ impl Dispatch {
             launch::retry_time_left(state, job, run, now.wall)
         };
         let (contact, not_before) = (RunContact::Unsent, not_before(state, job, run, now));
-        let (by_hand, deadline) = (is_by_hand(state, job, run), now.mono + left);
+        let (manual, deadline) = (is_manual(state, job, run), now.mono + left);
         let is_ordered = false;
-        self.track(run, Tracked { contact, by_hand, not_before, deadline, is_ordered });
+        self.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
         self.order_when_possible(state, run, now);
     }
 }

@@ -91,7 +91,7 @@ impl Dispatch {
         let spec = launch::claimed_spec(fire);
         let left = spec.as_ref().map(|spec| launch::run_time_left(fire, first, spec, now.wall));
         let deadline = now.mono + left.unwrap_or_default();
-        let by_hand = fire.trigger == FireTrigger::Manual;
+        let manual = fire.trigger == FireTrigger::Manual;
         for run in runs {
             let deadline = if state.applied() <= self.held_up {
                 now.mono + launch::late_time_left(state, scheduler, job, run, now.wall)
@@ -100,7 +100,7 @@ impl Dispatch {
             };
             let (contact, not_before) = (RunContact::Unsent, now.mono);
             let is_ordered = false;
-            self.track(run, Tracked { contact, by_hand, not_before, deadline, is_ordered });
+            self.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
             if self.tasks.len() >= ORDERS_PER_TURN {
                 self.checks.arm(now.mono, run);
             } else if self.sessions.contains(&run.node) {

@@ -503,10 +503,10 @@ fn a_node_gets_no_order_that_its_version_cannot_read() {
         let fire = state.fire(job, run.group).unwrap();
         let limit = launch::spawn_order(&state, job, run, &spec).unwrap().extras.output_limit;
         assert_eq!(limit.is_some(), spec.output_limit == 1 << 20 && schema == 2, "{schema}");
-        let (contact, by_hand) = (RunContact::Unsent, false);
+        let (contact, manual) = (RunContact::Unsent, false);
         let (not_before, deadline) = (at(10).mono, at(70).mono);
         let is_ordered = false;
-        dispatch.track(run, Tracked { contact, by_hand, not_before, deadline, is_ordered });
+        dispatch.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
         dispatch.order(&state, job, run, launch::claimed_spec(fire).as_ref(), at(10));
         assert_eq!(polled(&mut dispatch), wanted, "{schema}");
     }

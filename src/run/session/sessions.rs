@@ -13,7 +13,7 @@ const NODES_PER_BEAT_SECOND: u32 = 50;
 /// A node that was silent for this many beats gets no new work that another node could do.
 const BEATS_UNTIL_DOUBTED: u32 = 3;
 /// For this time, a new leader ends no session because of silence.
-const PATIENCE_AFTER_FAILOVER: Duration = Duration::from_secs(120);
+const GRACE_AFTER_FAILOVER: Duration = Duration::from_secs(120);
 /// Most nodes with a session.
 pub const SESSIONS_MAX: usize = 1_100;
 
@@ -154,7 +154,7 @@ impl Sessions {
     /// Returns the beats that are due, and the nodes that were silent for too long.
     pub fn tick(&mut self, now: Mono) -> (Vec<(NodeId, SessionMessage)>, Vec<NodeId>) {
         let (epoch, beat) = (self.epoch, self.beat());
-        let is_patient = self.age(now) < PATIENCE_AFTER_FAILOVER;
+        let is_patient = self.age(now) < GRACE_AFTER_FAILOVER;
         let (mut beats, mut silent) = (Vec::new(), Vec::new());
         let due = self.by_node.iter_mut().filter(|(_, session)| session.beat_at <= now);
         for (&node, session) in due {

@@ -39,7 +39,7 @@ fn phase(name: &str) -> RunPhase {
     match name {
         "accepting" => RunPhase::Accepting(order()),
         "accepted" => RunPhase::Accepted(order()),
-        "asked" => RunPhase::Asked(A),
+        "asked" => RunPhase::SentRequest(A),
         "running" => RunPhase::Running(A, process(), Wall(1)),
         "orphaned" => RunPhase::Orphaned(process(), Wall(1), EndCause::Own),
         "ended late" => RunPhase::Orphaned(process(), Wall(1), EndCause::TimedOut),
@@ -128,7 +128,7 @@ fn told(from: &RunPhase, (next, actions): Transition) -> String {
         None => "forgotten".into(),
         Some(RunPhase::Accepting(order)) => format!("accepting {}", name(order.instance)),
         Some(RunPhase::Accepted(_)) => "accepted".into(),
-        Some(RunPhase::Asked(instance)) => format!("asked {}", name(*instance)),
+        Some(RunPhase::SentRequest(instance)) => format!("asked {}", name(*instance)),
         Some(RunPhase::Running(..)) => "running".into(),
         Some(RunPhase::Orphaned(..)) => "orphaned".into(),
         Some(RunPhase::Ending(ending, _)) => format!("ending {}", ending.end.name()),

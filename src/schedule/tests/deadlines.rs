@@ -35,7 +35,7 @@ fn after(spec: &Spec, keep: u16, past: &[Past]) -> (Office, JobId) {
             Open(due) | Missed(due) => (due, None),
         };
         let second = Second(BEGIN + due);
-        let is_by_hand = matches!(event, ByHand(_));
+        let is_manual = matches!(event, ByHand(_));
         let record = match event {
             Missed(_) => Record::Skip(Skip {
                 job: id,
@@ -51,9 +51,9 @@ fn after(spec: &Spec, keep: u16, past: &[Past]) -> (Office, JobId) {
             _ => Record::Claim(Claim {
                 job: id,
                 version: leader.state.job(id).unwrap().version,
-                due: (!is_by_hand).then_some(second),
+                due: (!is_manual).then_some(second),
                 clock_era: 0,
-                trigger: if is_by_hand { FireTrigger::Manual } else { FireTrigger::Schedule },
+                trigger: if is_manual { FireTrigger::Manual } else { FireTrigger::Schedule },
                 targets: vec![NodeId::new(1).unwrap()],
                 parent: None,
             }),

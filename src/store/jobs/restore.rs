@@ -25,7 +25,7 @@ use crate::time::Wall;
 /// the maximum number of jobs.
 pub const STAGED_MAX_BYTES: usize = 1024 * 1024 * 1024 + JOBS_MAX * 512;
 
-/// How many jobs an agent commits, removes or discards in one step of [`State::go_on`]: a few
+/// How many jobs an agent commits, removes or discards in one step of [`State::step`]: a few
 /// milliseconds of work.
 pub const RESTORED_AT_ONCE: usize = 4_096;
 
@@ -246,14 +246,14 @@ impl State {
         self.joining.as_deref().is_some_and(is_half)
     }
 
-    /// Whether [`State::go_on`] must be called before the next record can be applied.
+    /// Whether [`State::step`] must be called before the next record can be applied.
     pub fn is_applying(&self) -> bool {
         self.joining.is_some()
     }
 
     /// Does the next step of the record that [`State::begin`] started, with at most `jobs` jobs.
     /// Returns what the record changed after its last step, else `None`.
-    pub fn go_on(&mut self, jobs: usize) -> Option<StateChange> {
+    pub fn step(&mut self, jobs: usize) -> Option<StateChange> {
         let mut joining = self.joining.take()?;
         let Some(change) = (0..jobs).find_map(|_| self.join_next(&mut joining)) else {
             self.joining = Some(joining);

@@ -39,8 +39,8 @@ pub enum StateChange {
     Checkpoint,
     /// A job of a restore was staged.
     Staged,
-    /// The leader has noted why it decided nothing for some time, or which notices it has decided
-    /// or delivered.
+    /// The leader has noted why it decided nothing for some time, or which notifications it has
+    /// decided or delivered.
     Noted,
     /// Jobs were restored; jobs that the restore does not contain may have been removed. The
     /// restored jobs come first, then the removed ones, each in order of name.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::store::State;
-use crate::store::idempotency::{Answered, KEY_MAX_BYTES, RequestKey};
+use crate::store::idempotency::{KEY_MAX_BYTES, RequestKey, StoredResponse};
 use crate::store::jobs::dependencies::Chains;
 
 use super::{
@@ -35,11 +35,11 @@ use crate::time::Wall;
 /// have former names of nodes and skips because of an overlap. Schema 3 has jobs that queue or
 /// replace their runs, and [`Record::HistoryCleared`]. Schema 4 has [`Record::Interruption`]; the
 /// state then keeps its past: former schedules, deleted jobs, interruptions and the audit trail.
-/// Schema 5 has [`Record::Notices`], and jobs with recipients of notices. Schema 6 has jobs with
-/// `disabled_reason`.
+/// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
+/// jobs with `disabled_reason`.
 pub const SCHEMA: u16 = 6;
-/// The oldest schema with which servers can read notices.
-pub const NOTICES_SCHEMA: u16 = 5;
+/// The oldest schema with which servers can read notifications.
+pub const NOTIFICATIONS_SCHEMA: u16 = 5;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 
@@ -65,7 +65,7 @@ variants!(Record "kind" {
     ClockSetBack = 16 "clock_set_back" (set_back as ..),
     HistoryCleared = 17 "history_cleared" (job as "job_id"),
     Interruption = 18 "interruption" (interruption as ..),
-    Notices = 19 "notices" (changes as ..),
+    Notifications = 19 "notices" (changes as ..),
 });
 
 impl State {
@@ -91,7 +91,7 @@ impl Record {
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,
             Self::Interruption(_) => 4,
-            Self::Notices(_) => NOTICES_SCHEMA,
+            Self::Notifications(_) => NOTIFICATIONS_SCHEMA,
             Self::Skip(skip) if skip.reason == SkipReason::DeadlinePassed => 2,
             // Older servers would end the run even if its turn has come.
             Self::Finished(finished) if finished.ending.reason == Some(Reason::Overlap) => 3,
@@ -391,7 +391,7 @@ fields!(Counts { success_count, error_count, missed_count, last_success, last_er
 variants!(Status "status" { Untriggered = 0, Success = 1, PartiallyFailed = 2, Failed = 3 });
 
 fields!(Lost { summary, killed });
-fields!(Answered { key, wall, job, name, claimed });
+fields!(StoredResponse { key, wall, job, name, claimed });
 
 fields!(Fire {
     group,

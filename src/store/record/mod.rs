@@ -11,7 +11,7 @@ pub(super) mod codec;
 use super::idempotency::RequestKey;
 use super::interruptions::Interruption;
 use super::jobs::facts::{Facts, JobTiming};
-use super::notices::NoticeChanges;
+use super::notifications::NotificationChanges;
 use crate::ident::{Boot, ClusterId, Digest, Epoch, Index, JobId, NodeId, RunId, StoreId};
 use crate::job::Counts;
 use crate::time::{Second, Wall};
@@ -92,8 +92,8 @@ pub enum Record {
     HistoryCleared(JobId),
     /// For some time the leader could not decide what is due.
     Interruption(Interruption),
-    /// Notices were decided, delivered or given up.
-    Notices(Box<NoticeChanges>),
+    /// Notifications were decided, delivered or given up.
+    Notifications(Box<NotificationChanges>),
 }
 
 /// The servers of a cluster, which store the journal. Each list is in order of node id.

@@ -268,8 +268,8 @@ impl Fire {
             | FinalState::Skipped
             | FinalState::Missed => false,
         };
-        let may_go_on = !run.retried && run.killed == Killed::No;
-        failed && may_go_on && run.attempt <= u32::from(self.retries)
+        let may_continue = !run.retried && run.killed == Killed::No;
+        failed && may_continue && run.attempt <= u32::from(self.retries)
     }
 
     pub(in crate::store) fn position(&self, id: RunId) -> Result<usize, usize> {

@@ -6,19 +6,19 @@ use std::fmt;
 use std::rc::Rc;
 
 use super::{
-    ANSWER, AUDIT, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTICES, OPEN_FIRE, REVISIONS, SKIPS,
-    STAGED, SUMMARIES, SUMMARIES_PER_ENTRY,
+    ANSWER, AUDIT, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS, OPEN_FIRE, REVISIONS,
+    SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY,
 };
 use crate::codec::{DecodeError, Decoder};
 use crate::ident::{Index, JobId, NodeId};
 use crate::store::State;
 use crate::store::audit::{AUDIT_MAX, AuditEntry};
-use crate::store::idempotency::{ANSWERS_MAX, Answered};
+use crate::store::idempotency::{ANSWERS_MAX, StoredResponse};
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
 use crate::store::jobs::revisions::DELETED_MAX;
 use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, Revision, SKIPS_MAX};
 use crate::store::members::FORMER_NAMES_MAX;
-use crate::store::notices::NoticeEntry;
+use crate::store::notifications::NotificationEntry;
 use crate::store::record::codec::OF_JOB;
 use crate::store::record::{RestorePart, Skip};
 use crate::store::runs::fires::Fire;
@@ -71,13 +71,13 @@ enum LoadPosition {
     Start,
     Header,
     Interruptions,
-    Notices,
+    Notifications,
     Job,
     OpenFires,
     Summaries,
     Skips,
     Revisions,
-    Answers,
+    StoredResponses,
     Staged,
     Audit,
 }
@@ -103,14 +103,14 @@ impl SnapshotLoader {
                 HEADER => self.header(&mut input)?,
                 FORMER_NAME => self.add_name((input.get()?, input.get()?), input.get()?)?,
                 INTERRUPTION => self.add_interruption(input.get()?)?,
-                NOTICES => self.add_notice(input.get()?)?,
+                NOTIFICATIONS => self.add_notification(input.get()?)?,
                 JOB => self.open_job(&mut input)?,
                 OPEN_FIRE => self.add_open_fire(input.get()?)?,
                 SUMMARIES => self.add_summaries(&mut input)?,
                 SKIPS => self.add_skips(input.get()?)?,
                 REVISIONS => self.add_revisions(input.get()?)?,
                 ANSWER => {
-                    self.begin_last(LoadPosition::Answers)?;
+                    self.begin_last(LoadPosition::StoredResponses)?;
                     self.add_answer(input.get()?, input.get()?)?;
                 }
                 STAGED => {
@@ -282,10 +282,10 @@ impl SnapshotLoader {
         }
     }
 
-    fn add_notice(&mut self, entry: NoticeEntry) -> Result<(), SnapshotError> {
-        let is_first = self.place <= LoadPosition::Notices;
-        self.place = LoadPosition::Notices;
-        if is_first && self.state.notices.restore(entry) {
+    fn add_notification(&mut self, entry: NotificationEntry) -> Result<(), SnapshotError> {
+        let is_first = self.place <= LoadPosition::Notifications;
+        self.place = LoadPosition::Notifications;
+        if is_first && self.state.notifications.restore(entry) {
             Ok(())
         } else {
             Err(SnapshotError::Order("notices out of order, or too many"))
@@ -326,7 +326,7 @@ impl SnapshotLoader {
         }
     }
 
-    fn add_answer(&mut self, index: Index, answered: Answered) -> Result<(), SnapshotError> {
+    fn add_answer(&mut self, index: Index, answered: StoredResponse) -> Result<(), SnapshotError> {
         let newest = self.state.answers.iter().next_back().map(|(index, _)| index);
         if newest >= Some(index) || index > self.state.applied {
             return Err(SnapshotError::Order("answers out of order"));

@@ -1,12 +1,12 @@
 //! Encodes a snapshot of the state piece by piece, while the state continues to change.
 //!
 //! A snapshot is a sequence of entries: a header; the former names of nodes; the interruptions;
-//! the notices; each job in order of id, followed by its open fires, the summaries of its ended
-//! fires, its skips and its former schedules; the stored answers; the staged jobs of a restore; the
-//! audit trail. A chunk ends with the entry that reaches [`CHUNK_BYTES`]. Equal states therefore
-//! have equal chunks on every node, however many calls it takes to create them. If a job changes
-//! before the cursor reaches it, the old version is encoded at once, so the snapshot shows the
-//! state as it was at the start.
+//! the notifications; each job in order of id, followed by its open fires, the summaries of its
+//! ended fires, its skips and its former schedules; the stored answers; the staged jobs of a
+//! restore; the audit trail. A chunk ends with the entry that reaches [`CHUNK_BYTES`]. Equal states
+//! therefore have equal chunks on every node, however many calls it takes to create them. If a job
+//! changes before the cursor reaches it, the old version is encoded at once, so the snapshot shows
+//! the state as it was at the start.
 //!
 //! `walk` visits the jobs as they were at the start, and `load` reads a snapshot back.
 
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use super::audit::{AuditEntry, AuditTrail};
-use super::idempotency::Answered;
+use super::idempotency::StoredResponse;
 use super::jobs::Job;
 use super::record::RestorePart;
 use super::record::codec::OF_JOB;
@@ -43,7 +43,7 @@ pub(super) const FORMER_NAME: u8 = 8;
 pub(super) const INTERRUPTION: u8 = 9;
 pub(super) const REVISIONS: u8 = 10;
 pub(super) const AUDIT: u8 = 11;
-pub(super) const NOTICES: u8 = 12;
+pub(super) const NOTIFICATIONS: u8 = 12;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -65,7 +65,7 @@ pub(super) struct Cursor {
     walk: JobWalk<Before>,
     place: SnapshotPosition,
     /// Answers that were dropped after the snapshot was started.
-    dropped: BTreeMap<Index, Answered>,
+    dropped: BTreeMap<Index, StoredResponse>,
     out: Chunks,
     outputs_before: Index,
     outputs: Vec<Index>,
@@ -77,7 +77,7 @@ pub(super) struct Cursor {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum SnapshotPosition {
     Jobs,
-    Answer(Index),
+    Response(Index),
     Staged(Index),
     Audit,
     End,
@@ -142,9 +142,9 @@ impl State {
     }
 
     /// Saves an answer that is about to be dropped, if the unfinished snapshot still needs it.
-    pub(super) fn save_answer(&mut self, index: Index, answered: Answered) {
+    pub(super) fn save_response(&mut self, index: Index, answered: StoredResponse) {
         if let Some(cursor) = &mut self.cursor {
-            if index <= cursor.walk.index() && cursor.place <= SnapshotPosition::Answer(index) {
+            if index <= cursor.walk.index() && cursor.place <= SnapshotPosition::Response(index) {
                 cursor.dropped.insert(index, answered);
             }
         }
@@ -177,7 +177,7 @@ impl Cursor {
         while self.out.full.is_empty() {
             match self.place {
                 SnapshotPosition::Jobs => self.take_jobs(state),
-                SnapshotPosition::Answer(index) => self.take_answers(state, index),
+                SnapshotPosition::Response(index) => self.take_answers(state, index),
                 SnapshotPosition::Staged(index) => self.take_staged(state, index),
                 SnapshotPosition::Audit => self.take_audit(),
                 SnapshotPosition::End => return self.out.last(),
@@ -189,7 +189,7 @@ impl Cursor {
     /// Encodes jobs until a chunk is complete.
     fn take_jobs(&mut self, state: &State) {
         let Self { walk, out, outputs, outputs_before, .. } = self;
-        let at_end = walk.go_on(state, &mut |step| {
+        let at_end = walk.step(state, &mut |step| {
             match step {
                 WalkStep::Before(before) => {
                     before.entries.into_iter().for_each(|entry| out.push(entry));
@@ -203,7 +203,7 @@ impl Cursor {
             out.full.is_empty()
         });
         if at_end {
-            self.place = SnapshotPosition::Answer(Index(0));
+            self.place = SnapshotPosition::Response(Index(0));
         }
     }
 
@@ -224,7 +224,7 @@ impl Cursor {
                 (None, None) => return,
             };
             self.out.push(entry);
-            self.place = SnapshotPosition::Answer(Index(index.0.saturating_add(1)));
+            self.place = SnapshotPosition::Response(Index(index.0.saturating_add(1)));
         }
     }
 
@@ -297,16 +297,17 @@ impl Chunks {
     }
 }
 
-/// The header, the former names of nodes, the interruptions and the notices.
+/// The header, the former names of nodes, the interruptions and the notifications.
 fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let names = state.former.iter().map(|((node, until), name)| {
         Encoder::new().u8(FORMER_NAME).put(node).put(until).put(name).take()
     });
     let interruptions =
         state.interruptions().map(|one| Encoder::new().u8(INTERRUPTION).put(one).take());
-    let notices = state.notices.entries().map(|one| Encoder::new().u8(NOTICES).put(&one).take());
+    let notifications =
+        state.notifications.entries().map(|one| Encoder::new().u8(NOTIFICATIONS).put(&one).take());
     let header = std::iter::once(Encoder::new().u8(HEADER).put(state).take());
-    header.chain(names).chain(interruptions).chain(notices)
+    header.chain(names).chain(interruptions).chain(notifications)
 }
 
 /// The entries of one job, in order.
@@ -337,7 +338,7 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     }
 }
 
-fn answer_entry(index: Index, answered: &Answered) -> Vec<u8> {
+fn answer_entry(index: Index, answered: &StoredResponse) -> Vec<u8> {
     Encoder::new().u8(ANSWER).put(&index).put(answered).take()
 }
 

@@ -79,7 +79,7 @@ impl<T> JobWalk<T> {
     }
 
     /// Passes the next jobs to `take` until that returns false. Returns true after the last job.
-    pub(in crate::store) fn go_on(
+    pub(in crate::store) fn step(
         &mut self,
         state: &State,
         take: &mut dyn FnMut(WalkStep<'_, T>) -> bool,
@@ -146,12 +146,12 @@ impl Backup {
     /// Passes the next jobs to `take` until that returns false. The jobs are as they were when the
     /// backup was started, but only the counts of their history are included. `state` must be the
     /// one whose [`State::begin_backup`] returned this backup.
-    pub fn go_on(&self, state: &State, take: &mut dyn FnMut(&Job) -> bool) -> BackupStep {
+    pub fn step(&self, state: &State, take: &mut dyn FnMut(&Job) -> bool) -> BackupStep {
         let mut walk = self.0.borrow_mut();
         if walk.is_void() {
             return BackupStep::Void;
         }
-        let at_end = walk.go_on(state, &mut |step| match step {
+        let at_end = walk.step(state, &mut |step| match step {
             WalkStep::Unchanged(_, true) => true,
             WalkStep::Unchanged(job, false) => take(job),
             WalkStep::Before(job) => take(&job),

@@ -17,20 +17,20 @@ fn concurrent_backups_and_snapshots_each_show_the_state_at_their_start() {
     for seed in 0..60 {
         let rng = &mut Rng::new(7_000 + seed);
         let mut state = State::new();
-        go_on(rng, &mut state, 300);
+        apply_random(rng, &mut state, 300);
         let mut backups = Vec::new();
         let wanted_chunks = chunks(&state);
         state.begin_snapshot(Index(0));
         for _ in 0..BACKUPS_MAX {
             let count = rng.below(20) as usize;
-            go_on(rng, &mut state, count);
+            apply_random(rng, &mut state, count);
             let wanted: Vec<_> = state.jobs.values().map(|job| job_data(job)).collect();
             backups.push((state.begin_backup().unwrap(), wanted, Vec::new()));
         }
         let mut taken = Vec::new();
         while !backups.is_empty() {
             let count = rng.below(8) as usize;
-            go_on(rng, &mut state, count);
+            apply_random(rng, &mut state, count);
             if rng.chance(1, 3) {
                 match state.snapshot_piece() {
                     Piece::Chunk(chunk) => taken.push(chunk),
@@ -44,7 +44,7 @@ fn concurrent_backups_and_snapshots_each_show_the_state_at_their_start() {
             let at = rng.below(backups.len() as u64) as usize;
             let (backup, wanted, got) = &mut backups[at];
             let most = got.len() + 1 + rng.below(3) as usize;
-            let step = backup.go_on(&state, &mut |job| {
+            let step = backup.step(&state, &mut |job| {
                 got.push(job_data(job));
                 got.len() < most
             });
@@ -95,10 +95,10 @@ fn too_many_changes_or_a_clock_correction_cancel_a_backup() {
     for (changed, void) in [(jobs / 2, false), (jobs, true)] {
         let backup = world.state.begin_backup().unwrap();
         (0..changed).for_each(|number| apply(&mut world, put(number)));
-        let step = backup.go_on(&world.state, &mut |_| true);
+        let step = backup.step(&world.state, &mut |_| true);
         assert_eq!(step == BackupStep::Void, void, "{changed} jobs changed");
     }
     let backup = world.state.begin_backup().unwrap();
     world.line("back 1");
-    assert_eq!(backup.go_on(&world.state, &mut |_| true), BackupStep::Void);
+    assert_eq!(backup.step(&world.state, &mut |_| true), BackupStep::Void);
 }

@@ -58,7 +58,7 @@ fn in_child(file: &Path, variables: &[(&str, &str)]) -> String {
 
 /// The payloads of a random history that contains every kind of record.
 fn journal(seed: u64) -> Vec<u8> {
-    let entries = go_on(&mut Rng::new(seed), &mut State::new(), RECORDS);
+    let entries = apply_random(&mut Rng::new(seed), &mut State::new(), RECORDS);
     let kinds: BTreeSet<u8> = entries.iter().map(|entry| entry.record.kind()).collect();
     assert!(KINDS.iter().all(|kind| kinds.contains(kind)), "seed {seed}: {kinds:?}");
     let mut out = Encoder::new();

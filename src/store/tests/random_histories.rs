@@ -151,7 +151,7 @@ fn entry_after(rng: &mut Rng, state: &State, record: Record) -> Entry {
 }
 
 /// Applies `count` more random records and returns them.
-pub(super) fn go_on(rng: &mut Rng, state: &mut State, count: usize) -> Vec<Entry> {
+pub(super) fn apply_random(rng: &mut Rng, state: &mut State, count: usize) -> Vec<Entry> {
     let mut entries = Vec::with_capacity(count);
     for _ in 0..count {
         let record = next_record(rng, state);

@@ -206,37 +206,37 @@ pub(super) fn any_record(rng: &mut Rng, kind: u8) -> Record {
             let (from, until) = (times[0].min(times[1]), times[0].max(times[1]));
             Record::Interruption(Interruption { from, until, cause })
         }
-        19 => Record::Notices(Box::new(any_notices(rng))),
+        19 => Record::Notifications(Box::new(any_notifications(rng))),
         other => panic!("no kind {other}"),
     };
     assert_eq!(record.kind(), kind);
     record
 }
 
-fn any_notices(rng: &mut Rng) -> NoticeChanges {
+fn any_notifications(rng: &mut Rng) -> NotificationChanges {
     let recipient = |rng: &mut Rng| RecipientId(rng.below(3));
-    let id = |rng: &mut Rng| NoticeId(rng.below(20));
-    let settled = |rng: &mut Rng| SettledNotices {
+    let id = |rng: &mut Rng| NotificationId(rng.below(20));
+    let settled = |rng: &mut Rng| SettledNotifications {
         recipient: recipient(rng),
-        notices: (0..rng.below(4)).map(|_| id(rng)).collect(),
+        notifications: (0..rng.below(4)).map(|_| id(rng)).collect(),
         dropped: rng.below(3) as u32,
         delivered: rng.chance(1, 2),
     };
-    let decided = |rng: &mut Rng| Notice {
+    let decided = |rng: &mut Rng| Notification {
         job: JobId(any_number(rng)),
         recipient: recipient(rng),
         kind: any(
             rng,
             &[
-                NoticeKind::Failure,
-                NoticeKind::Recovery,
-                NoticeKind::Missed,
-                NoticeKind::Late,
-                NoticeKind::Long,
-                NoticeKind::Start,
-                NoticeKind::Success,
-                NoticeKind::Reminder,
-                NoticeKind::Unstable,
+                NotificationKind::Failure,
+                NotificationKind::Recovery,
+                NotificationKind::Missed,
+                NotificationKind::Late,
+                NotificationKind::Long,
+                NotificationKind::Start,
+                NotificationKind::Success,
+                NotificationKind::Reminder,
+                NotificationKind::Unstable,
             ],
         ),
         at: any_second(rng).wall(),
@@ -249,7 +249,7 @@ fn any_notices(rng: &mut Rng) -> NoticeChanges {
         }),
         first: None,
     };
-    NoticeChanges {
+    NotificationChanges {
         until: any_second(rng).wall(),
         settled: (0..rng.below(3)).map(|_| settled(rng)).collect(),
         forgotten: (0..rng.below(3)).map(|_| (JobId(any_number(rng)), recipient(rng))).collect(),

@@ -84,7 +84,7 @@ fn a_long_restore_is_applied_in_steps() {
         while change.is_none() {
             assert!(world.state.is_applying() && world.state.applied() == Index(10), "{end}");
             is_half |= world.state.is_half_restored();
-            change = world.state.go_on(2);
+            change = world.state.step(2);
             steps += 1;
         }
         assert!(steps > 3, "{end}: {steps} steps");

@@ -7,7 +7,7 @@ use crate::store::snapshot::walk;
 fn equal_histories_give_equal_snapshots() {
     for seed in 0..4 {
         let mut first = State::new();
-        let entries = go_on(&mut Rng::new(seed), &mut first, 3_000);
+        let entries = apply_random(&mut Rng::new(seed), &mut first, 3_000);
         let mut second = State::new();
         for entry in entries {
             // Apply a record that was decoded from the journal, as a follower does.
@@ -27,11 +27,11 @@ fn a_loaded_snapshot_equals_the_state_and_accepts_further_records() {
         let mut straight = State::new();
         for part in 0..8 {
             let size = 1 + rng.below(600) as usize;
-            go_on(rng, &mut straight, size);
+            apply_random(rng, &mut straight, size);
             let mut carried = load(&chunks(&straight)).unwrap();
             carried.check();
             assert!(straight == carried, "seed {seed}, part {part}: right after loading");
-            for entry in go_on(rng, &mut straight, 300) {
+            for entry in apply_random(rng, &mut straight, 300) {
                 carried.apply(entry);
             }
             assert!(straight == carried, "seed {seed}, part {part}: 300 records later");
@@ -48,14 +48,14 @@ fn a_snapshot_shows_the_state_at_its_start_despite_later_changes() {
     for seed in 0..12 {
         let rng = &mut Rng::new(4_000 + seed);
         let mut state = State::new();
-        go_on(rng, &mut state, 600);
+        apply_random(rng, &mut state, 600);
         let wanted = chunks(&state);
         let newest = newest_outputs(&state, Index(450));
         state.begin_snapshot(Index(450));
         let mut taken = Vec::new();
         loop {
             let count = rng.below(4) as usize;
-            go_on(rng, &mut state, count);
+            apply_random(rng, &mut state, count);
             match state.snapshot_piece() {
                 Piece::Chunk(chunk) => taken.push(chunk),
                 Piece::Done(outputs, before) => {
@@ -198,7 +198,7 @@ fn entries_in_the_wrong_order_are_refused() {
 fn truncated_snapshot_entries_are_refused() {
     let rng = &mut Rng::new(3_000);
     let mut state = State::new();
-    go_on(rng, &mut state, 200);
+    apply_random(rng, &mut state, 200);
     let whole = entries(&state);
     for at in 0..whole.len() {
         let with = |entry: Vec<u8>| {
@@ -262,7 +262,7 @@ fn a_damaged_snapshot_is_refused_or_gives_a_valid_state() {
     for seed in 0..12 {
         let rng = &mut Rng::new(2_000 + seed);
         let mut state = State::new();
-        go_on(rng, &mut state, 400);
+        apply_random(rng, &mut state, 400);
         let whole = entries(&state);
         let mut loaded = 0;
         for _ in 0..120 {
@@ -280,7 +280,7 @@ fn a_damaged_snapshot_is_refused_or_gives_a_valid_state() {
             loaded += 1;
             other.check();
             if other.applied().0 < 1 << 40 && other.epoch().0 < 1 << 40 {
-                go_on(rng, &mut other, 20);
+                apply_random(rng, &mut other, 20);
             }
         }
         assert!(loaded > 0, "seed {seed}: not every change can be seen");

@@ -1,8 +1,8 @@
 use super::*;
+use crate::fault::{InjectedFault, Injection};
 use crate::mesh::seal::crypto::TAG_BYTES;
 use crate::mesh::seal::datagram::{PAYLOAD_MAX_BYTES, Sealer};
 use crate::mesh::seal::keys::{KeyId, KeyPurpose, generate};
-use crate::mistake::{Making, Mistake};
 use crate::rng::Rng;
 use std::collections::HashSet;
 use std::time::Duration;
@@ -181,9 +181,9 @@ fn each_datagram_is_opened_once_in_any_order() {
 #[test]
 fn only_the_window_prevents_replays() {
     for (mistake, second) in
-        [(None, Err(SealError::Replayed)), (Some(Mistake::ReplayWindowOff), Ok(true))]
+        [(None, Err(SealError::Replayed)), (Some(InjectedFault::ReplayWindowOff), Ok(true))]
     {
-        let _making = Making::new(mistake);
+        let _making = Injection::new(mistake);
         let (mut a, mut b) = pair(&[1]);
         let datagram = a.seal(2, b"");
         assert_eq!(b.open(&datagram, at(1)), Ok(true));

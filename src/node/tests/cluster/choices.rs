@@ -75,8 +75,8 @@ fn a_fire_goes_to_reachable_nodes() {
         let wanted = if count == 0 { vec![SkipReason::Unreachable] } else { Vec::new() };
         assert_eq!(reasons, wanted, "{what}");
         // A manual run is answered at once.
-        let by_hand = ask(&mut world, 1, (Method::Post, "/v1/jobs/a/run"), "");
-        assert_eq!(by_hand, if count == 0 { 503 } else { 200 }, "{what}");
+        let manual = ask(&mut world, 1, (Method::Post, "/v1/jobs/a/run"), "");
+        assert_eq!(manual, if count == 0 { 503 } else { 200 }, "{what}");
         world.heal();
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct Wish {
 }
 
 /// A request that has no answer yet.
-pub(super) struct Asked {
+pub(super) struct SentRequest {
     pub(super) machine: usize,
     wish: Wish,
     at: u64,
@@ -41,7 +41,7 @@ pub(super) struct Asked {
 
 pub(super) struct Clients {
     rng: Rng,
-    pub(super) asked: BTreeMap<u64, Asked>,
+    pub(super) asked: BTreeMap<u64, SentRequest>,
     /// The requests that will be repeated, and when.
     pub(super) again: BTreeMap<(u64, u64), Wish>,
     next: u64,
@@ -241,7 +241,7 @@ impl World {
         let who = wish.who.clone();
         let peer =
             Caller { role: Some(Role::Admin), who, origin: crate::api::CallerOrigin::UnixSocket };
-        self.clients.asked.insert(id, Asked { machine, wish, at: t, sees });
+        self.clients.asked.insert(id, SentRequest { machine, wish, at: t, sees });
         let request = Box::new(request);
         self.input(machine, Input::Request { id: RequestId(id), peer, request });
     }
@@ -256,8 +256,8 @@ impl World {
 
     /// Ends all requests to a machine, because its agent has died.
     pub(super) fn hang_up(&mut self, machine: usize) {
-        let gone = |_: &u64, asked: &mut Asked| asked.machine == machine;
-        let gone: Vec<Asked> =
+        let gone = |_: &u64, asked: &mut SentRequest| asked.machine == machine;
+        let gone: Vec<SentRequest> =
             self.clients.asked.extract_if(.., gone).map(|(_, asked)| asked).collect();
         self.uploads.hang_up(machine);
         for asked in gone {

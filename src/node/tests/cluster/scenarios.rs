@@ -9,11 +9,11 @@ use super::plan::{Fault, Plan};
 use super::world::{Crew, World};
 use crate::cluster::tests::transcript::{self, Transcript};
 use crate::cron::{Zone, Zones};
+use crate::fault::{InjectedFault, Injection};
 use crate::http::Method;
 use crate::ident::RunId;
-use crate::job::NoticeRule;
+use crate::job::NotificationRule;
 use crate::journal::RawRecord;
-use crate::mistake::{Making, Mistake};
 use crate::node::{DiskSpace, Input};
 use crate::rng::Rng;
 use crate::store::{FinalState, MemberState, Reason, Record, RunState, SCHEMA};
@@ -76,7 +76,7 @@ fn a_server_that_reaches_no_other_is_not_ready() {
 }
 
 /// Runs a job manually on all nodes, and returns its run on `at`.
-fn run_by_hand(world: &mut World, at: usize) -> RunId {
+fn run_manually(world: &mut World, at: usize) -> RunId {
     let who = world.wish(at, (Method::Post, "/v1/jobs/a/run"), "");
     let asked = who.clone();
     world.run_to("the claim", move |world| world.watch.oracle.effects.contains_key(&asked));
@@ -119,7 +119,7 @@ fn a_run_survives_the_death_of_the_leader_at_any_step() {
                 world.remark(&format!("the leader dies after: {what}"));
             }
             let (leader, other) = (world.leader().unwrap(), follower(&world));
-            let run = run_by_hand(&mut world, other);
+            let run = run_manually(&mut world, other);
             world.run_to(what, |world| reached(world, run, other));
             world.fault(Fault::Machine(leader, 20 * SECOND));
             world.pass(15 * SECOND);
@@ -146,7 +146,7 @@ fn cut_off_for(span: u64) -> Transcript {
     let other = follower(&world);
     world.tale = Some(Vec::new());
     world.remark(&format!("a worker is cut off with a run for {} s", span / SECOND));
-    let run = run_by_hand(&mut world, other);
+    let run = run_manually(&mut world, other);
     world.run_to("its process", |world| world.machines[other].launcher.started.contains_key(&run));
     world.pass(SECOND);
     world.fault(Fault::Part(BTreeSet::from([other]), span));
@@ -176,7 +176,7 @@ fn cut_off_for_hours(transcript: Transcript) -> Transcript {
     }
     world.tale = transcript;
     world.remark("two workers are cut off with a run each, one for 7 hours, one for ever");
-    let run = run_by_hand(&mut world, 0);
+    let run = run_manually(&mut world, 0);
     let runs = [away, gone].map(|at| RunId { node: world.machines[at].id, ..run });
     let has_begun =
         |world: &World, at: usize, run| world.machines[at].launcher.started.contains_key(&run);
@@ -205,7 +205,7 @@ fn a_run_on_a_node_that_is_cut_off_stays_open_until_its_end_is_known() {
 
 #[test]
 fn a_started_run_that_is_recorded_as_missed_is_detected() {
-    let _making = Making::new(Some(Mistake::MissedWrittenForStarted));
+    let _making = Injection::new(Some(InjectedFault::MissedWrittenForStarted));
     assert!(std::panic::catch_unwind(|| cut_off_for(120 * SECOND)).is_err());
 }
 
@@ -241,7 +241,7 @@ fn a_leader_dies_between_attempts() {
         );
         world.machines.iter_mut().for_each(|machine| machine.launcher.fails = Some(true));
         let (leader, other) = (world.leader().unwrap(), follower(&world));
-        let run = run_by_hand(&mut world, other);
+        let run = run_manually(&mut world, other);
         world.run_to(what, |world| reached(world, leader, run));
         world.fault(Fault::Machine(leader, 15 * SECOND));
         world.pass(45 * SECOND);
@@ -266,7 +266,7 @@ fn a_retry_survives_the_leader_that_decides_it() {
 
 #[test]
 fn a_retry_that_is_lost_with_its_leader_is_detected() {
-    let _making = Making::new(Some(Mistake::RetryLostOnFailover));
+    let _making = Injection::new(Some(InjectedFault::RetryLostOnFailover));
     assert!(std::panic::catch_unwind(a_leader_dies_between_attempts).is_err());
 }
 
@@ -278,7 +278,7 @@ fn with_worker(seconds: u64) -> (World, RunId) {
     // A new leader gives up no session at first.
     world.pass(120 * SECOND);
     // A worker does not store jobs, so the request goes to a server.
-    let run = run_by_hand(&mut world, 0);
+    let run = run_manually(&mut world, 0);
     let run = RunId { node: world.machines[WORKER].id, ..run };
     let launched = |world: &World| world.machines[WORKER].launcher.started.contains_key(&run);
     world.run_to("its process", launched);
@@ -322,7 +322,7 @@ fn a_run_on_an_unreachable_node_is_killed_when_the_node_is_back() {
 
 #[test]
 fn a_kill_that_is_lost_with_its_leader_is_detected() {
-    let _making = Making::new(Some(Mistake::KillLostOnFailover));
+    let _making = Injection::new(Some(InjectedFault::KillLostOnFailover));
     assert!(std::panic::catch_unwind(|| killed_while_cut_off(true)).is_err());
 }
 
@@ -334,7 +334,7 @@ fn a_run_that_is_killed_before_it_has_a_process_never_starts() {
     let (leader, other) = (world.leader().unwrap(), follower(&world));
     world.fault(Fault::Launcher(other, 20 * SECOND));
     world.pass(SECOND);
-    let run = run_by_hand(&mut world, other);
+    let run = run_manually(&mut world, other);
     world.pass(SECOND);
     assert_eq!(ask(&mut world, leader, (Method::Post, &of_run(run, "kill")), ""), 200);
     world.pass(30 * SECOND);
@@ -493,7 +493,7 @@ fn a_pause_survives_a_change_of_leader_and_its_due_times_are_not_caught_up() {
 
 #[test]
 fn a_pause_whose_due_times_are_caught_up_is_detected() {
-    let _making = Making::new(Some(Mistake::PauseIsOwed));
+    let _making = Injection::new(Some(InjectedFault::PauseIsOwed));
     assert!(std::panic::catch_unwind(paused_over_a_failover).is_err());
 }
 
@@ -540,7 +540,7 @@ fn a_child_survives_the_leader_that_claims_it() {
 
 #[test]
 fn a_child_that_is_lost_with_its_leader_is_detected() {
-    let _making = Making::new(Some(Mistake::ChildLostOnFailover));
+    let _making = Injection::new(Some(InjectedFault::ChildLostOnFailover));
     assert!(std::panic::catch_unwind(a_leader_dies_between_parent_and_child).is_err());
 }
 
@@ -588,7 +588,7 @@ fn ordered_twice() {
     let (leader, other) = (world.leader().unwrap(), follower(&world));
     world.fault(Fault::Launcher(other, 40 * SECOND));
     world.pass(SECOND);
-    let run = run_by_hand(&mut world, other);
+    let run = run_manually(&mut world, other);
     world.fault(Fault::Break(leader, other));
     for _ in 0..6 {
         world.pass(5 * SECOND / 2);
@@ -608,7 +608,7 @@ fn a_run_that_is_ordered_twice_is_accepted_once() {
 
 #[test]
 fn a_run_that_is_accepted_twice_is_detected() {
-    let _making = Making::new(Some(Mistake::NoWorkerDedup));
+    let _making = Injection::new(Some(InjectedFault::NoWorkerDedup));
     assert!(std::panic::catch_unwind(ordered_twice).is_err());
 }
 
@@ -634,7 +634,7 @@ fn a_snapshot_with_an_open_run() {
     world.snapshot_bytes = 1;
     world.pass(5 * SECOND);
     with_job(&mut world, r#""all""#, Duration::from_secs(60));
-    let run = run_by_hand(&mut world, 0);
+    let run = run_manually(&mut world, 0);
     for note in 0..40 {
         let body = format!(r#"{{"note":"{note}"}}"#);
         assert_eq!(ask(&mut world, 0, (Method::Patch, "/v1/jobs/a"), &body), 201);
@@ -654,7 +654,7 @@ fn an_open_run_survives_a_snapshot() {
 
 #[test]
 fn a_snapshot_without_open_runs_is_detected() {
-    let _making = Making::new(Some(Mistake::SnapshotWithoutOpenRuns));
+    let _making = Injection::new(Some(InjectedFault::SnapshotWithoutOpenRuns));
     assert!(std::panic::catch_unwind(a_snapshot_with_an_open_run).is_err());
 }
 
@@ -756,7 +756,7 @@ fn a_consistent_read_sees_the_changes_of_another_leader() {
 
 #[test]
 fn a_read_that_is_served_without_a_majority_is_detected() {
-    let _making = Making::new(Some(Mistake::ReadWithoutRound));
+    let _making = Injection::new(Some(InjectedFault::ReadWithoutRound));
     assert!(std::panic::catch_unwind(read_of_a_leader_that_was).is_err());
 }
 
@@ -942,7 +942,7 @@ fn late_orders(seed: u64) {
     let job = r#"{"name":"a","schedule":"@manually","command":"true","run_on":"all",
                   "start_deadline":"1s","catchup":"skip"}"#;
     assert_eq!(ask(&mut world, leader, (Method::Post, "/v1/jobs"), job), 201);
-    let run = run_by_hand(&mut world, leader);
+    let run = run_manually(&mut world, leader);
     let others: Vec<usize> = (0..3).filter(|&at| at != leader).collect();
     for &other in &others {
         world.fault(Fault::OneWay(leader, other, 5 * SECOND));
@@ -965,7 +965,7 @@ fn an_order_of_a_former_leader_starts_nothing() {
 
 #[test]
 fn an_accepted_order_of_a_lower_epoch_is_detected() {
-    let _making = Making::new(Some(Mistake::LowEpochObeyed));
+    let _making = Injection::new(Some(InjectedFault::LowEpochObeyed));
     let is_seen = |seed| std::panic::catch_unwind(|| late_orders(seed)).is_err();
     assert!((0..12).any(is_seen));
 }
@@ -988,7 +988,7 @@ fn a_name_is_given_away_in_a_leadership_of(age: u64) {
     world.fault(Fault::Agent(new, NEVER - world.t));
     world.machines[new].name = world.machines[old].name.clone();
     world.pass(age);
-    let run = run_by_hand(&mut world, 0);
+    let run = run_manually(&mut world, 0);
     let run = RunId { node: world.machines[old].id, ..run };
     world.run_to("its process", |world| world.machines[old].launcher.started.contains_key(&run));
     world.fault(Fault::Machine(old, NEVER / 2));
@@ -1046,7 +1046,7 @@ fn a_leader_writes_only_what_an_older_server_can_read() {
 
 #[test]
 fn a_leader_that_writes_its_newest_schema_is_detected() {
-    let _making = Making::new(Some(Mistake::NewestSchema));
+    let _making = Injection::new(Some(InjectedFault::NewestSchema));
     assert!(std::panic::catch_unwind(with_an_older_server).is_err());
 }
 
@@ -1081,8 +1081,8 @@ fn a_mixed_cluster_writes_the_first_schema_until_all_servers_are_upgraded() {
 fn a_failure_and_a_recovery_are_told_once_whoever_leads() {
     for seed in 0..4 {
         let mut world = calm(3, seed);
-        let rule = NoticeRule { command: "tell".into(), ..NoticeRule::default() };
-        world.notices.rules = vec![rule];
+        let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
+        world.notifications.rules = vec![rule];
         for at in 0..3 {
             // The agent reads its settings when it starts.
             world.fault(Fault::Agent(at, SECOND));
@@ -1092,7 +1092,7 @@ fn a_failure_and_a_recovery_are_told_once_whoever_leads() {
         for fails in [true, false] {
             world.machines.iter_mut().for_each(|machine| machine.launcher.fails = Some(fails));
             let other = follower(&world);
-            run_by_hand(&mut world, other);
+            run_manually(&mut world, other);
             world.pass(60 * SECOND);
             let leader = world.leader().expect("there is a leader");
             world.fault(Fault::Machine(leader, 20 * SECOND));

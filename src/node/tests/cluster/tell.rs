@@ -81,7 +81,7 @@ impl World {
             }
             Record::Operation(operation) => format!("{operation:?}"),
             Record::HistoryCleared(job) => format!("the history of {} is cleared", name(*job)),
-            Record::Notices(changes) => format!(
+            Record::Notifications(changes) => format!(
                 "{} notices were decided, {} messages settled",
                 changes.decided.len(),
                 changes.settled.len()

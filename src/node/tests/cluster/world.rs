@@ -24,12 +24,12 @@ use crate::ident::{ClusterId, Epoch, Index, NodeId};
 use crate::journal::RawRecord;
 use crate::node::testing::wired;
 use crate::node::{DiskSpace, Effect, Input, Node, NodeSettings, PeerMessage};
-use crate::notice::NoticeSettings;
+use crate::notification::NotificationSettings;
 use crate::rng::{Rng, mix, stable_hash};
 use crate::run::session::SessionBody;
 use crate::schedule::RecentRuns;
 use crate::settings::Settings;
-use crate::store::{NOTICES_SCHEMA, Record, Servers};
+use crate::store::{NOTIFICATIONS_SCHEMA, Record, Servers};
 use crate::time::{Now, Wall};
 
 /// The longest time between two turns of a node's loop while it has work.
@@ -66,7 +66,7 @@ pub(super) struct World {
     touched: Vec<usize>,
     pub(super) trace: u64,
     /// Who is told about the jobs.
-    pub(super) notices: NoticeSettings,
+    pub(super) notifications: NotificationSettings,
     pub(super) told: bool,
     /// The readable transcript, if one is wanted.
     pub(super) tale: Transcript,
@@ -163,7 +163,7 @@ impl World {
             order: BTreeSet::new(),
             touched: Vec::new(),
             trace: 0,
-            notices: NoticeSettings::default(),
+            notifications: NotificationSettings::default(),
             told: false,
             tale: None,
             words: false,
@@ -183,7 +183,7 @@ impl World {
 
     pub(super) fn run_until(&mut self, until: u64) {
         self.touch_all();
-        while self.go_on(until) {}
+        while self.step(until) {}
         self.t = until;
     }
 
@@ -192,12 +192,12 @@ impl World {
         let by = self.t + 60 * SECOND;
         self.touch_all();
         while !is_so(self) {
-            assert!(self.go_on(by), "it never comes to {what}");
+            assert!(self.step(by), "it never comes to {what}");
         }
     }
 
     /// Handles the next event up to `until`; returns false if there is none.
-    fn go_on(&mut self, until: u64) -> bool {
+    fn step(&mut self, until: u64) -> bool {
         let Some((at, event)) = self.next_event().filter(|(at, _)| *at <= until) else {
             return false;
         };
@@ -486,7 +486,7 @@ impl World {
             restored_at_once: 2,
             seed: machine.rng.next_u64(),
             warnings: Vec::new(),
-            notices: self.notices.clone(),
+            notifications: self.notifications.clone(),
             encrypted: false,
         };
         machine.exiting = false;
@@ -710,7 +710,7 @@ impl World {
         let owed = self.watch.oracle.owes_chained();
         let owed = owed.filter(|(.., since)| since.second() < late_before);
         assert_eq!(owed, None, "a run after another job is late or missing");
-        self.check_notices();
+        self.check_notifications();
         (self.clients.next_at, self.clients.again) = (NEVER, BTreeMap::new());
         let by = self.t + QUIET_WITHIN;
         while self.t < by && !self.is_quiet() {
@@ -793,25 +793,25 @@ impl World {
             && self.clients.again.is_empty()
             && state.jobs_by_name().len() == 0
             && state.open_runs().len() == 0
-            && state.notices().recipients().next().is_none()
+            && state.notifications().recipients().next().is_none()
             && self.machines.iter().all(|machine| !machine.launcher.has_processes())
     }
 
-    /// How many messages with notices were delivered.
+    /// How many messages with notifications were delivered.
     pub(super) fn delivered(&self) -> usize {
         self.machines.iter().map(|machine| machine.launcher.delivered.len()).sum()
     }
 
     /// Checks that somebody knows, or is about to be told, of each job that has failed.
-    fn check_notices(&self) {
+    fn check_notifications(&self) {
         let state = &self.watch.oracle.state;
-        if self.notices.rules.is_empty() || state.schema() < NOTICES_SCHEMA {
+        if self.notifications.rules.is_empty() || state.schema() < NOTIFICATIONS_SCHEMA {
             return;
         }
         let before = Wall(self.now(0).wall.0 - 5_000);
         for job in state.jobs().filter(|job| !job.facts.disabled) {
             let failing = RecentRuns::of(job).failing_since.filter(|since| *since < before);
-            let is_told = state.notices().told(job.id).next().is_some();
+            let is_told = state.notifications().told(job.id).next().is_some();
             assert!(failing.is_none() || is_told, "nobody hears that {} fails", job.name);
         }
     }

@@ -226,7 +226,7 @@ impl Leader {
     }
 
     /// Lets a user start a run on the first node.
-    fn run_by_hand(&mut self) -> RunId {
+    fn run_manually(&mut self) -> RunId {
         self.follow(Record::Claim(Claim {
             job: self.job,
             version: self.job.0,
@@ -245,12 +245,12 @@ impl Leader {
     }
 
     fn fail_one(&mut self) -> Vec<Record> {
-        let run = self.run_by_hand();
+        let run = self.run_manually();
         self.end(run, FinalState::Failed, Reason::LauncherGone)
     }
 
     fn lose_one(&mut self) {
-        let run = self.run_by_hand();
+        let run = self.run_manually();
         self.end(run, FinalState::Lost, Reason::Unreachable);
     }
 
@@ -295,7 +295,7 @@ fn the_work_for_a_run_does_not_depend_on_the_number_of_others() {
             leader.dispatch.session_began(&leader.state, second, at(20));
             (0..=crate::store::LOST_MAX).for_each(|_| leader.lose_one());
             for _ in 0..others {
-                leader.run_by_hand();
+                leader.run_manually();
                 assert_eq!(leader.fail_one().len(), 1, "its retry is not applied yet");
             }
             counted(|| (0..50).for_each(|_| step(&mut leader))).1 / 50

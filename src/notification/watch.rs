@@ -12,17 +12,17 @@ use crate::exec::DELIVERY;
 use crate::ident::{Index, JobId, NodeId, RecipientId, RunId};
 use crate::job::fields::recipient::{recipients, rules};
 use crate::job::format::canonical::peek;
-use crate::job::{NoticeKind, NoticeRule};
+use crate::job::{NotificationKind, NotificationRule};
 use crate::schedule::Scheduler;
 use crate::store::{
-    FinalState, Job, Notice, NoticeChanges, RunState, SkipReason, State, StateChange,
+    FinalState, Job, Notification, NotificationChanges, RunState, SkipReason, State, StateChange,
 };
 use crate::time::{Second, Wall};
 
 /// How many jobs are examined for one record.
 const JOBS_AT_ONCE: usize = 1_000;
-/// How many notices and other changes one record has at most, apart from those of the last job in
-/// it. A notice has 63 bytes, and a record may have a million.
+/// How many notifications and other changes one record has at most, apart from those of the last
+/// job in it. A notification has 63 bytes, and a record may have a million.
 const CHANGES_MAX: usize = 5_000;
 /// Most jobs whose events wait for that, and most events of one job. Beyond them, events are not
 /// told.
@@ -34,7 +34,7 @@ const CATCH_UP: Duration = Duration::from_secs(3_600);
 /// Something that has happened to a job and is told by itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct JobEvent {
-    kind: NoticeKind,
+    kind: NotificationKind,
     at: Wall,
     /// How many due times were missed.
     count: u32,
@@ -58,13 +58,13 @@ pub struct Watch {
 
 impl Watch {
     /// A watch for a node that begins to lead.
-    pub fn new(state: &State, defaults: &[NoticeRule]) -> Self {
+    pub fn new(state: &State, defaults: &[NotificationRule]) -> Self {
         let newest = state.newest_wall();
         let oldest = Wall(newest.0.saturating_sub(CATCH_UP.as_millis() as i64));
         Self {
             has_defaults: !defaults.is_empty(),
             unread: Some(JobId(0)),
-            since: oldest.max(state.notices().until()),
+            since: oldest.max(state.notifications().until()),
             changed: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             deadline_of: BTreeMap::new(),
@@ -88,7 +88,7 @@ impl Watch {
                     self.note(
                         state,
                         *job,
-                        Some(JobEvent { kind: NoticeKind::Start, at, count: 1, run }),
+                        Some(JobEvent { kind: NotificationKind::Start, at, count: 1, run }),
                     );
                 }
             }
@@ -117,8 +117,8 @@ impl Watch {
         let is_void = matches!(change, StateChange::Void(_));
         for (job, end, count) in ends.filter(|_| !is_void) {
             let kind = match end {
-                FinalState::Missed | FinalState::Lost => NoticeKind::Missed,
-                FinalState::Succeeded => NoticeKind::Success,
+                FinalState::Missed | FinalState::Lost => NotificationKind::Missed,
+                FinalState::Succeeded => NotificationKind::Success,
                 _ => continue,
             };
             let count = u32::try_from(count).unwrap_or(u32::MAX);
@@ -132,7 +132,7 @@ impl Watch {
         let has_rules = |job: &Job| peek(&job.spec, ["notify"]) != [b"[]"];
         let concerns = self.has_defaults
             || state.job(job).is_some_and(has_rules)
-            || state.notices().told(job).next().is_some();
+            || state.notifications().told(job).next().is_some();
         if !concerns {
             return;
         }
@@ -166,10 +166,10 @@ impl Watch {
         &mut self,
         state: &State,
         scheduler: &Scheduler,
-        defaults: &[NoticeRule],
+        defaults: &[NotificationRule],
         now: Wall,
-    ) -> NoticeChanges {
-        let mut changes = NoticeChanges::default();
+    ) -> NotificationChanges {
+        let mut changes = NotificationChanges::default();
         let mut jobs = BTreeMap::new();
         while jobs.len() < JOBS_AT_ONCE {
             let due = self.deadlines.first().filter(|(at, _)| *at <= now.second());
@@ -193,14 +193,14 @@ impl Watch {
             let findings = examine(state, scheduler, id, &rules, now.second());
             self.watch(id, findings.again);
             changes.forgotten.extend(findings.forgotten);
-            let mut new = findings.notices;
-            if events.iter().any(|event| event.kind == NoticeKind::Missed) {
+            let mut new = findings.notifications;
+            if events.iter().any(|event| event.kind == NotificationKind::Missed) {
                 // Whoever hears of missed due times need not hear that a success is overdue.
-                new.retain(|notice| notice.kind != NoticeKind::Late);
+                new.retain(|notification| notification.kind != NotificationKind::Late);
             }
             for event in events {
-                let notices = tell_event(id, &rules, event, &new);
-                new.extend(notices);
+                let notifications = tell_event(id, &rules, event, &new);
+                new.extend(notifications);
             }
             changes.decided.extend(new);
         }
@@ -222,12 +222,12 @@ impl Watch {
             }
             jobs.entry(job.id).or_insert_with(|| {
                 // Whoever was told something about the job has heard all until then.
-                let told = state.notices().told(job.id).map(|(_, told)| told.at).max();
+                let told = state.notifications().told(job.id).map(|(_, told)| told.at).max();
                 missed_since(job, self.since.max(job.updated).max(told.unwrap_or(self.since)))
             });
         }
         // Recipients may know of the trouble of jobs that no longer exist.
-        let gone = state.notices().troubled_jobs().filter(|id| state.job(*id).is_none());
+        let gone = state.notifications().troubled_jobs().filter(|id| state.job(*id).is_none());
         jobs.extend(gone.map(|id| (id, Vec::new())));
     }
 
@@ -242,30 +242,35 @@ impl Watch {
     }
 }
 
-/// The notices about an event. Whoever is told that the job has failed does not need them.
-fn tell_event(job: JobId, rules: &[NoticeRule], event: JobEvent, new: &[Notice]) -> Vec<Notice> {
+/// The notifications about an event. Whoever is told that the job has failed does not need them.
+fn tell_event(
+    job: JobId,
+    rules: &[NotificationRule],
+    event: JobEvent,
+    new: &[Notification],
+) -> Vec<Notification> {
     let JobEvent { kind, at, count, run } = event;
     let wanted = rules.iter().filter(|rule| rule.on.contains(&kind));
     let to = wanted.flat_map(|rule| recipients(rule).map(|recipient| recipient.id()));
     let knows = |recipient| {
         new.iter().any(|new| {
             let says_so = match kind {
-                NoticeKind::Missed => new.kind == NoticeKind::Failure && run.is_some(),
-                NoticeKind::Success => new.kind == NoticeKind::Recovery,
+                NotificationKind::Missed => new.kind == NotificationKind::Failure && run.is_some(),
+                NotificationKind::Success => new.kind == NotificationKind::Recovery,
                 _ => false,
             };
             new.recipient == recipient && says_so
         })
     };
-    let notice =
-        |recipient| Notice { job, recipient, kind, at, since: at, count, run, first: None };
+    let notification =
+        |recipient| Notification { job, recipient, kind, at, since: at, count, run, first: None };
     let to: BTreeSet<RecipientId> = to.collect();
-    to.into_iter().filter(|to| !knows(*to)).map(notice).collect()
+    to.into_iter().filter(|to| !knows(*to)).map(notification).collect()
 }
 
 /// What the history of `job` says about missed due times and lost runs after `since`.
 fn missed_since(job: &Job, since: Wall) -> Vec<JobEvent> {
-    let event = |at, count, run| JobEvent { kind: NoticeKind::Missed, at, count, run };
+    let event = |at, count, run| JobEvent { kind: NotificationKind::Missed, at, count, run };
     let skips = job.skips().rev().take_while(|(_, wall, _)| *wall > since);
     let missed = skips
         .filter(|(.., skip)| !matches!(skip.reason, SkipReason::Overlap | SkipReason::Withdrawn));
@@ -295,7 +300,7 @@ pub fn test_run(node: NodeId, number: u32) -> RunId {
     RunId { group: delivery_group(TEST), node, attempt: number }
 }
 
-/// The group of the process that delivers notices from `first` on.
+/// The group of the process that delivers notifications from `first` on.
 pub(super) fn delivery_group(first: u64) -> Index {
     Index(DELIVERY | first)
 }

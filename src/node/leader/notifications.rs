@@ -1,5 +1,5 @@
-//! Tells people what has happened to jobs: appends what the notices decide, and has the launcher
-//! start the processes that deliver messages.
+//! Tells people what has happened to jobs: appends what the notifications decide, and has the
+//! launcher start the processes that deliver messages.
 
 use std::time::Duration;
 
@@ -8,13 +8,14 @@ use crate::exec::is_delivery;
 use crate::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
-use crate::ident::{Index, NoticeId, RecipientId, RunId, StreamId};
+use crate::ident::{Index, NotificationId, RecipientId, RunId, StreamId};
 use crate::node::effect::{Effect, Level};
 use crate::node::{BY_NODE, Core};
-use crate::notice;
-use crate::notice::{Delivery, DeliveryStep, MessageContext, OpenMessage, Outbox, Watch};
+use crate::notification;
+use crate::notification::{Delivery, DeliveryStep, MessageContext, OpenMessage, Outbox, Watch};
 use crate::store::{
-    NOTICES_SCHEMA, Notice, NoticeChanges, Record, SettledNotices, StateChange, WAITING_MAX,
+    NOTIFICATIONS_SCHEMA, Notification, NotificationChanges, Record, SettledNotifications,
+    StateChange, WAITING_MAX,
 };
 use crate::time::{Mono, Second};
 
@@ -23,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const KILL_GRACE: Duration = Duration::from_secs(5);
 /// An attempt has failed if the launcher has not reported its end after this time.
 const UNHEARD: Duration = Duration::from_secs(60);
-/// Most notices and messages that one record settles, with 8 to 40 bytes each.
+/// Most notifications and messages that one record settles, with 8 to 40 bytes each.
 const SETTLED_MAX: usize = 10_000;
 const _: () = assert!(WAITING_MAX < SETTLED_MAX);
 /// How often another service is told that the cluster works.
@@ -31,13 +32,13 @@ const BEAT_EVERY: Duration = Duration::from_secs(60);
 /// How long that waits if the cluster does not work. A new leader has no launcher for a moment.
 const BEAT_AGAIN: Duration = Duration::from_secs(1);
 
-/// What a leader keeps for its notices.
+/// What a leader keeps for its notifications.
 pub(in crate::node) struct Notifier {
     watch: Watch,
     pub(in crate::node) outbox: Outbox,
-    /// The record about notices that is not applied yet, and the messages that it settles. The next
-    /// one is decided after it, because it says what recipients know.
-    pending: Option<(Index, Vec<SettledNotices>)>,
+    /// The record about notifications that is not applied yet, and the messages that it settles.
+    /// The next one is decided after it, because it says what recipients know.
+    pending: Option<(Index, Vec<SettledNotifications>)>,
     next_beat: Mono,
     beats: u32,
     /// Whether the last heartbeat failed.
@@ -47,7 +48,7 @@ pub(in crate::node) struct Notifier {
 impl Notifier {
     pub(super) fn new(core: &Core) -> Self {
         Self {
-            watch: Watch::new(&core.state, &core.settings.notices.rules),
+            watch: Watch::new(&core.state, &core.settings.notifications.rules),
             outbox: Outbox::default(),
             pending: None,
             next_beat: core.now.mono,
@@ -68,24 +69,24 @@ impl Leader {
                 core.forget_delivery(message.run(core.identity.node));
             }
         }
-        if core.state.schema() >= NOTICES_SCHEMA {
+        if core.state.schema() >= NOTIFICATIONS_SCHEMA {
             watch.applied(&core.state, change, self.metrics.ends());
         } else {
             // All jobs are examined when the last server is upgraded.
-            *watch = Watch::new(&core.state, &core.settings.notices.rules);
+            *watch = Watch::new(&core.state, &core.settings.notifications.rules);
         }
     }
 
-    /// Decides notices, and begins and ends the delivery of messages.
-    pub(in crate::node) fn send_notices(&mut self, core: &mut Core) {
-        if self.has_no_notices(core) {
+    /// Decides notifications, and begins and ends the delivery of messages.
+    pub(in crate::node) fn send_notifications(&mut self, core: &mut Core) {
+        if self.has_no_notifications(core) {
             return;
         }
         self.answer_tests(core);
         if core.may_decide() {
             self.take_results(core);
-            if core.state.schema() >= NOTICES_SCHEMA {
-                self.decide_notices(core);
+            if core.state.schema() >= NOTIFICATIONS_SCHEMA {
+                self.decide_notifications(core);
             }
         }
         self.log_heartbeat(core);
@@ -97,26 +98,26 @@ impl Leader {
     }
 
     /// Whether there is nothing to decide, to send or to answer, as in most turns of the node.
-    fn has_no_notices(&self, core: &Core) -> bool {
+    fn has_no_notifications(&self, core: &Core) -> bool {
         let Notifier { watch, outbox, .. } = &self.notifier;
         !watch.has_news(core.now.wall.second())
             && outbox.is_idle(&core.state)
             && core.deliveries.is_empty()
-            && core.settings.notices.heartbeat.is_none()
+            && core.settings.notifications.heartbeat.is_none()
             && self.tests_timeout().is_none()
     }
 
-    /// When [`Leader::send_notices`] must be called at the latest.
-    pub(super) fn notices_timeout(&self, core: &Core) -> Option<Mono> {
-        if self.has_no_notices(core) {
+    /// When [`Leader::send_notifications`] must be called at the latest.
+    pub(super) fn notifications_timeout(&self, core: &Core) -> Option<Mono> {
+        if self.has_no_notifications(core) {
             return None;
         }
         let Notifier { watch, outbox, pending, next_beat, .. } = &self.notifier;
         if !core.may_decide() {
             return self.tests_timeout();
         }
-        let can_append = pending.is_none() && core.state.schema() >= NOTICES_SCHEMA;
-        let beats = core.settings.notices.heartbeat.is_some();
+        let can_append = pending.is_none() && core.state.schema() >= NOTIFICATIONS_SCHEMA;
+        let beats = core.settings.notifications.heartbeat.is_some();
         let waits = [
             (can_append && watch.is_busy()).then_some(core.now.mono),
             outbox.next_opening(&core.state).filter(|_| can_append),
@@ -128,16 +129,16 @@ impl Leader {
     }
 
     /// When a job may become late or a run take too long, so that somebody must be told.
-    pub(in crate::node) fn notices_alarm(&self) -> Option<Second> {
+    pub(in crate::node) fn notifications_alarm(&self) -> Option<Second> {
         self.notifier.watch.next_deadline().filter(|_| self.notifier.pending.is_none())
     }
 
-    fn decide_notices(&mut self, core: &mut Core) {
+    fn decide_notifications(&mut self, core: &mut Core) {
         let Notifier { watch, outbox, pending, .. } = &mut self.notifier;
         if pending.is_some() {
             return;
         }
-        let (state, rules, now) = (&core.state, &core.settings.notices.rules, core.now);
+        let (state, rules, now) = (&core.state, &core.settings.notifications.rules, core.now);
         let has_news = watch.has_news(now.wall.second());
         if !has_news && outbox.is_idle(state) {
             return;
@@ -145,7 +146,7 @@ impl Leader {
         let mut changes = if has_news {
             watch.decide(state, &core.scheduler, rules, now.wall)
         } else {
-            NoticeChanges::default()
+            NotificationChanges::default()
         };
         let listed: Vec<RunId> = core.deliveries.keys().copied().collect();
         changes.settled = outbox.settled();
@@ -153,13 +154,13 @@ impl Leader {
         let mut settled = 0;
         // The next record has the others.
         changes.settled.retain(|message| {
-            settled += 1 + message.notices.len();
+            settled += 1 + message.notifications.len();
             settled <= SETTLED_MAX
         });
-        let NoticeChanges { decided, forgotten, settled, .. } = &changes;
+        let NotificationChanges { decided, forgotten, settled, .. } = &changes;
         if !decided.is_empty() || !forgotten.is_empty() || !settled.is_empty() {
             let settled = changes.settled.clone();
-            let index = core.append(Record::Notices(Box::new(changes)), BY_NODE);
+            let index = core.append(Record::Notifications(Box::new(changes)), BY_NODE);
             *pending = Some((index, settled));
         }
     }
@@ -172,14 +173,16 @@ impl Leader {
             let run = message.run(node);
             let is_gone = core.worker.launcher_instance().is_some_and(|other| other != instance);
             let result = match core.deliveries.get(&run) {
-                Some(entry) => notice::outcome(entry, &message.recipient, &core.settings.notices),
+                Some(entry) => {
+                    notification::outcome(entry, &message.recipient, &core.settings.notifications)
+                }
                 None if is_gone || late_at <= now => Some(Err("nobody knows its end".to_owned())),
                 None => None,
             };
             let Some(result) = result else {
                 if late_at <= now {
                     // Not even SIGKILL ends a process that waits for a broken disk.
-                    message.go_on(DeliveryStep::Runs(instance, now + UNHEARD));
+                    message.set_step(DeliveryStep::Runs(instance, now + UNHEARD));
                 }
                 continue;
             };
@@ -204,18 +207,19 @@ impl Leader {
         while let Some((id, message)) = self.notifier.outbox.next_due(now) {
             if core.deliveries.contains_key(&message.run(node)) {
                 // This node was sending the message before it was restarted.
-                message.go_on(DeliveryStep::Runs(launcher, now + UNHEARD));
+                message.set_step(DeliveryStep::Runs(launcher, now + UNHEARD));
                 continue;
             }
-            let notices = notices_of(core, id, message);
-            let notices: Vec<&Notice> = notices.into_iter().map(|(_, notice)| notice).collect();
-            let records = notice::output_records(&core.state, &notices);
+            let notifications = notifications_of(core, id, message);
+            let notifications: Vec<&Notification> =
+                notifications.into_iter().map(|(_, notification)| notification).collect();
+            let records = notification::output_records(&core.state, &notifications);
             if records.is_empty() {
                 core.deliver(id, message, &[]);
             } else {
                 core.next_stream += 1;
                 let stream = StreamId(core.next_stream);
-                message.go_on(DeliveryStep::Reads(stream));
+                message.set_step(DeliveryStep::Reads(stream));
                 core.effects.push_back(Effect::ReadOutputs(stream, records));
             }
         }
@@ -223,7 +227,7 @@ impl Leader {
 
     /// Starts the process for the message that has waited for these outputs. Returns whether there
     /// is such a message.
-    pub(in crate::node) fn notice_outputs(
+    pub(in crate::node) fn notification_outputs(
         &mut self,
         core: &mut Core,
         stream: StreamId,
@@ -238,14 +242,14 @@ impl Leader {
 
     /// Logs when heartbeats begin to fail, and when they are delivered again.
     fn log_heartbeat(&mut self, core: &mut Core) {
-        let settings = &core.settings.notices;
-        let run = notice::heartbeat_run(core.identity.node, self.notifier.beats);
+        let settings = &core.settings.notifications;
+        let run = notification::heartbeat_run(core.identity.node, self.notifier.beats);
         let (Some(heartbeat), Some(process)) = (&settings.heartbeat, core.deliveries.get(&run))
         else {
             return;
         };
         let recipient = heartbeat.recipient();
-        let Some(result) = notice::outcome(process, &recipient, settings) else { return };
+        let Some(result) = notification::outcome(process, &recipient, settings) else { return };
         if result.is_err() == self.notifier.beat_failed {
             return;
         }
@@ -262,7 +266,7 @@ impl Leader {
     /// Tells another service that the cluster works, while that is so.
     fn send_heartbeat(&mut self, core: &mut Core) {
         let now = core.now.mono;
-        if self.notifier.next_beat > now || core.settings.notices.heartbeat.is_none() {
+        if self.notifier.next_beat > now || core.settings.notifications.heartbeat.is_none() {
             return;
         }
         let works = core.not_ready(Some(self)).is_empty();
@@ -270,22 +274,22 @@ impl Leader {
         if !works {
             return;
         }
-        if let Some(delivery) = notice::heartbeat(&core.settings.notices) {
+        if let Some(delivery) = notification::heartbeat(&core.settings.notifications) {
             self.notifier.beats = self.notifier.beats.wrapping_add(1);
-            let run = notice::heartbeat_run(core.identity.node, self.notifier.beats);
+            let run = notification::heartbeat_run(core.identity.node, self.notifier.beats);
             core.start_delivery(run, delivery);
         }
     }
 }
 
-/// The notices in a message that are still waiting.
-fn notices_of<'c>(
+/// The notifications in a message that are still waiting.
+fn notifications_of<'c>(
     core: &'c Core,
     recipient: RecipientId,
     message: &OpenMessage,
-) -> Vec<(NoticeId, &'c Notice)> {
-    let waiting = core.state.notices().waiting(recipient);
-    waiting.filter(|(id, _)| message.notices.binary_search(id).is_ok()).collect()
+) -> Vec<(NotificationId, &'c Notification)> {
+    let waiting = core.state.notifications().waiting(recipient);
+    waiting.filter(|(id, _)| message.notifications.binary_search(id).is_ok()).collect()
 }
 
 impl Core {
@@ -336,12 +340,12 @@ impl Core {
     }
 
     /// What the texts of messages are made from.
-    pub(super) fn notice_context(&self) -> MessageContext<'_> {
+    pub(super) fn notification_context(&self) -> MessageContext<'_> {
         MessageContext {
             state: &self.state,
             scheduler: &self.scheduler,
             zones: &*self.zones,
-            settings: &self.settings.notices,
+            settings: &self.settings.notifications,
             now: self.now.wall,
         }
     }
@@ -355,17 +359,17 @@ impl Core {
     ) {
         let now = self.now;
         let Some(launcher) = self.worker.launcher_instance() else {
-            return message.go_on(DeliveryStep::Due(now.mono));
+            return message.set_step(DeliveryStep::Due(now.mono));
         };
-        let notices = notices_of(self, id, message);
-        let delivery = notice::compose(
-            &self.notice_context(),
+        let notifications = notifications_of(self, id, message);
+        let delivery = notification::compose(
+            &self.notification_context(),
             &message.recipient,
-            &notices,
+            &notifications,
             message.dropped,
             outputs,
         );
-        message.go_on(DeliveryStep::Runs(launcher, now.mono + UNHEARD));
+        message.set_step(DeliveryStep::Runs(launcher, now.mono + UNHEARD));
         self.start_delivery(message.run(self.identity.node), delivery);
     }
 

@@ -17,8 +17,8 @@ use crate::sys::{file, process};
 
 /// The state.
 #[derive(Debug)]
-pub(super) struct Heritage {
-    /// [`Heritage::FORMAT`].
+pub(super) struct UpgradeState {
+    /// [`UpgradeState::FORMAT`].
     pub(super) format: u32,
     /// The launcher stays the same for its agent.
     pub(super) instance: Instance,
@@ -38,7 +38,7 @@ pub(super) struct Heritage {
     pub(super) has_earlier_ends: bool,
 }
 
-fields!(Heritage {
+fields!(UpgradeState {
     format,
     instance,
     slots,
@@ -49,14 +49,14 @@ fields!(Heritage {
     agent,
     spool,
     has_earlier_ends,
-} check Heritage::check);
+} check UpgradeState::check);
 
-impl Heritage {
+impl UpgradeState {
     /// The number of this format. Raise it with each change of these fields, or of those inside
     /// them: a program that can't read the state does not take over.
     pub(super) const FORMAT: u32 = 1;
 
-    /// Reads the state, as [`Heritage::write`] wrote it.
+    /// Reads the state, as [`UpgradeState::write`] wrote it.
     ///
     /// # Errors
     /// If this program can't take over.
@@ -70,7 +70,7 @@ impl Heritage {
     /// Reads the state behind an inherited descriptor.
     ///
     /// # Errors
-    /// Those of [`Heritage::read`].
+    /// Those of [`UpgradeState::read`].
     pub(super) fn take(descriptor: u32) -> io::Result<Self> {
         Self::read(File::from(process::inherited(descriptor)?))
     }

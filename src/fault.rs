@@ -1,11 +1,11 @@
-//! Deliberate mistakes, one for each rule that the safety of a cluster depends on.
+//! Injected faults, one for each rule that the safety of a cluster depends on.
 //!
 //! A test can switch one on. The simulation must then fail; if it does not, the simulation is too
-//! weak. In the released program [`made`] is a constant and costs nothing.
+//! weak. In the released program [`is_injected`] is a constant and costs nothing.
 
 /// A rule that is broken on purpose.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Mistake {
+pub enum InjectedFault {
     /// The number of a node decides elections, not its journal.
     PlainBully,
     /// Journals are compared by their length, not by the epoch of the last record first.
@@ -87,21 +87,21 @@ pub enum Mistake {
 }
 
 #[cfg(not(test))]
-pub(crate) use off::{clock, made};
+pub(crate) use off::{clock, is_injected};
 #[cfg(test)]
-pub(crate) use on::{Making, clock, made};
+pub(crate) use on::{Injection, clock, is_injected};
 
 #[cfg(not(test))]
 mod off {
-    use super::Mistake;
+    use super::InjectedFault;
 
-    /// Whether the mistake is made: never, outside tests.
+    /// Whether the fault is injected: never, outside tests.
     #[inline(always)]
-    pub(crate) const fn made(_: Mistake) -> bool {
+    pub(crate) const fn is_injected(_: InjectedFault) -> bool {
         false
     }
 
-    /// The clock for [`Mistake::ApplyReadsClock`].
+    /// The clock for [`InjectedFault::ApplyReadsClock`].
     #[inline(always)]
     pub(crate) const fn clock() -> i64 {
         0
@@ -110,17 +110,17 @@ mod off {
 
 #[cfg(test)]
 mod on {
-    use super::Mistake;
+    use super::InjectedFault;
     use std::cell::Cell;
 
     thread_local! {
-        static MADE: Cell<Option<Mistake>> = const { Cell::new(None) };
+        static INJECTED: Cell<Option<InjectedFault>> = const { Cell::new(None) };
         static CLOCK: Cell<i64> = const { Cell::new(0) };
     }
 
-    /// Whether the mistake is made in this thread.
-    pub(crate) fn made(mistake: Mistake) -> bool {
-        MADE.with(|made| made.get() == Some(mistake))
+    /// Whether the fault is injected in this thread.
+    pub(crate) fn is_injected(fault: InjectedFault) -> bool {
+        INJECTED.with(|injected| injected.get() == Some(fault))
     }
 
     /// A clock that shows a different time at each call.
@@ -131,19 +131,19 @@ mod on {
         })
     }
 
-    /// Makes a mistake in this thread until it is dropped.
-    pub(crate) struct Making;
+    /// Injects a fault in this thread until it is dropped.
+    pub(crate) struct Injection;
 
-    impl Making {
-        pub(crate) fn new(mistake: Option<Mistake>) -> Self {
-            MADE.with(|made| made.set(mistake));
+    impl Injection {
+        pub(crate) fn new(fault: Option<InjectedFault>) -> Self {
+            INJECTED.with(|injected| injected.set(fault));
             Self
         }
     }
 
-    impl Drop for Making {
+    impl Drop for Injection {
         fn drop(&mut self) {
-            MADE.with(|made| made.set(None));
+            INJECTED.with(|injected| injected.set(None));
         }
     }
 }

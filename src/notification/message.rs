@@ -1,14 +1,14 @@
 //! A message to one recipient: which outputs it needs, and what it says.
 //!
-//! One notice is told with all its details. Several notices become a summary, in which the jobs
-//! that are still in trouble come first.
+//! One notification is told with all its details. Several notifications become a summary, in which
+//! the jobs that are still in trouble come first.
 
 use std::collections::BTreeMap;
 
-use super::facts::{MessageContext, NoticeFacts};
-use crate::ident::{Index, JobId, NoticeId};
-use crate::job::NoticeKind;
-use crate::store::{Execution, Notice, State};
+use super::facts::{MessageContext, NotificationFacts};
+use crate::ident::{Index, JobId, NotificationId};
+use crate::job::NotificationKind;
+use crate::store::{Execution, Notification, State};
 use crate::text::percent_encoded;
 
 /// Most outputs that one message shows.
@@ -23,15 +23,15 @@ pub(super) struct MessageLimits {
     pub(super) output: usize,
     /// Most bytes of a note.
     pub(super) note: usize,
-    /// Most notices that are told one by one.
-    pub(super) notices: usize,
+    /// Most notifications that are told one by one.
+    pub(super) notifications: usize,
 }
 
 /// The records with the outputs that a message about `notices` shows, at most [`OUTPUTS_MAX`].
-pub fn output_records(state: &State, notices: &[&Notice]) -> Vec<Index> {
-    let numbered = notices.iter().map(|notice| (NoticeId(0), *notice));
-    let runs = told(numbered.collect()).into_iter().filter_map(|(_, notice)| {
-        let execution = state.job_or_deleted(notice.job)?.execution(notice.run?)?;
+pub fn output_records(state: &State, notifications: &[&Notification]) -> Vec<Index> {
+    let numbered = notifications.iter().map(|notification| (NotificationId(0), *notification));
+    let runs = told(numbered.collect()).into_iter().filter_map(|(_, notification)| {
+        let execution = state.job_or_deleted(notification.job)?.execution(notification.run?)?;
         output_record(&execution)
     });
     runs.take(OUTPUTS_MAX).collect()
@@ -41,47 +41,49 @@ pub(super) fn output_record(execution: &Execution) -> Option<Index> {
     execution.may_have_output().then_some(execution.run.record)
 }
 
-/// The notices that still matter, worst first: not the trouble of a job that is over when the
+/// The notifications that still matter, worst first: not the trouble of a job that is over when the
 /// message is sent.
-pub(super) fn told(notices: Vec<(NoticeId, &Notice)>) -> Vec<(NoticeId, &Notice)> {
-    let changes = |kind: NoticeKind| {
-        kind.is_trouble() || matches!(kind, NoticeKind::Recovery | NoticeKind::Reminder)
+pub(super) fn told(
+    notifications: Vec<(NotificationId, &Notification)>,
+) -> Vec<(NotificationId, &Notification)> {
+    let changes = |kind: NotificationKind| {
+        kind.is_trouble() || matches!(kind, NotificationKind::Recovery | NotificationKind::Reminder)
     };
     let mut newest = BTreeMap::<JobId, usize>::new();
-    for (at, (_, notice)) in notices.iter().enumerate() {
-        if changes(notice.kind) {
-            newest.insert(notice.job, at);
+    for (at, (_, notification)) in notifications.iter().enumerate() {
+        if changes(notification.kind) {
+            newest.insert(notification.job, at);
         }
     }
-    let is_told = |(at, (_, notice)): &(usize, (NoticeId, &Notice))| {
-        !changes(notice.kind) || newest.get(&notice.job) == Some(at)
+    let is_told = |(at, (_, notification)): &(usize, (NotificationId, &Notification))| {
+        !changes(notification.kind) || newest.get(&notification.job) == Some(at)
     };
-    let told = notices.into_iter().enumerate().filter(is_told);
-    let mut told: Vec<_> = told.map(|(_, notice)| notice).collect();
-    told.sort_by_key(|(_, notice)| match notice.kind {
-        NoticeKind::Failure | NoticeKind::Reminder | NoticeKind::Unstable => 0,
-        NoticeKind::Missed => 1,
-        NoticeKind::Late => 2,
-        NoticeKind::Long => 3,
-        NoticeKind::Recovery => 4,
-        NoticeKind::Start | NoticeKind::Success | NoticeKind::Test => 5,
+    let told = notifications.into_iter().enumerate().filter(is_told);
+    let mut told: Vec<_> = told.map(|(_, notification)| notification).collect();
+    told.sort_by_key(|(_, notification)| match notification.kind {
+        NotificationKind::Failure | NotificationKind::Reminder | NotificationKind::Unstable => 0,
+        NotificationKind::Missed => 1,
+        NotificationKind::Late => 2,
+        NotificationKind::Long => 3,
+        NotificationKind::Recovery => 4,
+        NotificationKind::Start | NotificationKind::Success | NotificationKind::Test => 5,
     });
     told
 }
 
 /// What a message says, whatever its format.
-pub(super) struct NoticeMessage<'m, 'a> {
+pub(super) struct NotificationMessage<'m, 'a> {
     pub(super) context: &'m MessageContext<'a>,
     /// The first notice that the message settles.
-    pub(super) id: NoticeId,
-    pub(super) facts: Vec<NoticeFacts<'m>>,
-    /// How many notices are only counted.
+    pub(super) id: NotificationId,
+    pub(super) facts: Vec<NotificationFacts<'m>>,
+    /// How many notifications are only counted.
     pub(super) dropped: u32,
 }
 
-impl<'m> NoticeMessage<'m, '_> {
-    /// The only notice; `None` if the message is a summary.
-    pub(super) fn single(&self) -> Option<&NoticeFacts<'m>> {
+impl<'m> NotificationMessage<'m, '_> {
+    /// The only notification; `None` if the message is a summary.
+    pub(super) fn single(&self) -> Option<&NotificationFacts<'m>> {
         match &*self.facts {
             [only] if self.dropped == 0 => Some(only),
             _ => None,
@@ -90,7 +92,7 @@ impl<'m> NoticeMessage<'m, '_> {
 
     /// The name of the event for programs.
     pub(super) fn event(&self) -> &'static str {
-        self.single().map_or("summary", |facts| facts.notice.kind.name())
+        self.single().map_or("summary", |facts| facts.notification.kind.name())
     }
 
     /// An id that no other message of any cluster has.
@@ -126,7 +128,7 @@ impl<'m> NoticeMessage<'m, '_> {
         if let Some(facts) = self.single() {
             return facts.sentence();
         }
-        let group = |(label, facts): &(&str, Vec<&NoticeFacts<'m>>)| {
+        let group = |(label, facts): &(&str, Vec<&NotificationFacts<'m>>)| {
             let mut names: Vec<&str> = facts.iter().map(|facts| &*facts.name).collect();
             let more = names.len().saturating_sub(NAMES_MAX);
             names.truncate(NAMES_MAX);
@@ -146,7 +148,7 @@ impl<'m> NoticeMessage<'m, '_> {
 
     /// The address of the run, of the job or of all jobs in the dashboard; empty if the agent does
     /// not know how people reach that.
-    pub(super) fn url(&self, facts: Option<&NoticeFacts<'_>>) -> String {
+    pub(super) fn url(&self, facts: Option<&NotificationFacts<'_>>) -> String {
         let base = &self.context.settings.url;
         if base.is_empty() {
             return String::new();
@@ -160,7 +162,7 @@ impl<'m> NoticeMessage<'m, '_> {
         format!("{base}/ui/#/{job}")
     }
 
-    /// How many notices had no place.
+    /// How many notifications had no place.
     pub(super) fn uncounted(&self) -> String {
         match self.dropped {
             1 => "1 more notice had no place".into(),
@@ -168,9 +170,9 @@ impl<'m> NoticeMessage<'m, '_> {
         }
     }
 
-    /// The notices with the same label together, worst first.
-    fn groups(&self) -> Vec<(&'static str, Vec<&NoticeFacts<'m>>)> {
-        let mut groups: Vec<(&str, Vec<&NoticeFacts<'m>>)> = Vec::new();
+    /// The notifications with the same label together, worst first.
+    fn groups(&self) -> Vec<(&'static str, Vec<&NotificationFacts<'m>>)> {
+        let mut groups: Vec<(&str, Vec<&NotificationFacts<'m>>)> = Vec::new();
         for facts in &self.facts {
             match groups.iter_mut().find(|(label, _)| *label == facts.label()) {
                 Some((_, group)) => group.push(facts),
@@ -181,15 +183,15 @@ impl<'m> NoticeMessage<'m, '_> {
     }
 }
 
-fn jobs(facts: &[&NoticeFacts<'_>]) -> String {
+fn jobs(facts: &[&NotificationFacts<'_>]) -> String {
     if facts.len() == 1 { "1 job".into() } else { format!("{} jobs", facts.len()) }
 }
 
 /// Since when the first of the jobs has been in trouble.
-fn since(facts: &[&NoticeFacts<'_>]) -> String {
-    let troubled = facts.iter().filter(|facts| facts.notice.kind.is_trouble());
-    let first = troubled.min_by_key(|facts| facts.notice.since);
+fn since(facts: &[&NotificationFacts<'_>]) -> String {
+    let troubled = facts.iter().filter(|facts| facts.notification.kind.is_trouble());
+    let first = troubled.min_by_key(|facts| facts.notification.since);
     first.map_or_else(String::new, |first| {
-        format!(" since {}", first.clock.show(first.notice.since))
+        format!(" since {}", first.clock.show(first.notification.since))
     })
 }

@@ -3,21 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use super::facts::{MessageContext, NoticeFacts};
-use super::mail::{MAIL_MAX_BYTES, NoticeMail, mail_text};
-use super::message::{MessageLimits, NoticeMessage, output_record, told};
+use super::facts::{MessageContext, NotificationFacts};
+use super::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
+use super::message::{MessageLimits, NotificationMessage, output_record, told};
 use super::payload::payload;
-use super::settings::{Heartbeat, MailServer, NoticeSettings};
+use super::settings::{Heartbeat, MailServer, NotificationSettings};
 use super::template::Template;
 use crate::cron::civil::format_utc;
 use crate::exec::order::{INPUT_MAX_BYTES, Program};
-use crate::ident::{Index, NoticeId};
-use crate::job::NoticeKind;
+use crate::ident::{Index, NotificationId};
+use crate::job::NotificationKind;
 use crate::job::fields::http::{CURL, CurlOption, STATUS, config};
 use crate::job::fields::recipient::Recipient;
 use crate::job::fields::value::ZERO_TIME;
 use crate::job::shell_words::command_words;
-use crate::store::{Execution, Notice};
+use crate::store::{Execution, Notification};
 use crate::text::shortened;
 
 /// The program for mails, which every mail server has. It reads the recipients from the mail.
@@ -39,18 +39,18 @@ pub struct Delivery {
 /// The limits to try, until the message is short enough. With the last ones, each message is,
 /// except a mail with a long template.
 const LIMITS: [MessageLimits; 4] = [
-    MessageLimits { output: 10 * 1024, note: 4_096, notices: 100 },
-    MessageLimits { output: 4 * 1024, note: 1_024, notices: 40 },
-    MessageLimits { output: 1_024, note: 512, notices: 10 },
-    MessageLimits { output: 0, note: 128, notices: 3 },
+    MessageLimits { output: 10 * 1024, note: 4_096, notifications: 100 },
+    MessageLimits { output: 4 * 1024, note: 1_024, notifications: 40 },
+    MessageLimits { output: 1_024, note: 512, notifications: 10 },
+    MessageLimits { output: 0, note: 128, notifications: 3 },
 ];
 
 /// The process that tells `recipient` of `notices`, which are in order of their ids. `dropped`
-/// further notices are only counted. `outputs` has what [`output_records`] has asked for.
+/// further notifications are only counted. `outputs` has what [`output_records`] has asked for.
 pub fn compose(
     context: &MessageContext<'_>,
     recipient: &Recipient,
-    notices: &[(NoticeId, &Notice)],
+    notifications: &[(NotificationId, &Notification)],
     dropped: u32,
     outputs: &[(Index, Option<Vec<u8>>)],
 ) -> Delivery {
@@ -59,10 +59,10 @@ pub fn compose(
         .filter_map(|(record, output)| Some((*record, &**output.as_ref()?)))
         .collect();
     let output = |run: &Execution| outputs.get(&output_record(run)?).copied();
-    let facts = |(_, notice)| NoticeFacts::new(context, notice, output);
-    let id = notices.first().map_or(NoticeId(0), |(id, _)| *id);
-    let facts = told(notices.to_vec()).into_iter().map(facts).collect();
-    let message = NoticeMessage { context, id, facts, dropped };
+    let facts = |(_, notification)| NotificationFacts::new(context, notification, output);
+    let id = notifications.first().map_or(NotificationId(0), |(id, _)| *id);
+    let facts = told(notifications.to_vec()).into_iter().map(facts).collect();
+    let message = NotificationMessage { context, id, facts, dropped };
     let [usual, shorter @ ..] = LIMITS;
     let (mut delivery, mut fits) = deliver(&message, recipient, usual);
     for limits in shorter {
@@ -75,7 +75,7 @@ pub fn compose(
 
 /// The process that delivers `message`, and whether its input is short enough.
 fn deliver(
-    message: &NoticeMessage<'_, '_>,
+    message: &NotificationMessage<'_, '_>,
     recipient: &Recipient,
     limits: MessageLimits,
 ) -> (Delivery, bool) {
@@ -86,7 +86,7 @@ fn deliver(
                 Some(template) => template.fill_plain(values(message, limits)),
                 None => mail_text(message, limits),
             };
-            let mail = NoticeMail::new(message, addresses, text);
+            let mail = NotificationMail::new(message, addresses, text);
             let (program, input) = match &settings.mail_server {
                 Some(server) => curl(through(server, &mail, addresses, &settings.mail_from)),
                 None => (words(&SENDMAIL), mail.to_message()),
@@ -106,7 +106,7 @@ fn deliver(
 }
 
 /// The process that tells somebody else that the cluster works; `None` if nobody is to be told.
-pub fn heartbeat(settings: &NoticeSettings) -> Option<Delivery> {
+pub fn heartbeat(settings: &NotificationSettings) -> Option<Delivery> {
     let (program, input) = match settings.heartbeat.as_ref()? {
         Heartbeat::Command(command) => (program(command), String::new()),
         Heartbeat::Url(url) => {
@@ -147,9 +147,14 @@ fn request(url: &str) -> Vec<CurlOption> {
 }
 
 /// The options that post `message` to a webhook.
-fn post(message: &NoticeMessage<'_, '_>, url: &str, limits: MessageLimits) -> Vec<CurlOption> {
+fn post(
+    message: &NotificationMessage<'_, '_>,
+    url: &str,
+    limits: MessageLimits,
+) -> Vec<CurlOption> {
     let settings = message.context.settings;
-    let are_starts = message.facts.iter().all(|facts| facts.notice.kind == NoticeKind::Start);
+    let are_starts =
+        message.facts.iter().all(|facts| facts.notification.kind == NotificationKind::Start);
     let starts = settings.start_webhook.as_ref().filter(|_| are_starts);
     let format = starts.into_iter().chain(&settings.webhook).find(|format| format.url == url);
     let mut headers = format.map_or(Vec::new(), |format| format.headers.clone());
@@ -178,7 +183,7 @@ fn post(message: &NoticeMessage<'_, '_>, url: &str, limits: MessageLimits) -> Ve
 }
 
 /// The options that send `mail` through a mail server.
-fn through(server: &MailServer, mail: &NoticeMail, to: &str, from: &str) -> Vec<CurlOption> {
+fn through(server: &MailServer, mail: &NotificationMail, to: &str, from: &str) -> Vec<CurlOption> {
     let MailServer { host, port, username, password } = server;
     let scheme = if *port == 465 { "smtps" } else { "smtp" };
     let is_local = matches!(&**host, "localhost" | "127.0.0.1" | "[::1]");
@@ -206,15 +211,15 @@ fn through(server: &MailServer, mail: &NoticeMail, to: &str, from: &str) -> Vec<
 }
 
 /// The function that gives a template its values.
-fn values(message: &NoticeMessage<'_, '_>, limits: MessageLimits) -> impl Fn(&str) -> String {
+fn values(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> impl Fn(&str) -> String {
     let value_max = limits.output.max(limits.note);
     move |name| shortened(&value(message, name, limits), value_max).to_owned()
 }
 
 /// The value of a name in a template.
-fn value(message: &NoticeMessage<'_, '_>, name: &str, limits: MessageLimits) -> String {
+fn value(message: &NotificationMessage<'_, '_>, name: &str, limits: MessageLimits) -> String {
     let single = message.single();
-    let ending = single.and_then(NoticeFacts::ending);
+    let ending = single.and_then(NotificationFacts::ending);
     match name {
         "Report" => mail_text(message, limits),
         "JobName" => {
@@ -225,8 +230,11 @@ fn value(message: &NoticeMessage<'_, '_>, name: &str, limits: MessageLimits) -> 
         "StartTime" => ending.map_or(ZERO_TIME.into(), |ending| format_utc(ending.started)),
         "FinishedAt" => ending.map_or(ZERO_TIME.into(), |ending| format_utc(ending.finished)),
         "Success" => {
-            let is_good = |facts: &NoticeFacts<'_>| {
-                matches!(facts.notice.kind, NoticeKind::Recovery | NoticeKind::Success)
+            let is_good = |facts: &NotificationFacts<'_>| {
+                matches!(
+                    facts.notification.kind,
+                    NotificationKind::Recovery | NotificationKind::Success
+                )
             };
             message.facts.iter().all(is_good).to_string()
         }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::ident::{JobId, RecipientId};
 use crate::job::fields::recipient::recipients;
-use crate::job::{NoticeKind, NoticeRule};
+use crate::job::{NotificationKind, NotificationRule};
 use crate::schedule::{RecentRuns, Scheduler};
-use crate::store::{FinalState, Job, Notice, RunState, State, Told};
+use crate::store::{FinalState, Job, Notification, RunState, State, Told};
 use crate::time::{Second, Wall};
 
 /// A job that changes more often between failures and successes within [`DAY`] is unstable.
@@ -18,7 +18,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// What recipients are to be told about a job now.
 #[derive(Debug, Default)]
 pub(super) struct Examination {
-    pub(super) notices: Vec<Notice>,
+    pub(super) notifications: Vec<Notification>,
     /// Those who need not be told that the job works again.
     pub(super) forgotten: Vec<(JobId, RecipientId)>,
     /// When the job must be looked at again even if nothing happens to it.
@@ -28,7 +28,7 @@ pub(super) struct Examination {
 /// The trouble that a job is in.
 #[derive(Clone, Copy)]
 struct Trouble {
-    kind: NoticeKind,
+    kind: NotificationKind,
     since: Wall,
 }
 
@@ -41,10 +41,10 @@ struct Wish {
 }
 
 impl Wish {
-    fn add(&mut self, rule: &NoticeRule, trouble: Option<Trouble>) {
+    fn add(&mut self, rule: &NotificationRule, trouble: Option<Trouble>) {
         let worst = [self.trouble, trouble].into_iter().flatten();
         self.trouble = worst.min_by_key(|trouble| trouble.kind);
-        self.recovers |= rule.on.contains(&NoticeKind::Recovery);
+        self.recovers |= rule.on.contains(&NotificationKind::Recovery);
         self.remind = [self.remind, rule.remind].into_iter().flatten().min();
     }
 }
@@ -64,11 +64,11 @@ pub(super) fn examine(
     state: &State,
     scheduler: &Scheduler,
     id: JobId,
-    rules: &[NoticeRule],
+    rules: &[NotificationRule],
     now: Second,
 ) -> Examination {
     let mut known: BTreeMap<RecipientId, Told> =
-        state.notices().told(id).map(|(recipient, told)| (recipient, *told)).collect();
+        state.notifications().told(id).map(|(recipient, told)| (recipient, *told)).collect();
     let job = state.job(id).filter(|_| !rules.is_empty());
     let mut findings = Examination::default();
     if let Some(job) = job {
@@ -96,19 +96,19 @@ pub(super) fn examine(
 
 impl Examined<'_> {
     /// The trouble according to a rule. A failure counts more than the others.
-    fn trouble(&mut self, rule: &NoticeRule) -> Option<Trouble> {
+    fn trouble(&mut self, rule: &NotificationRule) -> Option<Trouble> {
         let wants = |kind| rule.on.contains(&kind);
         let failures = u64::from(self.recent.failures);
-        let is_failing = failures >= rule.after && wants(NoticeKind::Failure);
+        let is_failing = failures >= rule.after && wants(NotificationKind::Failure);
         if let Some(since) = self.recent.failing_since.filter(|_| is_failing) {
-            return Some(Trouble { kind: NoticeKind::Failure, since });
+            return Some(Trouble { kind: NotificationKind::Failure, since });
         }
         let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
         let is_paused = self.state.paused().is_some();
         let late = self.scheduler.overdue_from(self.job, &self.recent, after);
         let times = [
-            (NoticeKind::Late, late.filter(|_| !is_paused)),
-            (NoticeKind::Long, self.recent.long_from(self.job)),
+            (NotificationKind::Late, late.filter(|_| !is_paused)),
+            (NotificationKind::Long, self.recent.long_from(self.job)),
         ];
         let mut found = None;
         for (kind, at) in times {
@@ -132,24 +132,24 @@ impl Examined<'_> {
             (None, None) => {}
             (None, Some(trouble)) => {
                 let is_stable = self.changes() <= CHANGES_MAX;
-                let kind = if is_stable { trouble.kind } else { NoticeKind::Unstable };
+                let kind = if is_stable { trouble.kind } else { NotificationKind::Unstable };
                 self.tell(to, kind, trouble.since, None);
             }
-            (Some(told), trouble) if told.kind == NoticeKind::Unstable => {
+            (Some(told), trouble) if told.kind == NotificationKind::Unstable => {
                 if self.changes() <= CHANGES_MAX {
                     match trouble {
                         Some(trouble) => self.tell(to, trouble.kind, trouble.since, Some(told)),
-                        None => self.tell(to, NoticeKind::Recovery, told.since, Some(told)),
+                        None => self.tell(to, NotificationKind::Recovery, told.since, Some(told)),
                     }
                 } else if day_later(told.at) <= self.now {
-                    self.tell(to, NoticeKind::Unstable, told.since, Some(told));
+                    self.tell(to, NotificationKind::Unstable, told.since, Some(told));
                 } else {
                     self.look_again(day_later(told.at));
                 }
             }
             // Whoever knows of missed due times need not hear that a success is overdue.
-            (Some(told), trouble) if told.kind == NoticeKind::Missed => match trouble {
-                Some(Trouble { kind, since }) if kind != NoticeKind::Late => {
+            (Some(told), trouble) if told.kind == NotificationKind::Missed => match trouble {
+                Some(Trouble { kind, since }) if kind != NotificationKind::Late => {
                     self.tell(to, kind, since, None);
                 }
                 _ if self.has_succeeded_since(told) => {
@@ -160,7 +160,7 @@ impl Examined<'_> {
             (Some(told), None) => self.end(recovers, to, told),
             // Being late or long is news only for those who know of no trouble.
             (Some(told), Some(trouble))
-                if trouble.kind == NoticeKind::Failure && told.kind != trouble.kind =>
+                if trouble.kind == NotificationKind::Failure && told.kind != trouble.kind =>
             {
                 self.tell(to, trouble.kind, trouble.since, Some(told));
             }
@@ -168,7 +168,7 @@ impl Examined<'_> {
                 let Some(remind) = remind else { return };
                 match (told.at + remind).second() {
                     at if at <= self.now => {
-                        self.tell(to, NoticeKind::Reminder, told.since, Some(told));
+                        self.tell(to, NotificationKind::Reminder, told.since, Some(told));
                         self.look_again((self.now.wall() + remind).second());
                     }
                     at => self.look_again(at),
@@ -183,7 +183,8 @@ impl Examined<'_> {
         let has_succeeded = self.has_succeeded_since(told);
         if has_succeeded && recovers {
             let is_unstable = self.changes() > CHANGES_MAX;
-            let kind = if is_unstable { NoticeKind::Unstable } else { NoticeKind::Recovery };
+            let kind =
+                if is_unstable { NotificationKind::Unstable } else { NotificationKind::Recovery };
             self.tell(to, kind, told.since, Some(told));
         } else if has_succeeded || self.state.paused().is_none() {
             self.findings.forgotten.push((self.job.id, to));
@@ -194,17 +195,17 @@ impl Examined<'_> {
         self.recent.last_success.is_some_and(|at| at >= told.since)
     }
 
-    fn tell(&mut self, to: RecipientId, kind: NoticeKind, since: Wall, told: Option<Told>) {
+    fn tell(&mut self, to: RecipientId, kind: NotificationKind, since: Wall, told: Option<Told>) {
         let is_newest = |end: FinalState| end.may_have_started();
         let mut ended = self.job.newest_executions().filter(|execution| {
             matches!(execution.run.state, RunState::Ended(ending) if is_newest(ending.end))
         });
         let run = match kind {
-            NoticeKind::Long => self.job.open_runs().next(),
-            NoticeKind::Late => None,
+            NotificationKind::Long => self.job.open_runs().next(),
+            NotificationKind::Late => None,
             _ => ended.next().map(|execution| execution.id()),
         };
-        self.findings.notices.push(Notice {
+        self.findings.notifications.push(Notification {
             job: self.job.id,
             recipient: to,
             kind,

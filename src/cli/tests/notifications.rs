@@ -2,21 +2,22 @@
 
 use super::*;
 use crate::config::load;
-use crate::job::{NoticeKind, NoticeRule};
-use crate::notice::{Heartbeat, MailServer, NoticeSettings};
+use crate::job::{NotificationKind, NotificationRule};
+use crate::notification::{Heartbeat, MailServer, NotificationSettings};
 
-fn notices(flags: &[&str]) -> NoticeSettings {
-    load(flags, &[]).unwrap().notices
+fn notifications(flags: &[&str]) -> NotificationSettings {
+    load(flags, &[]).unwrap().notifications
 }
 
-fn rule(mail: &str) -> NoticeRule {
-    NoticeRule { mail: mail.into(), ..NoticeRule::default() }
+fn rule(mail: &str) -> NotificationRule {
+    NotificationRule { mail: mail.into(), ..NotificationRule::default() }
 }
 
 #[test]
 fn the_settings_make_rules_for_jobs_that_have_none() {
-    use NoticeKind::{Failure, Start, Success};
-    let webhook = |url: &str| NoticeRule { webhook: url.into(), mail: String::new(), ..rule("") };
+    use NotificationKind::{Failure, Start, Success};
+    let webhook =
+        |url: &str| NotificationRule { webhook: url.into(), mail: String::new(), ..rule("") };
     let day = Some(std::time::Duration::from_secs(86_400));
     for (flags, rules) in [
         (&[][..], vec![]),
@@ -24,21 +25,24 @@ fn the_settings_make_rules_for_jobs_that_have_none() {
         (&["--notify-webhook=http://a/"], vec![webhook("http://a/")]),
         (
             &["--notify-mail=a", "--notify-on=success,failure", "--notify-after=2"],
-            vec![NoticeRule { on: vec![Failure, Success], after: 2, ..rule("a") }],
+            vec![NotificationRule { on: vec![Failure, Success], after: 2, ..rule("a") }],
         ),
         (
             &["--notify-command=tell me", "--notify-remind=24h"],
-            vec![NoticeRule { command: "tell me".into(), remind: day, ..rule("") }],
+            vec![NotificationRule { command: "tell me".into(), remind: day, ..rule("") }],
         ),
         (&["--mail-host=localhost"], vec![rule("owner_email")]),
         (&["--mail-host=localhost", "--notify-mail=a"], vec![rule("a")]),
         (&["--webhook-url=http://a/"], vec![webhook("http://a/")]),
         (
             &["--webhook-endpoint=http://a/", "--pre-webhook-endpoint=http://b/"],
-            vec![webhook("http://a/"), NoticeRule { on: vec![Start], ..webhook("http://b/") }],
+            vec![
+                webhook("http://a/"),
+                NotificationRule { on: vec![Start], ..webhook("http://b/") },
+            ],
         ),
     ] {
-        assert_eq!(notices(flags).rules, rules, "{flags:?}");
+        assert_eq!(notifications(flags).rules, rules, "{flags:?}");
     }
 }
 
@@ -53,15 +57,15 @@ fn a_mail_server_has_an_address_a_port_and_perhaps_a_password() {
     ] {
         let (host, username, password) = (host.to_owned(), String::new(), String::new());
         let server = MailServer { host, port, username, password };
-        let notices = notices(flags);
-        assert_eq!(notices.mail_server, Some(server), "{flags:?}");
-        assert_eq!(notices.mail_from, "bellwether@alpha.example");
+        let notifications = notifications(flags);
+        assert_eq!(notifications.mail_server, Some(server), "{flags:?}");
+        assert_eq!(notifications.mail_from, "bellwether@alpha.example");
     }
     let secret = ["--mail-host=a", "--mail-username=b", "--mail-password=c", "--mail-from=d@a"];
     let settings = load(&secret, &[]).unwrap();
-    let server = settings.notices.mail_server.unwrap();
+    let server = settings.notifications.mail_server.unwrap();
     assert_eq!((&*server.username, &*server.password), ("b", "c"));
-    assert_eq!(settings.notices.mail_from, "d@a");
+    assert_eq!(settings.notifications.mail_from, "d@a");
     assert!(settings.warnings[0].contains("list of processes"), "{:?}", settings.warnings);
 }
 
@@ -71,16 +75,16 @@ fn links_and_heartbeats_are_read() {
         ("https://a.org/cron/", "https://a.org/cron"),
         ("http://a.org:8080/ui/", "http://a.org:8080"),
     ] {
-        assert_eq!(notices(&["--notify-url", url]).url, base);
+        assert_eq!(notifications(&["--notify-url", url]).url, base);
     }
     for (text, heartbeat) in [
         ("HTTPS://a.org/ping", Heartbeat::Url("HTTPS://a.org/ping".into())),
         ("touch /tmp/x", Heartbeat::Command("touch /tmp/x".into())),
     ] {
-        assert_eq!(notices(&["--heartbeat", text]).heartbeat, Some(heartbeat));
+        assert_eq!(notifications(&["--heartbeat", text]).heartbeat, Some(heartbeat));
     }
     for (path, wanted) in [("/bin", "/bin:/usr/sbin"), ("/usr/sbin:/bin", "/usr/sbin:/bin")] {
-        assert_eq!(load(&[], &[("PATH", path)]).unwrap().notices.path, wanted);
+        assert_eq!(load(&[], &[("PATH", path)]).unwrap().notifications.path, wanted);
     }
 }
 
@@ -97,13 +101,10 @@ fn wrong_settings_for_notices_are_refused_with_a_reason() {
         ("--mail-host=http://a", "\"http://a\""),
         ("--notify-remind=1s", "\"1s\" is out of range"),
     ] {
-        let complaints = load(&[flag], &[]).unwrap_err();
+        let errors = load(&[flag], &[]).unwrap_err();
         let name = flag.split('=').next().unwrap();
-        assert_eq!(complaints.len(), 1, "{complaints:?}");
-        assert!(
-            complaints[0].starts_with(name) && complaints[0].contains(why),
-            "{flag}: {complaints:?}"
-        );
+        assert_eq!(errors.len(), 1, "{errors:?}");
+        assert!(errors[0].starts_with(name) && errors[0].contains(why), "{flag}: {errors:?}");
     }
 }
 
@@ -120,5 +121,5 @@ fn a_key_of_a_job_works_in_the_file() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(b"notify.mail = ann@example.org\n").unwrap();
     let settings = load::load_file(file.path(), &world(&[])).unwrap();
-    assert_eq!(settings.notices.rules, [rule("ann@example.org")]);
+    assert_eq!(settings.notifications.rules, [rule("ann@example.org")]);
 }

@@ -24,7 +24,7 @@ const DKRON_NAMES: [&str; 8] = [
     "Output",
 ];
 
-/// The keys of the object about a single notice.
+/// The keys of the object about a single notification.
 const PAYLOAD_KEYS: [&str; 12] = [
     "id",
     "event",

@@ -1,24 +1,24 @@
-//! Decides when which notices go to a recipient in one message, and when to try again.
+//! Decides when which notifications go to a recipient in one message, and when to try again.
 //!
-//! The first notice goes at once. Further ones wait for the rest of a minute and share a message,
-//! so that a thousand failures are one message. A recovery does not wait, but only one message a
-//! minute goes early for that reason.
+//! The first notification goes at once. Further ones wait for the rest of a minute and share a
+//! message, so that a thousand failures are one message. A recovery does not wait, but only one
+//! message a minute goes early for that reason.
 //!
-//! Each attempt is a process of the launcher, and its id says which notices the message has. An
-//! agent that was restarted therefore finds the message that it was sending, and sends it no second
-//! time.
+//! Each attempt is a process of the launcher, and its id says which notifications the message has.
+//! An agent that was restarted therefore finds the message that it was sending, and sends it no
+//! second time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::watch::delivery_group;
-use crate::ident::{Instance, NodeId, NoticeId, RecipientId, RunId, StreamId};
+use crate::ident::{Instance, NodeId, NotificationId, RecipientId, RunId, StreamId};
 use crate::job::fields::recipient::{Recipient, recipients, rules};
-use crate::job::{NoticeKind, NoticeRule};
-use crate::store::{Notice, SettledNotices, State, WAITING_MAX};
+use crate::job::{NotificationKind, NotificationRule};
+use crate::store::{Notification, SettledNotifications, State, WAITING_MAX};
 use crate::time::Mono;
 
-/// How long notices are gathered after a message.
+/// How long notifications are gathered after a message.
 const GATHERED: Duration = Duration::from_secs(60);
 /// How long to wait after the first attempts to deliver a message, and after each further one.
 const WAITS: [Duration; 4] = [
@@ -29,10 +29,11 @@ const WAITS: [Duration; 4] = [
 ];
 const LAST_WAIT: Duration = Duration::from_secs(60);
 /// How long it is tried to deliver a message.
-const PATIENCE: Duration = Duration::from_secs(3_600);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// Most messages that are being delivered at the same time.
 const DELIVERIES_MAX: usize = 16;
-/// The id of a process has the number of notices in these high bits, and the attempt in the others.
+/// The id of a process has the number of notifications in these high bits, and the attempt in the
+/// others.
 const COUNT_SHIFT: u32 = 16;
 const _: () = assert!(WAITING_MAX < 1 << (u32::BITS - COUNT_SHIFT));
 
@@ -40,13 +41,13 @@ const _: () = assert!(WAITING_MAX < 1 << (u32::BITS - COUNT_SHIFT));
 #[derive(Debug, Default)]
 pub struct Outbox {
     mailboxes: BTreeMap<RecipientId, Mailbox>,
-    /// How many notices were delivered, could not be delivered, and had no place.
-    pub counts: NoticeCounts,
+    /// How many notifications were delivered, could not be delivered, and had no place.
+    pub counts: NotificationCounts,
 }
 
-/// How many notices had each result since this node leads.
+/// How many notifications had each result since this node leads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct NoticeCounts {
+pub struct NotificationCounts {
     /// Those that a recipient has accepted.
     pub delivered: u64,
     /// Those that were given up.
@@ -69,9 +70,9 @@ struct Mailbox {
 pub struct OpenMessage {
     /// Who gets it.
     pub recipient: Recipient,
-    /// The notices in it, oldest first.
-    pub notices: Vec<NoticeId>,
-    /// How many notices it only counts.
+    /// The notifications in it, oldest first.
+    pub notifications: Vec<NotificationId>,
+    /// How many notifications it only counts.
     pub dropped: u32,
     /// The number of the attempt, from 1.
     pub attempt: u32,
@@ -99,8 +100,8 @@ pub enum DeliveryStep {
 impl OpenMessage {
     /// The id of the process that delivers it from `node`.
     pub fn run(&self, node: NodeId) -> RunId {
-        let first = self.notices.first().map_or(0, |first| first.0);
-        let count = u32::try_from(self.notices.len()).unwrap_or(0);
+        let first = self.notifications.first().map_or(0, |first| first.0);
+        let count = u32::try_from(self.notifications.len()).unwrap_or(0);
         let attempt = count << COUNT_SHIFT | self.attempt;
         RunId { group: delivery_group(first), node, attempt }
     }
@@ -111,13 +112,13 @@ impl OpenMessage {
     }
 
     /// Sets what happens to it next.
-    pub fn go_on(&mut self, step: DeliveryStep) {
+    pub fn set_step(&mut self, step: DeliveryStep) {
         self.step = step;
     }
 
     /// Notes the end of an attempt. Returns whether the message will be tried again.
     pub fn attempted(&mut self, delivered: bool, now: Mono) -> bool {
-        let is_given_up = now.since(self.begun) >= PATIENCE;
+        let is_given_up = now.since(self.begun) >= DELIVERY_TIMEOUT;
         if delivered || is_given_up {
             self.step = DeliveryStep::Ended { delivered };
             return false;
@@ -130,39 +131,43 @@ impl OpenMessage {
 }
 
 impl Outbox {
-    /// Begins messages for notices that are waiting in the state. `listed` are the processes that
-    /// the launcher already knows. Returns notices that nobody can get any more, because the job or
-    /// its recipients have changed.
+    /// Begins messages for notifications that are waiting in the state. `listed` are the processes
+    /// that the launcher already knows. Returns notifications that nobody can get any more, because
+    /// the job or its recipients have changed.
     pub fn begin(
         &mut self,
         state: &State,
-        defaults: &[NoticeRule],
+        defaults: &[NotificationRule],
         listed: &[RunId],
         now: Mono,
-    ) -> Vec<SettledNotices> {
-        let notices = state.notices();
+    ) -> Vec<SettledNotifications> {
+        let notifications = state.notifications();
         let is_used = |mailbox: &Mailbox| mailbox.message.is_some() || mailbox.open_at > now;
         self.mailboxes
-            .retain(|id, mailbox| is_used(mailbox) || notices.waiting(*id).next().is_some());
+            .retain(|id, mailbox| is_used(mailbox) || notifications.waiting(*id).next().is_some());
         let mut unwanted = Vec::new();
-        for id in notices.recipients() {
+        for id in notifications.recipients() {
             let mailbox = self.mailboxes.entry(id).or_default();
             let is_early = mailbox.open_at > now;
-            let is_recovery = |notice: &Notice| notice.kind == NoticeKind::Recovery;
+            let is_recovery =
+                |notification: &Notification| notification.kind == NotificationKind::Recovery;
             let may_go_early = || {
-                !mailbox.went_early && notices.waiting(id).any(|(_, notice)| is_recovery(notice))
+                !mailbox.went_early
+                    && notifications.waiting(id).any(|(_, notification)| is_recovery(notification))
             };
             if mailbox.message.is_some() || is_early && !may_go_early() {
                 continue;
             }
-            let waiting: Vec<(NoticeId, &Notice)> = notices.waiting(id).collect();
-            let address = |notice: &Notice| address(state, defaults, notice);
-            let Some(recipient) = waiting.iter().find_map(|(_, notice)| address(notice)) else {
-                let (ids, dropped) = (waiting.iter().map(|(id, _)| *id), notices.dropped(id));
+            let waiting: Vec<(NotificationId, &Notification)> = notifications.waiting(id).collect();
+            let address = |notification: &Notification| address(state, defaults, notification);
+            let Some(recipient) =
+                waiting.iter().find_map(|(_, notification)| address(notification))
+            else {
+                let (ids, dropped) = (waiting.iter().map(|(id, _)| *id), notifications.dropped(id));
                 let ids = ids.collect();
-                unwanted.push(SettledNotices {
+                unwanted.push(SettledNotifications {
                     recipient: id,
-                    notices: ids,
+                    notifications: ids,
                     dropped,
                     delivered: false,
                 });
@@ -180,8 +185,8 @@ impl Outbox {
             });
             mailbox.message = Some(OpenMessage {
                 recipient,
-                notices: waiting.iter().take(count).map(|(id, _)| *id).collect(),
-                dropped: notices.dropped(id),
+                notifications: waiting.iter().take(count).map(|(id, _)| *id).collect(),
+                dropped: notifications.dropped(id),
                 attempt,
                 begun: now,
                 step: DeliveryStep::Due(now),
@@ -192,7 +197,7 @@ impl Outbox {
 
     /// Whether there is nothing to send, and no message is being sent.
     pub fn is_idle(&self, state: &State) -> bool {
-        self.mailboxes.is_empty() && state.notices().recipients().next().is_none()
+        self.mailboxes.is_empty() && state.notifications().recipients().next().is_none()
     }
 
     /// The open messages with the ids of their recipients.
@@ -223,22 +228,22 @@ impl Outbox {
     }
 
     /// The messages that were delivered or given up, for the next record.
-    pub fn settled(&self) -> Vec<SettledNotices> {
+    pub fn settled(&self) -> Vec<SettledNotifications> {
         let ended = self.mailboxes.iter().filter_map(|(id, mailbox)| {
             let message = mailbox.message.as_ref()?;
             let DeliveryStep::Ended { delivered } = message.step else { return None };
-            let (notices, dropped) = (message.notices.clone(), message.dropped);
-            Some(SettledNotices { recipient: *id, notices, dropped, delivered })
+            let (notifications, dropped) = (message.notifications.clone(), message.dropped);
+            Some(SettledNotifications { recipient: *id, notifications, dropped, delivered })
         });
         ended.collect()
     }
 
     /// Forgets a message that an applied record has settled.
-    pub fn forget(&mut self, settled: &SettledNotices) -> Option<OpenMessage> {
+    pub fn forget(&mut self, settled: &SettledNotifications) -> Option<OpenMessage> {
         let mailbox = self.mailboxes.get_mut(&settled.recipient)?;
-        let is_settled = |message: &mut OpenMessage| message.notices == settled.notices;
+        let is_settled = |message: &mut OpenMessage| message.notifications == settled.notifications;
         let message = mailbox.message.take_if(is_settled)?;
-        let (count, dropped) = (message.notices.len() as u64, u64::from(message.dropped));
+        let (count, dropped) = (message.notifications.len() as u64, u64::from(message.dropped));
         if settled.delivered {
             self.counts.delivered += count;
         } else {
@@ -260,17 +265,21 @@ impl Outbox {
         times.min()
     }
 
-    /// When [`Outbox::begin`] must be called for notices that are waiting.
+    /// When [`Outbox::begin`] must be called for notifications that are waiting.
     pub fn next_opening(&self, state: &State) -> Option<Mono> {
         let closed = self.mailboxes.iter().filter(|(_, mailbox)| mailbox.message.is_none());
-        let waiting = closed.filter(|(id, _)| state.notices().waiting(**id).next().is_some());
+        let waiting = closed.filter(|(id, _)| state.notifications().waiting(**id).next().is_some());
         waiting.map(|(_, mailbox)| mailbox.open_at).min()
     }
 }
 
-/// Where a notice goes; `None` if the job is gone or has other recipients.
-fn address(state: &State, defaults: &[NoticeRule], notice: &Notice) -> Option<Recipient> {
-    let rules = rules(&state.job(notice.job)?.spec, defaults);
+/// Where a notification goes; `None` if the job is gone or has other recipients.
+fn address(
+    state: &State,
+    defaults: &[NotificationRule],
+    notification: &Notification,
+) -> Option<Recipient> {
+    let rules = rules(&state.job(notification.job)?.spec, defaults);
     let all = rules.iter().flat_map(recipients);
-    all.into_iter().find(|recipient| recipient.id() == notice.recipient)
+    all.into_iter().find(|recipient| recipient.id() == notification.recipient)
 }

@@ -1,4 +1,4 @@
-//! What one notice says: the facts from the state, and the sentences that people read.
+//! What one notification says: the facts from the state, and the sentences that people read.
 //!
 //! All texts here are in one line and free of control characters, whatever the names, notes and
 //! outputs of jobs contain.
@@ -6,15 +6,15 @@
 use std::time::Duration;
 
 use super::readable::{LocalClock, between, spoken};
-use super::settings::NoticeSettings;
+use super::settings::NotificationSettings;
 use crate::api::{Cause, why_skipped};
 use crate::cron::{self, Zone, Zones};
-use crate::job::NoticeKind;
+use crate::job::NotificationKind;
 use crate::job::format::canonical::peek;
 use crate::run::launch::{execution_id, node_name};
 use crate::schedule::{Scheduler, replaced_in_a_row, usual_duration};
 use crate::store::{
-    Ending, Execution, FinalState, InterruptionCause, Job, JobTiming, Notice, RunState, Skip,
+    Ending, Execution, FinalState, InterruptionCause, Job, JobTiming, Notification, RunState, Skip,
     SkipReason, State,
 };
 use crate::text::{escape_control, shortened};
@@ -33,14 +33,14 @@ pub struct MessageContext<'a> {
     /// The time zones of the jobs.
     pub zones: &'a dyn Zones,
     /// The settings of the agent.
-    pub settings: &'a NoticeSettings,
+    pub settings: &'a NotificationSettings,
     /// The current time.
     pub now: Wall,
 }
 
-/// One notice, and what the state knows about its job and its run. Both may be gone.
-pub(super) struct NoticeFacts<'a> {
-    pub(super) notice: &'a Notice,
+/// One notification, and what the state knows about its job and its run. Both may be gone.
+pub(super) struct NotificationFacts<'a> {
+    pub(super) notification: &'a Notification,
     pub(super) job: Option<&'a Job>,
     /// The name of the job, or a description if nothing is left of the job.
     pub(super) name: String,
@@ -50,25 +50,29 @@ pub(super) struct NoticeFacts<'a> {
     /// The node of the run; empty without a run.
     pub(super) node: String,
     pub(super) clock: LocalClock,
-    /// What the recipient knows of if the notice is a reminder, and otherwise the notice itself.
-    trouble: NoticeKind,
+    /// What the recipient knows of if the notification is a reminder, and otherwise the
+    /// notification itself.
+    trouble: NotificationKind,
     missed_because: String,
     now: Wall,
     pub(super) next: Option<Wall>,
 }
 
-impl<'a> NoticeFacts<'a> {
+impl<'a> NotificationFacts<'a> {
     pub(super) fn new(
         context: &MessageContext<'a>,
-        notice: &'a Notice,
+        notification: &'a Notification,
         output: impl Fn(&Execution) -> Option<&'a [u8]>,
     ) -> Self {
         let MessageContext { state, scheduler, now, .. } = *context;
-        let job = state.job_or_deleted(notice.job);
-        let execution = job.zip(notice.run).and_then(|(job, run)| job.execution(run));
-        let told = state.notices().told(notice.job).find(|(to, _)| *to == notice.recipient);
-        let trouble = match (notice.kind, told) {
-            (NoticeKind::Reminder, Some((_, told))) => told.kind,
+        let job = state.job_or_deleted(notification.job);
+        let execution = job.zip(notification.run).and_then(|(job, run)| job.execution(run));
+        let told = state
+            .notifications()
+            .told(notification.job)
+            .find(|(to, _)| *to == notification.recipient);
+        let trouble = match (notification.kind, told) {
+            (NotificationKind::Reminder, Some((_, told))) => told.kind,
             (kind, _) => kind,
         };
         let clock = LocalClock::new(job.map_or_else(Zone::utc, |job| zone(context, job)), now);
@@ -76,96 +80,98 @@ impl<'a> NoticeFacts<'a> {
         let next = |job: &Job| scheduler.next_due(job, Now { mono, wall: now });
         let name = job.map(|job| escape_control(&job.name));
         Self {
-            notice,
+            notification,
             job,
-            name: name.unwrap_or_else(|| format!("deleted job {}", notice.job)),
+            name: name.unwrap_or_else(|| format!("deleted job {}", notification.job)),
             output: execution.as_ref().and_then(output),
             execution,
-            node: notice.run.map_or_else(String::new, |run| node_name(state, run).into_owned()),
+            node: notification
+                .run
+                .map_or_else(String::new, |run| node_name(state, run).into_owned()),
             missed_because: job.map_or_else(String::new, |job| missed(context, job, &clock)),
             clock,
             trouble,
             now,
-            next: state.job(notice.job).and_then(next).map(|next| next.wall()),
+            next: state.job(notification.job).and_then(next).map(|next| next.wall()),
         }
     }
 
     /// One word for the subject of a mail.
     pub(super) fn label(&self) -> &'static str {
-        match self.notice.kind {
-            NoticeKind::Failure => "failing",
-            NoticeKind::Recovery => "recovered",
-            NoticeKind::Missed if self.is_lost() => "lost",
-            NoticeKind::Missed => "missed",
-            NoticeKind::Late => "late",
-            NoticeKind::Long => "long",
-            NoticeKind::Start => "started",
-            NoticeKind::Success => "succeeded",
-            NoticeKind::Unstable => "unstable",
-            NoticeKind::Test => "test",
-            NoticeKind::Reminder => match self.trouble {
-                NoticeKind::Late => "still late",
-                NoticeKind::Long => "still running",
-                NoticeKind::Unstable => "still unstable",
+        match self.notification.kind {
+            NotificationKind::Failure => "failing",
+            NotificationKind::Recovery => "recovered",
+            NotificationKind::Missed if self.is_lost() => "lost",
+            NotificationKind::Missed => "missed",
+            NotificationKind::Late => "late",
+            NotificationKind::Long => "long",
+            NotificationKind::Start => "started",
+            NotificationKind::Success => "succeeded",
+            NotificationKind::Unstable => "unstable",
+            NotificationKind::Test => "test",
+            NotificationKind::Reminder => match self.trouble {
+                NotificationKind::Late => "still late",
+                NotificationKind::Long => "still running",
+                NotificationKind::Unstable => "still unstable",
                 _ => "still failing",
             },
         }
     }
 
-    /// The notice in a few words, such as `backup on db1: exit 1`.
+    /// The notification in a few words, such as `backup on db1: exit 1`.
     pub(super) fn headline(&self) -> String {
-        let (name, notice) = (&self.name, self.notice);
+        let (name, notification) = (&self.name, self.notification);
         let place =
             if self.node.is_empty() { name.clone() } else { format!("{name} on {}", self.node) };
         match self.trouble {
-            NoticeKind::Failure | NoticeKind::Reminder => {
-                let times = match notice.count {
+            NotificationKind::Failure | NotificationKind::Reminder => {
+                let times = match notification.count {
                     ..=1 => String::new(),
                     count => format!(", {count} times in a row"),
                 };
                 format!("{place}: {}{times}", self.outcome())
             }
-            NoticeKind::Recovery => format!("{name}: works again {}", self.trouble_before()),
-            NoticeKind::Missed if self.is_lost() => format!("{place}: {}", self.outcome()),
-            NoticeKind::Missed => {
+            NotificationKind::Recovery => format!("{name}: works again {}", self.trouble_before()),
+            NotificationKind::Missed if self.is_lost() => format!("{place}: {}", self.outcome()),
+            NotificationKind::Missed => {
                 let because = match &*self.missed_because {
                     "" => String::new(),
                     because => format!(", {because}"),
                 };
-                format!("{name}: {}{because}", runs(notice.count))
+                format!("{name}: {}{because}", runs(notification.count))
             }
-            NoticeKind::Late => format!("{name}: {}", self.no_success()),
-            NoticeKind::Long => format!("{place}: runs for {}", self.runs_for()),
-            NoticeKind::Start => place,
-            NoticeKind::Success => format!("{place}{}", self.took()),
-            NoticeKind::Unstable => format!("{name}: fails and works in turn"),
-            NoticeKind::Test => name.clone(),
+            NotificationKind::Late => format!("{name}: {}", self.no_success()),
+            NotificationKind::Long => format!("{place}: runs for {}", self.runs_for()),
+            NotificationKind::Start => place,
+            NotificationKind::Success => format!("{place}{}", self.took()),
+            NotificationKind::Unstable => format!("{name}: fails and works in turn"),
+            NotificationKind::Test => name.clone(),
         }
     }
 
-    /// The notice in a sentence with a full stop.
+    /// The notification in a sentence with a full stop.
     pub(super) fn sentence(&self) -> String {
-        let (name, notice) = (&self.name, self.notice);
+        let (name, notification) = (&self.name, self.notification);
         let ended = self.ending().map(|ending| ending.finished);
-        let at = self.clock.show_with_zone(ended.unwrap_or(notice.at));
+        let at = self.clock.show_with_zone(ended.unwrap_or(notification.at));
         let on = if self.node.is_empty() { String::new() } else { format!(" on {}", self.node) };
         match self.trouble {
-            _ if notice.kind == NoticeKind::Reminder => {
-                let since = self.clock.show_with_zone(notice.since);
-                let times = match (self.trouble, notice.count) {
-                    (NoticeKind::Failure | NoticeKind::Reminder, 2..) => {
-                        format!(", {} times in a row", notice.count)
+            _ if notification.kind == NotificationKind::Reminder => {
+                let since = self.clock.show_with_zone(notification.since);
+                let times = match (self.trouble, notification.count) {
+                    (NotificationKind::Failure | NotificationKind::Reminder, 2..) => {
+                        format!(", {} times in a row", notification.count)
                     }
                     _ => String::new(),
                 };
                 let cause = match self.trouble {
-                    NoticeKind::Failure | NoticeKind::Reminder => self.reason(),
-                    NoticeKind::Late => self.why_late().into(),
+                    NotificationKind::Failure | NotificationKind::Reminder => self.reason(),
+                    NotificationKind::Late => self.why_late().into(),
                     _ => String::new(),
                 };
                 format!("{name} is {} since {since}{times}{cause}.", self.label())
             }
-            NoticeKind::Failure | NoticeKind::Reminder => {
+            NotificationKind::Failure | NotificationKind::Reminder => {
                 let tries = match self.execution.map(|execution| execution.run.attempt) {
                     Some(attempt @ 2..) => format!(", at try {attempt}"),
                     _ => String::new(),
@@ -173,28 +179,28 @@ impl<'a> NoticeFacts<'a> {
                 let took = self.took();
                 format!("{name} failed{on} at {at}{tries}{took}{}.", self.reason())
             }
-            NoticeKind::Recovery => {
+            NotificationKind::Recovery => {
                 format!("{name} works again since {at}, {}.", self.trouble_before())
             }
-            NoticeKind::Missed if self.is_lost() => {
+            NotificationKind::Missed if self.is_lost() => {
                 format!("A run of {name}{on} was lost at {at}{}.", self.reason())
             }
-            NoticeKind::Missed => {
+            NotificationKind::Missed => {
                 let because = match &*self.missed_because {
                     "" => String::new(),
                     because => format!(": {because}"),
                 };
-                format!("{name} missed {} at {at}{because}.", runs(notice.count))
+                format!("{name} missed {} at {at}{because}.", runs(notification.count))
             }
-            NoticeKind::Late => format!("{name} is late: {}.", self.no_success()),
-            NoticeKind::Long => format!("{name} runs{on} for {}.", self.runs_for()),
-            NoticeKind::Start => format!("{name} started{on} at {at}."),
-            NoticeKind::Success => format!("{name} succeeded{on} at {at}{}.", self.took()),
-            NoticeKind::Unstable => format!(
+            NotificationKind::Late => format!("{name} is late: {}.", self.no_success()),
+            NotificationKind::Long => format!("{name} runs{on} for {}.", self.runs_for()),
+            NotificationKind::Start => format!("{name} started{on} at {at}."),
+            NotificationKind::Success => format!("{name} succeeded{on} at {at}{}.", self.took()),
+            NotificationKind::Unstable => format!(
                 "{name} fails and works in turn since {at}, so you are told only once a day until \
                  that has ended."
             ),
-            NoticeKind::Test => {
+            NotificationKind::Test => {
                 format!("This is a test: you will be told when something goes wrong with {name}.")
             }
         }
@@ -205,20 +211,23 @@ impl<'a> NoticeFacts<'a> {
         self.execution.map(|execution| execution_id(state, execution.id()))
     }
 
-    /// Whether [`Notice::count`] is a number of failures.
+    /// Whether [`Notification::count`] is a number of failures.
     pub(super) fn is_about_failures(&self) -> bool {
-        let kind = self.notice.kind;
-        matches!(kind, NoticeKind::Failure | NoticeKind::Recovery | NoticeKind::Reminder)
+        let kind = self.notification.kind;
+        matches!(
+            kind,
+            NotificationKind::Failure | NotificationKind::Recovery | NotificationKind::Reminder
+        )
     }
 
     /// Whether the job fails.
     pub(super) fn is_failing(&self) -> bool {
-        matches!(self.trouble, NoticeKind::Failure | NoticeKind::Reminder)
+        matches!(self.trouble, NotificationKind::Failure | NotificationKind::Reminder)
     }
 
     /// Whether the job exists, so that users can do something with it.
     pub(super) fn is_live(&self, state: &State) -> bool {
-        state.job(self.notice.job).is_some()
+        state.job(self.notification.job).is_some()
     }
 
     /// How the run has ended; `None` while it is open and without a run.
@@ -282,8 +291,8 @@ impl<'a> NoticeFacts<'a> {
 
     /// How long the trouble took that is over, and how often the job has failed in that time.
     fn trouble_before(&self) -> String {
-        let since = self.notice.since;
-        let time = spoken(between(since, self.notice.at));
+        let since = self.notification.since;
+        let time = spoken(between(since, self.notification.at));
         let has_failed = |run: &Execution| match run.run.state {
             RunState::Ended(ending) => {
                 let is_last = ending.end.may_have_started() && !run.run.retried;
@@ -315,7 +324,7 @@ impl<'a> NoticeFacts<'a> {
     fn runs_for(&self) -> String {
         let execution = self.execution.filter(|execution| execution.run.is_open());
         let started = execution.map(|open| open.run.not_before.unwrap_or(open.claimed));
-        let time = spoken(between(started.unwrap_or(self.notice.since), self.now));
+        let time = spoken(between(started.unwrap_or(self.notification.since), self.now));
         match self.job.and_then(usual_duration) {
             Some(usual) => format!("{time}, usually {}", spoken(usual)),
             None => time,

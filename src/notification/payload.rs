@@ -1,29 +1,29 @@
 //! The JSON that commands get on their standard input, and webhooks as the body of a request.
 
-use super::facts::{NoticeFacts, text_of};
-use super::message::{MessageLimits, NoticeMessage};
+use super::facts::{NotificationFacts, text_of};
+use super::message::{MessageLimits, NotificationMessage};
 use crate::api::execution_json;
 use crate::json::write::Object;
 use crate::text::shortened;
 
-/// The message as a JSON object. A summary has an object for each notice in `jobs`.
-pub(super) fn payload(message: &NoticeMessage<'_, '_>, limits: MessageLimits) -> String {
+/// The message as a JSON object. A summary has an object for each notification in `jobs`.
+pub(super) fn payload(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
     let mut out = Vec::new();
     let mut object = Object::begin(&mut out);
     object.text("id", &message.unique_id());
     match message.single() {
-        Some(facts) => write_notice(&mut object, message, facts, limits),
+        Some(facts) => write_notification(&mut object, message, facts, limits),
         None => {
             object.text("event", message.event()).text("text", &message.sentence());
             object.text("url", &message.url(None));
-            let left_out = message.facts.len().saturating_sub(limits.notices) as u32;
+            let left_out = message.facts.len().saturating_sub(limits.notifications) as u32;
             object.number("dropped", message.dropped.saturating_add(left_out));
             let jobs = object.key("jobs");
             jobs.push(b'[');
-            for (at, facts) in message.facts.iter().take(limits.notices).enumerate() {
+            for (at, facts) in message.facts.iter().take(limits.notifications).enumerate() {
                 jobs.extend((at > 0).then_some(b','));
                 let mut job = Object::begin(jobs);
-                write_notice(&mut job, message, facts, limits);
+                write_notification(&mut job, message, facts, limits);
                 job.end();
             }
             jobs.push(b']');
@@ -34,18 +34,18 @@ pub(super) fn payload(message: &NoticeMessage<'_, '_>, limits: MessageLimits) ->
     String::from_utf8(out).unwrap_or_default()
 }
 
-fn write_notice(
+fn write_notification(
     object: &mut Object<'_>,
-    message: &NoticeMessage<'_, '_>,
-    facts: &NoticeFacts<'_>,
+    message: &NotificationMessage<'_, '_>,
+    facts: &NotificationFacts<'_>,
     limits: MessageLimits,
 ) {
-    let notice = facts.notice;
+    let notification = facts.notification;
     let note = facts.job.map_or_else(String::new, |job| text_of(job, "note"));
-    let failures = if facts.is_about_failures() { notice.count } else { 0 };
-    object.text("event", notice.kind.name()).text("text", &facts.sentence());
+    let failures = if facts.is_about_failures() { notification.count } else { 0 };
+    object.text("event", notification.kind.name()).text("text", &facts.sentence());
     object.text("job_name", &facts.name).text("note", shortened(&note, limits.note));
-    object.time("since", notice.since).number("failures_in_a_row", failures);
+    object.time("since", notification.since).number("failures_in_a_row", failures);
     object.maybe_time("last_success", facts.last_success()).maybe_time("next", facts.next);
     object.text("url", &message.url(Some(facts)));
     let execution = object.key("execution");

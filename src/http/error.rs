@@ -8,7 +8,7 @@ use super::response::Response;
 
 /// An error answer, which ends the connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct HttpRefusal {
+pub(super) struct HttpError {
     status: u16,
     code: &'static str,
     sentence: Cow<'static, str>,
@@ -28,7 +28,7 @@ pub(super) enum RequestPart {
     Body,
 }
 
-impl HttpRefusal {
+impl HttpError {
     pub(super) const BARE_BREAK: Self =
         Self::bad("a CR or LF stands alone in the framing; a line ends in CR LF");
     pub(super) const REQUEST_LINE: Self = Self::bad(

@@ -1,8 +1,9 @@
-//! Notices: people are told once that something went wrong with a job, and that it works again.
+//! Notifications: people are told once that something went wrong with a job, and that it works
+//! again.
 //!
-//! The leader decides each notice, and the decision is a record, so a new leader repeats nothing
-//! and forgets nothing: see [`crate::store::Notices`]. A message to a recipient holds one or more
-//! notices. The launcher of the leader starts a process that delivers it.
+//! The leader decides each notification, and the decision is a record, so a new leader repeats
+//! nothing and forgets nothing: see [`crate::store::Notifications`]. A message to a recipient holds
+//! one or more notifications. The launcher of the leader starts a process that delivers it.
 #![forbid(unsafe_code)]
 
 mod delivery;
@@ -22,9 +23,9 @@ pub use crate::job::fields::recipient::{OWNER, Recipient, recipients, rules};
 pub use delivery::{Delivery, compose, heartbeat};
 pub use facts::MessageContext;
 pub use message::{OUTPUTS_MAX, output_records};
-pub use outbox::{DeliveryStep, NoticeCounts, OpenMessage, Outbox};
+pub use outbox::{DeliveryStep, NotificationCounts, OpenMessage, Outbox};
 pub use outcome::outcome;
-pub use settings::{Heartbeat, MailServer, NoticeSettings, WebhookFormat};
+pub use settings::{Heartbeat, MailServer, NotificationSettings, WebhookFormat};
 pub use template::{TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template};
 pub use watch::{Watch, heartbeat_run, test_run};
 

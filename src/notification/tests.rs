@@ -1,4 +1,4 @@
-//! Tests of the messages: tables of notices with the texts that people and programs get.
+//! Tests of the messages: tables of notifications with the texts that people and programs get.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,14 @@ use crate::cron::Zone;
 use crate::cron::civil::parse_rfc3339;
 use crate::exec::order::{INPUT_MAX_BYTES, Program};
 use crate::ident::{
-    Boot, ClusterId, Epoch, Index, Instance, JobId, NodeId, NoticeId, RecipientId, RunId, StoreId,
+    Boot, ClusterId, Epoch, Index, Instance, JobId, NodeId, NotificationId, RecipientId, RunId,
+    StoreId,
 };
-use crate::job::{Concurrency, Executor, NoticeKind, NoticeRule, Spec};
+use crate::job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
 use crate::schedule::{Scheduler, timing};
 use crate::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, MemberState,
-    Notice, NoticeChanges, Overlap, Reason, Record, Servers, Skip, SkipReason, State,
+    Notification, NotificationChanges, Overlap, Reason, Record, Servers, Skip, SkipReason, State,
 };
 use crate::time::{Mono, Now, Wall};
 
@@ -26,7 +27,7 @@ struct World {
     state: State,
     scheduler: Scheduler,
     zones: BTreeMap<String, Zone>,
-    settings: NoticeSettings,
+    settings: NotificationSettings,
     outputs: BTreeMap<Index, Vec<u8>>,
 }
 
@@ -45,7 +46,7 @@ impl World {
             state: State::new(),
             scheduler: Scheduler::default(),
             zones: [("UTC".to_owned(), Zone::utc())].into(),
-            settings: NoticeSettings::default(),
+            settings: NotificationSettings::default(),
             outputs: BTreeMap::new(),
         };
         world.apply("00:00", Record::Config(Servers::of(ClusterId(5), vec![node()])));
@@ -133,7 +134,7 @@ impl World {
         run
     }
 
-    fn compose(&self, to: &Recipient, notices: &[Notice], dropped: u32) -> Delivery {
+    fn compose(&self, to: &Recipient, notifications: &[Notification], dropped: u32) -> Delivery {
         let context = MessageContext {
             state: &self.state,
             scheduler: &self.scheduler,
@@ -141,26 +142,30 @@ impl World {
             settings: &self.settings,
             now: at(NOW),
         };
-        let wanted = output_records(&self.state, &notices.iter().collect::<Vec<_>>());
+        let wanted = output_records(&self.state, &notifications.iter().collect::<Vec<_>>());
         assert!(wanted.len() <= OUTPUTS_MAX);
         let outputs: Vec<_> =
             wanted.into_iter().map(|index| (index, self.outputs.get(&index).cloned())).collect();
-        let numbered: Vec<_> =
-            notices.iter().enumerate().map(|(at, one)| (NoticeId(at as u64 + 17), one)).collect();
+        let numbered: Vec<_> = notifications
+            .iter()
+            .enumerate()
+            .map(|(at, one)| (NotificationId(at as u64 + 17), one))
+            .collect();
         let delivery = compose(&context, to, &numbered, dropped, &outputs);
         assert!(delivery.input.len() <= INPUT_MAX_BYTES, "{}", delivery.input.len());
         delivery
     }
 
-    fn json(&self, notices: &[Notice], dropped: u32) -> Value {
+    fn json(&self, notifications: &[Notification], dropped: u32) -> Value {
         let command = Recipient::Command("tell 'a b'".into());
-        let delivery = self.compose(&command, notices, dropped);
+        let delivery = self.compose(&command, notifications, dropped);
         assert_eq!(delivery.program, Program::Words(vec!["tell".into(), "a b".into()]));
         serde_json::from_str(&delivery.input).unwrap()
     }
 
-    fn mail(&self, notices: &[Notice], dropped: u32) -> String {
-        let delivery = self.compose(&Recipient::Mail("ann@example.org".into()), notices, dropped);
+    fn mail(&self, notifications: &[Notification], dropped: u32) -> String {
+        let delivery =
+            self.compose(&Recipient::Mail("ann@example.org".into()), notifications, dropped);
         let words = ["sendmail", "-i", "-t"].map(str::to_owned);
         assert_eq!(delivery.program, Program::Words(words.into()));
         assert!(delivery.input.len() <= 10 * 1024, "{}", delivery.input.len());
@@ -169,9 +174,14 @@ impl World {
     }
 }
 
-fn notice(job: JobId, kind: NoticeKind, since: &str, run: Option<RunId>) -> Notice {
+fn notification(
+    job: JobId,
+    kind: NotificationKind,
+    since: &str,
+    run: Option<RunId>,
+) -> Notification {
     let (recipient, since) = (RecipientId(5), at(since));
-    Notice { job, recipient, kind, at: at(NOW), since, count: 1, run, first: None }
+    Notification { job, recipient, kind, at: at(NOW), since, count: 1, run, first: None }
 }
 
 fn named(name: &str) -> Spec {
@@ -181,7 +191,7 @@ fn named(name: &str) -> Spec {
 #[test]
 fn each_kind_of_notice_has_a_subject_and_a_sentence() {
     use FinalState::{Failed, Lost, Succeeded};
-    use NoticeKind::*;
+    use NotificationKind::*;
     let good: Option<(FinalState, &[u8])> = Some((Succeeded, b""));
     let bad: Option<(FinalState, &[u8])> = Some((Failed, b"no space left\n"));
     for (kind, count, runs, subject, sentence) in [
@@ -256,10 +266,11 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
         let job = world.job(named("backup"));
         let runs: Vec<RunId> =
             runs.iter().map(|(started, end)| world.run(job, started, *end)).collect();
-        let notice = Notice { count, ..notice(job, kind, "03:00", runs.last().copied()) };
-        let mail = world.mail(std::slice::from_ref(&notice), 0);
+        let notification =
+            Notification { count, ..notification(job, kind, "03:00", runs.last().copied()) };
+        let mail = world.mail(std::slice::from_ref(&notification), 0);
         assert!(mail.contains(&format!("Subject: {subject}\n")), "{subject}: {mail}");
-        let json = world.json(&[notice], 0);
+        let json = world.json(&[notification], 0);
         assert_eq!((&json["event"], &json["text"]), (&kind.name().into(), &sentence.into()));
     }
 }
@@ -272,7 +283,7 @@ fn a_late_job_whose_runs_are_replaced_says_so() {
         let run = world.run(job, "03:00", None);
         let ending = Ending::decided(FinalState::Killed, Reason::Replaced, at("03:01"));
         world.apply("03:01", Record::Finished(Finished { run, ending, tail: Vec::new() }));
-        let json = world.json(&[notice(job, NoticeKind::Late, "03:00", None)], 0);
+        let json = world.json(&[notification(job, NotificationKind::Late, "03:00", None)], 0);
         assert_eq!(json["text"], format!("sync is late: no success yet{cause}."));
     }
 }
@@ -282,7 +293,7 @@ fn the_subject_has_the_cause_of_a_failed_request() {
     let mut world = World::new();
     let job = world.job(Spec { executor: Executor::Http, ..named("ping") });
     let run = world.run(job, "03:00", Some((FinalState::Failed, b"curl: (1) no HTTP\n")));
-    let mail = world.mail(&[notice(job, NoticeKind::Failure, "03:31", Some(run))], 0);
+    let mail = world.mail(&[notification(job, NotificationKind::Failure, "03:31", Some(run))], 0);
     assert!(mail.contains("Subject: [failing] ping on db1: curl: (1) no HTTP\n"), "{mail}");
 }
 
@@ -302,7 +313,8 @@ fn missed_due_times_have_a_reason() {
         parent: None,
     };
     world.apply("05:00", Record::Skip(skip));
-    let missed = Notice { count: 2, ..notice(job, NoticeKind::Missed, "05:00", None) };
+    let missed =
+        Notification { count: 2, ..notification(job, NotificationKind::Missed, "05:00", None) };
     let mail = world.mail(&[missed], 0);
     assert!(
         mail.contains("Subject: [missed] invoices: 2 runs, no registered node may run it\n"),
@@ -320,8 +332,9 @@ fn a_mail_has_the_output_and_what_to_do() {
     world.run(job, "2026-12-15T03:00:00Z", Some((FinalState::Succeeded, b"")));
     let output: String = (0..30).map(|line| format!("line {line}\n")).collect();
     let run = world.run(job, "03:00", Some((FinalState::Failed, output.as_bytes())));
-    let first = Some(NoticeId(11));
-    let failure = Notice { first, ..notice(job, NoticeKind::Failure, "03:31", Some(run)) };
+    let first = Some(NotificationId(11));
+    let failure =
+        Notification { first, ..notification(job, NotificationKind::Failure, "03:31", Some(run)) };
     let shown: String = (10..30).map(|line| format!("  line {line}\n")).collect();
     let id = format!("{}-db1-1", run.group);
     let wanted = format!(
@@ -361,7 +374,7 @@ fn what_users_write_stays_text() {
         let job = world.job(Spec { note: text.into(), ..named("резерв") });
         let outputs = [text.as_bytes(), &text.as_bytes()[1..], b"\xff\xfe\xf0\x9f"].concat();
         let run = world.run(job, "03:00", Some((FinalState::Failed, &outputs)));
-        let failure = notice(job, NoticeKind::Failure, "03:31", Some(run));
+        let failure = notification(job, NotificationKind::Failure, "03:31", Some(run));
         let mail = world.mail(std::slice::from_ref(&failure), 0);
         let (headers, body) = mail.split_once("\n\n").unwrap();
         for line in headers.lines() {
@@ -393,23 +406,23 @@ fn the_longest_texts_fit() {
         let format = WebhookFormat { url: url.clone(), template: Some(template), headers };
         let name = "я".repeat(128);
         let output = repeated(16 * 1024);
-        let mut notices = Vec::new();
+        let mut notifications = Vec::new();
         for number in 0..jobs {
             let name = format!("{}{number:03}", &name[..250]);
             let job = world.job(Spec { note: repeated(4_096), ..named(&name) });
             let end = Some((FinalState::Failed, output.as_bytes()));
             let run = (number < 10).then(|| world.run(job, "03:00", end));
-            notices.push(notice(job, NoticeKind::Failure, "03:31", run));
+            notifications.push(notification(job, NotificationKind::Failure, "03:31", run));
         }
-        for notices in [&notices[..1], &notices] {
+        for notifications in [&notifications[..1], &notifications] {
             for webhook in [None, Some(format.clone())] {
                 world.settings.webhook = webhook;
-                world.compose(&Recipient::Webhook(url.clone()), notices, 0);
+                world.compose(&Recipient::Webhook(url.clone()), notifications, 0);
             }
-            world.json(notices, 7);
-            world.mail(notices, 7);
+            world.json(notifications, 7);
+            world.mail(notifications, 7);
             let addresses = vec!["ann@example.org"; 120].join(", ");
-            let mail = world.compose(&Recipient::Mail(addresses), notices, 0);
+            let mail = world.compose(&Recipient::Mail(addresses), notifications, 0);
             assert!(mail.input.lines().all(|line| line.len() <= 900));
         }
     }
@@ -417,7 +430,7 @@ fn the_longest_texts_fit() {
 
 #[test]
 fn several_notices_are_a_summary_with_the_broken_jobs_first() {
-    use NoticeKind::{Failure, Late, Missed, Recovery, Start};
+    use NotificationKind::{Failure, Late, Missed, Recovery, Start};
     for (kinds, dropped, subject, text) in [
         (
             &[(1, Recovery), (2, Failure), (3, Failure)][..],
@@ -448,11 +461,13 @@ fn several_notices_are_a_summary_with_the_broken_jobs_first() {
     ] {
         let mut world = World::new();
         let jobs: Vec<JobId> = (1..=7).map(|job| world.job(named(&format!("j{job}")))).collect();
-        let notices: Vec<Notice> =
-            kinds.iter().map(|(job, kind)| notice(jobs[job - 1], *kind, "03:00", None)).collect();
-        let mail = world.mail(&notices, dropped);
+        let notifications: Vec<Notification> = kinds
+            .iter()
+            .map(|(job, kind)| notification(jobs[job - 1], *kind, "03:00", None))
+            .collect();
+        let mail = world.mail(&notifications, dropped);
         assert!(mail.contains(&format!("Subject: {subject}\n")), "{subject}: {mail}");
-        let json = world.json(&notices, dropped);
+        let json = world.json(&notifications, dropped);
         assert_eq!(json["event"] == "summary", !text.is_empty());
         assert!(text.is_empty() || json["text"] == text, "{text}: {json}");
     }
@@ -463,11 +478,11 @@ fn a_notice_about_a_deleted_job_is_still_right() {
     let mut world = World::new();
     let job = world.job(named("backup"));
     let run = world.run(job, "03:00", Some((FinalState::Failed, b"no")));
-    let failure = notice(job, NoticeKind::Failure, "03:31", Some(run));
+    let failure = notification(job, NotificationKind::Failure, "03:31", Some(run));
     world.apply("12:00", Record::JobDelete { job, kill: false });
     let mail = world.mail(std::slice::from_ref(&failure), 0);
     assert!(mail.contains("backup failed on db1") && !mail.contains("bellwether run"), "{mail}");
-    let unknown = Notice { job: JobId(999), ..failure };
+    let unknown = Notification { job: JobId(999), ..failure };
     let json = world.json(std::slice::from_ref(&unknown), 0);
     assert_eq!(json["text"], "deleted job 999 failed on db1 at 12:00 (UTC).");
     assert_eq!(json["execution"], Value::Null);
@@ -490,7 +505,7 @@ fn a_webhook_gets_a_request_with_a_key() {
     let mut world = World::new();
     world.settings.path = "/opt/bin".into();
     let job = world.job(named("backup"));
-    let failure = notice(job, NoticeKind::Failure, "03:31", None);
+    let failure = notification(job, NotificationKind::Failure, "03:31", None);
     let url = "http://127.0.0.1:9/\"hook".to_owned();
     let usual = options(&world.compose(
         &Recipient::Webhook(url.clone()),
@@ -540,8 +555,8 @@ fn starts_have_a_webhook_format_of_their_own() {
     };
     world.settings.webhook = format("end");
     world.settings.start_webhook = format("start");
-    for (kind, body) in [(NoticeKind::Start, "start"), (NoticeKind::Failure, "end")] {
-        let one = notice(job, kind, "03:00", None);
+    for (kind, body) in [(NotificationKind::Start, "start"), (NotificationKind::Failure, "end")] {
+        let one = notification(job, kind, "03:00", None);
         let delivery = world.compose(&Recipient::Webhook(url.clone()), &[one], 0);
         assert!(delivery.input.ends_with(&format!("data-raw = \"{body}\"\n")), "{kind:?}");
     }
@@ -560,7 +575,7 @@ fn a_mail_server_gets_the_password_and_the_mail_on_the_standard_input() {
     ] {
         let (host, username, password) = (host.into(), "ann".into(), password.into());
         world.settings.mail_server = Some(MailServer { host, port, username, password });
-        let failure = notice(job, NoticeKind::Failure, "03:31", Some(run));
+        let failure = notification(job, NotificationKind::Failure, "03:31", Some(run));
         let to = Recipient::Mail("ann@example.org, bob@example.org".into());
         let options = options(&world.compose(&to, &[failure], 0));
         let always = [
@@ -601,7 +616,7 @@ fn only_known_names_are_allowed_in_templates() {
 fn templates_can_have_all_keys_of_the_json() {
     let mut world = World::new();
     let job = world.job(named("backup"));
-    let json = world.json(&[notice(job, NoticeKind::Late, "03:31", None)], 0);
+    let json = world.json(&[notification(job, NotificationKind::Late, "03:31", None)], 0);
     let keys: Vec<&String> = json.as_object().unwrap().keys().collect();
     assert_eq!(keys.len(), 12, "{keys:?}");
     for key in keys {
@@ -612,13 +627,13 @@ fn templates_can_have_all_keys_of_the_json() {
 #[test]
 fn a_summary_does_not_say_that_outputs_are_gone() {
     let mut world = World::new();
-    let mut notices = Vec::new();
+    let mut notifications = Vec::new();
     for number in 0..=OUTPUTS_MAX {
         let job = world.job(named(&format!("j{number}")));
         let run = world.run(job, "03:00", Some((FinalState::Failed, b"no space")));
-        notices.push(notice(job, NoticeKind::Failure, "03:31", Some(run)));
+        notifications.push(notification(job, NotificationKind::Failure, "03:31", Some(run)));
     }
-    let json = world.json(&notices, 0);
+    let json = world.json(&notifications, 0);
     for job in json["jobs"].as_array().unwrap() {
         assert_eq!(job["execution"]["reason"], "it exited with status 1");
     }
@@ -643,7 +658,8 @@ fn each_name_in_a_template_has_its_value() {
         ("{{.Report}}", "backup failed on db1"),
     ] {
         world.settings.mail_template = Some(Template::read(template).unwrap());
-        let mail = world.mail(&[notice(job, NoticeKind::Failure, "03:31", Some(run))], 0);
+        let mail =
+            world.mail(&[notification(job, NotificationKind::Failure, "03:31", Some(run))], 0);
         let (_, body) = mail.split_once("\n\n").unwrap();
         assert!(body.starts_with(text), "{template}: {body}");
     }
@@ -651,7 +667,7 @@ fn each_name_in_a_template_has_its_value() {
 
 #[test]
 fn a_heartbeat_is_a_command_or_a_request() {
-    let mut settings = NoticeSettings::default();
+    let mut settings = NotificationSettings::default();
     assert_eq!(heartbeat(&settings), None);
     settings.heartbeat = Some(Heartbeat::Command("touch '/tmp/a b'".into()));
     let beat = heartbeat(&settings).unwrap();
@@ -663,7 +679,7 @@ fn a_heartbeat_is_a_command_or_a_request() {
 
 #[test]
 fn the_rules_of_the_agent_can_name_the_owner_of_a_job() {
-    let rule = |mail: &str| NoticeRule { mail: mail.into(), ..NoticeRule::default() };
+    let rule = |mail: &str| NotificationRule { mail: mail.into(), ..NotificationRule::default() };
     let defaults = [rule("ops, owner_email")];
     let mut world = World::new();
     for (number, (owner_email, notify, mail)) in [
@@ -687,7 +703,7 @@ fn the_rules_of_the_agent_can_name_the_owner_of_a_job() {
 #[test]
 fn a_new_leader_does_not_repeat_missed_due_times() {
     let mut world = World::new();
-    let rule = NoticeRule { command: "tell".into(), ..NoticeRule::default() };
+    let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
     let job = world.job(Spec { name: "a".into(), notify: vec![rule], ..Spec::default() });
     let after = world.state.job(job).expect("it exists").decided_until;
     let skip = Skip {
@@ -702,13 +718,14 @@ fn a_new_leader_does_not_repeat_missed_due_times() {
         parent: None,
     };
     world.apply("03:00", Record::Skip(skip));
-    for expected in [&[NoticeKind::Missed][..], &[]] {
+    for expected in [&[NotificationKind::Missed][..], &[]] {
         let mut watch = Watch::new(&world.state, &[]);
         let changes = watch.decide(&world.state, &world.scheduler, &[], at("03:01"));
-        let kinds: Vec<NoticeKind> = changes.decided.iter().map(|notice| notice.kind).collect();
+        let kinds: Vec<NotificationKind> =
+            changes.decided.iter().map(|notification| notification.kind).collect();
         assert_eq!(kinds, expected);
-        let changes = NoticeChanges { until: Wall(0), ..changes };
-        world.apply("03:01", Record::Notices(Box::new(changes)));
+        let changes = NotificationChanges { until: Wall(0), ..changes };
+        world.apply("03:01", Record::Notifications(Box::new(changes)));
     }
 }
 
@@ -717,19 +734,23 @@ fn a_new_leader_does_not_repeat_missed_due_times() {
 fn a_message_that_must_wait_for_others_wants_no_turn() {
     let mut world = World::new();
     let job = world.job(named("backup"));
-    let rule = |number| NoticeRule { command: format!("tell {number}"), ..NoticeRule::default() };
-    let rules: Vec<NoticeRule> = (0..20).map(rule).collect();
+    let rule = |number| NotificationRule {
+        command: format!("tell {number}"),
+        ..NotificationRule::default()
+    };
+    let rules: Vec<NotificationRule> = (0..20).map(rule).collect();
     let decided = rules.iter().flat_map(recipients).map(|to| {
         let recipient = to.id();
-        Notice { recipient, ..notice(job, NoticeKind::Failure, "03:00", None) }
+        Notification { recipient, ..notification(job, NotificationKind::Failure, "03:00", None) }
     });
-    let changes = NoticeChanges { decided: decided.collect(), ..NoticeChanges::default() };
-    world.apply("03:00", Record::Notices(Box::new(changes)));
+    let changes =
+        NotificationChanges { decided: decided.collect(), ..NotificationChanges::default() };
+    world.apply("03:00", Record::Notifications(Box::new(changes)));
     let (mut outbox, now, later) = (Outbox::default(), Mono(1), Mono(2));
     assert_eq!(outbox.begin(&world.state, &rules, &[], now), []);
     assert_eq!(outbox.poll_timeout(), Some(now));
     while let Some((_, message)) = outbox.next_due(now) {
-        message.go_on(DeliveryStep::Runs(Instance(1), later));
+        message.set_step(DeliveryStep::Runs(Instance(1), later));
     }
     assert_eq!(outbox.poll_timeout(), Some(later));
 }

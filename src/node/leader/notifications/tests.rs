@@ -7,7 +7,7 @@ use crate::exec::order::{EndCause, Exit, ExitStatus, Program};
 use crate::http::Method;
 use crate::ident::{Instance, NodeId};
 use crate::job::fields::notify::RULES_MAX;
-use crate::job::{NoticeKind, NoticeRule, Spec};
+use crate::job::{NotificationKind, NotificationRule, Spec};
 use crate::journal::PAYLOAD_MAX_BYTES;
 use crate::node::testing::{answered, ask, at, every_second, node_after, node_id, records_of};
 use crate::node::{Durable, Input, Node};
@@ -44,7 +44,7 @@ struct Office {
 
 /// A job whose failures a program is told.
 fn job(name: &str) -> Spec {
-    let rule = NoticeRule { command: "tell".into(), ..NoticeRule::default() };
+    let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
     let schedule = "@manually".into();
     Spec { name: name.into(), schedule, notify: vec![rule], ..every_second() }
 }
@@ -245,13 +245,16 @@ fn people_are_told_once_that_a_job_fails_and_once_that_it_works_again() {
 /// Two rules may name the same recipient, in any order.
 #[test]
 fn a_recipient_of_several_rules_is_told_once() {
-    let rule = |kinds: &[NoticeKind]| NoticeRule {
+    let rule = |kinds: &[NotificationKind]| NotificationRule {
         command: "tell".into(),
         on: kinds.to_vec(),
-        ..NoticeRule::default()
+        ..NotificationRule::default()
     };
-    let [starts, failures] =
-        [&[NoticeKind::Success][..], &[NoticeKind::Failure, NoticeKind::Recovery]].map(rule);
+    let [starts, failures] = [
+        &[NotificationKind::Success][..],
+        &[NotificationKind::Failure, NotificationKind::Recovery],
+    ]
+    .map(rule);
     for rules in [[starts.clone(), failures.clone()], [failures, starts]] {
         let mut office = Office::new(&[Spec { notify: rules.to_vec(), ..job("a") }]);
         for (end, expected) in [
@@ -321,7 +324,8 @@ fn a_restart_repeats_nothing_and_forgets_nothing() {
 #[test]
 fn a_storm_of_failures_is_two_messages_to_each_recipient() {
     const JOBS: usize = 5_000;
-    let rule = |command: &str| NoticeRule { command: command.into(), ..NoticeRule::default() };
+    let rule =
+        |command: &str| NotificationRule { command: command.into(), ..NotificationRule::default() };
     let notify = vec![rule("tell ann"), rule("tell bob")];
     let jobs =
         (0..JOBS).map(|number| Spec { notify: notify.clone(), ..job(&format!("j{number}")) });
@@ -346,7 +350,7 @@ fn a_storm_of_failures_is_two_messages_to_each_recipient() {
     }
 }
 
-/// A server may come back with an older version while a record about notices is on its way.
+/// A server may come back with an older version while a record about notifications is on its way.
 #[test]
 fn notices_wait_while_a_server_cannot_read_them() {
     let mut office = Office::new(&[job("a")]);
@@ -359,10 +363,10 @@ fn notices_wait_while_a_server_cannot_read_them() {
     let run = office.begin("a");
     office.finish(run, FinalState::Failed);
     office.node.handle(Input::Tick, at(office.second));
-    // The record about notices follows this one, which is in a batch of its own.
-    office.append(server(NOTICES_SCHEMA - 1));
+    // The record about notifications follows this one, which is in a batch of its own.
+    office.append(server(NOTIFICATIONS_SCHEMA - 1));
     office.wait(100);
-    assert_eq!(office.node.state().schema(), NOTICES_SCHEMA - 1);
+    assert_eq!(office.node.state().schema(), NOTIFICATIONS_SCHEMA - 1);
     assert_eq!(office.events(), [""; 0]);
     office.append(server(SCHEMA));
     office.wait(100);
@@ -381,18 +385,19 @@ fn many_notices_at_once_need_several_records() {
         office.run(&job.name, FinalState::Failed);
     }
     assert_eq!(office.events(), [""; 0]);
-    let rule = |number: usize| NoticeRule {
+    let rule = |number: usize| NotificationRule {
         command: format!("tell {number}"),
         mail: format!("a{number}"),
         webhook: format!("http://a{number}"),
-        ..NoticeRule::default()
+        ..NotificationRule::default()
     };
     office.node = node_after(office.journal.clone(), office.second);
-    office.node.core.settings.notices.rules = (0..RULES_MAX).map(rule).collect();
+    office.node.core.settings.notifications.rules = (0..RULES_MAX).map(rule).collect();
     office.node.handle(Input::Tick, at(office.second));
     office.settle();
-    let notices = office.node.state().notices();
-    let waiting = notices.recipients().map(|to| notices.waiting(to).count()).sum::<usize>();
+    let notifications = office.node.state().notifications();
+    let waiting =
+        notifications.recipients().map(|to| notifications.waiting(to).count()).sum::<usize>();
     assert_eq!(waiting, jobs.len() * 3 * RULES_MAX);
 }
 

@@ -1,6 +1,6 @@
 //! Decides from the end of a delivery process whether its message was delivered, or why not.
 
-use super::settings::NoticeSettings;
+use super::settings::NotificationSettings;
 use crate::api::why_not_started;
 use crate::exec::order::{EndCause, Exit, ExitStatus, ListedRun};
 use crate::job::fields::http;
@@ -18,7 +18,7 @@ const MASK: &str = "********";
 pub fn outcome(
     process: &ListedRun,
     recipient: &Recipient,
-    settings: &NoticeSettings,
+    settings: &NotificationSettings,
 ) -> Option<Result<(), String>> {
     Some(match process {
         ListedRun::Running(..) => return None,
@@ -32,7 +32,7 @@ pub fn outcome(
 }
 
 /// The outcome of a request, for which curl has printed the body and then the status.
-fn of_request(exit: &Exit, url: &str, settings: &NoticeSettings) -> Result<(), String> {
+fn of_request(exit: &Exit, url: &str, settings: &NotificationSettings) -> Result<(), String> {
     let (body, status) = http::status(&exit.tail).unwrap_or((&exit.tail, 0));
     let body = masked(&String::from_utf8_lossy(body), url, settings);
     if status < 400 {
@@ -74,7 +74,7 @@ fn with_body(message: String, body: &str, exit: &Exit) -> String {
 
 /// `body` without the secrets of the request. Error pages often repeat the path or a token, which
 /// neither the log nor the role `run` may see.
-fn masked(body: &str, url: &str, settings: &NoticeSettings) -> String {
+fn masked(body: &str, url: &str, settings: &NotificationSettings) -> String {
     let (_, rest) = url.split_once("://").unwrap_or_default();
     let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
     let (credentials, _) = authority.rsplit_once('@').unwrap_or_default();
@@ -102,7 +102,7 @@ fn quote(text: &str) -> String {
 mod tests {
     use super::*;
     use crate::exec::order::{StartFailure, StartStage};
-    use crate::notice::WebhookFormat;
+    use crate::notification::WebhookFormat;
     use crate::time::Wall;
 
     const URL: &str = "https://ann:password1@a.example/hook/x?token=12345678";
@@ -126,7 +126,7 @@ mod tests {
     fn check(process: &ListedRun, recipient: &Recipient, wanted: &str) {
         let headers = vec!["Authorization: Bearer abcdefgh".into()];
         let webhook = Some(WebhookFormat { url: URL.into(), template: None, headers });
-        let settings = NoticeSettings { webhook, ..NoticeSettings::default() };
+        let settings = NotificationSettings { webhook, ..NotificationSettings::default() };
         let wanted = if wanted.is_empty() { Ok(()) } else { Err(wanted.to_owned()) };
         assert_eq!(outcome(process, recipient, &settings), Some(wanted));
     }

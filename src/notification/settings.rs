@@ -1,15 +1,15 @@
-//! What the agent is told about notices.
+//! What the agent is told about notifications.
 
 use super::template::Template;
-use crate::job::NoticeRule;
+use crate::job::NotificationRule;
 use crate::job::fields::recipient::Recipient;
 
-/// The settings of the agent for notices.
+/// The settings of the agent for notifications.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct NoticeSettings {
+pub struct NotificationSettings {
     /// The rules for jobs that have none of their own. The address [`OWNER`](super::OWNER) stands
     /// for the owner of the job.
-    pub rules: Vec<NoticeRule>,
+    pub rules: Vec<NotificationRule>,
     /// The sender of mails; if empty, the mail program chooses it. A [`MailServer`] needs one.
     pub mail_from: String,
     /// The beginning of the subject of each mail; may be empty.
@@ -76,7 +76,7 @@ impl Heartbeat {
     }
 }
 
-impl NoticeSettings {
+impl NotificationSettings {
     /// Sets the password of the mail server, if there is one.
     pub fn set_mail_password(&mut self, password: String) {
         if let Some(server) = &mut self.mail_server {

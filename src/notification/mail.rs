@@ -1,16 +1,16 @@
 //! Mails: their text, and the format in which mail programs take them (RFC 5322, 2045 and 2047).
 
-use super::facts::{NoticeFacts, text_of};
-use super::message::{MessageLimits, NoticeMessage};
+use super::facts::{NotificationFacts, text_of};
+use super::message::{MessageLimits, NotificationMessage};
 use super::readable::{indented, last_lines, mail_date};
-use crate::ident::NoticeId;
+use crate::ident::NotificationId;
 use crate::text::{escape_control, shortened, to_base64};
 
 /// Most bytes of a mail.
 pub(super) const MAIL_MAX_BYTES: usize = 10 * 1024;
 /// Longest subject, in bytes of UTF-8.
 const SUBJECT_MAX_BYTES: usize = 200;
-/// Most lines of output in a mail about one notice, and for each notice in a summary.
+/// Most lines of output in a mail about one notification, and for each notification in a summary.
 const LINES_MAX: usize = 20;
 const SUMMARY_LINES_MAX: usize = 3;
 /// Longest line that every mail server accepts as it is (RFC 5322 allows 998).
@@ -21,19 +21,24 @@ const ENCODED_LINE_MAX_BYTES: usize = 76;
 const WORD_MAX_BYTES: usize = 45;
 
 /// A mail. Its headers are in one line each.
-pub(super) struct NoticeMail {
+pub(super) struct NotificationMail {
     headers: Vec<(&'static str, String)>,
     /// The text, with a line end after each line.
     pub(super) text: String,
 }
 
-impl NoticeMail {
+impl NotificationMail {
     /// The mail to `addresses` with this text.
-    pub(super) fn new(message: &NoticeMessage<'_, '_>, addresses: &str, text: String) -> Self {
+    pub(super) fn new(
+        message: &NotificationMessage<'_, '_>,
+        addresses: &str,
+        text: String,
+    ) -> Self {
         let settings = message.context.settings;
         let subject = format!("{} {}", settings.mail_subject_prefix.trim(), message.headline());
         let cluster = message.cluster();
-        let id = |notice: NoticeId| format!("<notice.{notice}@{cluster}.bellwether>");
+        let id =
+            |notification: NotificationId| format!("<notice.{notification}@{cluster}.bellwether>");
         let mut headers = vec![
             ("To", addresses.to_owned()),
             (
@@ -47,7 +52,7 @@ impl NoticeMail {
         if !settings.mail_from.is_empty() {
             headers.insert(0, ("From", settings.mail_from.clone()));
         }
-        if let Some(first) = message.single().and_then(|facts| facts.notice.first) {
+        if let Some(first) = message.single().and_then(|facts| facts.notification.first) {
             headers.push(("References", id(first)));
         }
         Self { headers, text }
@@ -83,16 +88,16 @@ fn folded(header: &str) -> String {
 }
 
 /// The text of the mail.
-pub(super) fn mail_text(message: &NoticeMessage<'_, '_>, limits: MessageLimits) -> String {
+pub(super) fn mail_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
     match message.single() {
-        Some(facts) => notice_text(message, facts, limits),
+        Some(facts) => notification_text(message, facts, limits),
         None => summary_text(message, limits),
     }
 }
 
-fn notice_text(
-    message: &NoticeMessage<'_, '_>,
-    facts: &NoticeFacts<'_>,
+fn notification_text(
+    message: &NotificationMessage<'_, '_>,
+    facts: &NotificationFacts<'_>,
     limits: MessageLimits,
 ) -> String {
     let (name, clock) = (&facts.name, &facts.clock);
@@ -133,14 +138,14 @@ fn notice_text(
     text
 }
 
-fn summary_text(message: &NoticeMessage<'_, '_>, limits: MessageLimits) -> String {
+fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
     let mut text = format!("{}\n\n", message.sentence());
-    for facts in message.facts.iter().take(limits.notices) {
+    for facts in message.facts.iter().take(limits.notifications) {
         text += &format!("[{}] {}\n", facts.label(), facts.headline());
         let output = facts.output.unwrap_or_default();
         text += &last_lines(output, SUMMARY_LINES_MAX, limits.output / 4);
     }
-    let left_out = message.facts.len().saturating_sub(limits.notices);
+    let left_out = message.facts.len().saturating_sub(limits.notifications);
     if left_out > 0 {
         text += &format!("… and {left_out} more\n");
     }
