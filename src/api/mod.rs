@@ -404,7 +404,13 @@ fn answer(
     if is_dry {
         return Ok(dry_run::planned(view, answer));
     }
-    match &mut answer {
+    attach_key(&mut answer, key);
+    Ok(answer)
+}
+
+/// Gives a change the idempotency key of its request.
+fn attach_key(action: &mut ApiAction, key: Option<RequestKey>) {
+    match action {
         // Repeating these decisions of an operator is harmless, so they need no idempotency key.
         ApiAction::Change(change) if idempotency::is_decision(&change.record) => {}
         ApiAction::Change(change) => {
@@ -426,7 +432,6 @@ fn answer(
         | ApiAction::Wait(_)
         | ApiAction::Forward => {}
     }
-    Ok(answer)
 }
 
 fn wants_pretty(request: &Request) -> bool {

@@ -412,8 +412,8 @@ impl Restore {
         self.staged_bytes += part.staged_bytes();
         if self.names.len() > JOBS_MAX || self.staged_bytes > STAGED_MAX_BYTES {
             let sentence = format!(
-                "at most {JOBS_MAX} jobs, which take at most {STAGED_MAX_BYTES} bytes, are restored \
-                 at once"
+                "at most {JOBS_MAX} jobs, which take at most {STAGED_MAX_BYTES} bytes, are \
+                 restored at once"
             );
             return Err(place.locate(ApiError::new(ErrorCode::TooManyJobs, sentence)));
         }

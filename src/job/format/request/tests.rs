@@ -314,7 +314,8 @@ fn values_that_ask_for_nothing_are_accepted() {
         ),
         (
             r#""executor_config":{"mem_limit":"1 sack"}"#,
-            "executor_config.mem_limit.memory: must be a size of 1MiB to 1PiB, such as \"512MiB\", not \"1 sack\"",
+            "executor_config.mem_limit.memory: must be a size of 1MiB to 1PiB, such as \
+             \"512MiB\", not \"1 sack\"",
         ),
         (
             r#""limits":{"memory":1000}"#,
