@@ -356,7 +356,7 @@ impl Node {
                 }
             }
             Input::MailPassword(password) => {
-                core.settings.notifications.set_mail_password(password)
+                core.settings.notifications.set_mail_password(password);
             }
             Input::Policy(status) => core.host.set_policy(Some(*status)),
             Input::Problems(kind, messages) => core.host.set_problems(kind, messages),

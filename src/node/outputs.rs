@@ -179,7 +179,7 @@ impl Core {
             let Some(reader) = self.outputs.by_stream.get_mut(&id) else { continue };
             match &mut reader.step {
                 ReaderStep::SentRequest { late_at, .. } if *late_at <= now => {
-                    self.give_up_output(id)
+                    self.give_up_output(id);
                 }
                 ReaderStep::SentRequest { question, again_at, .. } if *again_at <= now => {
                     *again_at = now + ASK_AGAIN;

@@ -57,7 +57,7 @@ impl Core {
                 self.reply(id, disk_full());
             }
             (ApiAction::TestNotifications(test), Some(leader)) => {
-                leader.test_notifications(self, id, test)
+                leader.test_notifications(self, id, test);
             }
             (ApiAction::Leave, leader) => self.leave(leader, id),
             (ApiAction::Change(change), Some(leader)) => leader.make_change(self, asked, *change),

@@ -24,7 +24,7 @@ pub(super) enum Action {
     Remote(Handler),
     /// Without an agent. The function interprets the command line, and has no side effects.
     Local(fn(&CommandLine) -> Result<Invocation, String>),
-    /// As a daemon, whose options are the settings in [`flags`](crate::settings).
+    /// As a daemon, whose options are the settings in [`crate::settings`].
     Daemon(fn(&[String]) -> Result<Invocation, String>),
 }
 
