@@ -8,31 +8,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::runs::{RunCounts, RunEnds};
 use crate::ident::JobId;
-use crate::schedule::{Budget, RecentRuns, Scheduler};
-use crate::store::{State, StateChange};
-use crate::time::{Second, Wall};
-
-/// What may be wrong with a job, worst first: since when it has been failing, and the times from
-/// which it is late, and from which one of its runs takes too long.
-type Trouble = [Option<Second>; 3];
+use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler};
+use crate::store::{JobCursor, State, StateChange};
+use crate::time::Second;
 
 /// The jobs that need someone, or may need someone soon.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Attention {
-    /// This job and all with higher ids are still to be read.
-    unread: Option<JobId>,
+    /// The first scan of all jobs.
+    cursor: JobCursor,
     disabled: BTreeSet<JobId>,
-    troubles: BTreeMap<JobId, Trouble>,
-    /// The entries of `troubles`, by kind and time.
+    health: BTreeMap<JobId, JobHealth>,
+    /// The entries of `health`, by kind and time.
     in_order: [BTreeSet<(Second, JobId)>; 3],
 }
 
 impl Default for Attention {
     fn default() -> Self {
         Self {
-            unread: Some(JobId(0)),
+            cursor: JobCursor::START,
             disabled: BTreeSet::new(),
-            troubles: BTreeMap::new(),
+            health: BTreeMap::new(),
             in_order: Default::default(),
         }
     }
@@ -47,19 +43,14 @@ impl Attention {
         scheduler: &Scheduler,
         counts: &mut RunCounts,
     ) -> bool {
-        let Some(from) = self.unread else { return true };
         let mut budget = Budget::step();
-        for job in state.jobs_from(from) {
-            if budget.is_spent() {
-                self.unread = Some(job.id);
-                return false;
-            }
+        while !budget.is_spent() {
+            let Some(job) = self.cursor.next_job(state) else { return true };
             self.read(state, scheduler, job.id);
             budget.read_job(scheduler, job);
             budget.scan_entries(counts.look_back(job));
         }
-        self.unread = None;
-        true
+        false
     }
 
     /// Notes what an applied record has changed, and the runs that it has ended.
@@ -70,40 +61,24 @@ impl Attention {
         change: &StateChange,
         ends: &RunEnds,
     ) {
-        if self.unread == Some(JobId(0)) {
+        if self.cursor == JobCursor::START {
             return;
         }
         match change {
             // Other runs of the same fire have not ended.
             StateChange::Ended(job, run) if state.fire(*job, run.group).is_some() => {}
-            StateChange::JobPut(job)
-            | StateChange::JobDeleted(job)
-            | StateChange::Cleared(job)
-            | StateChange::Claimed(job, _)
-            | StateChange::Ended(job, _)
-            | StateChange::Completed(job, ..)
-            | StateChange::Retried(job, _)
-            | StateChange::Killed(job, _)
-            | StateChange::Skipped(job) => self.read(state, scheduler, *job),
             // The runs of a node may be lost.
             StateChange::Members => {
                 let jobs: BTreeSet<JobId> = ends.jobs().collect();
                 jobs.into_iter().for_each(|job| self.read(state, scheduler, job));
             }
             StateChange::Restored(_) => *self = Self::default(),
-            StateChange::EpochStarted(_)
-            | StateChange::Paused
-            | StateChange::ClockCorrected
-            | StateChange::Checkpoint
-            | StateChange::Staged
-            | StateChange::Noted
-            | StateChange::Unlinked(_)
-            | StateChange::Void(_) => {}
+            _ => change.job().into_iter().for_each(|job| self.read(state, scheduler, job)),
         }
     }
 
     fn read(&mut self, state: &State, scheduler: &Scheduler, id: JobId) {
-        let before = self.troubles.remove(&id).unwrap_or_default();
+        let before = self.health.remove(&id).unwrap_or_default().times();
         for (times, at) in self.in_order.iter_mut().zip(before) {
             if let Some(at) = at {
                 times.remove(&(at, id));
@@ -114,13 +89,12 @@ impl Attention {
         if job.facts.disabled {
             self.disabled.insert(id);
         }
-        let recent = RecentRuns::of(job);
-        let late_from = scheduler.overdue_from(job, &recent, 1);
-        let trouble = [recent.failing_since.map(Wall::second), late_from, recent.long_from(job)];
-        if trouble != Trouble::default() {
-            self.troubles.insert(id, trouble);
+        // Not only the active problems: a job that failed keeps its series when it is disabled.
+        let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), 1);
+        if health.times() != [None; 3] {
+            self.health.insert(id, health);
         }
-        for (times, at) in self.in_order.iter_mut().zip(trouble) {
+        for (times, at) in self.in_order.iter_mut().zip(health.times()) {
             times.extend(at.map(|at| (at, id)));
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::ident::{JobId, RecipientId};
 use crate::job::fields::recipient::recipients;
 use crate::job::{NotificationKind, NotificationRule};
-use crate::schedule::{RecentRuns, Scheduler};
+use crate::schedule::{JobHealth, RecentRuns, Scheduler};
 use crate::store::{FinalState, Job, Notification, RunState, State, Told};
 use crate::time::{Second, Wall};
 
@@ -98,17 +98,15 @@ impl Examined<'_> {
     /// The trouble according to a rule. A failure counts more than the others.
     fn trouble(&mut self, rule: &NotificationRule) -> Option<Trouble> {
         let wants = |kind| rule.on.contains(&kind);
-        let failures = u64::from(self.recent.failures);
-        let is_failing = failures >= rule.after && wants(NotificationKind::Failure);
-        if let Some(since) = self.recent.failing_since.filter(|_| is_failing) {
+        let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
+        let health = JobHealth::of(self.scheduler, self.job, &self.recent, after);
+        let health = health.active(self.state.paused().is_some());
+        if let Some(since) = health.failing_since.filter(|_| wants(NotificationKind::Failure)) {
             return Some(Trouble { kind: NotificationKind::Failure, since });
         }
-        let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
-        let is_paused = self.state.paused().is_some();
-        let late = self.scheduler.overdue_from(self.job, &self.recent, after);
         let times = [
-            (NotificationKind::Late, late.filter(|_| !is_paused)),
-            (NotificationKind::Long, self.recent.long_from(self.job)),
+            (NotificationKind::Late, health.late_from),
+            (NotificationKind::Long, health.long_from),
         ];
         let mut found = None;
         for (kind, at) in times {

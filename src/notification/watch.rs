@@ -15,7 +15,8 @@ use crate::job::format::canonical::peek;
 use crate::job::{NotificationKind, NotificationRule};
 use crate::schedule::Scheduler;
 use crate::store::{
-    FinalState, Job, Notification, NotificationChanges, RunState, SkipReason, State, StateChange,
+    FinalState, Job, JobCursor, Notification, NotificationChanges, RunState, SkipReason, State,
+    StateChange,
 };
 use crate::time::{Second, Wall};
 
@@ -46,8 +47,8 @@ struct JobEvent {
 pub struct Watch {
     /// Whether the agent has rules for jobs without their own.
     has_defaults: bool,
-    /// This job and all with higher ids are still to be examined for the first time.
-    unread: Option<JobId>,
+    /// The scan that examines each job for the first time.
+    cursor: JobCursor,
     /// What happened before this time is no news.
     since: Wall,
     changed: BTreeMap<JobId, Vec<JobEvent>>,
@@ -63,7 +64,7 @@ impl Watch {
         let oldest = Wall(newest.0.saturating_sub(CATCH_UP.as_millis() as i64));
         Self {
             has_defaults: !defaults.is_empty(),
-            unread: Some(JobId(0)),
+            cursor: JobCursor::START,
             since: oldest.max(state.notifications().until()),
             changed: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -81,7 +82,7 @@ impl Watch {
     ) {
         let at = state.newest_wall();
         match change {
-            StateChange::Restored(_) => self.unread = Some(JobId(0)),
+            StateChange::Restored(_) => self.cursor = JobCursor::START,
             StateChange::Claimed(job, group) => {
                 let run = state.fire(*job, *group).and_then(|fire| fire.open_runs().next());
                 if run.is_some() {
@@ -141,7 +142,7 @@ impl Watch {
             events.extend(event.filter(|_| events.len() < EVENTS_MAX));
         } else {
             // The next look at all jobs finds its trouble.
-            self.unread = Some(self.unread.map_or(job, |unread| unread.min(job)));
+            self.cursor.rewind_to(job);
         }
     }
 
@@ -152,7 +153,7 @@ impl Watch {
 
     /// Whether jobs are waiting to be examined.
     pub fn is_busy(&self) -> bool {
-        self.unread.is_some() || !self.changed.is_empty()
+        !self.cursor.is_done() || !self.changed.is_empty()
     }
 
     /// Whether jobs must be examined at `now`.
@@ -213,11 +214,12 @@ impl Watch {
     /// Adds the next jobs that were not examined since the election, with the events of the former
     /// leader.
     fn read_on(&mut self, state: &State, jobs: &mut BTreeMap<JobId, Vec<JobEvent>>) {
-        let Some(from) = self.unread else { return };
-        self.unread = None;
-        for job in state.jobs_from(from) {
+        if self.cursor.is_done() {
+            return;
+        }
+        while let Some(job) = self.cursor.next_job(state) {
             if jobs.len() >= JOBS_AT_ONCE {
-                self.unread = Some(job.id);
+                self.cursor.rewind_to(job.id);
                 return;
             }
             jobs.entry(job.id).or_insert_with(|| {

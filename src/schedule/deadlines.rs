@@ -189,7 +189,12 @@ fn own_duration(job: &Job, key: &str) -> Option<Duration> {
 impl Scheduler {
     /// Like [`Scheduler::late_from`], but only for a job that is already expected to succeed: a due
     /// time has passed without a success, or the job itself says how often it must succeed.
-    pub fn overdue_from(&self, job: &Job, recent: &RecentRuns, after: u32) -> Option<Second> {
+    pub(super) fn overdue_from(
+        &self,
+        job: &Job,
+        recent: &RecentRuns,
+        after: u32,
+    ) -> Option<Second> {
         let is_expected = recent.unsettled.is_some() || own_duration(job, "expect").is_some();
         is_expected.then(|| self.late_from(job, recent, after))?
     }

@@ -13,6 +13,7 @@ mod deadlines;
 mod decide;
 mod fire;
 mod forecast;
+mod health;
 mod owed;
 mod rules;
 mod set_back;
@@ -26,7 +27,7 @@ use std::time::Duration;
 use crate::cron::{self, JobTraits, Schedule, Zone, Zones};
 use crate::ident::{Index, JobId};
 use crate::job::{Catchup, Spec};
-use crate::store::{Job, JobTiming, Record, Skip, SkipReason, State, Unapplied};
+use crate::store::{Job, JobCursor, JobTiming, Record, Skip, SkipReason, State, Unapplied};
 use crate::time::{Now, Second, Wall};
 use crate::timer::TimerQueue;
 
@@ -35,6 +36,7 @@ pub use budget::Budget;
 pub use deadlines::{RecentRuns, replaced_in_a_row, usual_duration};
 pub use fire::NODES_WITHIN;
 use fire::{NodeWait, Reach};
+pub use health::JobHealth;
 pub use set_back::SetBackJobs;
 pub use targets::{
     NodeReach, TargetChoice, choose as choose_targets, choose_other, fits, tags_of, why_no_node,
@@ -85,8 +87,8 @@ pub struct Scheduler {
     unreadable: BTreeSet<JobId>,
     /// Those of them that [`Scheduler::take_unplanned`] has not yet returned.
     unreported: BTreeSet<JobId>,
-    /// After a restore: the plans of this job and of all jobs with higher ids are outdated.
-    unread: Option<JobId>,
+    /// After a restore: the plans of the jobs that this scan has not reached are outdated.
+    outdated: JobCursor,
     /// The time since which this leader has checked all due times without interruption.
     live_since: Second,
     /// Whether jobs may be decided ahead of the clock, because it was set or this node is new as
@@ -350,23 +352,19 @@ impl Scheduler {
     /// Must be called when a restore has stored or deleted many jobs at once. [`Scheduler::step`]
     /// then reads them in steps. Due times in the meantime are decided afterwards.
     pub fn jobs_restored(&mut self) {
-        (self.unread, self.checks_clock) = (Some(JobId(0)), true);
+        (self.outdated, self.checks_clock) = (JobCursor::START, true);
     }
 
     /// Whether [`Scheduler::step`] has jobs to read.
     pub fn is_behind(&self) -> bool {
-        self.unread.is_some()
+        !self.outdated.is_done()
     }
 
     /// Reads the schedules of the next `count` jobs after a restore.
     pub fn step(&mut self, state: &State, zones: &dyn Zones, count: usize) {
-        let Some(from) = self.unread else { return };
-        let next: Vec<&Job> = state.jobs_from(from).take(count).collect();
-        self.unread = match next.last() {
-            Some(last) if next.len() == count => Some(JobId(last.id.0 + 1)),
-            Some(_) | None => None,
-        };
-        let to = self.unread.unwrap_or(JobId(u64::MAX));
+        let Some(from) = self.outdated.position() else { return };
+        let next: Vec<&Job> = (0..count).map_while(|_| self.outdated.next_job(state)).collect();
+        let to = self.outdated.position().unwrap_or(JobId(u64::MAX));
         let known = self.jobs.range(from..to).map(|(&id, _)| id);
         let gone: Vec<JobId> = known.filter(|&id| state.job(id).is_none()).collect();
         gone.into_iter().for_each(|id| self.job_deleted(id));

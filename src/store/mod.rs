@@ -30,6 +30,7 @@ pub use idempotency::{ANSWERS_MAX, KEY_MAX_BYTES, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
 };
+pub use jobs::cursor::JobCursor;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};

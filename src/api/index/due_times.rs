@@ -8,9 +8,8 @@ use crate::api::error::ApiError;
 use crate::api::router::params::{FROM, REACHES, STEP};
 use crate::api::{ApiView, Call};
 use crate::cron::moment::Direction;
-use crate::ident::JobId;
 use crate::schedule::Budget;
-use crate::store::StateChange;
+use crate::store::{JobCursor, StateChange};
 use crate::time::{Mono, Second, Wall};
 
 /// Most steps of a timeline, and its shortest and usual step, in seconds.
@@ -102,8 +101,7 @@ pub(in crate::api) struct DueCounts {
     /// The number of enabled jobs that are frequent.
     pub(in crate::api) frequent_jobs: u64,
     counter: DueCounter,
-    /// The next job to be read.
-    unread: JobId,
+    cursor: JobCursor,
     /// When counting ended, and how.
     ended: Option<(Mono, Result<(), TooMuchWork>)>,
     is_changed: bool,
@@ -171,7 +169,7 @@ impl DueCounts {
             counts: [steps.zeros(), steps.zeros()],
             frequent_jobs: 0,
             counter: steps.counter(view),
-            unread: JobId(0),
+            cursor: JobCursor::START,
             ended: None,
             is_changed: false,
         }
@@ -187,16 +185,16 @@ impl DueCounts {
 
     /// Reads the next jobs. Returns whether all are read.
     fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<bool, TooMuchWork> {
-        for job in view.state.jobs_from(self.unread) {
-            self.unread = job.id;
-            if budget.is_spent() {
-                return Ok(false);
-            }
-            let Some(counts) = self.counter.count(view, job, budget)? else { return Ok(false) };
+        while !budget.is_spent() {
+            let Some(job) = self.cursor.next_job(view.state) else { return Ok(true) };
+            let Some(counts) = self.counter.count(view, job, budget)? else {
+                self.cursor.rewind_to(job.id);
+                break;
+            };
             let is_frequent = !job.facts.disabled && is_frequent(view.state, job, budget);
             self.frequent_jobs += u64::from(is_frequent);
             add(&mut self.counts[usize::from(is_frequent)], &counts);
         }
-        Ok(true)
+        Ok(false)
     }
 }

@@ -10,9 +10,9 @@ use crate::api::ApiView;
 use crate::api::runs::history::newest_first;
 use crate::api::runs::render::{Shown, skip_state};
 use crate::cron;
-use crate::ident::{Index, JobId};
+use crate::ident::Index;
 use crate::schedule::Budget;
-use crate::store::{Execution, Job, RunState, State, StateChange};
+use crate::store::{Execution, Job, JobCursor, RunState, State, StateChange};
 use crate::time::{Second, Wall};
 
 /// The states in which a run can end, in the order of the counts.
@@ -44,7 +44,7 @@ pub(super) fn is_frequent(state: &State, job: &Job, budget: &mut Budget) -> bool
 }
 
 /// The numbers of ended runs.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(in crate::api) struct EndedRuns {
     /// By the minute of the start, counted from 1970: those of other jobs, and those of frequent
     /// ones.
@@ -52,13 +52,22 @@ pub(in crate::api) struct EndedRuns {
     /// The newest record before this node began to count, and the time. Runs that had ended by then
     /// are read from the histories.
     since: Option<(Index, Wall)>,
-    /// The next job whose history is to be read.
-    unread: JobId,
-    /// Whether all histories are read.
-    pub(in crate::api) is_read: bool,
+    /// The scan of the histories.
+    cursor: JobCursor,
+}
+
+impl Default for EndedRuns {
+    fn default() -> Self {
+        Self { minutes: BTreeMap::new(), since: None, cursor: JobCursor::START }
+    }
 }
 
 impl EndedRuns {
+    /// Whether all histories are read.
+    pub(in crate::api) fn is_read(&self) -> bool {
+        self.cursor.is_done()
+    }
+
     /// Counts the runs that the newest record has ended.
     pub(in crate::api) fn note(&mut self, state: &State, change: &StateChange) {
         let before = Index(state.applied().0.saturating_sub(1));
@@ -103,15 +112,11 @@ impl EndedRuns {
     pub(in crate::api) fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
         let state = view.state;
         let (until, _) = *self.since.get_or_insert((state.applied(), state.newest_wall()));
-        while !self.is_read && !budget.is_spent() {
-            let Some(job) = state.next_with_runs(self.unread) else {
-                self.is_read = true;
-                break;
-            };
-            self.unread = JobId(job.id.0 + 1);
+        while !budget.is_spent() {
+            let Some(job) = self.cursor.next_with_runs(state) else { break };
             self.count_history(state, job, until, budget);
         }
-        self.is_read
+        self.is_read()
     }
 
     /// The runs in the history of `job`.

@@ -15,7 +15,7 @@ use crate::api::runs::query::RunQuery;
 use crate::api::status::attention;
 use crate::ident::JobId;
 use crate::schedule::Budget;
-use crate::store::{DELETED_MAX, JOBS_MAX, Job, StateChange};
+use crate::store::{DELETED_MAX, JOBS_MAX, Job, JobCursor, StateChange};
 use crate::time::{Mono, Second};
 
 /// Most lists that are kept.
@@ -59,8 +59,8 @@ struct SortedJobs {
     query: ListQuery,
     ranks: BTreeMap<JobId, Rank>,
     order: Order,
-    /// The jobs from this one on are not read yet.
-    unread: Option<JobId>,
+    /// The first scan of all jobs.
+    cursor: JobCursor,
     /// The jobs that have changed since they got their places.
     changed: BTreeSet<JobId>,
     refresh: Option<Refresh>,
@@ -84,7 +84,7 @@ impl SortedJobs {
             query: query.clone(),
             ranks: BTreeMap::new(),
             order: Order::default(),
-            unread: Some(JobId(0)),
+            cursor: JobCursor::START,
             changed: BTreeSet::new(),
             refresh: None,
             is_refreshed: Cell::new(false),
@@ -132,8 +132,7 @@ impl SortedJobs {
         // The clock may have been set back.
         let due_until = refresh.due_until.min(now);
         while !budget.is_spent() {
-            let unread = self.unread.and_then(|from| Some(view.state.next_with_runs(from)?.id));
-            self.unread = unread.map(|id| JobId(id.0 + 1));
+            let unread = self.cursor.next_with_runs(view.state).map(|job| job.id);
             let next = unread.or_else(|| refresh.changed.pop_first());
             let Some(id) = next.or_else(|| self.overdue(due_until)) else {
                 self.is_refreshed.set(true);
@@ -221,34 +220,16 @@ impl JobLists {
 
     /// Notes what a record has changed. Call [`JobLists::update`] before the next request.
     pub(in crate::api) fn note(&mut self, change: &StateChange) {
-        match *change {
-            StateChange::JobPut(job)
-            | StateChange::JobDeleted(job)
-            | StateChange::Cleared(job)
-            | StateChange::Claimed(job, _)
-            | StateChange::Ended(job, _)
-            | StateChange::Completed(job, ..)
-            | StateChange::Retried(job, _)
-            | StateChange::Killed(job, _)
-            | StateChange::Skipped(job)
-            | StateChange::Void(Some(job)) => {
-                for list in &mut self.lists {
-                    if list.unread.is_none_or(|unread| job < unread) {
-                        list.changed.insert(job);
-                    }
-                }
-            }
+        let job = match *change {
             // These may change any job.
             StateChange::Members | StateChange::ClockCorrected | StateChange::Restored(_) => {
-                self.forget();
+                return self.forget();
             }
-            StateChange::EpochStarted(_)
-            | StateChange::Paused
-            | StateChange::Checkpoint
-            | StateChange::Staged
-            | StateChange::Noted
-            | StateChange::Unlinked(_)
-            | StateChange::Void(None) => {}
+            StateChange::Void(job) => job,
+            _ => change.job(),
+        };
+        for list in &mut self.lists {
+            list.changed.extend(job.filter(|job| list.cursor.has_passed(*job)));
         }
     }
 

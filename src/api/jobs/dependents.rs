@@ -7,11 +7,10 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::rc::Rc;
 
-use crate::ident::JobId;
 use crate::job::format::canonical::pairs;
 use crate::json::object::JsonValue;
 use crate::schedule::Budget;
-use crate::store::{Job, State};
+use crate::store::{Job, JobCursor, State};
 
 /// How many names are sorted or written at once.
 const BATCH: usize = 1_000;
@@ -25,8 +24,8 @@ pub(in crate::api) struct ParentObject {
     /// The object before and after the names.
     head: Vec<u8>,
     tail: Vec<u8>,
-    /// The children from this one on are in no batch yet.
-    unread: Option<JobId>,
+    /// The scan that puts the children into batches.
+    cursor: JobCursor,
     /// The first name of each batch, and its other names in descending order. Those are one string,
     /// so that little must be freed if the client goes away.
     batches: BinaryHeap<Reverse<(String, String)>>,
@@ -44,7 +43,7 @@ impl ParentObject {
             parent: Rc::clone(&job.name),
             tail: object.split_off(bracket.unwrap_or(0)),
             head: object,
-            unread: bracket.map(|_| JobId(0)),
+            cursor: bracket.map(|_| JobCursor::START).unwrap_or_default(),
             batches: BinaryHeap::new(),
         }
     }
@@ -58,12 +57,10 @@ impl ParentObject {
     ) -> bool {
         budget.spend(BATCH);
         out.append(&mut self.head);
-        if let Some(first) = self.unread {
-            let parent = Rc::clone(&self.parent);
-            let mut children = state.children_from(&parent, first);
-            let mut names: Vec<&str> =
-                children.by_ref().take(BATCH).map(|job| &*job.name).collect();
-            self.unread = children.next().map(|job| job.id);
+        if !self.cursor.is_done() {
+            let (parent, cursor) = (&self.parent, &mut self.cursor);
+            let next = |_| cursor.next_in(|from| state.children_from(parent, from).next());
+            let mut names: Vec<&str> = (0..BATCH).map_while(next).map(|job| &*job.name).collect();
             names.sort_unstable_by_key(|name| Reverse(*name));
             self.push(names.join(SEPARATOR));
             return false;

@@ -2,14 +2,14 @@
 //! much longer than usual.
 //!
 //! The scheduler knows the rhythm of each job, so nobody has to set a limit, see
-//! [`crate::schedule::RecentRuns`]. Any server answers.
+//! [`JobHealth`]. Any server answers.
 
 use std::rc::Rc;
 
 use crate::api::ApiView;
 use crate::api::index::order::Rank;
 use crate::json::object::{Maybe, json_object};
-use crate::schedule::{Budget, RecentRuns};
+use crate::schedule::{Budget, JobHealth, RecentRuns};
 use crate::store::Job;
 use crate::time::{Second, Wall};
 
@@ -38,32 +38,30 @@ json_object! {
 }
 
 impl JobTrouble {
-    /// Reads the history of `job`. A disabled job neither fails nor is late.
-    pub(in crate::api) fn of(view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Self {
+    /// The problems that `job` has at `now`; `None` if it has none.
+    pub(in crate::api) fn of(
+        view: &ApiView<'_>,
+        job: &Job,
+        now: Second,
+        is_paused: bool,
+        budget: &mut Budget,
+    ) -> Option<Self> {
         budget.read_job(view.scheduler, job);
         let recent = RecentRuns::of(job);
-        let is_failing = recent.failing_since.is_some() && !job.facts.disabled;
-        let failing_since = recent.dropped_since.or(recent.failing_since);
-        let is_counted = is_failing && recent.dropped_since.is_none();
-        Self {
+        let health = JobHealth::of(view.scheduler, job, &recent, 1).active(is_paused).at(now);
+        let failing_since = health.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
+        let is_counted = failing_since.is_some() && recent.dropped_since.is_none();
+        health.times().iter().any(Option::is_some).then(|| Self {
             job_name: Rc::clone(&job.name),
             failures: is_counted.then_some(recent.failures),
-            failing_since: failing_since.filter(|_| is_failing).map(Wall::second),
-            late_since: view.scheduler.overdue_from(job, &recent, 1),
-            long_since: recent.long_from(job),
-        }
+            failing_since: failing_since.map(Wall::second),
+            late_since: health.late_from,
+            long_since: health.long_from,
+        })
     }
 
     fn first(&self) -> Option<Second> {
         [self.failing_since, self.late_since, self.long_since].into_iter().flatten().min()
-    }
-
-    /// What is wrong at `now`; `None` if nothing is. In a paused cluster, no job is late.
-    pub(in crate::api) fn at(self, now: Second, is_paused: bool) -> Option<Self> {
-        let is_past = |at: &Second| *at <= now;
-        let late_since = self.late_since.filter(|_| !is_paused).filter(is_past);
-        let now = Self { late_since, long_since: self.long_since.filter(is_past), ..self };
-        now.first().is_some().then_some(now)
     }
 }
 
@@ -74,6 +72,6 @@ pub(in crate::api) fn rank(
     is_paused: bool,
     budget: &mut Budget,
 ) -> Option<Rank> {
-    let first = JobTrouble::of(view, job, budget).at(Second(i64::MAX), is_paused)?.first()?;
+    let first = JobTrouble::of(view, job, Second(i64::MAX), is_paused, budget)?.first()?;
     Some(Rank { number: first.0, text: job.name.clone() })
 }

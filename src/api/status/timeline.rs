@@ -38,7 +38,7 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     Ok(search::start(call.view, move |view, _| {
         let ended = &view.overview.ended;
-        let counted = view.overview.due.get(view, &steps).filter(|_| ended.is_read);
+        let counted = view.overview.due.get(view, &steps).filter(|_| ended.is_read());
         let Ok(due) = counted.ok_or(Need::Timeline(steps))? else { return Ok(too_much_work()) };
         let mut timeline = RunTimeline::new(&steps, ended, frequent, &due.of(frequent));
         timeline.frequent_jobs = Some(due.frequent_jobs);
@@ -210,8 +210,9 @@ impl Troubles {
         while self.found.len() < self.page.items_needed() {
             let Some((_, id)) = next_within(budget, jobs)? else { break };
             budget.spend(1);
-            let trouble = view.state.job(id).map(|job| JobTrouble::of(view, job, budget));
-            self.found.extend(trouble.and_then(|trouble| trouble.at(now, is_paused)));
+            let job = view.state.job(id);
+            self.found
+                .extend(job.and_then(|job| JobTrouble::of(view, job, now, is_paused, budget)));
         }
         Ok(self.page.window(self.found.drain(..)))
     }

@@ -1,8 +1,10 @@
 //! Jobs, and the records that create, replace and delete them.
 //!
 //! `facts` is what the state knows of a definition, `dependencies` links parents and children,
-//! `revisions` remembers former versions, and `restore` replaces many jobs at once.
+//! `revisions` remembers former versions, `restore` replaces many jobs at once, and `cursor` scans
+//! them in steps.
 
+pub(super) mod cursor;
 pub(super) mod dependencies;
 pub(super) mod facts;
 pub(super) mod restore;

@@ -52,6 +52,33 @@ pub enum StateChange {
     Void(Option<JobId>),
 }
 
+impl StateChange {
+    /// The one job whose definition or history has changed; `None` for all other changes.
+    pub fn job(&self) -> Option<JobId> {
+        match *self {
+            Self::JobPut(job)
+            | Self::JobDeleted(job)
+            | Self::Cleared(job)
+            | Self::Claimed(job, _)
+            | Self::Ended(job, _)
+            | Self::Completed(job, ..)
+            | Self::Retried(job, _)
+            | Self::Killed(job, _)
+            | Self::Skipped(job) => Some(job),
+            Self::EpochStarted(_)
+            | Self::Members
+            | Self::Paused
+            | Self::ClockCorrected
+            | Self::Checkpoint
+            | Self::Staged
+            | Self::Noted
+            | Self::Restored(_)
+            | Self::Unlinked(_)
+            | Self::Void(_) => None,
+        }
+    }
+}
+
 /// What the newest record has caused in addition to its own change. A snapshot does not have it.
 #[derive(Debug, Default)]
 pub(in crate::store) struct News {
