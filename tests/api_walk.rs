@@ -154,6 +154,9 @@ fn every_field_of_a_job_comes_back_as_it_was_sent() {
         job["name"] = field.key.into();
         let example: Value = serde_json::from_str(field.example).expect("an example is JSON");
         job[field.key] = example.clone();
+        if field.key == "disabled_reason" {
+            job["disabled"] = true.into();
+        }
         if field.key == "executor" {
             job["executor_config"] = json!({"url": "http://localhost/"});
         }

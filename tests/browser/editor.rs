@@ -33,7 +33,7 @@ fn click(tab: &Tab<'_>, button: &str) {
 #[test]
 fn a_job_is_edited_as_a_form_and_as_text() {
     let Some(browser) = Browser::start() else { return };
-    let agent = Agent::start();
+    let agent = Agent::builder().flag("--timezone", "UTC").start();
     let tags = json!({"a.b": "c", "x": "y"});
     add_job(&agent, "backup", json!({"command": "one\ntwo", "shell": true, "tags": tags}));
     let tab = open(&browser, &agent, "#/jobs/backup/edit");
@@ -47,8 +47,8 @@ fn a_job_is_edited_as_a_form_and_as_text() {
     assert_eq!(value(&tab, "owner"), "ann");
     fill(&tab, "schedule", "@daily");
     turn(&tab, "As text", "file");
-    let file = "[backup]\nschedule = @daily\ncommand <<END\none\ntwo\nEND\nshell = true\n\
-                owner = ann\ntags.a.b = c\ntags.x = y\n";
+    let file = "[backup]\nschedule = @daily\nzone = UTC\ncommand <<END\none\ntwo\nEND\n\
+                shell = true\nowner = ann\ntags.a.b = c\ntags.x = y\n";
     assert_eq!(value(&tab, "file"), file);
     // So it does in the text.
     let wrong = file.replace("@daily", "0 25 * * *");
@@ -69,14 +69,14 @@ fn a_job_is_edited_as_a_form_and_as_text() {
 #[test]
 fn a_new_job_can_be_pasted_as_text() {
     let Some(browser) = Browser::start() else { return };
-    let agent = Agent::start();
+    let agent = Agent::builder().flag("--timezone", "UTC").start();
     let tab = open(&browser, &agent, "#/new");
     tab.wait("document.querySelector('[name=command]')");
     turn(&tab, "As text", "file");
     turn(&tab, "As a form", "command");
     assert_eq!(value(&tab, "shell"), "true");
     turn(&tab, "As text", "file");
-    let file = "[backup]\nschedule = @manually\ncommand = true\nenv.A = b=c\n";
+    let file = "[backup]\nschedule = @manually\nzone = UTC\ncommand = true\nenv.A = b=c\n";
     fill(&tab, "file", &format!("# from a colleague\n{file}"));
     click(&tab, "Save");
     tab.wait("location.hash === '#/jobs/backup'");
@@ -89,7 +89,7 @@ fn a_new_job_can_be_pasted_as_text() {
     click(&tab, "Save");
     tab.sees("This job was changed concurrently");
     tab.eval("document.querySelector('section button').click()");
-    tab.wait("!document.body.innerText.includes('meanwhile')");
+    tab.wait("!document.body.innerText.includes('changed concurrently')");
     click(&tab, "Save");
     tab.wait("location.hash === '#/jobs/backup'");
     let job = agent.get("/v1/jobs/backup").json();

@@ -87,6 +87,8 @@ fn the_reason_of_a_failed_start_says_what_would_be_right() {
         let run = run_to_end(&agent, name);
         assert_eq!(text(&run, "state"), "failed");
         assert!(text(&run, "reason").contains(wanted), "{run}");
-        assert_eq!(text(&run, "output"), text(&run, "reason"), "clients that show only the output");
+        // Some clients show only the output.
+        let message = text(&run, "output").strip_suffix('\n').expect("a whole line");
+        assert_eq!(text(&run, "reason"), format!("{message} (no such file or directory)"));
     }
 }

@@ -54,7 +54,7 @@ struct Stage {
 
 impl Stage {
     fn new() -> Self {
-        let agent = Agent::builder().flag("--node-name", "db1").start();
+        let agent = Agent::builder().flag("--node-name", "db1").flag("--timezone", "UTC").start();
         let home = agent.home();
         fs::create_dir(home.join("bin")).expect("room");
         symlink(env!("CARGO_BIN_EXE_bellwether"), home.join("bin/bellwether")).expect("room");
