@@ -52,17 +52,28 @@ impl fmt::Debug for Secret {
     }
 }
 
+/// The user for whom a file must be private, and readable.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Reader {
+    /// The user of this process.
+    Myself,
+    /// An agent with this user id and group id.
+    Agent(u32, u32),
+    /// An agent whose user is not known. It is taken to be the owner of the file, or in its group.
+    UnknownAgent,
+}
+
 /// Reads all keys.
 ///
 /// # Errors
 /// A message that describes the first unusable key and how to correct it.
-pub(crate) fn read(files: &KeyFiles) -> Result<Keyring, String> {
+pub(crate) fn read(files: &KeyFiles, reader: Reader) -> Result<Keyring, String> {
     let file = |path: &Option<PathBuf>, purpose| {
-        path.as_deref().map(|path| read_file(path, purpose)).transpose()
+        path.as_deref().map(|path| read_file(path, purpose, reader)).transpose()
     };
     let gossip = match &files.gossip {
         None => None,
-        Some(KeySource::File(path)) => Some(read_file(path, KeyPurpose::Gossip)?),
+        Some(KeySource::File(path)) => Some(read_file(path, KeyPurpose::Gossip, reader)?),
         Some(KeySource::Setting(Secret(text))) => {
             let keys = Keys::parse(text, KeyPurpose::Gossip);
             Some(keys.map_err(|error| format!("encrypt: {}", error.what))?)
@@ -76,8 +87,8 @@ pub(crate) fn read(files: &KeyFiles) -> Result<Keyring, String> {
 ///
 /// # Errors
 /// A message that describes what is wrong with the file and how to correct it.
-pub(crate) fn read_file(path: &Path, purpose: KeyPurpose) -> Result<Keys, String> {
-    let text = read_private(path)?;
+pub(crate) fn read_file(path: &Path, purpose: KeyPurpose, reader: Reader) -> Result<Keys, String> {
+    let text = read_private(path, reader)?;
     Keys::parse(&text, purpose).map_err(|error| format!("{}: {error}", shown(path)))
 }
 
@@ -91,8 +102,8 @@ pub(crate) struct TokenFile {
 }
 
 /// Reads the tokens in one file, which must be private.
-pub(crate) fn read_token_file(path: &Path) -> TokenFile {
-    let (bytes, error) = read_bytes(path).unwrap_or_else(|error| (Vec::new(), Some(error)));
+pub(crate) fn read_token_file(path: &Path, reader: Reader) -> TokenFile {
+    let (bytes, error) = read_bytes(path, reader).unwrap_or_else(|error| (Vec::new(), Some(error)));
     let (tokens, in_lines) = ApiToken::parse_file(&String::from_utf8_lossy(&bytes));
     let in_lines = in_lines.iter().map(|error| format!("{}:{error}", shown(path)));
     TokenFile { tokens, errors: error.into_iter().chain(in_lines).collect() }
@@ -102,8 +113,8 @@ pub(crate) fn read_token_file(path: &Path) -> TokenFile {
 ///
 /// # Errors
 /// A message that describes what is wrong with the file and how to correct it.
-pub(crate) fn read_password(path: &Path) -> Result<String, String> {
-    Ok(read_private(path)?.trim_end_matches(['\r', '\n']).to_owned())
+pub(crate) fn read_password(path: &Path, reader: Reader) -> Result<String, String> {
+    Ok(read_private(path, reader)?.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 fn shown(path: &Path) -> String {
@@ -114,8 +125,8 @@ fn shown(path: &Path) -> String {
 ///
 /// # Errors
 /// A message that describes what is wrong with the file and how to correct it.
-pub(crate) fn read_private(path: &Path) -> Result<String, String> {
-    match read_bytes(path)? {
+pub(crate) fn read_private(path: &Path, reader: Reader) -> Result<String, String> {
+    match read_bytes(path, reader)? {
         (_, Some(exposure)) => Err(exposure),
         (bytes, None) => {
             String::from_utf8(bytes).map_err(|_| format!("{}: is not UTF-8", shown(path)))
@@ -123,8 +134,8 @@ pub(crate) fn read_private(path: &Path) -> Result<String, String> {
     }
 }
 
-/// The content of a file, and an error message if other users can read or change it.
-fn read_bytes(path: &Path) -> Result<(Vec<u8>, Option<String>), String> {
+/// The content of a file, and an error message if its permissions are wrong.
+fn read_bytes(path: &Path, reader: Reader) -> Result<(Vec<u8>, Option<String>), String> {
     let name = shown(path);
     let failed = |error: std::io::Error| format!("{name}: cannot be read: {error}");
     // Check the file type before opening the file: opening a FIFO would block forever.
@@ -133,30 +144,45 @@ fn read_bytes(path: &Path) -> Result<(Vec<u8>, Option<String>), String> {
     }
     let file = File::open(path).map_err(failed)?;
     let found = file.metadata().map_err(failed)?;
-    let (owner, me) = ((found.uid(), found.gid()), (user::uid(), user::gid()));
     let mut bytes = Vec::new();
     file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > FILE_MAX_BYTES {
         return Err(format!("{name}: is larger than {FILE_MAX_BYTES} bytes"));
     }
-    Ok((bytes, exposure(owner, found.mode(), me).map(|why| format!("{name}: {why} '{name}'"))))
+    let error = access_error(&name, (found.uid(), found.gid()), found.mode(), reader);
+    Ok((bytes, error))
 }
 
-/// If other users than `me` can read or change a file with this `owner` and `mode`, returns the
-/// reason. Both users come with their group. A file of root may be readable by the group of the
-/// agent: so a service gets its keys, and a pod its secrets. The text ends with a command to which
-/// the caller must add the file name.
-fn exposure(owner: (u32, u32), mode: u32, me: (u32, u32)) -> Option<String> {
-    let is_lent = owner == (0, me.1) && me.0 != 0;
-    let forbidden = if is_lent { OF_OTHERS & !GROUP_READS } else { OF_OTHERS };
-    if owner.0 != 0 && owner.0 != me.0 {
-        let (owner, me) = (owner.0, me.0);
-        Some(format!("belongs to the user {owner}, who could change it; this mends it: chown {me}"))
+/// What is wrong with the permissions of the file `name`, and the command that corrects them.
+/// `owner` is its user and group. A file of root may be readable by the group of the agent: so a
+/// service gets its keys, and a pod its secrets.
+fn access_error(name: &str, owner: (u32, u32), mode: u32, reader: Reader) -> Option<String> {
+    const NOT_ROOT: u32 = u32::MAX;
+    let (uid, gid) = match reader {
+        Reader::Myself => (user::uid(), user::gid()),
+        Reader::Agent(uid, gid) => (uid, gid),
+        Reader::UnknownAgent if owner.0 == 0 && owner.1 != 0 => (NOT_ROOT, owner.1),
+        Reader::UnknownAgent => owner,
+    };
+    let needs_group = owner.0 == 0 && uid != 0;
+    let is_shared = needs_group && owner.1 == gid;
+    let forbidden = if is_shared { OF_OTHERS & !GROUP_READS } else { OF_OTHERS };
+    let is_unreadable = needs_group && !(is_shared && mode & GROUP_READS != 0);
+    let chmod = match (needs_group, is_shared) {
+        (false, _) => "chmod 600".to_owned(),
+        (true, true) => "chmod 640".to_owned(),
+        (true, false) => format!("chgrp {gid} '{name}' && chmod 640"),
+    };
+    let (why, command) = if owner.0 != 0 && owner.0 != uid {
+        (format!("belongs to the user {}, who could change it", owner.0), format!("chown {uid}"))
     } else if mode & forbidden != 0 {
-        Some("can be read or written by others than its owner; this mends it: chmod 600".into())
+        ("can be read or written by others than its owner".into(), chmod)
+    } else if is_unreadable && matches!(reader, Reader::Agent(..)) {
+        ("cannot be read by the user of the agent".into(), chmod)
     } else {
-        None
-    }
+        return None;
+    };
+    Some(format!("{name}: {why}; this mends it: {command} '{name}'"))
 }
 
 #[cfg(test)]
@@ -197,39 +223,43 @@ mod tests {
             ),
             (KeyFiles { worker: path(&both), ..KeyFiles::default() }, [0, 0, 2]),
         ] {
-            let keys = read(&files).unwrap();
+            let keys = read(&files, Reader::Myself).unwrap();
             assert_eq!([&keys.gossip, &keys.server, &keys.worker].map(count), counts, "{files:?}");
         }
     }
 
     #[test]
     fn a_file_that_others_can_use_is_refused_with_the_command_that_corrects_it() {
-        for (owner, mode, why) in [
-            ((7, 70), 0o100_600, None),
-            ((7, 70), 0o100_400, None),
-            ((0, 0), 0o100_600, None),
-            ((0, 70), 0o100_440, None),
-            ((0, 70), 0o100_640, None),
-            ((0, 70), 0o100_660, Some("chmod 600")),
-            ((0, 70), 0o100_644, Some("chmod 600")),
-            ((0, 80), 0o100_640, Some("chmod 600")),
-            ((7, 70), 0o100_640, Some("chmod 600")),
-            ((7, 70), 0o100_620, Some("chmod 600")),
-            ((7, 70), 0o100_604, Some("chmod 600")),
-            ((0, 0), 0o100_602, Some("chmod 600")),
-            ((8, 70), 0o100_600, Some("chown 7")),
-            ((8, 70), 0o100_644, Some("chown 7")),
+        let (agent, unknown) = (Reader::Agent(7, 70), Reader::UnknownAgent);
+        for (reader, owner, mode, command) in [
+            (agent, (7, 70), 0o600, None),
+            (agent, (7, 70), 0o400, None),
+            (agent, (0, 70), 0o440, None),
+            (agent, (0, 70), 0o640, None),
+            (agent, (0, 70), 0o600, Some("chmod 640")),
+            (agent, (0, 70), 0o660, Some("chmod 640")),
+            (agent, (0, 70), 0o644, Some("chmod 640")),
+            (agent, (0, 0), 0o600, Some("chgrp 70 'f' && chmod 640")),
+            (agent, (0, 0), 0o602, Some("chgrp 70 'f' && chmod 640")),
+            (agent, (0, 80), 0o640, Some("chgrp 70 'f' && chmod 640")),
+            (agent, (7, 70), 0o640, Some("chmod 600")),
+            (agent, (7, 70), 0o620, Some("chmod 600")),
+            (agent, (7, 70), 0o604, Some("chmod 600")),
+            (agent, (8, 70), 0o600, Some("chown 7")),
+            (agent, (8, 70), 0o644, Some("chown 7")),
+            (unknown, (0, 70), 0o640, None),
+            (unknown, (0, 70), 0o600, None),
+            (unknown, (8, 70), 0o600, None),
+            (unknown, (0, 70), 0o644, Some("chmod 640")),
+            (unknown, (0, 0), 0o640, Some("chmod 600")),
         ] {
-            let found = exposure(owner, mode, (7, 70));
-            let ends = found.as_deref().zip(why).is_some_and(|(found, end)| found.ends_with(end));
-            assert_eq!(
-                (found.is_none(), ends),
-                (why.is_none(), why.is_some()),
-                "{owner:?} {mode:o}"
-            );
+            let error = access_error("f", owner, 0o100_000 | mode, reader);
+            let found = error.as_deref().and_then(|error| error.rsplit(": ").next());
+            let wanted = command.map(|command| format!("{command} 'f'"));
+            assert_eq!(found, wanted.as_deref(), "{reader:?} {owner:?} {mode:o}");
         }
         let open = file(&generate([1; 32]), 0o644);
-        let said = read_file(open.path(), KeyPurpose::Server).unwrap_err();
+        let said = read_file(open.path(), KeyPurpose::Server, Reader::Myself).unwrap_err();
         assert!(said.ends_with(&format!("chmod 600 '{}'", open.path().display())), "{said}");
     }
 
@@ -242,11 +272,11 @@ mod tests {
             (&format!("{long}#"), ": is larger than 262144 bytes"),
         ] {
             let file = file(text, 0o600);
-            let said = read_file(file.path(), KeyPurpose::Gossip).unwrap_err();
+            let said = read_file(file.path(), KeyPurpose::Gossip, Reader::Myself).unwrap_err();
             assert!(said.contains(why) && !said.contains("c2Vj"), "{said}");
         }
         let dir = tempfile::tempdir().unwrap();
-        let said = |path: &Path| read_file(path, KeyPurpose::Gossip).unwrap_err();
+        let said = |path: &Path| read_file(path, KeyPurpose::Gossip, Reader::Myself).unwrap_err();
         assert!(said(dir.path()).ends_with(": is no file"));
         assert!(said(&dir.path().join("x")).contains("cannot be read: No such file"));
         let shown = format!("{:?}", KeySource::Setting(Secret("c2VjcmV0".into())));

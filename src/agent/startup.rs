@@ -73,7 +73,7 @@ pub(super) fn node_settings(
 fn notifications(settings: &AgentSettings) -> Result<NotificationSettings, String> {
     let mut notifications = settings.notifications.clone();
     if let Some(path) = &settings.mail_password_file {
-        notifications.set_mail_password(secrets::read_password(path)?);
+        notifications.set_mail_password(secrets::read_password(path, secrets::Reader::Myself)?);
     }
     Ok(notifications)
 }
@@ -115,7 +115,8 @@ pub(super) fn peers(
         StartupError::of(format!("listen on {} for other nodes", peers.bind), &error)
     })?;
     peers.bind = port.address;
-    let ring = secrets::read(&peers.keys).map_err(|why| StartupError { why, is_lasting: true })?;
+    let ring = secrets::read(&peers.keys, secrets::Reader::Myself)
+        .map_err(|why| StartupError { why, is_lasting: true })?;
     let cluster = opened.files.hard.cluster;
     let node::DirectoryIdentity { node, store, found, boot, .. } = opened.found.identity;
     let meta = Meta {

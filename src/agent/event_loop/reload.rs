@@ -34,7 +34,7 @@ impl Agent<'_> {
     /// Reads the token file, and returns its errors. Logs `success` if there are none.
     pub(super) fn read_tokens(&mut self, success: &str) -> Vec<String> {
         let Some(path) = &self.token_file else { return Vec::new() };
-        let file = secrets::read_token_file(path);
+        let file = secrets::read_token_file(path, secrets::Reader::Myself);
         let count = self.conns.load_tokens(&file);
         if file.errors.is_empty() {
             info!(count; "{success}");
@@ -47,7 +47,8 @@ impl Agent<'_> {
 
     fn read_keys(&mut self) -> Vec<String> {
         let Some(peers) = &mut self.peers else { return Vec::new() };
-        let result = secrets::read(&peers.keys).map(|ring| peers.mesh.set_ring(ring));
+        let result = secrets::read(&peers.keys, secrets::Reader::Myself)
+            .map(|ring| peers.mesh.set_ring(ring));
         match &result {
             Ok(()) => info!("the keys were read again"),
             Err(why) => error!(why; "the old keys stay in use"),
@@ -57,7 +58,8 @@ impl Agent<'_> {
 
     fn read_mail_password(&mut self) -> Vec<String> {
         let Some(path) = &self.mail_password_file else { return Vec::new() };
-        let result = secrets::read_password(path).map(|new| self.input(Input::MailPassword(new)));
+        let result = secrets::read_password(path, secrets::Reader::Myself)
+            .map(|new| self.input(Input::MailPassword(new)));
         match &result {
             Ok(()) => info!("the mail password was read again"),
             Err(why) => error!(why; "the old mail password stays in use"),

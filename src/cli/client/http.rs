@@ -299,7 +299,7 @@ impl ClientResponse {
 /// When the file cannot be read, when other users can read it, or when it contains something else.
 fn token_of_user(world: &World) -> Result<Option<String>, String> {
     if let Some(path) = world.variable(TOKEN_VARIABLE).filter(|path| !path.is_empty()) {
-        let text = secrets::read_private(Path::new(&path))?;
+        let text = secrets::read_private(Path::new(&path), secrets::Reader::Myself)?;
         // Where an agent has its settings in variables, this is the file of the agent.
         if !is_list(&text) {
             return read_token(&text, Path::new(&path)).map(Some);
@@ -313,7 +313,7 @@ fn token_of_user(world: &World) -> Result<Option<String>, String> {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             Ok(None)
         }
-        _ => read_token(&secrets::read_private(&path)?, &path).map(Some),
+        _ => read_token(&secrets::read_private(&path, secrets::Reader::Myself)?, &path).map(Some),
     }
 }
 

@@ -6,12 +6,14 @@ use std::process::ExitCode;
 
 use log::warn;
 
-use crate::agent::{Account, secrets};
+use crate::agent::Account;
+use crate::agent::secrets::{self, Reader};
 use crate::api::Role;
 use crate::cli::{UsageError, print};
 use crate::config::{World, load};
 use crate::exec::policy::UserState;
 use crate::launcher::{POLICY_KEYS, PolicyFile, parse_policy};
+use crate::sys::user;
 use crate::text::escape_control;
 use crate::{key_value, settings};
 
@@ -40,10 +42,11 @@ pub(in crate::cli) fn run(
     let (mut valid, mut errors, mut see) = (String::new(), Vec::new(), None);
     for (path, kind) in files {
         let name = escape_control(&path.to_string_lossy());
+        let reader = reader_of(path);
         let (found, help) = match kind {
-            FileKind::Configuration => (check_configuration(path, world), "agent"),
+            FileKind::Configuration => (check_configuration(path, reader, world), "agent"),
             FileKind::Policy => (check_policy(path, &name, world), "launcher"),
-            FileKind::Tokens => (secrets::read_token_file(path).errors, "keygen"),
+            FileKind::Tokens => (secrets::read_token_file(path, reader).errors, "keygen"),
         };
         if found.is_empty() {
             valid += &format!("{name}: OK\n");
@@ -63,6 +66,16 @@ fn installed(world: &World) -> Vec<(&'static Path, FileKind)> {
     let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
     files.retain(|(path, _)| !(world.read_file)(path, 0).is_err_and(is_missing));
     if files.is_empty() { vec![configuration] } else { files }
+}
+
+/// The user who must be able to read `path` and the secret files that it names. Root checks for the
+/// `agent-user` of the policy beside `path`.
+fn reader_of(path: &Path) -> Reader {
+    if user::uid() != 0 {
+        return Reader::Myself;
+    }
+    let policy = PolicyFile { path: path.with_file_name("launcher.conf") };
+    policy.agent(&policy.read()).map_or(Reader::UnknownAgent, |(uid, gid)| Reader::Agent(uid, gid))
 }
 
 /// The content of a regular file. A pipe can be read only once, and only be a configuration file.
@@ -103,7 +116,7 @@ fn kind_of_line(line: &str) -> Option<FileKind> {
 }
 
 /// The errors in a configuration file, and in the files and accounts that it names.
-fn check_configuration(path: &Path, world: &World) -> Vec<String> {
+fn check_configuration(path: &Path, reader: Reader, world: &World) -> Vec<String> {
     let settings = match load::load_file(path, world) {
         Ok(settings) => settings,
         Err(errors) => return errors,
@@ -113,11 +126,17 @@ fn check_configuration(path: &Path, world: &World) -> Vec<String> {
     let accounts = settings.guests.of_socket.iter();
     let unknown = accounts.filter_map(|(account, _)| account.resolve(world.find_account).err());
     let mut errors: Vec<String> = unknown.map(|error| format!("{name}: {error}")).collect();
-    errors.extend(settings.peers.and_then(|peers| secrets::read(&peers.keys).err()));
+    errors.extend(settings.peers.and_then(|peers| secrets::read(&peers.keys, reader).err()));
     errors.extend(
-        settings.values.token_file.iter().flat_map(|path| secrets::read_token_file(path).errors),
+        settings
+            .values
+            .token_file
+            .iter()
+            .flat_map(|path| secrets::read_token_file(path, reader).errors),
     );
-    errors.extend(settings.mail_password_file.and_then(|path| secrets::read_password(&path).err()));
+    errors.extend(
+        settings.mail_password_file.and_then(|path| secrets::read_password(&path, reader).err()),
+    );
     errors
 }
 

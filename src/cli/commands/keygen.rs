@@ -63,7 +63,8 @@ pub(in crate::cli) fn parse_key(line: &CommandLine) -> Result<Option<WorkerKey>,
 /// When the file with the server-key cannot be used.
 pub(in crate::cli) fn line(worker: Option<&WorkerKey>) -> Result<String, String> {
     if let Some(WorkerKey { name, server_key }) = worker {
-        return Ok(secrets::read_file(server_key, KeyPurpose::Server)?.worker_line(name));
+        return Ok(secrets::read_file(server_key, KeyPurpose::Server, secrets::Reader::Myself)?
+            .worker_line(name));
     }
     let mut secret = [0; 32];
     random::fill(&mut secret).map_err(|error| format!("cannot draw random numbers: {error}"))?;
