@@ -54,7 +54,10 @@ pub(in crate::api) fn explain(call: &Call<'_>) -> Handled {
     let current = WhyQuestion { view, job, zone, from, until: from.plus(1) };
     let (question, mut explained) = match subject {
         Subject::Latest => current.latest(),
-        Subject::Time(at) => current.about(at, if at.0 % 60 == 0 { 60 } else { 1 }).answered(),
+        Subject::Time(at) => {
+            let is_minute = at.0 % 60 == 0 && current.about(at, 1).due().is_none();
+            current.about(at, if is_minute { 60 } else { 1 }).answered()
+        }
         Subject::Day(from, until) => current.about(from, until - from).narrowed().answered(),
         Subject::Execution(shown) => current.execution(&shown),
     };

@@ -304,3 +304,38 @@ fn a_job_whose_runs_are_all_replaced_says_so() {
     }
     world.talk(&[("GET /v1/jobs/a/why?at=13:00", "200 | ! Each run")]);
 }
+
+#[test]
+fn a_run_that_did_not_start_is_not_hidden_by_successes_on_other_nodes() {
+    for missed in [1, 2, 3] {
+        let mut world = world();
+        for number in [2, 3] {
+            let member = Member { server: false, ..member(number, &format!("n{number}")) };
+            world.apply(Record::Node(member));
+        }
+        world.talk(&[(&hourly(""), "201"), ("POST /v1/jobs/a/run", "200")]);
+        let group = world.state.applied();
+        for on in [1, 2, 3] {
+            let ending = if on == missed {
+                Ending::decided(FinalState::Missed, Reason::Unreachable, NOON)
+            } else {
+                ending(0, FinalState::Succeeded, 0)
+            };
+            let run = RunId { group, node: node(on), attempt: 1 };
+            world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        }
+        let wanted = format!("It succeeded on 2 nodes, but did not start on n{missed}: ");
+        check(&mut world, "", "unreachable", &[&wanted]);
+    }
+}
+
+/// A later run in the same minute was explained instead.
+#[test]
+fn a_due_time_at_the_start_of_a_minute_is_explained_itself() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    skip(&mut world, (60, 60), SkipReason::Overlap);
+    world.now.wall = Wall(at(60).0 + 30_000);
+    world.talk(&[("POST /v1/jobs/a/run", "200")]);
+    check(&mut world, "2026-06-01T13:00:00Z", "overlap", &[]);
+}

@@ -65,17 +65,15 @@ impl WhyQuestion<'_> {
         // Of several runs, the newest one that was due says more than one by hand.
         let group = all.iter().max_by_key(|run| (run.due.is_some(), run.group))?.group;
         let runs: Vec<Execution> = all.into_iter().filter(|run| run.group == group).collect();
-        // A failure on one node says more than the successes on the others.
-        let has_failed = |run: &Execution| match run.run.state {
-            RunState::Ended(ending) => {
-                ending.end.may_have_started()
-                    && ending.end != FinalState::Succeeded
-                    && !run.run.retried
-            }
-            RunState::Open | RunState::Queued => false,
+        // A failure on one node says more than a run that did not start, and that more than the
+        // successes on the others.
+        let severity = |run: &Execution| match run.run.outcome().filter(|_| !run.run.retried) {
+            Some(ending) if ending.end == FinalState::Succeeded => 0,
+            Some(ending) => 1 + u8::from(ending.end.may_have_started()),
+            None => 0,
         };
         let last =
-            runs.iter().max_by_key(|run| (run.run.is_open(), has_failed(run), run.run.attempt))?;
+            runs.iter().max_by_key(|run| (run.run.is_open(), severity(run), run.run.attempt))?;
         let mut explained = match last.run.state {
             RunState::Open | RunState::Queued => self.open(last),
             RunState::Ended(ending) if ending.end.may_have_started() => {
@@ -89,7 +87,15 @@ impl WhyQuestion<'_> {
                     Some(Reason::Killed) => "killed",
                     _ => "too_late",
                 };
-                let text = format!("It was claimed, but did not start: {why}.");
+                let has_succeeded = |run: &&Execution| {
+                    run.run.outcome().is_some_and(|ending| ending.end == FinalState::Succeeded)
+                };
+                let node = node_name(self.view.state, last.id());
+                let text = match runs.iter().filter(has_succeeded).count() {
+                    0 => format!("It was claimed, but did not start: {why}."),
+                    1 => format!("It succeeded on one node, but did not start on {node}: {why}."),
+                    n => format!("It succeeded on {n} nodes, but did not start on {node}: {why}."),
+                };
                 Explained { decided: Some(ending.finished), ..Explained::new(slug, text) }
             }
         };
@@ -125,7 +131,11 @@ impl WhyQuestion<'_> {
                 && matches!(run.run.state, RunState::Ended(other) if other.end == ending.end)
         };
         let nodes = runs.iter().filter(is_alike).count();
-        let others = if nodes > 1 { format!(" and {} other nodes", nodes - 1) } else { "".into() };
+        let others = match nodes {
+            0 | 1 => String::new(),
+            2 => " and one other node".into(),
+            _ => format!(" and {} other nodes", nodes - 1),
+        };
         let state = state_text(ending.end);
         let text = format!("It ran at {started} on {node}{others} and {state}{tries} after {took}");
         let cause = Cause::new(self.job, last.group, *ending);

@@ -16,7 +16,7 @@ const BACK_MAX: i64 = 4 * 366 * 86_400;
 pub(super) enum Subject<'a> {
     /// The current obstacle, or the newest run without a success.
     Latest,
-    /// A second, or the minute that begins with it.
+    /// A second, or the minute that begins with it if the job was not due in that second.
     Time(Second),
     /// A day: its first second, and that of the next day.
     Day(Second, Second),
