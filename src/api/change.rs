@@ -88,23 +88,31 @@ impl Editor {
         self,
         view: &ApiView<'_>,
         job: &ValidJob,
-        Times { mark, anchor }: Times,
+        times: Times,
     ) -> Result<Authorized<JobPut>, ApiError> {
-        let spec = job.spec();
-        if let Some(stored) = view.state.job_named(&spec.name) {
+        if let Some(stored) = view.state.job_named(&job.spec().name) {
             self.change(view, stored)?;
         }
         if !self.is_admin {
-            check_user(view, spec)?;
+            check_user(view, job.spec())?;
         }
-        Ok(Authorized(JobPut {
-            name: spec.name.clone(),
-            spec: job.canonical_for(view.state.schema()),
-            timing: timing(spec),
-            facts: facts(spec),
-            mark,
-            anchor,
-        }))
+        Ok(Authorized(put_of(view, job, times)))
+    }
+
+    /// Like [`Editor::put`], but a job that stays as it is needs no permission. The caller must not
+    /// store such a job.
+    pub(super) fn put_or_keep(
+        self,
+        view: &ApiView<'_>,
+        job: &ValidJob,
+        times: Times,
+    ) -> Result<Authorized<JobPut>, ApiError> {
+        self.put(view, job, times).or_else(|error| {
+            let put = put_of(view, job, times);
+            let stored = view.state.job_named(&put.name);
+            let is_kept = stored.is_some_and(|stored| put.leaves_unchanged(stored));
+            if is_kept { Ok(Authorized(put)) } else { Err(error) }
+        })
     }
 }
 
@@ -133,6 +141,18 @@ impl From<Change> for Record {
             Change::Operation(operation) => Self::Operation(operation),
             Change::Voters(servers) => Self::Config(servers),
         }
+    }
+}
+
+fn put_of(view: &ApiView<'_>, job: &ValidJob, Times { mark, anchor }: Times) -> JobPut {
+    let spec = job.spec();
+    JobPut {
+        name: spec.name.clone(),
+        spec: job.canonical_for(view.state.schema()),
+        timing: timing(spec),
+        facts: facts(spec),
+        mark,
+        anchor,
     }
 }
 

@@ -365,20 +365,21 @@ impl Restore {
     /// Ends the restore if invalid jobs must not be left out, or if they are too many.
     fn check_refused(&self) -> Result<(), ApiError> {
         let refused = self.refused.len() + self.refused_more;
-        if refused == 0 || (self.partial && self.refused_more == 0) {
+        // `partial` leaves out invalid jobs, not those that need another role.
+        let is_forbidden = self.refused.iter().any(|error| error.code == ErrorCode::Forbidden);
+        if refused == 0 || (self.partial && self.refused_more == 0 && !is_forbidden) {
             return Ok(());
         }
         let all = self.names.len() + refused;
-        let jobs = if self.partial {
+        let jobs = if self.partial && self.refused_more > 0 {
             // The rest of the body may not have been read.
             format!("more than {REFUSED_MAX} jobs")
         } else {
             format!("{refused} of {all} jobs")
         };
-        let is_forbidden = self.refused.iter().any(|error| error.code == ErrorCode::Forbidden);
         let code = if is_forbidden { ErrorCode::Forbidden } else { ErrorCode::Invalid };
         let mut error = ApiError::new(code, format!("{jobs} can't be restored, so none was"));
-        if self.refused_more == 0 && all > refused {
+        if self.refused_more == 0 && all > refused && !is_forbidden {
             error = error.with_remedy(Remedy::Partial);
         }
         let named = self.refused.iter().map(|error| match &error.job {
@@ -457,7 +458,7 @@ impl Restore {
         let stored = stored.and_then(|job| Spec::from_bytes(&job.spec).ok());
         let job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
         let times = Times { mark: kept.decided_until, anchor: kept.anchor };
-        let put = editor.put(view, &job, times)?.into_inner();
+        let put = editor.put_or_keep(view, &job, times)?.into_inner();
         if stored.is_some() || !editor.is_admin {
             self.plan.depend_on(view, &name);
         }

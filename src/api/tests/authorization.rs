@@ -95,12 +95,21 @@ fn the_new_definition_is_authorized_too() {
 }
 
 #[test]
+fn a_file_may_have_an_unchanged_job_of_another_user() {
+    let mut world = world_with("root", false);
+    let job = put("a", r#""run_as_user":"root""#).replace("/v1/jobs", "/v1/restore?set=s");
+    world.peer = peer(Some(Role::Write));
+    world.talk(&[(&job, "200 | ~ unchanged"), (&job.replace("true", "false"), "403")]);
+}
+
+#[test]
 fn a_backup_and_replace_need_the_role_admin() {
     let mut world = world_with("", false);
     let backup = body_text(&world.ask("GET /v1/backup"));
     world.peer = peer(Some(Role::Write));
     world.talk(&[
         (&format!("POST /v1/restore\n\n{backup}"), "403 | ~ of a backup need the role admin"),
+        (&format!("POST /v1/restore?partial\n\n{backup}"), "403 | ! partial"),
         ("POST /v1/restore?replace\n\n[]", "403 | ~ replace needs the role admin"),
     ]);
 }
