@@ -57,6 +57,7 @@ fn a_mistake_changes_nothing_and_is_explained_in_terms_of_the_command_line() {
         ("job delete a b", 1, "b is the parent_job of 1 job (c)"),
         ("job delete a b --dry-run", 1, "b is the parent_job of 1 job (c)"),
         ("pause b", 2, "bellwether job disable b"),
+        ("pause status", 2, "whether the cluster is paused: bellwether status"),
         ("jobs delete a", 2, "bellwether job delete"),
         ("jobs show a", 2, "bellwether job show"),
         ("jobs list", 2, "did you mean: bellwether jobs"),
@@ -189,4 +190,26 @@ fn why_knows_runs_and_deleted_jobs() {
     succeed(&agent, "why x", &["deleted"], &[]);
     succeed(&agent, &format!("output {id}"), &["hello\n"], &[]);
     check(&agent, &["job", "show", "x"], 1, &[], &["it was deleted, see: bellwether why x"]);
+}
+
+#[test]
+fn a_long_name_hides_no_result_at_a_narrow_terminal() {
+    let (agent, long) = (Agent::start(), "n".repeat(66));
+    for name in ["short", &long] {
+        succeed(&agent, &format!("add {name} @daily true"), &[], &[]);
+        succeed(&agent, &format!("run {name} -f"), &[], &[]);
+    }
+    for words in ["jobs", "runs"] {
+        let (_, text) = at_terminal(&mut line(&agent, words), 80);
+        assert!(text.contains(&long) && !text.contains('…'), "{words}: {text}");
+        assert_eq!(text.matches("succeeded").count(), 2, "{words}: {text}");
+    }
+}
+
+#[test]
+fn a_followed_job_exits_as_it_did_even_if_its_success_deletes_it() {
+    let agent = Agent::start();
+    succeed(&agent, "add once @manually --ephemeral echo hello", &[], &[]);
+    succeed(&agent, "run once -f", &["hello\n"], &["succeeded"]);
+    assert_eq!(names(&agent), "");
 }

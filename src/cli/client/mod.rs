@@ -254,7 +254,7 @@ pub(super) fn job_path(name: &str) -> String {
 }
 
 /// The JSON value in a response.
-pub(super) fn value_of(response: ClientResponse) -> Result<Value, Failure> {
+pub(in crate::cli) fn value_of(response: ClientResponse) -> Result<Value, Failure> {
     serde_json::from_reader(BufReader::new(response.body.take(RESPONSE_MAX_BYTES)))
         .map_err(|error| Failure::new(NO_RESPONSE, format!("the response is incomplete: {error}")))
 }

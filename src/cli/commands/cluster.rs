@@ -11,6 +11,9 @@ use crate::cli::context::Context;
 use crate::ident::check_job_name;
 use crate::text::escape_control;
 
+/// Words that follow `pause` in the belief that they are subcommands.
+const NO_NOTES: [&str; 8] = ["help", "status", "show", "list", "off", "stop", "end", "resume"];
+
 pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let words = cx.line.args.join(" ");
     let note = cx.line.option("note");
@@ -20,6 +23,14 @@ pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Err(Failure::usage(format!(
             "{first} is a job, but pause suspends all jobs; nothing was changed\n\
              to suspend this job: bellwether job disable {first}\n\
+             to suspend all jobs: bellwether pause --note TEXT"
+        )));
+    }
+    if NO_NOTES.contains(&words.as_str()) {
+        return Err(Failure::usage(format!(
+            "pause takes \"{words}\" as its note, and suspends all jobs; nothing was changed\n\
+             to see whether the cluster is paused: bellwether status\n\
+             to end a pause: bellwether unpause\n\
              to suspend all jobs: bellwether pause --note TEXT"
         )));
     }

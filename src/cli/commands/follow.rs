@@ -11,9 +11,10 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::selection;
+use crate::api::ErrorCode;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
-use crate::cli::client::{Request, in_path, items, job_path, text};
+use crate::cli::client::{Request, in_path, items, job_path, text, value_of};
 use crate::cli::context::Context;
 use crate::cli::format::table::copy;
 use crate::sys::file::wait_readable;
@@ -59,7 +60,8 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             cx.report(&done, &format!("run {name}"))?;
             continue;
         }
-        let last = follow_group(cx, &job_path(name), response.group.unwrap_or(0))?;
+        let group = response.group.unwrap_or(0);
+        let last = follow_group(cx, &job_path(name), &value_of(response)?, group)?;
         code = if code == 0 { last } else { code };
     }
     Ok(ExitCode::from(code))
@@ -84,8 +86,7 @@ fn start(cx: &Context<'_>, request: impl Fn() -> Request) -> Result<ClientRespon
 
 /// Shows the output of all runs that one start has caused, one after the other, and their retries.
 /// Returns the exit code of the first node on which the job did not succeed.
-fn follow_group(cx: &Context<'_>, path: &str, group: u64) -> Result<u8, Failure> {
-    let job = cx.client.get(path)?;
+fn follow_group(cx: &Context<'_>, path: &str, job: &Value, group: u64) -> Result<u8, Failure> {
     let detach = Detach::new();
     let mut shown: Vec<String> = Vec::new();
     let mut tries_left = RETRY_WITHIN;
@@ -100,13 +101,13 @@ fn follow_group(cx: &Context<'_>, path: &str, group: u64) -> Result<u8, Failure>
             tries_left = RETRY_WITHIN;
             let run = follow_run(cx, path, &id, 0)?;
             cx.end_line();
-            let next = if may_be_retried(&run, &job) { "; it is tried again" } else { "" };
+            let next = if may_be_retried(&run, job) { "; it is tried again" } else { "" };
             log::info!("{}{next}", outcome(&run));
             continue;
         }
         let last = last_attempts(&runs);
         // A retry appears a moment after the run has failed.
-        if runs.is_empty() || last.iter().any(|run| may_be_retried(run, &job)) {
+        if runs.is_empty() || last.iter().any(|run| may_be_retried(run, job)) {
             tries_left = tries_left.saturating_sub(1);
             if tries_left > 0 {
                 pause();
@@ -114,7 +115,7 @@ fn follow_group(cx: &Context<'_>, path: &str, group: u64) -> Result<u8, Failure>
             }
         }
         if last.is_empty() {
-            log::warn!("no run has appeared; see: bellwether why {}", text(&job, "name"));
+            log::warn!("no run has appeared; see: bellwether why {}", text(job, "name"));
             return Ok(NOBODY_KNOWS);
         }
         return Ok(conclude(&last));
@@ -218,8 +219,14 @@ impl Detach {
 
 /// The runs that the start with the number `group` has caused.
 fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Value>, Failure> {
-    let query = format!("{path}/executions?state=all&output_size_limit=0&_end={RUNS_MAX}");
-    let all = cx.client.get(&query)?;
+    let query = format!("state=all&output_size_limit=0&_end={RUNS_MAX}");
+    let all = match cx.client.get(&format!("{path}/executions?{query}")) {
+        // The job was deleted, as an ephemeral one is when it succeeds.
+        Err(failure) if failure.is(ErrorCode::NotFound) => {
+            cx.client.get(&format!("/v1/executions?before={}&{query}", group + 1))?
+        }
+        all => all?,
+    };
     let all = all.as_array().into_iter().flatten();
     let mut runs: Vec<Value> = all.filter(|run| run["group"] == group).cloned().collect();
     runs.sort_by_key(|run| run["attempt"].as_u64());

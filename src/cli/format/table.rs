@@ -22,6 +22,8 @@ const LINES_BYTES: usize = 32 * 1024;
 const WIDTH: usize = 80;
 /// The width of the last column for which optional columns give way: a state and an exit status.
 const RESULT_WIDTH: usize = 35;
+/// The width to which a column of long names may be reduced.
+const NAME_WIDTH_MIN: usize = 12;
 /// What a line begins with that continues the one before it.
 const INDENT: &str = "    ";
 
@@ -55,6 +57,8 @@ pub(in crate::cli) struct Rows<'a, 'b> {
     widths: Option<Vec<usize>>,
     /// The columns that a narrow terminal does without, the least important first.
     optional: &'static [&'static str],
+    /// The column that was made narrower than its longest values. These get lines of their own.
+    narrowed: Option<usize>,
     /// The column with the states of runs.
     result: Option<usize>,
     /// What a person reads in the place of an empty table.
@@ -105,6 +109,7 @@ impl<'a, 'b> Rows<'a, 'b> {
             first: Vec::new(),
             widths: None,
             optional: &[],
+            narrowed: None,
             result,
             empty,
             lines: Lines::default(),
@@ -157,34 +162,51 @@ impl<'a, 'b> Rows<'a, 'b> {
             }
         }
         for name in self.optional {
-            let (last, others) = widths.split_last().unwrap_or((&0, &[]));
-            let needed = offset_after(others) + RESULT_WIDTH.min(*last);
             let column = self.head.iter().position(|known| known == name);
-            if let Some(column) = column.filter(|_| needed > self.cx.columns()) {
+            if let Some(column) = column.filter(|_| self.excess(&widths) > 0) {
                 widths[column] = 0;
             }
+        }
+        let widest = (0..widths.len().saturating_sub(1)).max_by_key(|column| widths[*column]);
+        let excess = self.excess(&widths);
+        self.narrowed = widest.filter(|column| excess > 0 && widths[*column] > 2 * NAME_WIDTH_MIN);
+        if let Some(column) = self.narrowed {
+            widths[column] = widths[column].saturating_sub(excess).max(NAME_WIDTH_MIN);
         }
         let text: String = rows.iter().map(|row| self.line(row, &widths)).collect();
         self.widths = Some(widths);
         self.cx.print(text.as_bytes())
     }
 
+    /// By how many characters the terminal is too narrow for columns of these `widths`.
+    fn excess(&self, widths: &[usize]) -> usize {
+        let (last, others) = widths.split_last().unwrap_or((&0, &[]));
+        (offset_after(others) + RESULT_WIDTH.min(*last)).saturating_sub(self.cx.columns())
+    }
+
     /// One row. If a terminal is too narrow for a result, its cause follows on lines of its own.
     fn line(&self, row: &[String], widths: &[usize]) -> String {
-        let mut line = String::new();
-        for (text, width) in row.iter().zip(widths).filter(|(_, width)| **width > 0) {
+        let (mut above, mut line) = (String::new(), String::new());
+        let cells = row.iter().zip(widths).enumerate().filter(|(_, (_, width))| **width > 0);
+        for (column, (text, width)) in cells {
             line.push_str(text);
-            line.extend(std::iter::repeat_n(' ', width.saturating_sub(text.chars().count()) + 2));
+            let length = text.chars().count();
+            if self.narrowed == Some(column) && length > *width {
+                above = line + "\n";
+                line = " ".repeat(offset_after(&widths[..=column]));
+            } else {
+                line.extend(std::iter::repeat_n(' ', width.saturating_sub(length) + 2));
+            }
         }
         line.truncate(line.trim_end().len());
-        let Some(column) = self.result else { return self.cx.cut(line) + "\n" };
+        let Some(column) = self.result else { return above + &self.cx.cut(line) + "\n" };
         let is_long = line.chars().count() > self.cx.columns();
         let cause = row[column].trim_end().split_once(": ").filter(|_| is_long);
         let below = cause.map_or(String::new(), |(_, cause)| {
             line.truncate(line.len() - cause.len() - 1);
             self.cx.wrap(format!("{INDENT}{cause}"))
         });
-        self.cx.painted(self.cx.cut(line), offset_after(&widths[..column])) + "\n" + &below
+        above + &self.cx.painted(self.cx.cut(line), offset_after(&widths[..column])) + "\n" + &below
     }
 }
 
