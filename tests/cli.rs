@@ -37,8 +37,8 @@ fn check(command: &mut Command, code: i32, out: &str, err: &str) {
 const VERSION: &str = concat!("bellwether ", env!("CARGO_PKG_VERSION"), "\n");
 
 const OPEN: &str = "\
-bellwether: --http-addr: 0.0.0.0:8080 can be reached from other hosts, and nothing tells who may \
-call; this would work:
+bellwether: --http-addr: 0.0.0.0:8080 can be reached from other hosts, and no authentication is \
+configured; this would work:
     --http-addr 127.0.0.1:8080
         to serve this host only, or
     --token-file /etc/bellwether/tokens
@@ -75,7 +75,7 @@ fn status_and_api_ask_the_agent_and_exit_as_it_answers() {
     wait_until(DEADLINE, "the run has failed", || {
         let (code, shown) = run(&["status"], "");
         assert_eq!(code, Some(0), "{shown}");
-        shown.contains("1 job needs you:\n  a  failed since 20").then_some(())
+        shown.contains("1 job needs attention:\n  a  failed since 20").then_some(())
     });
     assert_eq!(run(&["status", "--quiet"], ""), (Some(0), String::new()));
     assert_eq!(run(&["api", "HEAD", "/v1/jobs"], ""), (Some(0), String::new()));
@@ -106,14 +106,14 @@ fn a_wrong_command_line_exits_with_2_and_names_the_error_and_the_help() {
         ),
         (
             &["agent", "--max-running", "x"],
-            "bellwether: --max-running: \"x\" is not a whole number (1-10000)\n\
+            "bellwether: --max-running: \"x\" is not an integer (1-10000)\n\
              See: bellwether help agent\n",
         ),
         (
             &["agent", "--max-running=0", "--log-level=loud", "--keyspace", "x"],
             "bellwether: --log-level: \"loud\" is none of error, warn, info, debug\n\
              bellwether: --max-running: \"0\" is out of range (1-10000)\n\
-             bellwether: --keyspace: is refused: jobs are kept in the data directory, not in \
+             bellwether: --keyspace: is rejected: jobs are kept in the data directory, not in \
              another store\n\
              See: bellwether help agent\n",
         ),
@@ -209,9 +209,9 @@ fn a_wrong_value_is_reported_with_its_source_in_order_of_precedence() {
     let home = tempfile::tempdir().expect("a directory can be made");
     let bad = file(home.path(), "bad", "\nmax-running = c\n");
     let err = format!(
-        "bellwether: --max-running: \"a\" is not a whole number (1-10000)\n\
-         bellwether: BELLWETHER_MAX_RUNNING: \"b\" is not a whole number (1-10000)\n\
-         bellwether: {bad}:2:15: max-running: \"c\" is not a whole number (1-10000)\n\
+        "bellwether: --max-running: \"a\" is not an integer (1-10000)\n\
+         bellwether: BELLWETHER_MAX_RUNNING: \"b\" is not an integer (1-10000)\n\
+         bellwether: {bad}:2:15: max-running: \"c\" is not an integer (1-10000)\n\
          See: bellwether help agent\n"
     );
     let mut command = program(&["agent", "--config", &bad, "--max-running", "a"]);

@@ -117,7 +117,7 @@ impl Stopped {
     fn check_start(&self, jobs: &[&str]) -> Agent {
         let agent = Agent::builder().data_dir(&self.dir).start();
         assert_eq!(names(&agent.unix()), jobs);
-        check(&["journal", "verify"], &self.dir, 0, &["is sound"]);
+        check(&["journal", "verify"], &self.dir, 0, &["is intact"]);
         agent
     }
 }
@@ -178,7 +178,7 @@ fn of<'a>(lines: &'a [Value], file: &str) -> &'a Value {
 fn an_intact_directory_is_reported_as_such_and_not_changed() {
     let stopped = Stopped::with_snapshot(true);
     let before = stopped.contents();
-    let lines = check(&["journal", "verify"], &stopped.dir, 0, &["is sound"]);
+    let lines = check(&["journal", "verify"], &stopped.dir, 0, &["is intact"]);
     for file in ["hard", "snapshot", JOURNAL, "runs"] {
         let line = of(&lines, file);
         assert_eq!(line["ok"], true, "{line}");
@@ -241,7 +241,7 @@ fn verify_finds_no_error_while_an_agent_is_writing() {
     });
     let mut looks = 0;
     while !writer.is_finished() || looks < 20 {
-        check(&["journal", "verify"], agent.data_dir(), 0, &["is sound"]);
+        check(&["journal", "verify"], agent.data_dir(), 0, &["is intact"]);
         check(&["journal", "dump"], agent.data_dir(), 0, &[]);
         check(&["journal", "stats"], agent.data_dir(), 0, &[]);
         looks += 1;
@@ -277,7 +277,7 @@ fn damage_is_reported_with_file_and_place() {
         }
     }
     stopped.flip("hard", 20);
-    check(&["journal", "verify"], &stopped.dir, 0, &["is sound"]);
+    check(&["journal", "verify"], &stopped.dir, 0, &["is intact"]);
     stopped.flip("hard", 4_096 + 20);
     let lines = check(&["journal", "verify"], &stopped.dir, 1, &["hard is damaged at byte 0"]);
     assert_eq!(of(&lines, JOURNAL)["ok"], true, "the rest is looked at all the same");
@@ -289,8 +289,8 @@ fn an_incomplete_end_is_reported_but_is_no_damage() {
         let stopped = Stopped::new();
         let good = stopped.read(file);
         stopped.write(file, &good[..good.len() - 1]);
-        let what = format!("the last group of {file} was cut short");
-        let lines = check(&["journal", "verify"], &stopped.dir, 0, &[&what, "is sound"]);
+        let what = format!("the last group of {file} was truncated");
+        let lines = check(&["journal", "verify"], &stopped.dir, 0, &[&what, "is intact"]);
         assert!(of(&lines, file)["torn"]["offset"].is_u64(), "{lines:?}");
         assert_eq!(stopped.read(file).len(), good.len() - 1, "it was cut");
     }
@@ -330,7 +330,7 @@ fn other_directories_are_refused_with_their_name() {
         check(&["journal", "recover", "--accept-loss"], &stopped.dir, 1, &["a later bellwether"]);
         stopped.write(file, &good);
     }
-    check(&["journal", "verify"], &stopped.dir, 0, &["is sound"]);
+    check(&["journal", "verify"], &stopped.dir, 0, &["is intact"]);
 }
 
 #[test]
@@ -582,7 +582,7 @@ fn the_next_recovery_completes_an_interrupted_one() {
         let mut refused = Agent::builder().data_dir(&stopped.dir).launch();
         assert_eq!(refused.wait().code(), Some(1));
         assert!(refused.whole_log().contains("a recovery of it is unfinished"), "{out}, {inside}");
-        check(&["journal", "verify"], &stopped.dir, 1, &["a recovery was cut short"]);
+        check(&["journal", "verify"], &stopped.dir, 1, &["a recovery was interrupted"]);
         check(
             &["journal", "recover"],
             &stopped.dir,

@@ -97,7 +97,7 @@ fn each_line_contains_a_due_time_with_its_offset() {
         ([paris, "--from=2026-03-27T12:00:00Z", "--count=2", "0 3 * * *"], late),
         (
             ["--from=2026-03-27T12:00:00Z", "--count=2", "--explain", "@manually"],
-            "never by itself, only when it is started by hand\n",
+            "never automatically, only by a manual run\n",
         ),
         ([UTC, FROM, "--count=1", "@every 1h30m"], "2026-01-01T01:30:00+00:00\n"),
         ([UTC, FROM, "--count=3", "@at 2026-02-01T00:00:00Z"], "2026-02-01T00:00:00+00:00\n"),

@@ -349,7 +349,7 @@ fn the_log_and_a_test_have_the_reason_of_a_webhook() {
     let reason = "HTTP status 400: no channel at ********";
     let tested = agent.post("/v1/jobs/backup/notify-test", "").expect(200).json();
     assert_eq!((&tested[0]["delivered"], &tested[0]["reason"]), (&json!(false), &json!(reason)));
-    for message in ["the heartbeat failed", "could not be delivered"] {
+    for message in ["the heartbeat failed", "notification failed"] {
         let line = agent.wait_for_log(message);
         assert!(line.contains(reason), "{line}");
     }

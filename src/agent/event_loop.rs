@@ -204,7 +204,7 @@ impl Agent<'_> {
         }
         self.tend_peers();
         if self.stop_by.is_some_and(|by| by <= self.now.mono) {
-            warn!("stopping took too long and was cut short");
+            warn!("shutdown timed out");
             self.exit_by = Some(self.now.mono);
         }
         self.tend_manager();

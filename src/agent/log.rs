@@ -157,7 +157,7 @@ impl DaemonLog {
     fn tell_left_out(&self, lines: &mut LineCounts) {
         for (message, count) in lines.take_left_out(clock::mono()) {
             let fields = vec![("of".into(), message), ("count".into(), count.to_string())];
-            let message = "lines left out, because the same message came too often";
+            let message = "repeated messages suppressed";
             self.write(log::Level::Warn, message, LineFields(fields), lines);
         }
     }

@@ -140,7 +140,7 @@ fn read_bytes(path: &Path, reader: Reader) -> Result<(Vec<u8>, Option<String>), 
     let failed = |error: std::io::Error| format!("{name}: cannot be read: {error}");
     // Check the file type before opening the file: opening a FIFO would block forever.
     if !fs::metadata(path).map_err(failed)?.is_file() {
-        return Err(format!("{name}: is no file"));
+        return Err(format!("{name}: is not a file"));
     }
     let file = File::open(path).map_err(failed)?;
     let found = file.metadata().map_err(failed)?;
@@ -182,7 +182,7 @@ fn access_error(name: &str, owner: (u32, u32), mode: u32, reader: Reader) -> Opt
     } else {
         return None;
     };
-    Some(format!("{name}: {why}; this mends it: {command} '{name}'"))
+    Some(format!("{name}: {why}; to fix it: {command} '{name}'"))
 }
 
 #[cfg(test)]
@@ -277,7 +277,7 @@ mod tests {
         }
         let dir = tempfile::tempdir().unwrap();
         let said = |path: &Path| read_file(path, KeyPurpose::Gossip, Reader::Myself).unwrap_err();
-        assert!(said(dir.path()).ends_with(": is no file"));
+        assert!(said(dir.path()).ends_with(": is not a file"));
         assert!(said(&dir.path().join("x")).contains("cannot be read: No such file"));
         let shown = format!("{:?}", KeySource::Setting(Secret("c2VjcmV0".into())));
         assert!(!shown.contains("c2Vj"), "{shown}");

@@ -333,7 +333,7 @@ pub fn handed_over(view: &ApiView<'_>) -> Response {
 
 /// The response to a change whose record was no longer valid when it was applied.
 pub fn overtaken() -> Response {
-    conflict("the job was changed at the same moment; nothing was done").into()
+    conflict("the job was changed concurrently; nothing was done").into()
 }
 
 /// The 503 response of a node that can't handle the request at the moment.
@@ -349,8 +349,8 @@ fn conflict(sentence: &str) -> ApiError {
 
 /// The 504 response when it is unknown whether the change was made.
 pub fn outcome_unknown() -> Response {
-    let sentence = "nobody has said in time whether the change was made: a disk is full, or the \
-                    leader is gone; look whether it was, or repeat it with the same \
+    let sentence = "timed out waiting for the commit: a disk is full, or the leader is \
+                    unreachable; check whether the change was made, or retry with the same \
                     Idempotency-Key";
     ApiError::new(ErrorCode::OutcomeUnknown, sentence).into()
 }
@@ -363,7 +363,7 @@ fn answer(
 ) -> Handled {
     authorize::admit(view, request, peer, found.route.role, found.route.changes)?;
     if !view.is_server && !found.route.on_worker {
-        let sentence = "this node is a worker, which keeps no jobs; ask a server";
+        let sentence = "this node is a worker, which keeps no jobs; send the request to a server";
         return Err(ApiError::new(ErrorCode::NotAServer, sentence));
     }
     // Even "not found" could contradict a response that this node sent before its restart. Only the

@@ -109,5 +109,7 @@ fn refusal(given: &GivenSetting, address: SocketAddr) -> String {
         ),
         ("anonymous", "write", "in addition, to let anyone change and run jobs"),
     ]);
-    format!("{address} can be reached from other hosts, and nothing tells who may call{remedies}")
+    format!(
+        "{address} can be reached from other hosts, and no authentication is configured{remedies}"
+    )
 }

@@ -259,7 +259,7 @@ impl Sum {
                     }
                 }
                 Support::Refused(why) => {
-                    self.found.add_error(&given, format_args!("is refused: {why}"));
+                    self.found.add_error(&given, format_args!("is rejected: {why}"));
                 }
             }
         }

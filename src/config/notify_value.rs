@@ -17,7 +17,7 @@ impl NotificationValue {
             Self::Addresses => addresses(text),
             Self::Command => program(text),
             Self::Url | Self::UrlOrCommand if is_url(text) => url(text),
-            Self::Url => Err(format!("{} is no URL for HTTP", quoted(text))),
+            Self::Url => Err(format!("{} is not an HTTP URL", quoted(text))),
             Self::UrlOrCommand => program(text),
             Self::Events => kinds(&text.into()).map(|_| text.to_owned()),
             Self::Template => Template::read(text).map(|_| text.to_owned()),

@@ -70,7 +70,7 @@ impl Findings {
     fn check_role(&mut self, given: &GivenSetting, peers: &Peers) {
         let Peers { expect, server, work, .. } = *peers;
         if !server && expect > 1 {
-            self.add_error(given, "only servers create a cluster, as bootstrap-expect asks for");
+            self.add_error(given, "only servers create a cluster, as bootstrap-expect requires");
         } else if !server && peers.join.is_empty() {
             let line = [("join", "ADDRESS", "in addition, with the address of a server")];
             self.add_error(given, format!("a worker needs a cluster{}", given.remedies(&line)));

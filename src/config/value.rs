@@ -144,7 +144,7 @@ impl Values {
 /// A clause that can follow the name of the setting.
 pub(crate) fn read(kind: &ValueKind, text: &str) -> Result<Value, String> {
     if let Some(c) = text.chars().find(|&c| is_invisible(c)) {
-        return Err(format!("{} has {}, which nobody can see", quoted(text), character(c)));
+        return Err(format!("{} has {}, which is invisible", quoted(text), character(c)));
     }
     match kind {
         ValueKind::Flag => flag(text).map(Value::Flag),
@@ -197,7 +197,7 @@ pub(super) fn check_expanded(
         return Ok(());
     }
     let path = expanded(text, variable).filter(|path| path.starts_with('/') && !is_template);
-    let path = path.unwrap_or_else(|| "the whole path, which begins with /".into());
+    let path = path.unwrap_or_else(|| "the absolute path".into());
     Err(format!("{} is not expanded here; write {path}", quoted(text)))
 }
 
@@ -266,7 +266,7 @@ fn host(text: &str) -> Result<String, String> {
             return Err(format!("{shown} is a URL; write the name of the host alone"));
         }
         None if text.contains(':') => {
-            return Err(format!("{shown} has a port; write the name alone, any port is answered"));
+            return Err(format!("{shown} has a port; write the name alone, any port is accepted"));
         }
         None => return Err(format!("{shown} is not the name of a host")),
     }
@@ -278,7 +278,7 @@ fn origin(text: &str) -> Result<String, String> {
     let lower = text.to_ascii_lowercase();
     let parts = lower.split_once("://").filter(|(scheme, _)| matches!(*scheme, "http" | "https"));
     let (scheme, place) = parts.ok_or_else(|| {
-        format!("{} is not the origin of a page, as https://board.example.com is", quoted(text))
+        format!("{} is not the origin of a page, as https://dashboard.example.com is", quoted(text))
     })?;
     let has_port = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let (name, port) = match place.rsplit_once(':') {
@@ -381,7 +381,7 @@ fn pair(text: &str) -> Result<(String, String), String> {
         return Err(format!("{shown} has a control character"));
     }
     if spec::split_tag(value).1.is_some() {
-        let what = "ends like a count, so that no job could ask for it";
+        let what = "ends like a count, so no job could select it";
         return Err(format!("the value of {shown} {what}"));
     }
     Ok((key.into(), value.into()))
@@ -408,7 +408,7 @@ fn count(text: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
     match whole(text) {
         Some(number) if range.contains(&number) => Ok(number),
         Some(_) => Err(format!("{} is out of range {}", quoted(text), bounds())),
-        None => Err(format!("{} is not a whole number {}", quoted(text), bounds())),
+        None => Err(format!("{} is not an integer {}", quoted(text), bounds())),
     }
 }
 
@@ -419,7 +419,7 @@ fn size(text: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
     let factor = if unit.is_empty() { Some(1) } else { factor };
     let bounds = format!("({}-{})", show_size(*range.start()), show_size(*range.end()));
     let (Some(number), Some(factor)) = (whole(number), factor) else {
-        let units = "a whole number of B, KiB, MiB, GiB or TiB";
+        let units = "an integer with the unit B, KiB, MiB, GiB or TiB";
         return Err(format!("{} is not {units} {bounds}", quoted(text)));
     };
     match number.checked_mul(factor).filter(|bytes| range.contains(bytes)) {

@@ -61,7 +61,7 @@ pub fn parse_with_days(text: &str) -> Option<Duration> {
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
     let wrong = |at, message: &str| Err(DurationError { at, message: message.into() });
     if text.len() > TEXT_MAX_BYTES {
-        return wrong(0, "the interval is too long a text");
+        return wrong(0, "the interval string is too long");
     }
     let mut at = usize::from(text.starts_with(['+', '-']));
     if text.get(at..) == Some("0") {

@@ -44,7 +44,7 @@ pub fn in_words(expression: &Expression, zone: &Zone) -> String {
             interval(seconds.get())
         ),
         ExpressionKind::At(at) => format!("once, at {}", civil::format_in(*at, zone)),
-        ExpressionKind::Manually => "never by itself, only when it is started by hand".to_owned(),
+        ExpressionKind::Manually => "never automatically, only by a manual run".to_owned(),
     }
 }
 

@@ -69,7 +69,7 @@ impl HttpError {
     pub(super) const EXPECTATION: Self =
         Self::new(417, "expectation_failed", "Expect must be '100-continue' or absent");
     pub(super) const TUNNEL: Self =
-        Self::new(501, "not_implemented", "CONNECT is not supported; this server is no proxy");
+        Self::new(501, "not_implemented", "CONNECT is not supported; this server is not a proxy");
     pub(super) const CODING: Self = Self::new(
         501,
         "not_implemented",
@@ -103,7 +103,7 @@ impl HttpError {
 
     /// A part of the request did not arrive in time. `part` is the head or the body.
     pub(super) fn too_slow(part: &str) -> Self {
-        let sentence = format!("the request's {part} did not arrive in time").into();
+        let sentence = format!("timed out reading the request's {part}").into();
         Self { status: 408, code: "timeout", sentence }
     }
 

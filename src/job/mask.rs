@@ -48,7 +48,7 @@ pub(super) fn unmask_password(spec: &mut Spec, stored: &Spec) -> Result<(), Defi
     };
     let Some(old) = password(stored).filter(|old| account(old_url, old) == account(url, &mask))
     else {
-        let detail = "has the mask for its password, and no older one for this user and host";
+        let detail = "has a masked password, but no stored one for this user and host";
         return Err(invalid(detail));
     };
     let unmasked = [&url[..mask.start], &old_url[old], &url[mask.end..]].concat();

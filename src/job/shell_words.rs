@@ -78,7 +78,7 @@ fn read(command: &str) -> Result<Vec<CommandWord>, Diagnostic> {
         return Err(Diagnostic::new(COMMAND_MAX_BYTES, command.len(), message));
     }
     if let Some(at) = command.find('\0') {
-        return Err(Diagnostic::new(at, at + 1, "has a NUL, which no argument can hold"));
+        return Err(Diagnostic::new(at, at + 1, "has a NUL, which is not allowed in an argument"));
     }
     let words = Vec::new();
     let mut splitter = WordSplitter { command, at: 0, words, word: None, is_next_line: false };
@@ -332,7 +332,7 @@ mod tests {
             ("\"a\\\"", "has a \" that is never closed (column 1)"),
             ("it's", "has a ' that is never closed (column 3)"),
             ("a b\\", "has a backslash at its end, which escapes nothing (column 4)"),
-            ("a\0b", "has a NUL, which no argument can hold (column 2)"),
+            ("a\0b", "has a NUL, which is not allowed in an argument (column 2)"),
         ] {
             assert_eq!(split(command).map_err(|e| e.to_string()), Err(sentence.into()));
         }

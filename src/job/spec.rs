@@ -73,7 +73,8 @@ pub struct JobField {
     pub dkron: Option<&'static str>,
     /// An example of a value for the manual, as JSON; empty for an unsupported field.
     pub example: &'static str,
-    /// Whether clients without the right to see secrets get [`MASK`] instead of the field's texts.
+    /// Whether clients without the right to see secrets get [`MASK`] instead of the field's
+    /// strings.
     pub is_secret: bool,
     /// The oldest schema of records that has this stored value, given as JSON.
     pub(super) schema: fn(&[u8]) -> u16,
@@ -102,7 +103,7 @@ pub struct JobField {
 /// `key: type = default of new jobs, bounds, JSON omitted from stored bytes, more columns;`
 ///
 /// "More columns" are the fields `dkron`, `example`, `is_secret` and `schema` of [`JobField`], if
-/// they differ from `None`, an empty text, `false` and 1.
+/// they differ from `None`, an empty string, `false` and 1.
 macro_rules! job_fields {
     ($(
         $(#[doc = $meaning:literal])+
@@ -162,24 +163,26 @@ macro_rules! job_fields {
     };
 }
 
-/// The JSON of an empty text.
+/// The JSON of an empty string.
 const EMPTY: &str = "\"\"";
 
 job_fields! {
     /// The name of the job, unique in the cluster: 1-128 letters and digits of any language, `_`,
-    /// `.` and `-`.
+    /// `.` and `-`. It must not start with `.` or `-`.
     name: String = String::new(), NAME_MAX_BYTES, "", example = r#""nightly-backup""#;
     /// A readable name of the job.
     displayname: String = String::new(), LABEL_MAX_BYTES, EMPTY,
         example = r#""Backup of the shop""#;
-    /// The time zone of the schedule; by default that of the agent that creates the job.
+    /// The time zone of the schedule; by default that of the agent that creates the job. It is
+    /// stored when the job is created.
     timezone: String = String::new(), 256, EMPTY, example = r#""Europe/Paris""#;
     /// When the job is due, see bellwether-schedule(5).
     schedule: String = String::new(), 1_024, EMPTY, example = r#""30 4 * * *""#;
     /// The program to run with its arguments, or with `shell` a script for that shell.
     command: String = String::new(), 32_000, EMPTY, dkron = Some("command"),
         example = r#""/usr/local/bin/backup --all""#;
-    /// Whether a shell runs `command`: `true` means `/bin/sh`, a path another one.
+    /// Whether a shell runs `command`: `true` means `/bin/sh`, a path another one. Pipes,
+    /// redirections and variables need a shell.
     shell: Shell = Shell::None, (), "false", dkron = Some("shell"),
         schema = |json| if json.starts_with(b"\"") { 2 } else { 1 }, example = r#""/bin/bash""#;
     /// The person or team responsible for the job; for information only.
@@ -191,7 +194,8 @@ job_fields! {
     /// names the user, see bellwether(8).
     run_as_user: String = String::new(), LABEL_MAX_BYTES, EMPTY, dkron = Some("su"),
         schema = |_| 3, example = r#""www-data""#;
-    /// Whether the job is disabled; a disabled job has no due times.
+    /// Whether the job is disabled; a disabled job has no due times, and none are caught up when
+    /// it is enabled.
     disabled: bool = false, (), "false", example = "true";
     /// The tags that a node must have to run the job; `"value:2"` chooses two of these nodes.
     tags: Texts = Texts::new(), LABELS, "{}", example = r#"{"role": "web:2"}"#;
@@ -269,8 +273,8 @@ job_fields! {
     keep: u64 = 100, 0..=10_000, "100", example = "1000";
     /// Whether a run with an unknown outcome may be repeated.
     idempotent: bool = false, (), "false", example = "true";
-    /// Who is told when something goes wrong with the job, and when it works again; by default what
-    /// the configuration of the agent says.
+    /// The recipients of notifications about the job; by default those in the configuration of the
+    /// agent.
     notify: Vec<NotificationRule> = Vec::new(), (), "[]", is_secret = true, schema = |_| 5,
         example = r#"[{"mail": "ops@example.org", "after": 2}]"#;
     /// The longest time from one success to the next, after which the job is late; by default this
@@ -278,8 +282,8 @@ job_fields! {
     expect: Option<Duration> = None,
         OptionalDuration { range: MINUTE..=YEAR, zero_is_none: true }, EMPTY, schema = |_| 5,
         example = r#""26h""#;
-    /// How long a run may take before somebody is told; by default three times as long as the
-    /// longest of the last successful runs.
+    /// How long a run may take before a notification is sent; by default three times as long as
+    /// the longest of the last successful runs.
     warn_after: Option<Duration> = None,
         OptionalDuration { range: SECOND..=YEAR, zero_is_none: true }, EMPTY, schema = |_| 5,
         example = r#""45m""#;
@@ -331,7 +335,7 @@ impl JobField {
         for (name, text) in masked {
             let Some((_, old)) = old.iter_mut().find(|(old, _)| *old == name) else {
                 let name = shown_name(name);
-                let why = "has the mask for its value, and no older value to keep";
+                let why = "has a masked value, but no stored value to keep";
                 return Err(DefinitionError::new(format!("{}.{name}", self.key), why));
             };
             text.clone_from(old);

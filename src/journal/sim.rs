@@ -342,7 +342,7 @@ impl Storage for SimStorage {
     }
 
     fn sync_dir_of(&mut self, file: &str) -> Stored<()> {
-        match self.step("sync the folder of", file)? {
+        match self.step("sync the directory of", file)? {
             None => {
                 let here = |change: &NameChange| folder(change.name()) == folder(file);
                 let (now, later) = std::mem::take(&mut self.names).into_iter().partition(here);
@@ -353,7 +353,7 @@ impl Storage for SimStorage {
             }
             Some(DiskFault::NoSpace | DiskFault::ShortNoSpace) => Err(StorageError::NoSpace),
             Some(DiskFault::Crash | DiskFault::Error | DiskFault::ShortError) => {
-                Err(failure("sync the folder of", file))
+                Err(failure("sync the directory of", file))
             }
         }
     }

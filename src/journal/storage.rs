@@ -159,7 +159,7 @@ pub(crate) fn replace(
         // The rename has already happened, and `NoSpace` would mean that nothing was changed.
         StorageError::NoSpace => {
             let detail = error.to_string();
-            StorageError::Other { op: "sync the folder of", file: file.to_owned(), detail }
+            StorageError::Other { op: "sync the directory of", file: file.to_owned(), detail }
         }
         StorageError::NotFound
         | StorageError::ReadOnly

@@ -58,7 +58,7 @@ impl std::error::Error for JsonError {}
 pub fn read_object(bytes: &[u8]) -> Result<Map<String, Value>, JsonError> {
     match read(bytes)? {
         Value::Object(object) => Ok(object),
-        other => Err(at_start(format!("a JSON object is needed, not {}", kind(&other)))),
+        other => Err(at_start(format!("a JSON object is required, not {}", kind(&other)))),
     }
 }
 
@@ -93,7 +93,7 @@ pub fn read(bytes: &[u8]) -> Result<Value, JsonError> {
     }
     let bytes = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
     if bytes.trim_ascii().is_empty() {
-        return Err(at_start("nothing is there; a JSON value is needed".into()));
+        return Err(at_start("the input is empty; a JSON value is required".into()));
     }
     let placed = |error| placed(error, bytes);
     let values_left = Cell::new(MAX_VALUES);
@@ -109,7 +109,7 @@ pub fn kind(value: &Value) -> &'static str {
         Value::Null => "null",
         Value::Bool(_) => "a boolean",
         Value::Number(_) => "a number",
-        Value::String(_) => "a text",
+        Value::String(_) => "a string",
         Value::Array(_) => "an array",
         Value::Object(_) => "an object",
     }
@@ -177,7 +177,7 @@ impl<'de> Deserialize<'de> for StrictObject {
         match (Strict { values_left: &Cell::new(MAX_VALUES) }).deserialize(input)? {
             Value::Object(object) => Ok(Self(object)),
             other => {
-                Err(D::Error::custom(format!("a JSON object is needed, not {}", kind(&other))))
+                Err(D::Error::custom(format!("a JSON object is required, not {}", kind(&other))))
             }
         }
     }
@@ -258,7 +258,7 @@ impl<'de> Visitor<'de> for Strict<'_> {
                 }
                 Entry::Occupied(twice) => {
                     return Err(A::Error::custom(format!(
-                        "the key {} is there twice",
+                        "the key {} appears twice",
                         quoted(twice.key())
                     )));
                 }
@@ -284,9 +284,9 @@ mod tests {
     #[test]
     fn ambiguous_or_invalid_texts_are_refused_with_a_position() {
         for (text, sentence) in [
-            ("", "nothing is there; a JSON value is needed (line 1 column 1)"),
-            (" \n", "nothing is there; a JSON value is needed (line 1 column 1)"),
-            ("\u{feff}", "nothing is there; a JSON value is needed (line 1 column 1)"),
+            ("", "the input is empty; a JSON value is required (line 1 column 1)"),
+            (" \n", "the input is empty; a JSON value is required (line 1 column 1)"),
+            ("\u{feff}", "the input is empty; a JSON value is required (line 1 column 1)"),
             ("{“a”:1}", "key must be a string; there is a curly quote (U+201C) (line 1 column 2)"),
             (
                 "{\"a\":\n\u{a0}1}",
@@ -296,9 +296,9 @@ mod tests {
                 "{}\u{200b}",
                 "trailing characters; there is a zero-width space (U+200B) (line 1 column 3)",
             ),
-            ("{\"a\":1,\n \"a\":2}", "the key \"a\" is there twice (line 2 column 4)"),
-            ("{\"a\":1,\"\\u0061\":2}", "the key \"a\" is there twice (line 1 column 15)"),
-            ("{\"a\":{\"b\":1,\"b\":1}}", "the key \"b\" is there twice (line 1 column 15)"),
+            ("{\"a\":1,\n \"a\":2}", "the key \"a\" appears twice (line 2 column 4)"),
+            ("{\"a\":1,\"\\u0061\":2}", "the key \"a\" appears twice (line 1 column 15)"),
+            ("{\"a\":{\"b\":1,\"b\":1}}", "the key \"b\" appears twice (line 1 column 15)"),
             ("\"\\ud800\"", "unexpected end of hex escape (line 1 column 8)"),
             ("\"\\ud800\\u0041\"", "lone leading surrogate in hex escape (line 1 column 13)"),
             ("\"\\udc00\"", "lone leading surrogate in hex escape (line 1 column 7)"),
@@ -334,7 +334,7 @@ mod tests {
     fn read_object_refuses_other_values() {
         assert!(read_object(b" {\"a\":[null,true,-1,2,0.5,\"\\ud83d\\ude00\"]} ").is_ok());
         let refused = read_object(b"[]").map_err(|e| e.to_string());
-        let sentence = "a JSON object is needed, not an array (line 1 column 1)";
+        let sentence = "a JSON object is required, not an array (line 1 column 1)";
         assert_eq!(refused, Err(sentence.to_owned()));
     }
 

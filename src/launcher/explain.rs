@@ -152,7 +152,7 @@ fn present(image: &Image, place: &Path, found: Found, errno: i32) -> String {
             return format!("{name} is a link to {}, which does not exist", quoted(to));
         }
         Found::Directory => return format!("{name} is a directory, not a program"),
-        Found::Special => return format!("{name} is not a regular file, so it is no program"),
+        Found::Special => return format!("{name} is not a regular file, so it cannot be executed"),
         Found::Nothing | Found::Hidden => {
             return format!("{} may not enter a directory of the path {name}", who(image));
         }

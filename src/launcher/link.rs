@@ -83,7 +83,7 @@ impl AgentLink {
                     return Ok(None);
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Ok(_) | Err(_) => return Err("the agent has gone".into()),
+                Ok(_) | Err(_) => return Err("the agent has disconnected".into()),
             }
         }
     }

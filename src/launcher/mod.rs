@@ -121,7 +121,7 @@ pub fn run(settings: &LauncherSettings, policy: Option<PolicyFile>) -> ExitCode 
             match service.serve() {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(error) => {
-                    log::error!(why:% = error; "the launcher cannot go on");
+                    log::error!(why:% = error; "the launcher cannot continue");
                     ExitCode::FAILURE
                 }
             }

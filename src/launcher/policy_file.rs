@@ -40,7 +40,7 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         name: "any-writer",
         placeholder: "USER",
         values_max: USERS_MAX,
-        help: "Users that jobs may name, too, and that everyone may choose who may change jobs. \
+        help: "Users that jobs may also name, and for which the role write is enough. \
                Other users need the role admin.",
     },
     PolicyKey {
@@ -48,8 +48,8 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         placeholder: "DIR",
         values_max: 1,
         help: "Keeps the output of runs in DIR, which is created if needed. It must belong to \
-               root. A change counts when the launcher is started or reloaded. Default: the folder \
-               spool in the data directory.",
+               root. A change takes effect when the launcher is started or reloaded. Default: the \
+               directory spool in the data directory.",
     },
 ];
 

@@ -81,7 +81,7 @@ impl fmt::Display for ProtocolError {
             Self::TooMany => write!(f, "a welcome lists more than the {LISTED_MAX} runs allowed"),
             Self::Extras => f.write_str(
                 "the launcher of this node is older than the agent, and can't start a process with \
-                 all that the job asks for: restart the agent when no job is running",
+                 all that the job requires: restart the agent when no job is running",
             ),
             Self::Version { agent, launcher } => write!(
                 f,

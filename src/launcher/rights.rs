@@ -56,7 +56,7 @@ impl FileRights {
             owner if owner == 0 || owner == uid => dir.give_to_root(gid),
             _ => Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                "the folder belongs to another user",
+                "the directory belongs to another user",
             )),
         }
     }
@@ -81,5 +81,5 @@ impl FileRights {
 /// Takes on the rights of the agent again. Root can always do this.
 fn give_back(uid: u32, gid: u32) {
     let taken = user::access_files_as(uid, gid);
-    assert!(taken.is_ok(), "a launcher must not go on with the rights of somebody else");
+    assert!(taken.is_ok(), "a launcher must not continue with another user's privileges");
 }

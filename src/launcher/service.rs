@@ -409,7 +409,7 @@ impl Service {
     fn accept(&mut self) {
         let now = clock::now().mono;
         if self.link.as_ref().is_some_and(|it| !it.greeted && now.since(it.since) >= HELLO_WAIT) {
-            self.drop_link("a connection has not said hello");
+            self.drop_link("a connection did not complete the handshake");
         }
         while self.link.is_none() {
             let mut stream = match self.listener.accept() {
@@ -447,7 +447,7 @@ impl Service {
             match link.flush() {
                 Ok(true) if link.has_room() && self.table.has_answers() => {}
                 Ok(_) => return,
-                Err(_) => return self.drop_link("the agent has gone"),
+                Err(_) => return self.drop_link("the agent has disconnected"),
             }
         }
     }

@@ -96,7 +96,7 @@ impl Spool {
             Ok(())
         };
         if let Err(error) = linked.and_then(|()| self.rights.as_root(|| self.change_folder())) {
-            log::warn!(why:% = error; "the folder for output is not as it should be");
+            log::warn!(why:% = error; "the spool directory cannot be used");
         }
         self.rights.as_root(|| self.set_limits(limits));
     }

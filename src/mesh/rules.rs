@@ -20,7 +20,7 @@ use crate::ident::{Boot, ClusterId, NodeId, StoreId};
 /// known only from the registry.
 pub const MET_MAX: usize = 2_048;
 
-const PUT_BACK: &str = "its data directory was put back to an older copy; give it an empty one";
+const PUT_BACK: &str = "its data directory was restored from an older copy; give it an empty one";
 const REPLACED: &str = "its number belongs to another data directory; an empty one gets its own";
 
 /// Whether nodes of these two clusters may communicate: both belong to the same cluster, or one of

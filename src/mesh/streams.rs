@@ -395,7 +395,7 @@ impl Mesh {
             _ if link.is_refused => {}
             REFUSAL => {
                 let why = String::from_utf8_lossy(&body[..body.len().min(REFUSAL_MAX_BYTES)]);
-                self.refused(address, format!("it refuses this node: {why}"), now.mono);
+                self.refused(address, format!("it rejects this node: {why}"), now.mono);
                 self.close(id);
             }
             _ if role == ProvenRole::Stranger && !is_list => {

@@ -6,16 +6,16 @@ use super::text::Metric;
 use crate::time::Wall;
 
 const RESPONSES: Metric =
-    Metric::counter("bellwether_http_requests_total", "Answered HTTP requests by status code.");
+    Metric::counter("bellwether_http_requests_total", "HTTP responses by status code.");
 const CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
 
 const CPU: Metric =
-    Metric::counter("process_cpu_seconds_total", "Processor time of the agent, in seconds.");
+    Metric::counter("process_cpu_seconds_total", "CPU time of the agent, in seconds.");
 const MEMORY: Metric =
     Metric::gauge("process_resident_memory_bytes", "Resident memory of the agent.");
 const FILES: Metric = Metric::gauge("process_open_fds", "Open file descriptors of the agent.");
 const FILES_MAX: Metric =
-    Metric::gauge("process_max_fds", "Most file descriptors that the agent may open.");
+    Metric::gauge("process_max_fds", "Maximum number of file descriptors that the agent may open.");
 const STARTED: Metric =
     Metric::gauge("process_start_time_seconds", "When the process of the agent started.");
 const FREE: Metric =

@@ -92,8 +92,8 @@ impl Core {
         }
         self.effects.push_back(Effect::Halt(format!(
             "the snapshot at index {index} is not the leader's: this node has made another state \
-             of the same journal; replace it, and keep its data directory for those who look for \
-             the fault"
+             of the same journal; replace it, and keep its data directory for \
+             diagnosis"
         )));
         false
     }
@@ -154,7 +154,7 @@ impl Core {
                     break SnapshotWork::End(chunks, keep, keep_before);
                 }
                 Piece::Void => {
-                    self.log(Level::Info, "snapshot given up: too much has changed", Vec::new());
+                    self.log(Level::Info, "snapshot aborted: too much has changed", Vec::new());
                     self.checkpoints.taking = None;
                     break SnapshotWork::Abort;
                 }

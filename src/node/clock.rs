@@ -225,7 +225,7 @@ impl Core {
             vec![("go_on", continuing.len().to_string()), ("wait", waiting.to_string())];
         fields.extend(until.map(|until| ("until", format_utc(until.wall()))));
         let message = "the clock was set back: jobs at fixed times that were decided wait, and \
-                       others go on at once";
+                       others continue immediately";
         self.log(Level::Warn, message, fields);
         for jobs in continuing.chunks(SET_BACK_MAX) {
             self.append(record(jobs), BY_NODE);

@@ -166,8 +166,8 @@ impl Core {
         let message = Some(message).filter(fits).unwrap_or_else(|| {
             // The status is kept, because it says whether the change was made.
             headers.retain(|(_, value)| value.len() <= KEPT_FIELD_MAX_BYTES);
-            let sentence = "this is the status of the leader's answer, but what it says is too \
-                            long to be sent between nodes; look at what was changed";
+            let sentence = "this is the status of the leader's response, but its body is too \
+                            large to forward; check what was changed";
             answer(headers, Response::error(status, "answer_too_long", sentence).body)
         });
         self.send(to, message);
@@ -200,7 +200,7 @@ impl Core {
         }
         while self.forwards.sent.values().next().is_some_and(|sent| sent.late_at <= now) {
             if let Some((_, sent)) = self.forwards.sent.pop_first() {
-                self.log(Level::Warn, "the leader has not answered", Vec::new());
+                self.log(Level::Warn, "the leader has not responded", Vec::new());
                 self.reply(sent.request, api::outcome_unknown());
             }
         }

@@ -94,11 +94,13 @@ impl Core {
             return;
         }
         let (level, message, what) = match space {
-            DiskSpace::Enough => (Level::Info, "the disk has room again", "jobs and changes go on"),
+            DiskSpace::Enough => {
+                (Level::Info, "the disk has room again", "jobs and changes resume")
+            }
             DiskSpace::Low => (
                 Level::Warn,
                 "the disk is nearly full",
-                "changes are refused until there is space; jobs still run and are recorded",
+                "changes are rejected until there is space; jobs still run and are recorded",
             ),
             DiskSpace::Full => (
                 Level::Error,

@@ -38,7 +38,7 @@ const OPEN_RUNS: Metric = Metric::gauge("bellwether_open_runs", "Runs that have 
 const MEMBERS: Metric = Metric::gauge("bellwether_members", "Nodes of the cluster by status.");
 const NOTIFICATIONS: Metric = Metric::counter(
     "bellwether_notices_total",
-    "Notices about jobs by result since this node became the leader.",
+    "Notifications about jobs by result since this node became the leader.",
 );
 
 /// A response that is being produced.

@@ -272,7 +272,7 @@ impl Core {
         let name = node_name(&self.state, reader.wanted.run);
         self.outputs.by_stream.remove(&id);
         let sentence = format!(
-            "the output is on node \"{name}\", which does not answer; try again when it is back"
+            "the output is on node \"{name}\", which does not respond; try again when it is back"
         );
         self.reply(request, api::unavailable(api::ErrorCode::Unreachable, &sentence));
     }

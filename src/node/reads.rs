@@ -195,7 +195,7 @@ impl Core {
 }
 
 fn no_leader() -> Response {
-    let sentence = "no leader has answered, so the data may be outdated; try again in a moment";
+    let sentence = "no leader has responded, so the data may be stale; try again in a moment";
     api::unavailable(api::ErrorCode::NoLeader, sentence)
 }
 

@@ -93,7 +93,11 @@ impl Core {
         let Some(response) = self.answer_forwarder(id, response) else { return };
         let Some(response) = self.hold_until_end(id, response) else { return };
         if response.status == 500 {
-            self.log(Level::Error, "a request hit a bug", vec![("request", id.to_string())]);
+            self.log(
+                Level::Error,
+                "internal error in a request",
+                vec![("request", id.to_string())],
+            );
         }
         self.effects.push_back(Effect::Reply(id, response));
     }
@@ -115,14 +119,14 @@ pub(super) fn overloaded_by(sentence: &str) -> Response {
 }
 
 pub(super) fn clock_untrusted() -> Response {
-    let sentence = "the clock of this node looks wrong, and gets two minutes to be set before it \
-                    is believed; try again then";
+    let sentence = "the clock of this node looks wrong, and is not trusted for up to two minutes; \
+                    try again then";
     api::unavailable(api::ErrorCode::Starting, sentence)
 }
 
 pub(super) fn disk_full() -> Response {
-    let sentence = "the disk of this node is full, so nothing was changed; jobs go on for as long \
-                    as they can be recorded, and changes as soon as there is room";
+    let sentence = "the disk of this node is full, so nothing was changed; jobs continue as long \
+                    as they can be recorded, and changes resume when there is space";
     api::unavailable(api::ErrorCode::DiskFull, sentence)
 }
 

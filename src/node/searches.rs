@@ -41,7 +41,7 @@ impl Core {
     ) {
         let waiting = self.searches.waiting();
         if waiting >= SEARCHES_MAX {
-            return self.reply(asked.id, overloaded_by("too many lists are being made"));
+            return self.reply(asked.id, overloaded_by("too many list requests are in progress"));
         }
         self.searches.queues[search.queue()].push_back((asked.id, search));
         if waiting == 0 {

@@ -180,7 +180,7 @@ impl Core {
             // The leader repeats this for each greeting.
             Some(SessionBody::Over(Some(why))) if self.refused.as_ref() != Some(&why) => {
                 self.refused = Some(why.clone());
-                self.log(Level::Warn, "the leader refuses this node", vec![("why", why)]);
+                self.log(Level::Warn, "the leader rejects this node", vec![("why", why)]);
             }
             Some(message) => {
                 let is_welcome = matches!(message, SessionBody::Welcome(..));

@@ -131,7 +131,7 @@ impl<'a> NotificationFacts<'a> {
                 };
                 format!("{place}: {}{times}", self.outcome())
             }
-            NotificationKind::Recovery => format!("{name}: works again {}", self.trouble_before()),
+            NotificationKind::Recovery => format!("{name}: recovered {}", self.trouble_before()),
             NotificationKind::Missed if self.is_lost() => format!("{place}: {}", self.outcome()),
             NotificationKind::Missed => {
                 let because = match &*self.missed_because {
@@ -144,7 +144,7 @@ impl<'a> NotificationFacts<'a> {
             NotificationKind::Long => format!("{place}: runs for {}", self.runs_for()),
             NotificationKind::Start => place,
             NotificationKind::Success => format!("{place}{}", self.took()),
-            NotificationKind::Unstable => format!("{name}: fails and works in turn"),
+            NotificationKind::Unstable => format!("{name}: flapping"),
             NotificationKind::Test => name.clone(),
         }
     }
@@ -173,14 +173,14 @@ impl<'a> NotificationFacts<'a> {
             }
             NotificationKind::Failure | NotificationKind::Reminder => {
                 let tries = match self.execution.map(|execution| execution.run.attempt) {
-                    Some(attempt @ 2..) => format!(", at try {attempt}"),
+                    Some(attempt @ 2..) => format!(", at attempt {attempt}"),
                     _ => String::new(),
                 };
                 let took = self.took();
                 format!("{name} failed{on} at {at}{tries}{took}{}.", self.reason())
             }
             NotificationKind::Recovery => {
-                format!("{name} works again since {at}, {}.", self.trouble_before())
+                format!("{name} recovered at {at}, {}.", self.trouble_before())
             }
             NotificationKind::Missed if self.is_lost() => {
                 format!("A run of {name}{on} was lost at {at}{}.", self.reason())
@@ -197,11 +197,11 @@ impl<'a> NotificationFacts<'a> {
             NotificationKind::Start => format!("{name} started{on} at {at}."),
             NotificationKind::Success => format!("{name} succeeded{on} at {at}{}.", self.took()),
             NotificationKind::Unstable => format!(
-                "{name} fails and works in turn since {at}, so you are told only once a day until \
-                 that has ended."
+                "{name} has been flapping since {at}, so you are notified only once a day \
+                 until it is stable."
             ),
             NotificationKind::Test => {
-                format!("This is a test: you will be told when something goes wrong with {name}.")
+                format!("This is a test: you will be notified of problems with {name}.")
             }
         }
     }

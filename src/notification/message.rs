@@ -165,8 +165,8 @@ impl<'m> NotificationMessage<'m, '_> {
     /// How many notifications had no place.
     pub(super) fn uncounted(&self) -> String {
         match self.dropped {
-            1 => "1 more notice had no place".into(),
-            count => format!("{count} more notices had no place"),
+            1 => "1 more notification was dropped".into(),
+            count => format!("{count} more notifications were dropped"),
         }
     }
 

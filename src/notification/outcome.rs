@@ -168,7 +168,7 @@ mod tests {
             check(&ListedRun::Ended(exit), &command, wanted);
         }
         let failure = StartFailure { stage: StartStage::User, errno: 0, at: Wall(0) };
-        check(&ListedRun::Failed(failure), &command, "the launcher refused the user");
+        check(&ListedRun::Failed(failure), &command, "the launcher rejected the user");
         check(&ListedRun::Explained(failure, b"no user\n".into()), &command, "no user");
     }
 }

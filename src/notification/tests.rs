@@ -213,8 +213,8 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
             Recovery,
             0,
             &[("03:00", bad), ("10:00", bad), ("11:00", good)],
-            "[recovered] backup: works again after 9h and 2 failures",
-            "backup works again since 11:31 (UTC), after 9h and 2 failures.",
+            "[recovered] backup: recovered after 9h and 2 failures",
+            "backup recovered at 11:31 (UTC), after 9h and 2 failures.",
         ),
         (
             Missed,
@@ -257,9 +257,9 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
             Unstable,
             1,
             &[("11:00", bad)],
-            "[unstable] backup: fails and works in turn",
-            "backup fails and works in turn since 11:31 (UTC), so you are told only once a day \
-             until that has ended.",
+            "[unstable] backup: flapping",
+            "backup has been flapping since 11:31 (UTC), so you are notified only once a \
+             day until it is stable.",
         ),
     ] {
         let mut world = World::new();
@@ -442,9 +442,9 @@ fn several_notices_are_a_summary_with_the_broken_jobs_first() {
             &[(1, Failure), (2, Late), (1, Recovery)],
             2,
             "[late] 1 job since 03:00, and 3 others",
-            "1 job late since 03:00: j2; 1 job recovered: j1; 2 more notices had no place.",
+            "1 job late since 03:00: j2; 1 job recovered: j1; 2 more notifications were dropped.",
         ),
-        (&[(1, Failure), (1, Recovery)], 0, "[recovered] j1: works again after 9h", ""),
+        (&[(1, Failure), (1, Recovery)], 0, "[recovered] j1: recovered after 9h", ""),
         (
             &[(1, Failure), (1, Missed)],
             0,
@@ -457,7 +457,7 @@ fn several_notices_are_a_summary_with_the_broken_jobs_first() {
             "[started] 7 jobs",
             "7 jobs started: j1, j2, j3, j4, j5 and 2 more.",
         ),
-        (&[], 1, "[summary] 1 more notice had no place", "1 more notice had no place."),
+        (&[], 1, "[summary] 1 more notification was dropped", "1 more notification was dropped."),
     ] {
         let mut world = World::new();
         let jobs: Vec<JobId> = (1..=7).map(|job| world.job(named(&format!("j{job}")))).collect();

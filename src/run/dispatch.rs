@@ -35,7 +35,7 @@ const ORDERS_PER_TURN: usize = 4_096;
 
 /// Why a node does not get an order that it could not read.
 const TOO_OLD: &str = "the node has an older version of bellwether, which can't start a process \
-                       with all that the job asks for: upgrade the node";
+                       with all that the job requires: upgrade the node";
 
 /// A task that the leader needs for its runs.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -52,8 +52,8 @@ pub(super) const DKRON: &[Setting] = &[
          values. docs/notices.md lists them.",
         ),
     Setting::new("webhook-endpoint", "URL", ValueKind::Notification(NotificationValue::Url)).help(
-        "Sends messages to this URL, too, in the format of the next two settings. As in Dkron, \
-         but once per trouble instead of once per run.",
+        "Also sends notifications to this URL, in the format of the next two settings. As in \
+         Dkron, but once per alert instead of once per run.",
     ),
     Setting::new("webhook-url", "URL", ValueKind::Notification(NotificationValue::Url))
         .help("The same as webhook-endpoint."),
@@ -68,7 +68,7 @@ pub(super) const DKRON: &[Setting] = &[
         .up_to(HEADERS_MAX)
         .help("Adds a header to these requests."),
     Setting::new("pre-webhook-endpoint", "URL", ValueKind::Notification(NotificationValue::Url))
-        .help("Tells this URL of each run that starts."),
+        .help("Notifies this URL of each run that starts."),
     Setting::new(
         "pre-webhook-payload",
         "TEMPLATE",

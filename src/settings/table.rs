@@ -103,7 +103,7 @@ settings! {
         );
     Setting::new("socket", "PATH", ValueKind::Path).help(
         "Serves the API at the Unix socket PATH, too. Every user can connect to it, and has the \
-         role that socket-role gives. The folder must exist.",
+         role that socket-role gives. The directory must exist.",
     ) => socket: Option<PathBuf>;
     Setting::new("socket-role", "WHO ROLE", ValueKind::SocketRole).up_to(SOCKET_ROLES_MAX).help(
         "The role of a user or of the members of a group at the Unix sockets, as in \
@@ -112,12 +112,12 @@ settings! {
          contain spaces. Names are looked up every 30 seconds; one that is not found has no role.",
     );
     Setting::new("http-host", "NAME", ValueKind::Host).up_to(HOSTS_MAX).help(
-        "Also answers requests whose Host header is NAME. Addresses, the node's own name, names \
+        "Also accepts requests whose Host header is NAME. Addresses, the node's own name, names \
          without a dot, and names that end in .localhost, .internal, .svc or .svc.cluster.local \
-         are always accepted; all others are refused.",
+         are always accepted; all others are rejected.",
     );
     Setting::new("cors-origin", "ORIGIN", ValueKind::Origin).up_to(HOSTS_MAX).help(
-        "Lets the web pages of another site, such as https://board.example.com, use the API. A \
+        "Lets the web pages of another site, such as https://dashboard.example.com, use the API. A \
          page has the rights of the user who looks at it or, with token-file, of the token that it \
          sends.",
     );
@@ -246,7 +246,7 @@ settings! {
         => connections_max: usize;
     Setting::new("metrics-jobs", "COUNT", ValueKind::Count(0..=METRICS_JOBS_MAX)).or("1000").help(
         "Shows metrics of single jobs at /metrics for at most COUNT jobs. If there are more, only \
-         those that need someone have metrics: jobs that fail, that are late, or that run much \
+         those that need attention have metrics: jobs that fail, that are late, or that run much \
          longer than usual.",
     ) => metrics_jobs: usize;
     Setting::new("metrics-dkron", "BOOL", ValueKind::Flag).or("false").help(
@@ -256,36 +256,36 @@ settings! {
     Setting::new("notify-mail", "ADDRESSES", ValueKind::Notification(NotificationValue::Addresses))
         .or_else("owner_email, if mail-host is set")
         .help(
-            "Mails these people, separated by commas, when a job is in trouble and when it works \
-             again. The address owner_email stands for the owner_email of the job. This setting \
+            "Mails notifications about jobs to these addresses, separated by \
+             commas. The address owner_email stands for the owner_email of the job. This setting \
              and the next five are for jobs that have no notify of their own, and should be the \
              same on all servers.",
         );
     Setting::new("notify-command", "COMMAND", ValueKind::Notification(NotificationValue::Command))
     .help(
-        "Runs this program for each message, with the message as JSON on its standard input. The \
-         message is delivered if it exits with 0.",
+        "Runs this program for each notification, with the notification as JSON on its standard \
+         input. The notification is delivered if it exits with 0.",
     );
     Setting::new("notify-webhook", "URL", ValueKind::Notification(NotificationValue::Url))
-        .help("Sends each message as JSON to this URL, with the method POST.");
+        .help("Sends each notification as JSON to this URL, with the method POST.");
     Setting::new("notify-on", "EVENTS", ValueKind::Notification(NotificationValue::Events))
         .or("failure, recovery, missed, late, long")
-        .help("What is told. The events start and success can be added.");
+        .help("The events that cause a notification. The events start and success can be added.");
     Setting::new("notify-after", "COUNT", ValueKind::Count(1..=AFTER_MAX))
         .or("1")
-        .help("Tells of failures only when there are COUNT of them in a row.");
+        .help("Notifies of failures only after COUNT consecutive ones.");
     Setting::new("notify-remind", "DURATION", REMIND)
-        .help("Repeats at these intervals that a job is still in trouble.");
+        .help("Repeats the notification at this interval while an alert is active.");
     Setting::new("notify-url", "URL", ValueKind::Notification(NotificationValue::Url))
-        .help("The address of the dashboard, for links in messages.");
+        .help("The address of the dashboard, for links in notifications.");
     Setting::new(
         "heartbeat",
         "URL | COMMAND",
         ValueKind::Notification(NotificationValue::UrlOrCommand),
     )
     .help(
-        "Requests this URL, or runs this program, every minute while the cluster works. Somebody \
-         who waits for it learns when all servers are down.",
+        "Requests this URL, or runs this program, every minute while the cluster works. An \
+         external monitor can thus detect that all servers are down.",
     );
     Setting::new("snapshot-after", "SIZE", ValueKind::Size(4 * KIB..=TIB)).or("64MiB").help(
         "Takes a snapshot when the journal has grown by SIZE, or by the size of the last snapshot \
@@ -293,7 +293,7 @@ settings! {
     ) => snapshot_bytes: u64;
     Setting::new("ballast", "SIZE", ValueKind::Size(0..=TIB)).or("16MiB").help(
         "Keeps a file of SIZE in the data directory, which is deleted to make room when the disk \
-         is full. Changes are refused while less than SIZE is free in addition to it. 0 turns \
+         is full. Changes are rejected while less than SIZE is free in addition to it. 0 turns \
          both off.",
     ) => ballast_bytes: u64;
     Setting::new("spool-bytes", "SIZE", ValueKind::Size(0..=SPOOL_MAX_BYTES))
@@ -305,16 +305,16 @@ settings! {
         )
         => spool_bytes: Option<u64>;
     Setting::new("spool-dir", "DIR", ValueKind::Path)
-        .or_else("the folder spool in the data directory")
+        .or_else("the directory spool in the data directory")
         .help(
             "Keeps the output of runs in DIR, which is created if needed. No other agent may use \
              it. Output from before a change of this setting stays readable if it is in the \
-             default folder. A launcher with a policy has this setting in its policy file.",
+             default directory. A launcher with a policy has this setting in its policy file.",
         )
         => spool_dir: Option<PathBuf>;
     Setting::new("leave-timeout", "DURATION", ValueKind::Duration(Duration::ZERO..=HOUR))
         .or_else("15s, or 8s in a container: docker stop waits for 10s")
-        .help("Ends the agent if stopping takes longer than this.");
+        .help("The shutdown timeout: the agent exits if stopping takes longer.");
     Setting::new("own-launcher", "BOOL", ValueKind::Flag).or("true").help(
         "Whether the agent starts a launcher if none is running. Set it to false if the launcher \
          is a service of its own, so that jobs never run as the user of the agent.",
@@ -337,8 +337,8 @@ pub const LAUNCHER: &[Setting] = &[
         .or("1m")
         .help("Ends the launcher after DURATION without an agent and without runs, or never."),
     Setting::new("policy", "FILE", ValueKind::Path).help(
-        "Lets jobs run as the users that FILE names. The launcher must run as root. It never ends \
-         by itself then.",
+        "Lets jobs run as the users that FILE names. The launcher must run as root. It then never \
+         exits when idle.",
     ),
     Setting::new("resume", "STATE", ValueKind::Text)
         .help("Only a launcher that upgrades itself gives this option."),

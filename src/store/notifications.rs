@@ -268,14 +268,14 @@ pub(super) enum NotificationEntry {
     Told(JobId, RecipientId, Told),
 }
 
-variants!(NotificationEntry "entry about notices" {
+variants!(NotificationEntry "notification entry" {
     Head = 0 (until, last),
     Waiting = 1 (id, notification as "notice"),
     Dropped = 2 (recipient, count),
     Told = 3 (job, recipient, told),
 });
 
-variants!(NotificationKind "kind of notice" {
+variants!(NotificationKind "kind of notification" {
     Failure = 0 "failure",
     Recovery = 1 "recovery",
     Missed = 2 "missed",
@@ -298,7 +298,7 @@ impl Told {
         if self.kind.is_trouble() || self.kind == NotificationKind::Missed {
             Ok(())
         } else {
-            Err("kind of trouble")
+            Err("kind of alert")
         }
     }
 }

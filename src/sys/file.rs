@@ -426,7 +426,7 @@ pub fn check_of_root(found: &std::fs::Metadata) -> io::Result<()> {
     if found.is_file() && found.uid() == 0 && found.mode() & 0o022 == 0 {
         return Ok(());
     }
-    let why = "it must be a file that belongs to root and that nobody else may write";
+    let why = "it must be a file that is owned by root and writable only by root";
     Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
 }
 

@@ -143,7 +143,7 @@ fn ask(request: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 fn read_answer(answer: &[u8], local: SocketAddr, peer: SocketAddr) -> io::Result<SocketOwner> {
-    let short = || io::Error::new(io::ErrorKind::InvalidData, "the kernel's answer is too short");
+    let short = || io::Error::new(io::ErrorKind::InvalidData, "the kernel's response is too short");
     let (header, body) = answer.split_at_checked(HEADER_BYTES).ok_or_else(short)?;
     let kind = u16::from_ne_bytes([header[4], header[5]]);
     if kind == libc::NLMSG_ERROR as u16 {
@@ -154,7 +154,10 @@ fn read_answer(answer: &[u8], local: SocketAddr, peer: SocketAddr) -> io::Result
         };
     }
     if kind != SOCK_DIAG_BY_FAMILY {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the kernel answers another thing"));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the kernel's response is unexpected",
+        ));
     }
     let message = body.first_chunk::<MESSAGE_BYTES>().ok_or_else(short)?;
     let number = |at: usize| {

@@ -95,7 +95,7 @@ fn a_backup_can_be_restored_on_another_agent() {
     assert!(refused.text().contains("incomplete"), "{}", refused.text());
     let twice = text.replacen("\"job7\"", "\"job8\"", 2);
     let refused = to.unix().post("/v1/restore?replace", twice).expect(400);
-    assert!(refused.text().contains("line 10: name: \\\"job8\\\" is there twice"));
+    assert!(refused.text().contains("line 10: name: \\\"job8\\\" appears twice"));
     let stripped = text.replace('\n', "");
     let refused = to.unix().post("/v1/restore?replace", stripped).expect(400);
     assert!(refused.text().contains("--data-binary"), "{}", refused.text());

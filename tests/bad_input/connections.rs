@@ -156,9 +156,9 @@ fn slow_heads_are_closed_in_time_and_others_are_served_meanwhile() {
     assert!(begun.elapsed() >= Duration::from_millis(9_500), "{:?}", begun.elapsed());
     for connection in &mut slow {
         let reply = connection.reply("GET").expect("a reply");
-        check_refusal(&reply, 408, "did not arrive in time", "a slow head");
+        check_refusal(&reply, 408, "timed out reading", "a slow head");
     }
-    check_refusal(&silent.reply("DELETE").expect("a reply"), 408, "in time", "silence");
+    check_refusal(&silent.reply("DELETE").expect("a reply"), 408, "timed out", "silence");
     assert!(begun.elapsed() < Duration::from_secs(15), "{:?}", begun.elapsed());
     assert!(longest < Duration::from_secs(2), "somebody waited {longest:?}");
     calm.check("slow heads that were closed");

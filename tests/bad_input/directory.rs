@@ -275,7 +275,7 @@ fn a_torn_end_is_cut_kept_and_warned_of() {
             let mut agent = stopped.start();
             let ready = agent.get("/ready").expect(200).json();
             assert_eq!(ready["warnings"], json!(["torn_tail"]), "{file}, {cut} bytes");
-            agent.wait_for_log("was cut short by a crash");
+            agent.wait_for_log("was truncated by a crash");
             let kept: Vec<String> =
                 stopped.contents().into_keys().filter(|name| name.starts_with("torn-")).collect();
             assert_eq!(kept.len(), 1, "{kept:?}");

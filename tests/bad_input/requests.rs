@@ -23,22 +23,22 @@ fn a_malformed_or_invalid_job_is_refused_with_what_would_be_right() {
     let huge = with(&format!(r#""env":{{"A":"{}"}}"#, "v".repeat(65 * 1024)));
     for (body, part) in [
         // No JSON, or not of the strict kind.
-        ("", "nothing is there"),
+        ("", "the input is empty"),
         ("{", "line 1 column 1"),
         (r#"{"name":"x""#, "line 1 column"),
         (r#"{"name":"x"} x"#, "trailing characters"),
         (r#"{"name":"x",}"#, "trailing comma"),
         ("{'name':'x'}", "line 1 column 2"),
         ("name=x&schedule=@daily", "line 1 column"),
-        ("[]", "a JSON object is needed, not"),
-        ("\"x\"", "a JSON object is needed, not"),
-        ("null", "a JSON object is needed, not"),
+        ("[]", "a JSON object is required, not"),
+        ("\"x\"", "a JSON object is required, not"),
+        ("null", "a JSON object is required, not"),
         ("\u{feff}{}", "name: is missing"),
         ("{\"name\":\"a\u{0}b\"}", "control character"),
         (r#"{"name":"\ud800"}"#, "line 1 column"),
         (
             r#"{"name":"x","schedule":"@daily","command":"true","name":"y"}"#,
-            "\"name\" is there twice",
+            "\"name\" appears twice",
         ),
         (r#"{"name":"x","schedule":"@daily","command":"true","env":{"A":"1","A":"2"}}"#, "twice"),
         (&deep(200), "nesting"),
@@ -61,10 +61,10 @@ fn a_malformed_or_invalid_job_is_refused_with_what_would_be_right() {
         // Wrong types and values.
         (
             r#"{"name":7,"schedule":"@daily","command":"true"}"#,
-            "name: must be a text, not a number",
+            "name: must be a string, not a number",
         ),
-        (r#"{"name":"x","schedule":["@daily"],"command":"true"}"#, "schedule: must be a text"),
-        (r#"{"name":"x","schedule":"@daily","command":{"a":1}}"#, "command: must be a text"),
+        (r#"{"name":"x","schedule":["@daily"],"command":"true"}"#, "schedule: must be a string"),
+        (r#"{"name":"x","schedule":"@daily","command":{"a":1}}"#, "command: must be a string"),
         (&with(r#""disabled":"perhaps""#), "disabled: must be true or false"),
         (&with(r#""retries":-1"#), "retries: "),
         (&with(r#""retries":1.5"#), "retries: "),
@@ -140,7 +140,7 @@ fn a_change_that_is_refused_leaves_the_job_as_it_was() {
 fn a_query_that_makes_no_sense_is_refused() {
     let calm = Calm::start();
     for (target, part) in [
-        ("/v1/jobs?_start=x", "_start must be a whole number"),
+        ("/v1/jobs?_start=x", "_start must be an integer"),
         ("/v1/jobs?_start=-1", "_start"),
         ("/v1/jobs?_start=2&_end=1", "_end must not be less"),
         ("/v1/jobs?_order=UP", "_order must be ASC or DESC"),
@@ -148,7 +148,7 @@ fn a_query_that_makes_no_sense_is_refused() {
         ("/v1/jobs?status=fine", "status must be"),
         ("/v1/jobs?disabled=2", "disabled must be"),
         ("/v1/jobs/quiet/next?count=1001", "at most 1000"),
-        ("/v1/jobs/quiet/next?count=x", "count must be a whole number"),
+        ("/v1/jobs/quiet/next?count=x", "count must be an integer"),
         ("/v1/jobs/quiet/executions?state=odd", "state must be"),
         ("/v1/jobs/quiet/executions?output_size_limit=x", "output_size_limit"),
         ("/v1/schedule/next", "schedule is missing"),

@@ -51,8 +51,8 @@ fn a_job_is_running_before_it_has_any_result() {
     let keys = json!({"command": "false", "retries": 1, "retry_backoff": "5m"});
     add_job(&agent, "again", keys);
     agent.post("/v1/jobs/again/run", "").expect(200);
-    tab.go("#/", "it is tried again at");
-    tab.wait("/tried again at (\\w+ )?\\d\\d:\\d\\d\\s/.test(document.body.innerText)");
+    tab.go("#/", "it is retried at");
+    tab.wait("/retried at (\\w+ )?\\d\\d:\\d\\d\\s/.test(document.body.innerText)");
 }
 
 #[test]

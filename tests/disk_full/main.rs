@@ -252,7 +252,7 @@ fn a_stop_does_not_wait_for_disk_space() {
     disk.fill();
     agent.wait_for_log(FULL);
     assert_eq!(agent.stop().code(), Some(0));
-    agent.wait_for_log("stopping took too long");
+    agent.wait_for_log("shutdown timed out");
     disk.free();
     agent.restart();
     tick.wait_for_fires(&agent, 2);

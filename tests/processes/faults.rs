@@ -135,7 +135,7 @@ fn a_reload_fails_and_the_launcher_stays_if_its_spool_or_its_program_is_unusable
     for (spool, mode, error) in [
         ("/proc", 0o755, "spool-dir: /proc: it must belong"),
         ("/proc/x/y", 0o755, "spool-dir: /proc/x/y: No such"),
-        ("/proc/x/y", 0o777, "bellwether: it must be a file that belongs to root"),
+        ("/proc/x/y", 0o777, "bellwether: it must be a file that is owned by root"),
     ] {
         let policy = format!("{POLICY}spool-dir = {spool}\n");
         fs::write(home.path().join("policy"), policy).expect("written");
@@ -223,7 +223,7 @@ fn check_config_reports_each_error_of_a_policy_file() {
     for (policy, mode, error) in [
         (format!("{valid}usres = a"), 0o644, ":3:1: \"usres\" is not a key of a policy file"),
         (format!("{valid}usres = a"), 0o666, "\"usres\" is not a key"),
-        (valid.to_owned(), 0o666, "nobody else may write"),
+        (valid.to_owned(), 0o666, "writable only by root"),
         (format!("{valid}users = x-y"), 0o644, "there is no user \"x-y\""),
         (format!("{valid}users = 1"), 0o644, "there is no user \"1\""),
         (format!("{valid}users = nobody"), 0o644, "has the user id of the agent"),

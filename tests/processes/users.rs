@@ -265,7 +265,7 @@ fn an_upgraded_launcher_keeps_to_the_policy() {
     chown(&program, Some(NOBODY), None).expect("root gives it away");
     send(launcher, libc::SIGHUP).expect("it runs");
     wait_until(DEADLINE, "the program is refused", || {
-        agent.log().contains("it must be a file that belongs to root").then_some(())
+        agent.log().contains("it must be a file that is owned by root").then_some(())
     });
     install(&program);
     send(launcher, libc::SIGHUP).expect("it runs");
@@ -367,8 +367,8 @@ fn a_launcher_refuses_to_start_unless_a_safe_file_names_its_agent() {
     let policy = "agent-user = nobody\ndefault-user = daemon\n";
     for (policy, mode, owner, path, wanted) in [
         (policy, 0o644, 0, &link, "symbolic link"),
-        (policy, 0o664, 0, &file, "nobody else may write"),
-        (policy, 0o644, 1, &file, "belongs to root"),
+        (policy, 0o664, 0, &file, "writable only by root"),
+        (policy, 0o644, 1, &file, "owned by root"),
         ("default-user = daemon\n", 0o600, 0, &file, "agent-user: is missing"),
         ("agent-user = x-y\ndefault-user = daemon", 0o600, 0, &file, "there is no user"),
         ("agent-user = root\ndefault-user = daemon", 0o600, 0, &file, "needs no policy"),

@@ -142,8 +142,8 @@ fn another_user_does_not_reach_the_unix_socket() {
             let wanted = if role.is_some() { 403 } else { 200 };
             assert_eq!(reply.status, wanted, "{method} {path}: {}", reply.text());
             if role.is_some() {
-                let sentence = "this socket serves root, the user that the agent runs as, and whom \
-                                the setting socket-role names";
+                let sentence = "this socket serves root, the user that the agent runs as, and the \
+                                accounts in the setting socket-role";
                 assert_eq!(reply.json()["error"], json!(sentence));
             }
         }

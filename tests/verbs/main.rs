@@ -89,7 +89,7 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
         let err = "there is no job \"helo\"; did you mean hello?";
         check(&agent, &[verb, "helo"], 1, &[], &[err]);
     }
-    check(&agent, &["runs", "-n", "x"], 1, &[], &["--count must be a whole number"]);
+    check(&agent, &["runs", "-n", "x"], 1, &[], &["--count must be an integer"]);
     check(&agent, &["upcoming", "--for", "x"], 1, &[], &["--for must be a time"]);
     check(&agent, &["job", "disable", "hello", "--note", "why"], 0, &["is disabled"], &[]);
     check(
@@ -157,7 +157,7 @@ fn following_a_run_exits_as_the_job_did() {
             "retry",
             &format!(r#""command":"{second}","shell":true,"retries":1,"retry_backoff":"100ms""#),
             0,
-            "succeeded at try 2 after",
+            "succeeded at attempt 2 after",
         ),
     ] {
         let job = format!(r#"{{"name":"{name}","schedule":"@manually",{keys}}}"#);
@@ -169,7 +169,7 @@ fn following_a_run_exits_as_the_job_did() {
 #[test]
 fn the_status_names_what_needs_someone_and_why() {
     let agent = Agent::start();
-    let quiet = "No job needs you.\nRunning: nothing\nNext:    nothing in the next 24 hours\n\
+    let quiet = "No job needs attention.\nRunning: nothing\nNext:    nothing in the next 24 hours\n\
                  Cluster: 1 server, ";
     check(&agent, &["status"], 0, &[quiet], &[]);
     let fails = "echo the disk is full; exit 3";
@@ -183,7 +183,7 @@ fn the_status_names_what_needs_someone_and_why() {
         &agent,
         &["status"],
         0,
-        &["1 job needs you:\n  bad  failed 2 times since 20", needs],
+        &["1 job needs attention:\n  bad  failed 2 times since 20", needs],
         &[],
     );
     check(&agent, &["status"], 0, &["Next:    bad at 20", "; 2 jobs in the next"], &[]);
@@ -221,7 +221,7 @@ fn a_job_is_edited_as_text_and_a_refused_text_is_kept() {
     );
     assert_eq!(agent.get("/v1/jobs/a").json()["run_on"], "all");
     check_edit(&agent, "s/@hourly/0 25 * * */", 1, &[], &["25 is out of range", "apply -f /"]);
-    check_edit(&agent, "s/schedule/shedule/", 2, &[], &["mean schedule?", "your text is kept"]);
+    check_edit(&agent, "s/schedule/shedule/", 2, &[], &["mean schedule?", "your edits are kept"]);
     check_edit(&agent, "s/^.a.$/[b]/", 2, &[], &["a job keeps its name"]);
     check_edit(&agent, "bad{", 1, &[], &["failed (exit status: 4); nothing was changed"]);
     let kept = std::fs::read_dir(agent.home()).expect("a directory").filter_map(|entry| {
@@ -232,7 +232,7 @@ fn a_job_is_edited_as_text_and_a_refused_text_is_kept() {
     // Somebody else changes the job while the editor is open.
     let program = env!("CARGO_BIN_EXE_bellwether");
     let other = format!("s/ho/hu/; 1e{program} job disable a >&2");
-    check_edit(&agent, &other, 1, &[], &["somebody has changed a in the meantime"]);
+    check_edit(&agent, &other, 1, &[], &["a was changed concurrently"]);
     check(&agent, &["job", "show", "a"], 0, &["[a]\n", "\ncommand = echo ho\n"], &[]);
     check(&agent, &["job", "edit", "b"], 1, &[], &["there is no job \"b\""]);
 }
@@ -267,7 +267,7 @@ fn a_backup_is_a_private_file_that_is_restored_as_a_whole() {
     // A backup that fails leaves the old file as it is.
     let nobody = agent.home().join("nobody");
     let address = ["--addr", nobody.to_str().expect("UTF-8")];
-    check(&agent, &[&["backup", file][..], &address].concat(), 3, &[], &["no agent answers"]);
+    check(&agent, &[&["backup", file][..], &address].concat(), 3, &[], &["no agent responds"]);
     assert_eq!(std::fs::read_to_string(&path).expect("it is there"), text[..text.len() / 2]);
 }
 
@@ -374,7 +374,7 @@ fn ctrl_c_ends_only_the_command_and_says_so() {
     let found = child.wait_with_output().expect("it ends");
     let err = String::from_utf8_lossy(&found.stderr);
     assert_eq!(found.status.code(), Some(130), "{err}");
-    assert!(err.contains("the run goes on; watch it: bellwether output "), "{err}");
+    assert!(err.contains("the run continues; watch it: bellwether output "), "{err}");
     check(&agent, &["runs", "--state", "running", "-o", "name"], 0, &["-1\n"], &[]);
     check(&agent, &["kill", "a"], 0, &["terminating"], &[]);
 }
@@ -423,14 +423,14 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
             format!("test -e {once} || {{ touch {once}; exit 4; }}"),
             json!({"retries": 2, "retry_backoff": "100ms"}),
             0,
-            &["it is tried again", "n2  succeeded at try 2", "succeeded on all 3 nodes"],
+            &["it is retried", "n2  succeeded at attempt 2", "succeeded on all 3 nodes"],
         ),
         (
             "in-vain",
             own(["true", "exit 5", "true"]),
             json!({"retries": 1, "retry_backoff": "100ms"}),
             5,
-            &["n1  succeeded after", "n2  failed at try 2", "failed on 1 of 3 nodes"],
+            &["n1  succeeded after", "n2  failed at attempt 2", "failed on 1 of 3 nodes"],
         ),
     ] {
         let mut job =
@@ -443,7 +443,7 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
     }
     check(&agents[2], &["voters"], 0, &["n3    yes    "], &["one of them may fail"]);
     check(&agents[2], &["voters", "remove", "n3"], 0, &["The voters are n1, n2"], &["two voters"]);
-    check(&agents[2], &["status"], 0, &["need you:\n", "Cluster: 3 servers, n"], &[]);
+    check(&agents[2], &["status"], 0, &["need attention:\n", "Cluster: 3 servers, n"], &[]);
     // One server alone has no leader.
     agents[0].kill9();
     agents[1].kill9();
@@ -451,7 +451,7 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
     wait_until(DEADLINE, "the server has noticed it", is_alone);
     let why = "This node is not ready: the cluster has no leader\n";
     check(&agents[2], &["status", "--quiet"], 1, &[why], &[]);
-    check(&agents[2], &["status"], 1, &[why, "need you:\n", "nobody leads"], &[]);
+    check(&agents[2], &["status"], 1, &[why, "need attention:\n", "no leader"], &[]);
     check(&agents[2], &["run", "ok"], 3, &[], &["leader"]);
 }
 
@@ -483,7 +483,7 @@ fn a_test_tells_whether_notices_arrive() {
     let agent = Agent::start();
     check(&agent, &["add", "a", "@manually", "--", "true"], 0, &[], &[]);
     let test = ["job", "notify-test", "a"];
-    check(&agent, &test, 1, &["nobody is told about a; set notify.mail"], &[]);
+    check(&agent, &test, 1, &["no recipient is notified about a; set notify.mail"], &[]);
     for (command, code, out) in
         [("true", 0, "/bin/true: delivered\n"), ("false", 1, "/bin/false: not delivered: ")]
     {
@@ -540,6 +540,6 @@ fn without_an_agent_the_exit_code_is_3() {
     let address = nobody.to_str().expect("UTF-8");
     for line in [&["jobs"][..], &["run", "a"], &["job", "delete", "a"]] {
         let line = [line, &["--addr", address]].concat();
-        check(&agent, &line, 3, &[], &["no agent answers; tried"]);
+        check(&agent, &line, 3, &[], &["no agent responds; tried"]);
     }
 }

@@ -76,8 +76,8 @@ impl fmt::Display for BootError {
                  --accept-loss DIR",
             ),
             Self::Agreed => f.write_str(
-                "it has agreed to create a cluster with other servers, but the settings ask for a \
-                 node alone; start it with bootstrap-expect as before, or undo the agreement: \
+                "it has agreed to create a cluster with other servers, but the settings specify a \
+                 single node; start it with bootstrap-expect as before, or undo the agreement: \
                  bellwether reset --genesis DIR",
             ),
         }
@@ -288,7 +288,7 @@ pub(in crate::agent) fn read(
     for torn in report.torn.iter().chain(&runs_torn) {
         let (bytes, place, kept) = (torn.bytes, &torn.file, &torn.kept_as);
         let what = format!(
-            "the last group of {place}, {bytes} bytes, was cut short by a crash and never \
+            "the last group of {place}, {bytes} bytes, was truncated by a crash and never \
              acknowledged; it is kept as {kept}"
         );
         warn!(what; "found at the start");

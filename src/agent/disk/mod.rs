@@ -362,7 +362,7 @@ impl Thread {
         let given_up = self.snapshot.take();
         match error {
             WriteError::NoSpace | WriteError::Damaged(_) | WriteError::NotNewer => {
-                warn!(why:% = error; "snapshot given up");
+                warn!(why:% = error; "snapshot aborted");
                 if let Some(Snapshot { index, .. }) = given_up {
                     self.report(Ok(Input::Snapshot(index, SnapshotNews::GivenUp)));
                 }

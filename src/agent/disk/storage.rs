@@ -187,7 +187,7 @@ impl Blocks for FileStorage {
         let (dir, name) = self.place(file);
         match dir.metadata(name) {
             Ok(Some(found)) if !found.is_file => {
-                let detail = "it is no file".to_owned();
+                let detail = "it is not a file".to_owned();
                 Err(StorageError::Other { op: "use", file: file.to_owned(), detail })
             }
             Ok(Some(found)) if found.taken_bytes >= found.length => Ok(found.length),

@@ -75,7 +75,7 @@ impl Agent<'_> {
 }
 
 fn refuse_message(from: NodeId, why: &str) {
-    warn!(from:%, why; "a message from another node is refused");
+    warn!(from:%, why; "a message from another node was rejected");
 }
 
 /// Logs a message of the mesh. `join` are the nodes through which this node joins a cluster.
@@ -84,7 +84,7 @@ fn log_mesh_event(event: MeshLogEvent, join: &str) {
         MeshLogEvent::Member(node, name, status) => {
             let (level, message) = match status {
                 MemberStatus::Alive => (Level::Info, "a node is reachable"),
-                MemberStatus::Suspect => (Level::Debug, "a node does not answer"),
+                MemberStatus::Suspect => (Level::Debug, "a node does not respond"),
                 MemberStatus::Dead => (Level::Warn, "a node is unreachable"),
                 MemberStatus::Left => (Level::Info, "a node has stopped"),
             };

@@ -170,8 +170,8 @@ fn owner(stream: &TcpStream, from: SocketAddr) -> Option<u32> {
             if error.raw_os_error().is_some() {
                 log::warn!(
                     why:% = error;
-                    "cannot ask the system which user has connected, so that user has no rights of \
-                     its own; a service needs AF_NETLINK in RestrictAddressFamilies for this"
+                    "cannot identify the connecting user, who is treated as \
+                     anonymous; a service needs AF_NETLINK in RestrictAddressFamilies for this"
                 );
             }
             None

@@ -485,7 +485,7 @@ mod tests {
             }
             now = now.max(link.poll_timeout().unwrap());
         }
-        assert!(started > 1, "it is tried again");
+        assert!(started > 1, "it is retried");
         assert!(started <= 20, "{started} times in {} s", now.since(at(0)).as_secs());
     }
 }

@@ -86,7 +86,7 @@ impl Publisher {
         let (admitted, others) = lines.split_at(lines.len().min(LINES_MAX - self.written));
         self.written += admitted.len();
         if !others.is_empty() {
-            warn!(lines = others.len(); "output left out of the logs, because there is too much");
+            warn!(lines = others.len(); "output dropped from the logs by the rate limit");
         }
         admitted
     }

@@ -206,12 +206,12 @@ fn stranger(origin: CallerOrigin) -> ApiError {
     let how = "bellwether help keygen says how to get one";
     let (challenge, sentence) = match origin {
         CallerOrigin::UnixSocket => {
-            let sentence = "this socket serves root, the user that the agent runs as, and whom the \
-                            setting socket-role names";
+            let sentence = "this socket serves root, the user that the agent runs as, and the \
+                            accounts in the setting socket-role";
             return ApiError::new(ErrorCode::Forbidden, sentence);
         }
         CallerOrigin::WithoutToken(TokenError::TooMany) => {
-            let sentence = "too many wrong tokens have come from this address; wait for a second";
+            let sentence = "too many invalid tokens from this address; try again in a second";
             return ApiError::new(ErrorCode::TooMany, sentence);
         }
         CallerOrigin::WithoutToken(TokenError::Missing) => {
@@ -284,7 +284,7 @@ pub fn check_origin(hosts: &HostRule, request: &Request) -> Result<(), ApiError>
         return Ok(());
     }
     let refuse = |what: &str| {
-        let sentence = format!("a page from elsewhere may not change anything here ({what})");
+        let sentence = format!("cross-site changes are not allowed ({what})");
         Err(ApiError::new(ErrorCode::CrossSite, sentence))
     };
     let mut sites = request.headers.all("Sec-Fetch-Site");

@@ -465,7 +465,7 @@ impl Restore {
         match self.names.entry(name) {
             Entry::Vacant(place) => place.insert(false),
             Entry::Occupied(_) => {
-                return Err(invalid(format!("\"{}\" is there twice", put.name)).in_field("name"));
+                return Err(invalid(format!("\"{}\" appears twice", put.name)).in_field("name"));
             }
         };
         let more = repaired.into_iter().chain(user_warning(view, job.spec()));

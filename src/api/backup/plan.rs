@@ -231,7 +231,8 @@ impl RestorePlan {
         self.rows_bytes += row.len();
         if self.rows_bytes > ROWS_MAX_BYTES {
             let sentence = format!(
-                "the answer would be longer than {ROWS_MAX_BYTES} bytes; restore the jobs in parts"
+                "the response would be longer than {ROWS_MAX_BYTES} bytes; restore the jobs in \
+                 parts"
             );
             return Err(ApiError::new(ErrorCode::TooManyJobs, sentence));
         }

@@ -188,7 +188,7 @@ impl ObjectReader {
                     return self.object();
                 }
                 (Expected::Start | Expected::FirstObject | Expected::Object, _) => {
-                    return self.refuse("a JSON object is needed");
+                    return self.refuse("a JSON object is required");
                 }
                 (Expected::Separator, _) if self.is_array() => {
                     return self.refuse("a comma or the end of the array must follow a job");
@@ -379,14 +379,14 @@ mod tests {
             "[{},\u{a0}{}]",
             &[
                 "job 1 (line 1) {}",
-                "job 2 (line 1): a JSON object is needed; there is a no-break space (U+00A0)",
+                "job 2 (line 1): a JSON object is required; there is a no-break space (U+00A0)",
             ],
         ),
         (None, "[\0{\0}\0]\0", &["this is UTF-16, not UTF-8: save it as UTF-8"]),
         (None, "{}\n{\"x\":[", &["line 1 {}", CUT]),
-        (None, "{}\n7", &["line 1 {}", "line 2: a JSON object is needed; there is '7'"]),
+        (None, "{}\n7", &["line 1 {}", "line 2: a JSON object is required; there is '7'"]),
         (None, "{}\n{\n\n7}", &["line 1 {}", "line 4: key must be a string (column 1)"]),
-        (None, "{\"a\":1,\n\"a\":2}", &["line 2: the key \"a\" is there twice (column 3)"]),
+        (None, "{\"a\":1,\n\"a\":2}", &["line 2: the key \"a\" appears twice (column 3)"]),
         (None, "[]", &["done"]),
         (None, "\n[ \n]\n", &["done"]),
         (None, "[", &[CUT]),
@@ -402,9 +402,9 @@ mod tests {
         (
             None,
             "[{},]",
-            &["job 1 (line 1) {}", "job 2 (line 1): a JSON object is needed; there is ']'"],
+            &["job 1 (line 1) {}", "job 2 (line 1): a JSON object is required; there is ']'"],
         ),
-        (None, "[,{}]", &["job 1 (line 1): a JSON object is needed; there is ','"]),
+        (None, "[,{}]", &["job 1 (line 1): a JSON object is required; there is ','"]),
         (
             None,
             "[{}}{]",
@@ -437,7 +437,7 @@ mod tests {
         (
             Some(FORM),
             "--B\r\n\r\n[{},\r\n--\r\r\n--B--",
-            &["job 1 (line 1) {}", "job 2 (line 2): a JSON object is needed; there is '-'"],
+            &["job 1 (line 1) {}", "job 2 (line 2): a JSON object is required; there is '-'"],
         ),
         (
             Some(FORM),

@@ -42,7 +42,7 @@ pub(in crate::api) fn check_version(
     if view.state.job_named(name).map(|job| job.version) == version {
         return Ok(());
     }
-    let detail = format!("the job \"{name}\" was changed at the same moment; nothing was done");
+    let detail = format!("the job \"{name}\" was changed concurrently; nothing was done");
     Err(conflict(&detail))
 }
 

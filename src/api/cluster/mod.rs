@@ -166,7 +166,7 @@ pub(super) fn leave(call: &Call<'_>) -> Handled {
     if call.view.leader.is_none() {
         return Err(ApiError::new(
             ErrorCode::NoLeader,
-            "nobody is there to write it down; try again",
+            "there is no leader to record it; try again",
         ));
     }
     Ok(ApiAction::Leave)
@@ -259,7 +259,10 @@ json_object! {
 pub(super) fn metrics(call: &Call<'_>) -> Handled {
     match call.has(&CLUSTER) && call.view.leads.is_none() {
         true if call.view.is_server => Ok(ApiAction::LeaderMetrics),
-        true => Err(ApiError::new(ErrorCode::NotAServer, "this node is a worker; ask a server")),
+        true => Err(ApiError::new(
+            ErrorCode::NotAServer,
+            "this node is a worker; send the request to a server",
+        )),
         false => Ok(ApiAction::Metrics),
     }
 }

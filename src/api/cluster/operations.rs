@@ -164,7 +164,7 @@ fn note(call: &Call<'_>) -> Result<Option<String>, ApiError> {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(note)) if note.len() <= PAUSE_NOTE_MAX_BYTES => Ok(Some(note)),
         Some(_) => {
-            Err(malformed(format!("note must be a text of at most {PAUSE_NOTE_MAX_BYTES} bytes")))
+            Err(malformed(format!("note must be a string of at most {PAUSE_NOTE_MAX_BYTES} bytes")))
         }
     }
 }
@@ -235,18 +235,19 @@ fn check_gone(
     let Some(leads) = view.leads else {
         return Err(ApiError::new(
             ErrorCode::NoLeader,
-            "only the leader knows whether the node is away",
+            "only the leader knows whether the node is unreachable",
         ));
     };
     let (is_reachable, silent) = leads.contact(node, view.now);
     if is_reachable {
-        return Err(conflict(&format!("{name} is there and can be asked; {instead}")));
+        return Err(conflict(&format!("{name} is reachable; {instead}")));
     }
     if silent >= GONE_AFTER {
         return Ok(());
     }
     let (silent, least) = (silent.as_secs(), GONE_AFTER.as_secs());
-    let sentence =
-        format!("{name} is away for {silent} s only and may come back; try again after {least} s");
+    let sentence = format!(
+        "{name} has been unreachable for only {silent} s and may return; try again after {least} s"
+    );
     Err(conflict(&sentence))
 }

@@ -44,9 +44,7 @@ pub(in crate::api) fn replace(call: &Call<'_>) -> Handled {
     let (old, new) = (name(&mut body, OLD)?, name(&mut body, NEW)?);
     match (old, new) {
         (Some(old), Some(new)) => want(call, &[new], &[old]),
-        _ => Err(malformed(
-            "name the voter that goes in \"old\" and the server that comes in \"new\"",
-        )),
+        _ => Err(malformed("name the voter to replace in \"old\" and its replacement in \"new\"")),
     }
 }
 

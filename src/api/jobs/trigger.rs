@@ -99,14 +99,15 @@ pub(in crate::api) fn claim_manually(
     if job.facts.overlap == Overlap::Forbid {
         let id = |run| crate::run::launch::execution_id(view.state, run);
         let open = job.open_runs().next().map(|run| format!("the run {} is open", id(run)));
-        let retry = || Some(format!("the run {} is tried again", id(job.owed_retries().next()?)));
+        let retry = || Some(format!("the run {} is retried", id(job.owed_retries().next()?)));
         if let Some(what) = open.or_else(retry) {
             let sentence = format!("{what}, and the job forbids two at once");
             return Err(error(ErrorCode::Overlap, sentence));
         }
     }
     if view.leads.is_some_and(|leads| !leads.dispatch.has_room_for_manual()) {
-        let sentence = format!("{BY_HAND_MAX} such runs wait to be started; try again in a moment");
+        let sentence =
+            format!("{BY_HAND_MAX} manual runs are waiting to start; try again in a moment");
         return Err(error(ErrorCode::Overloaded, sentence));
     }
     let spec =

@@ -298,7 +298,7 @@ impl WhyQuestion<'_> {
             return Some(Explained::new("parent", text));
         }
         let (schedule, _) = moment::schedule(self.view, valid.timing)?;
-        let text = "It has no due times: it runs only when somebody starts it.";
+        let text = "It has no due times: it has only manual runs.";
         schedule.is_manual().then(|| Explained::new("not_due", text))
     }
 

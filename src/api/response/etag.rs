@@ -97,7 +97,7 @@ pub(in crate::api) fn check_version(call: &Call<'_>, stored: Option<&Job>) -> Re
         };
     }
     if elements(headers, "If-None-Match").any(is_stored) {
-        return refuse("the job is there already, which If-None-Match rules out");
+        return refuse("the job already exists, which If-None-Match forbids");
     }
     Ok(())
 }

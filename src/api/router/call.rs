@@ -91,7 +91,7 @@ impl<'a> Call<'a> {
             Some(text) if text.bytes().all(|byte| byte.is_ascii_digit()) => {
                 Ok(Some(text.parse().unwrap_or(usize::MAX)))
             }
-            Some(_) => Err(param.invalid("must be a whole number")),
+            Some(_) => Err(param.invalid("must be an integer")),
         }
     }
 

@@ -188,9 +188,9 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
             ("the times", schema)
         }
         ReplyBody::Upcoming => ("the jobs that are due", list(UpcomingJob::schema())),
-        ReplyBody::Attention => ("the jobs that need someone", list(JobTrouble::schema())),
+        ReplyBody::Attention => ("the jobs that need attention", list(JobTrouble::schema())),
         ReplyBody::NotificationTests => {
-            ("what became of each message", list(NotificationTestResult::schema()))
+            ("the delivery result for each recipient", list(NotificationTestResult::schema()))
         }
         ReplyBody::Timeline => ("what ended and what is due in each step", RunTimeline::schema()),
         ReplyBody::Execution => ("the execution", reference("Execution")),
@@ -198,8 +198,11 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
         ReplyBody::Output => ("the output", str::schema()),
         ReplyBody::Member => ("the node", reference("Member")),
         ReplyBody::Members => ("the nodes", list(reference("Member"))),
-        ReplyBody::Leads => ("whether this node is the leader, as a sentence", str::schema()),
-        ReplyBody::Summary => ("what needs somebody, runs, and is next", ClusterSummary::schema()),
+        ReplyBody::Leads => ("whether this node is the leader, as a message", str::schema()),
+        ReplyBody::Summary => (
+            "the jobs that need attention, the open runs, and the next due job",
+            ClusterSummary::schema(),
+        ),
         ReplyBody::Status => ("the state of this node", NodeStatus::schema()),
         ReplyBody::Pause => ("whether the cluster is paused", PauseState::schema()),
         ReplyBody::Voters => ("the voters", VoterList::schema()),

@@ -101,13 +101,14 @@ const fn sort(keys: &'static [&'static str]) -> Param {
 }
 
 /// Every request may have this.
-pub(in crate::api) const PRETTY: Param = flag("pretty", "Indent the answer");
+pub(in crate::api) const PRETTY: Param = flag("pretty", "Indent the response");
 /// Every read of the replicated state may have this.
 pub(in crate::api) const CONSISTENT: Param =
     flag(crate::api::CONSISTENT, "Include every change that was confirmed before the request");
 
 /// Every change may have this.
-pub(in crate::api) const DRY_RUN: Param = flag("dry-run", "Answer as if, and change nothing");
+pub(in crate::api) const DRY_RUN: Param =
+    flag("dry-run", "Validate and respond, but change nothing");
 
 pub(in crate::api) const START: Param = number("_start", "The first item to show, from 0");
 pub(in crate::api) const END: Param = number("_end", "The item after the last one to show");
@@ -133,11 +134,12 @@ pub(in crate::api) const OPEN_RUN_SORT: Param = sort(&["id", "group", "started_a
 pub(in crate::api) const MEMBER_SORT: Param = sort(&["id", "Name", "Status"]);
 
 pub(in crate::api) const TEXT: Param =
-    text("q", "Only jobs with this text in name or displayname, in any letter case");
+    text("q", "Only jobs with this substring in name or displayname, case-insensitive");
 pub(in crate::api) const STATUS: Param = word(
     "status",
     &["untriggered", "running", "success", "failed", "partially_failed", "failing"],
-    "Only jobs whose last run ended so, or that are running; failing leaves disabled jobs out",
+    "Only jobs whose last run had this outcome, or that are running; failing excludes disabled \
+     jobs",
 );
 pub(in crate::api) const DISABLED: Param =
     word("disabled", &["true", "false"], "Only jobs that are disabled, or that are not");
@@ -197,11 +199,11 @@ pub(in crate::api) const EXPLAIN: Param =
 pub(in crate::api) const NAME: Param = text("name", "The name of the job, on which ~ depends");
 
 pub(in crate::api) const RUN_ON_CREATE: Param = flag("runoncreate", "Also run the job once");
-pub(in crate::api) const KILL: Param = flag("kill", "Also end the open runs of the job");
+pub(in crate::api) const KILL: Param = flag("kill", "Also kill the open runs of the job");
 pub(in crate::api) const FORCE: Param = flag("force", "Run the job even if the cluster is paused");
 pub(in crate::api) const WAIT: Param = text(
     crate::api::WAIT,
-    "Answer with the executions when all have ended, or with 202 after this time, such as 90s",
+    "Return the executions when all have ended, or 202 after this timeout, such as 90s",
 );
 pub(in crate::api) const REPLACE: Param =
     flag("replace", "Delete all jobs that the body does not have");
@@ -212,9 +214,9 @@ pub(in crate::api) const PRUNE: Param =
 pub(in crate::api) const DELETE_UP_TO: Param =
     number("delete-up-to", "How many jobs prune may delete, even if they are most of the set");
 pub(in crate::api) const PARTIAL: Param =
-    flag("partial", "Leave out invalid jobs, and restore the others");
+    flag("partial", "Skip invalid jobs, and restore the others");
 pub(in crate::api) const CLUSTER: Param =
-    flag("cluster", "Answer like the leader, which knows more of jobs and nodes");
+    flag("cluster", "Return the leader's view, which has more details of jobs and nodes");
 
 const fn names(key: &'static str, help: &'static str) -> Param {
     Param { key, kind: ParamKind::Names, help }
@@ -225,10 +227,10 @@ pub(in crate::api) const NOTE: Param = text("note", "A note about the pause");
 pub(super) const JOB_NOTE: Param = text("note", "Replaces the note of the job");
 pub(in crate::api) const REASON: Param =
     text("reason", "Why the job is disabled; kept until it is enabled");
-pub(in crate::api) const ADD: Param = names("add", "The servers that are to vote, too");
-pub(in crate::api) const REMOVE: Param = names("remove", "The voters that are to vote no longer");
-pub(in crate::api) const OLD: Param = text("old", "The voter that goes");
-pub(in crate::api) const NEW: Param = text("new", "The server that comes in its place");
+pub(in crate::api) const ADD: Param = names("add", "The servers to add as voters");
+pub(in crate::api) const REMOVE: Param = names("remove", "The voters to remove");
+pub(in crate::api) const OLD: Param = text("old", "The voter to replace");
+pub(in crate::api) const NEW: Param = text("new", "The server that replaces it");
 pub(in crate::api) const TO: Param = text("to", "The voter that is to lead; by default any");
 
 /// The names of [`crate::store::AuditAction`].

@@ -89,12 +89,12 @@ fn jobs_routes() -> Vec<Route> {
             ReplyBody::NotificationTests,
             notify::test,
         )
-        .does("Send a test to everybody who is told about a job"),
+        .does("Send a test notification to each recipient of a job"),
         reads("/v1/jobs/{job}/next", ReplyBody::Preview, preview::of_job)
             .does("List the next due times of a job")
             .takes(&[COUNT, EXPLAIN]),
         reads("/v1/jobs/{job}/why", ReplyBody::Reason, why::explain)
-            .does("Say why a job did or did not run")
+            .does("Explain why a job did or did not run")
             .takes(&[AT]),
         reads("/v1/upcoming", ReplyBody::Upcoming, timeline::upcoming)
             .does("List the jobs that are due next, soonest first")
@@ -129,7 +129,7 @@ fn execution_routes() -> Vec<Route> {
             .does("Count the runs of all jobs or of one, and the due times, in equal steps")
             .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT]),
         reads("/v1/summary", ReplyBody::Summary, summary::show)
-            .does("Show what needs somebody, what runs, and what is due next"),
+            .does("Show the jobs that need attention, the open runs, and what is due next"),
         lists("/v1/executions/{job}").does("List the executions of a job, as in Dkron 0.7"),
         reads("/v1/jobs/{job}/executions/{id}", ReplyBody::Execution, runs::show)
             .does("Show an execution")
@@ -143,11 +143,11 @@ fn execution_routes() -> Vec<Route> {
         )
         .does("Clear the history of a job"),
         reads("/v1/jobs/{job}/executions/{id}/output", ReplyBody::Output, output::show)
-            .does("Show all that a run has printed")
+            .does("Show the full output of a run")
             .takes(&[FOLLOW]),
-        ends("/v1/jobs/{job}/executions/{id}/kill", Role::Run, kill).does("End a run"),
+        ends("/v1/jobs/{job}/executions/{id}/kill", Role::Run, kill).does("Kill a run"),
         ends("/v1/jobs/{job}/executions/{id}/forget", Role::Write, forget)
-            .does("Give up a run on a node that will not return"),
+            .does("Abandon a run on a node that will not return"),
         reads("/v1/busy", ReplyBody::Executions, runs::busy)
             .does("List the open runs of all jobs")
             .takes(&PAGE)
@@ -168,23 +168,23 @@ fn cluster_routes() -> Vec<Route> {
             .takes(&[MEMBER_SORT, CLUSTER]),
         reads("/v1/leader", ReplyBody::Member, cluster::leader).does("Show the leader"),
         reads("/v1/isleader", ReplyBody::Leads, cluster::is_leader)
-            .does("Say whether this node is the leader"),
+            .does("Check whether this node is the leader"),
         local(Get, "/v1/leave", ReplyBody::Members, cluster::leave)
             .does("Leave the cluster and stop, for old clients"),
         local(Post, "/v1/leave", ReplyBody::Members, cluster::leave)
             .does("Make this node leave the cluster and stop"),
         manages(Delete, "/v1/members/{node}", ReplyBody::Member, operations::remove_member)
-            .does("Remove a node that is gone for good"),
+            .does("Remove a node permanently"),
         manages(Post, "/v1/members/{node}/drain", ReplyBody::Member, operations::drain)
-            .does("Keep new runs from a node"),
+            .does("Drain a node: start no new runs on it"),
         manages(Post, "/v1/members/{node}/undrain", ReplyBody::Member, operations::undrain)
             .does("Allow new runs on a node again"),
         reads("/v1/pause", ReplyBody::Pause, operations::pause_state)
             .does("Show whether the cluster is paused"),
         pauses("/v1/pause", operations::pause)
-            .does("Stop following all schedules")
+            .does("Pause all schedules")
             .with(BodyKind::Keys(&[NOTE])),
-        pauses("/v1/unpause", operations::unpause).does("Follow all schedules again"),
+        pauses("/v1/unpause", operations::unpause).does("Resume all schedules"),
         reads("/v1/voters", ReplyBody::Voters, voters::list).does("List the voters"),
         manages(Post, "/v1/voters", ReplyBody::Voters, voters::change)
             .does("Add and remove voters")
@@ -195,7 +195,7 @@ fn cluster_routes() -> Vec<Route> {
             .does("Replace a voter by another server")
             .with(BodyKind::Keys(&[OLD, NEW])),
         manages(Post, "/v1/voters/transfer", ReplyBody::Member, voters::transfer)
-            .does("Let another voter lead")
+            .does("Transfer the leadership")
             .with(BodyKind::Keys(&[TO])),
     ]
 }
@@ -213,7 +213,7 @@ fn data_routes() -> Vec<Route> {
         Route { role: Some(Role::Admin), ..reads("/v1/backup", ReplyBody::Backup, backup::backup) }
             .does("Download all jobs"),
         Route { role: Some(Role::Write), ..reads("/v1/audit", ReplyBody::Audit, audit::list) }
-            .does("List the last changes, and who asked for them")
+            .does("List the last changes, and who requested them")
             .takes(&PAGE)
             .takes(&[WHO, SUBJECT, ACTION]),
         reads("/v1/openapi.json", ReplyBody::Document, describe)
@@ -222,9 +222,9 @@ fn data_routes() -> Vec<Route> {
         Route { on_worker: true, ..reads("/metrics", ReplyBody::Metrics, cluster::metrics) }
             .does("Show metrics for Prometheus")
             .takes(&[CLUSTER]),
-        open("/health", ReplyBody::Health, cluster::health).does("Say that the agent runs"),
+        open("/health", ReplyBody::Health, cluster::health).does("Check that the agent is running"),
         open("/ready", ReplyBody::Readiness, cluster::ready)
-            .does("Say whether this node does all that it should"),
+            .does("Check whether this node is ready"),
     ]
 }
 
@@ -259,7 +259,7 @@ pub(in crate::api) fn find(request: &Request) -> Result<RouteMatch, Response> {
         allowed = vec!["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"];
     }
     if allowed.is_empty() {
-        return Err(ApiError::new(ErrorCode::NotFound, "there is nothing under this path").into());
+        return Err(ApiError::new(ErrorCode::NotFound, "this path does not exist").into());
     }
     allowed.push("OPTIONS");
     allowed.dedup();

@@ -161,14 +161,14 @@ pub(in crate::api) fn of_waiting(dispatch: &Dispatch, execution: &Execution, now
     let retried_at = execution.run.not_before.filter(|&at| at > now.wall);
     match (dispatch.contact(run), retried_at) {
         (RunContact::Starting | RunContact::Running(_) | RunContact::Concluding, _) => "".into(),
-        (_, Some(at)) => format!("it is tried again at {}", format_utc(at)),
+        (_, Some(at)) => format!("it is retried at {}", format_utc(at)),
         (RunContact::Ordered, None) => match dispatch.waiting() {
             ..=1 => "it waits until its node accepts it".into(),
             all => format!("it waits until its node accepts it; {all} runs wait in all"),
         },
         _ if !dispatch.is_reachable(run.node) => "its node cannot be reached".into(),
         (RunContact::Nothing | RunContact::Unsent, None) => {
-            "its node has not said yet whether it has started".into()
+            "its node has not confirmed the start yet".into()
         }
     }
 }
@@ -185,7 +185,7 @@ pub fn of_skip(reason: SkipReason) -> &'static str {
         SkipReason::Unreachable => "none of the nodes that may run it could be reached in time",
         SkipReason::Overlap => "another run of the job was open",
         SkipReason::DeadlinePassed => "the start deadline passed",
-        SkipReason::Lost => "the records of that time were lost, so nobody knows if it ran",
+        SkipReason::Lost => "the records of that time were lost, so it is unknown whether it ran",
     }
 }
 
@@ -197,7 +197,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::LauncherGone) => {
             "the launcher that held the process died, so nobody knows how it ended".into()
         }
-        Some(Reason::Untraceable) => "its traces contradict each other".into(),
+        Some(Reason::Untraceable) => "its records are inconsistent".into(),
         Some(Reason::Unreachable) => "the node could not be reached in time".into(),
         Some(Reason::JobDeleted) => "the job was deleted before it could start".into(),
         Some(Reason::Killed) => "it was killed before it was started".into(),
@@ -208,9 +208,9 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::NodeRemoved) if ending.end == FinalState::Missed => {
             "its node was removed before it could start".into()
         }
-        Some(Reason::NodeRemoved) => "its node was removed, so nobody knows how it ended".into(),
+        Some(Reason::NodeRemoved) => "its node was removed, so the outcome is unknown".into(),
         Some(Reason::StoreReplaced) => {
-            "the node's data directory was replaced, so nobody knows how it ended".into()
+            "the node's data directory was replaced, so the outcome is unknown".into()
         }
         Some(Reason::StartFailed(stage, errno)) => match StartStage::from_bytes(&[stage]) {
             Ok(stage) => of_start(stage, errno),
@@ -241,12 +241,12 @@ pub fn of_start(stage: StartStage, errno: i32) -> Cow<'static, str> {
     let what = match stage {
         StartStage::Exec => "the program could not be executed",
         StartStage::Directory => "the working directory could not be entered",
-        StartStage::Fork => "no process could be made",
-        StartStage::Pipe => "no pipe could be made for its output",
-        StartStage::Session => "no session could be made",
+        StartStage::Fork => "no process could be created",
+        StartStage::Pipe => "no pipe could be created for its output",
+        StartStage::Session => "no session could be created",
         StartStage::Descriptors => "its descriptors could not be set up",
         StartStage::Limits => "its resource limits could not be set",
-        StartStage::User if errno == 0 => "the launcher refused the user",
+        StartStage::User if errno == 0 => "the launcher rejected the user",
         StartStage::User => "the launcher could not switch to the user",
         StartStage::Refused if errno == EAGAIN => return "the launcher has too many runs".into(),
         StartStage::Refused => return "the launcher could not take the order".into(),
@@ -332,9 +332,9 @@ mod tests {
             (User, 0, Some("no such user"), "no such user"),
             (User, 0, Some("no such user\n"), "no such user"),
             (User, 0, Some(&long), &long[1..]),
-            (User, 0, None, "the launcher refused the user"),
+            (User, 0, None, "the launcher rejected the user"),
             (User, 1, None, "the launcher could not switch to the user: operation not permitted"),
-            (Pipe, 0, Some(""), "no pipe could be made for its output"),
+            (Pipe, 0, Some(""), "no pipe could be created for its output"),
             (Refused, EAGAIN, None, "the launcher has too many runs"),
             (Exec, ENOENT, Some("no x"), "no x (no such file or directory)"),
             (Stop, 0, Some("output of the job"), "the launcher was stopped, and ended it"),

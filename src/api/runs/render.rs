@@ -168,9 +168,7 @@ fn render_run(
             .leads
             .map_or(String::new(), |leads| reason::of_waiting(leads.dispatch, execution, view.now)),
         // The list of open runs contains a finished run only if it was given up and is still alive.
-        RunState::Ended(_) if style.contact => {
-            "it was given up, and is running all the same".into()
-        }
+        RunState::Ended(_) if style.contact => "it was abandoned, but is still running".into(),
         RunState::Ended(ending) => {
             let output = output.or((style.output_max == Some(0)).then_some(&[]));
             reason::of_run(job, execution.group, &ending, output)

@@ -171,6 +171,6 @@ fn what_a_reader_exports_has_no_secret_and_can_be_applied() {
         (&apply, r#"200 | = [{"name":"a","result":"unchanged"}]"#),
         (&format!("PUT /v1/jobs/a\n\n{file}"), "201 | X-Unchanged: true"),
         ("DELETE /v1/jobs/a", "200"),
-        (&apply, "400 | ~ has the mask"),
+        (&apply, "400 | ~ has a masked"),
     ]);
 }

@@ -39,9 +39,9 @@ fn a_job_is_created_replaced_merged_and_deleted() {
 #[test]
 fn invalid_jobs_are_refused_with_a_message() {
     World::new().talk(&[
-        ("POST /v1/jobs", "400 | ~ \"code\":\"malformed\" | ~ nothing is there"),
+        ("POST /v1/jobs", "400 | ~ \"code\":\"malformed\" | ~ the input is empty"),
         ("POST /v1/jobs\n\n{", "400 | ~ line 1 column"),
-        ("POST /v1/jobs\n\n[]", "400 | ~ a JSON object is needed, not an array"),
+        ("POST /v1/jobs\n\n[]", "400 | ~ a JSON object is required, not an array"),
         ("POST /v1/jobs\n\n{\"name\":\"a\",\"name\":\"b\"}", "400"),
         ("POST /v1/jobs\n\n{\"schedule\":\"@daily\"}", "400 | ~ name: is missing"),
         ("POST /v1/jobs\n\n{\"name\":\"\"}", "400 | ~ \"code\":\"invalid\""),
@@ -316,7 +316,7 @@ fn enabling_and_disabling_return_the_job() {
         ("POST /v1/jobs/a/disable", "200 | ~ \"disabled\":true | ~ for the move"),
         ("POST /v1/jobs/a/enable\n\n{\"note\":\"\",\"color\":1}", "200 | ~ \"note\":\"\""),
         ("POST /v1/jobs/a/enable\n\n{\"note\":null}", "200 | ~ \"disabled\":false"),
-        ("POST /v1/jobs/a/enable\n\n{\"note\":1}", "400 | ~ note: must be a text"),
+        ("POST /v1/jobs/a/enable\n\n{\"note\":1}", "400 | ~ note: must be a string"),
         ("POST /v1/jobs/a/enable\n\nx", "400 | ~ malformed"),
     ]);
     let long = format!("POST /v1/jobs/a/enable\n\n{{\"note\":\"{}\"}}", "x".repeat(4_097));

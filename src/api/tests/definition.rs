@@ -23,7 +23,7 @@ fn a_request_can_have_a_file_instead_of_keys() {
         ),
         // What the file does not have gets its default.
         (&send("PUT /v1/jobs/a", FILE), r#"201 | ~ "owner":"" | ~ "version":4"#),
-        (&send("POST /v1/jobs\nIf-None-Match: *", FILE), "412 | ~ \"the job is there already"),
+        (&send("POST /v1/jobs\nIf-None-Match: *", FILE), "412 | ~ \"the job already exists"),
         (&send("POST /v1/jobs", FILE), "201 | X-Unchanged: true"),
         (&send("PUT /v1/jobs/b", FILE), r#"400 | ~ "line 1: name: "#),
         (&send("PATCH /v1/jobs/a", FILE), "400 | ~ file: has a whole definition"),

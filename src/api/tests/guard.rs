@@ -188,7 +188,7 @@ fn callers_without_a_role_get_a_helpful_error() {
             TokenError::Wrong,
             "401 | WWW-Authenticate: Bearer error=\"invalid_token\" | ~ not in the token-file",
         ),
-        (TokenError::TooMany, "429 | Retry-After: 1 | -WWW-Authenticate | ~ wait for a second"),
+        (TokenError::TooMany, "429 | Retry-After: 1 | -WWW-Authenticate | ~ try again in a second"),
     ] {
         world.peer.origin = CallerOrigin::WithoutToken(why);
         world.talk(&[("GET /v1/jobs", wanted), ("GET /health", "200"), ("GET /v1/x", "404")]);

@@ -72,7 +72,7 @@ fn previews_show_the_real_due_times() {
         ),
         ("GET /v1/jobs/a/next?count=0", "200 | = []"),
         ("GET /v1/jobs/a/next?count=1001", "400 | ~ count must be at most 1000"),
-        ("GET /v1/jobs/a/next?count=x", "400 | ~ whole number"),
+        ("GET /v1/jobs/a/next?count=x", "400 | ~ integer"),
         ("GET /v1/jobs/a/next?count=-1", "400"),
         ("GET /v1/jobs/a/next?count=99999999999999999999999", "400"),
         ("GET /v1/jobs/b/next?count=3", "200 | = []"),

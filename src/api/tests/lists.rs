@@ -188,10 +188,10 @@ fn no_due_time_before_starts_at_is_shown() {
 fn invalid_list_queries_are_refused() {
     let mut world = world();
     for (query, sentence) in [
-        ("_start=x", "_start must be a whole number"),
-        ("_start=-1", "_start must be a whole number"),
-        ("_start=1.5", "_start must be a whole number"),
-        ("_end=0x10", "_end must be a whole number"),
+        ("_start=x", "_start must be an integer"),
+        ("_start=-1", "_start must be an integer"),
+        ("_start=1.5", "_start must be an integer"),
+        ("_end=0x10", "_end must be an integer"),
         ("_start=3&_end=2", "_end must not be less than _start"),
         ("_order=sideways", "_order must be ASC or DESC"),
         ("_sort=color", "_sort must be id, name, displayname"),

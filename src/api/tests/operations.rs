@@ -89,7 +89,7 @@ fn the_leader_shows_when_each_node_last_answered() {
 #[test]
 fn the_number_of_waiting_runs_that_users_have_started_is_limited() {
     let mut world = world();
-    let full = "503 | Retry-After: 1 | ~ \"code\":\"overloaded\" | ~ 4096 such runs wait";
+    let full = "503 | Retry-After: 1 | ~ \"code\":\"overloaded\" | ~ 4096 manual runs are waiting";
     world.talk(&[(&*put("b", r#""run_on":"all""#), "201")]);
     let version = world.state.applied().0;
     let targets: Vec<NodeId> = (1..=1_024).map(node).collect();
@@ -126,7 +126,7 @@ fn the_leader_says_what_a_run_without_a_process_waits_for() {
     world.talk(&[(run, &reason("\""))]);
     world.end(6, 1, FinalState::Failed, b"");
     world.apply(Record::Retry(Retry { run: id, node: node(1), not_before: Wall(NOON.0 + 9_000) }));
-    let again = reason("it is tried again at 2026-");
+    let again = reason("it is retried at 2026-");
     world.talk(&[("GET /v1/jobs/a/executions/6-n1-2", &again)]);
     world.established = false;
     world.talk(&[("GET /v1/jobs/a/executions/7-n1-1", &reason("\""))]);
@@ -252,7 +252,7 @@ fn runs_of_a_deleted_job_can_be_killed() {
 fn a_run_can_only_be_forgotten_while_its_node_is_unreachable() {
     let mut world = world();
     world.talk(&[
-        ("POST /v1/jobs/a/executions/6-n1-1/forget", "409 | ~ asked; kill the run instead"),
+        ("POST /v1/jobs/a/executions/6-n1-1/forget", "409 | ~ reachable; kill the run instead"),
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200 | ~ \"state\":\"lost\" | ~ forgotten"),
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200 | ~ \"state\":\"lost\""),
         ("GET /v1/busy", "200 | X-Total-Count: 2 | ~ \"reachable\":false"),
@@ -264,7 +264,7 @@ fn a_run_can_only_be_forgotten_while_its_node_is_unreachable() {
     world.dispatch.greeted(node(3), world.now);
     world.now.mono = Mono(69_999_000_000);
     let forget = "POST /v1/jobs/a/executions/6-n3-1/forget";
-    world.talk(&[(forget, "409 | ~ n3 is away for 9 s only")]);
+    world.talk(&[(forget, "409 | ~ n3 has been unreachable for only 9 s")]);
     world.now.mono = Mono(70_000_000_000);
     world.talk(&[(forget, "200")]);
 }
@@ -305,7 +305,7 @@ fn a_lost_run_that_is_still_alive_is_listed_and_can_be_killed() {
     world.dispatch = Dispatch::new(Epoch(1), &world.state, &world.scheduler, world.now);
     world.dispatch.session_began(&world.state, node(2), world.now);
     world.dispatch.report(&world.state, run, RunReport::Running(NOON), world.now);
-    let found = "200 | X-Total-Count: 3 | ~ \"state\":\"lost\" | ~ running all the same";
+    let found = "200 | X-Total-Count: 3 | ~ \"state\":\"lost\" | ~ but is still running";
     world.talk(&[
         ("GET /v1/busy", found),
         ("DELETE /v1/jobs/a", "200"),
@@ -332,7 +332,7 @@ fn only_unreachable_nodes_that_are_not_voters_can_be_removed() {
         ("GET /v1/jobs/a", "200 | ~ \"error_count\":1"),
     ]);
     world.dispatch.session_began(&world.state, node(3), world.now);
-    world.talk(&[("DELETE /v1/members/00000003", "409 | ~ n3 is there and can be asked")]);
+    world.talk(&[("DELETE /v1/members/00000003", "409 | ~ n3 is reachable")]);
 }
 
 #[test]

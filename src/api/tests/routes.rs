@@ -106,10 +106,10 @@ fn every_route_says_what_it_does_and_which_parameters_it_has() {
     let mut seen = BTreeSet::new();
     for route in table::ROUTES.iter() {
         let (method, path) = (route.method.name(), route.path);
-        assert!(seen.insert((method, path)), "{method} {path} is there twice");
+        assert!(seen.insert((method, path)), "{method} {path} appears twice");
         assert!(!route.summary.is_empty() && !route.summary.ends_with('.'), "{method} {path}");
         let keys: BTreeSet<&str> = route.query.iter().map(|param| param.key).collect();
-        assert_eq!(keys.len(), route.query.len(), "{method} {path}: a parameter is there twice");
+        assert_eq!(keys.len(), route.query.len(), "{method} {path}: a parameter appears twice");
     }
 }
 

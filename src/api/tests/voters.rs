@@ -67,7 +67,7 @@ fn impossible_requests_are_refused_with_the_reason() {
         ("POST /v1/voters\n\n{\"add\":[\"n5\"]}", "409 | ~ has left"),
         (&all, "409 | ~ 8 voters are too many; at most 7 vote"),
         ("DELETE /v1/voters/n1", "409 | ~ the last voter"),
-        ("POST /v1/voters/replace\n\n{\"old\":\"n1\"}", "400 | ~ the server that comes"),
+        ("POST /v1/voters/replace\n\n{\"old\":\"n1\"}", "400 | ~ its replacement"),
         ("POST /v1/voters/transfer", "409 | ~ no other voter"),
         ("POST /v1/voters/transfer\n\n{\"to\":\"n2\"}", "409 | ~ does not vote"),
         ("POST /v1/voters/transfer\n\n{\"to\":\"n1\"}", "200 | ~ \"role\":\"leader\""),
@@ -84,7 +84,7 @@ fn a_worker_shows_its_status_and_refers_to_the_servers() {
         ("GET /v1", "200"),
         ("GET /health", "200"),
         ("GET /v1/jobs", "503 | ~ not_a_server"),
-        ("POST /v1/jobs\n\n{\"name\":\"a\"}", "503 | ~ ask a server"),
+        ("POST /v1/jobs\n\n{\"name\":\"a\"}", "503 | ~ send the request to a server"),
         ("GET /v1/voters", "503 | ~ not_a_server"),
         ("POST /v1/leave", "200"),
     ]);

@@ -137,7 +137,7 @@ fn a_missed_run_is_explained_by_what_kept_the_cluster_from_deciding() {
         (SkipReason::Unreachable, None, "unreachable", "none of the nodes"),
         (SkipReason::NoNode, None, "no_node", "no registered node may run it"),
         (SkipReason::DeadlinePassed, None, "too_late", "the start deadline passed"),
-        (SkipReason::Lost, None, "lost", "nobody knows if it ran"),
+        (SkipReason::Lost, None, "lost", "it is unknown whether it ran"),
         (SkipReason::Overlap, None, "overlap", "another run of the job was open"),
     ] {
         let mut world = world();
@@ -191,7 +191,7 @@ fn jobs_without_due_times_of_their_own_say_when_they_run() {
     ]);
     check(&mut world, "", "parent", &["after each success of p, which has no run"]);
     world.talk(&[(&define("a", r#""schedule":"@manually""#), "201")]);
-    check(&mut world, "", "not_due", &["only when somebody starts it"]);
+    check(&mut world, "", "not_due", &["it has only manual runs"]);
     world.talk(&[(&hourly(r#","expires_at":"2026-06-01T12:30:00Z""#), "201")]);
     pass(&mut world, 70);
     check(&mut world, "", "expired", &["expires_at was 2026-06-01 12:30"]);

@@ -110,7 +110,7 @@ impl Client {
             true => "; to start one: bellwether agent",
             false => "",
         };
-        let sentence = format!("no agent answers; tried {}{hint}", tried.join(", "));
+        let sentence = format!("no agent responds; tried {}{hint}", tried.join(", "));
         Err(NoResponse { sentence, may_have_changed: false })
     }
 
@@ -250,7 +250,7 @@ impl ClientResponse {
         loop {
             match self.body.read(buffer) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(format!("the answer is not complete: {error}")),
+                Err(error) => return Err(format!("the response is incomplete: {error}")),
                 Ok(count) => return Ok(&buffer[..count]),
             }
         }
@@ -263,12 +263,12 @@ impl ClientResponse {
         while !head.ends_with(b"\r\n\r\n") {
             let left = HEAD_MAX_BYTES - head.len() as u64;
             if reader.by_ref().take(left).read_until(b'\n', &mut head)? == 0 {
-                return Err(wrong("the answer has no end of its head"));
+                return Err(wrong("the response header is incomplete"));
             }
         }
         let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut parsed = httparse::Response::new(&mut headers);
-        parsed.parse(&head).map_err(|_| wrong("the answer is not HTTP"))?;
+        parsed.parse(&head).map_err(|_| wrong("the response is not HTTP"))?;
         let header = |name: &str| {
             let found = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
             found.and_then(|header| std::str::from_utf8(header.value).ok())
@@ -374,7 +374,7 @@ impl<R: BufRead> ChunkedBody<R> {
         match httparse::parse_chunk_size(&line) {
             Ok(httparse::Status::Complete((_, size))) => self.left = size,
             Ok(httparse::Status::Partial) => return Err(ErrorKind::UnexpectedEof.into()),
-            Err(_) => return Err(wrong("the answer has a wrong chunk")),
+            Err(_) => return Err(wrong("the response has an invalid chunk")),
         }
         self.is_over = self.left == 0;
         Ok(())
@@ -442,10 +442,10 @@ impl NoResponse {
 
     fn of(error: &io::Error, may_have_changed: bool) -> Self {
         let sentence = match error.kind() {
-            ErrorKind::WouldBlock => "the agent does not answer in time".into(),
-            _ => format!("the agent does not answer: {error}"),
+            ErrorKind::WouldBlock => "timed out waiting for the agent".into(),
+            _ => format!("the agent does not respond: {error}"),
         };
-        let unknown = "; nobody knows whether the change was made";
+        let unknown = "; it is unknown whether the change was made";
         let sentence = if may_have_changed { sentence + unknown } else { sentence };
         Self { sentence, may_have_changed }
     }
@@ -554,8 +554,8 @@ mod tests {
         assert_eq!(ask(&of_agent), found("bw_1"));
         assert_eq!(ask(&put("mine", "bw_2", 0o400)), found("bw_2"));
         for (text, mode, why) in [
-            ("bw_3", 0o644, "this mends it: chmod 600"),
-            ("bw_3", 0o640, "this mends it: chmod 600"),
+            ("bw_3", 0o644, "to fix it: chmod 600"),
+            ("bw_3", 0o640, "to fix it: chmod 600"),
             ("", 0o600, "must contain only a token"),
             ("b\u{e4}", 0o600, "must contain only a token"),
         ] {

@@ -38,7 +38,7 @@ pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Err(Failure::usage("NOTE cannot be used with --note"));
     }
     cx.client.send(Request::post("/v1/pause").json(&json!({ "note": note.unwrap_or(&words) })))?;
-    let done = "No job is started by its schedule now. To go on: bellwether unpause";
+    let done = "No job is started by its schedule now. To resume: bellwether unpause";
     cx.report(done, "suspend the schedules of all jobs")?;
     Ok(ExitCode::SUCCESS)
 }

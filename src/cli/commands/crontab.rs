@@ -233,8 +233,8 @@ impl Import<'_> {
             "MAILTO" => match addresses(value) {
                 Ok(_) if value.is_empty() => {}
                 Ok(_) => {
-                    let why = "cron mailed all output there; now a mail says when a job is in \
-                               trouble and when it works again";
+                    let why = "cron mailed all output there; now a mail is sent when a job \
+                               fails and when it recovers";
                     self.remark(number, why);
                 }
                 Err(why) => {
@@ -451,12 +451,12 @@ mod tests {
                     + "\nnotify.mail = ann,b@x.org\n\n"
                     + &job("y", "0 3 * * *", "y")
                     + "\nnotify = none",
-                &["now a mail says when"],
+                &["now a mail is sent when"],
             ),
             (
                 "MAILTO=ann\nMAILTO=a b\n0 3 * * * x\n",
                 job("x", "0 3 * * *", "x"),
-                &["now a mail says when", "\"a b\" is no mail address"],
+                &["now a mail is sent when", "\"a b\" is not a mail address"],
             ),
             ("*/5 1-3 * * * x\n", job("x", "*/5 1-3 * * *", "x"), &["cron repeats the hour"]),
             ("#\r\r0 3 * * * x\r", job("x", "0 3 * * *", "x"), &["end in carriage returns"]),

@@ -76,7 +76,7 @@ fn store(cx: &Context<'_>, old: &Value, new: &file::FileJob, path: &str) -> Resu
     let locate = |error: &ApiError| error.field.as_ref().map(|_| place(path, new, error));
     match cx.client.value(request.header("If-Match", format!("\"{}\"", old["version"]))) {
         Err(failure) if failure.is(ErrorCode::VersionMismatch) => Err(Failure::refused(format!(
-            "somebody has changed {name} in the meantime; see: bellwether job show {name}"
+            "{name} was changed concurrently; see: bellwether job show {name}"
         ))),
         result => result.map_err(|failure| failure.located(cx.line, &locate)),
     }
@@ -122,17 +122,17 @@ fn only_job(path: &str, bytes: &[u8], name: &str) -> Result<file::FileJob, Strin
             Ok(job)
         }
         (Some(_), true) => {
-            Err(format!("a job keeps its name: write [{name}], or store the text as a new job"))
+            Err(format!("a job keeps its name: write [{name}], or store the file as a new job"))
         }
-        _ => Err(format!("the text must have one job, [{name}]")),
+        _ => Err(format!("the file must have one job, [{name}]")),
     }
 }
 
 /// Keeps a text that was not stored. Returns a message that says where.
 fn keep(file: NamedTempFile, path: &str) -> String {
     match file.keep() {
-        Ok(_) => format!("your text is kept; to store it: bellwether job apply -f {path}"),
-        Err(error) => format!("your text is lost: {error}"),
+        Ok(_) => format!("your edits are kept; to store it: bellwether job apply -f {path}"),
+        Err(error) => format!("your edits are lost: {error}"),
     }
 }
 

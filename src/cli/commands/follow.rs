@@ -101,7 +101,7 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Value, group: u64) -> Result
             tries_left = RETRY_WITHIN;
             let run = follow_run(cx, path, &id, 0)?;
             cx.end_line();
-            let next = if may_be_retried(&run, job) { "; it is tried again" } else { "" };
+            let next = if may_be_retried(&run, job) { "; it is retried" } else { "" };
             log::info!("{}{next}", outcome(&run));
             continue;
         }
@@ -211,7 +211,7 @@ impl Detach {
         };
         let id = id.lock().map_or_else(|_| String::new(), |id| id.clone());
         log::info!(
-            "the run goes on; watch it: bellwether output {id} -f; end it: bellwether kill {id}"
+            "the run continues; watch it: bellwether output {id} -f; end it: bellwether kill {id}"
         );
         std::process::exit(code);
     }
@@ -250,7 +250,7 @@ fn follow_run(cx: &Context<'_>, path: &str, id: &str, offset: u64) -> Result<Val
             Err(failure) if failure.code == 0 => return Err(failure),
             Err(failure) => {
                 cx.end_line();
-                log::warn!("{}; the run goes on", failure.message);
+                log::warn!("{}; the run continues", failure.message);
             }
         }
         let state = cx.client.get(&format!("{run}?output_size_limit=0"))?;
@@ -272,7 +272,7 @@ fn outcome(run: &Value) -> String {
     let took = crate::cli::format::table::took(run, "duration_ms");
     let reason = if reason.is_empty() { reason } else { format!(": {reason}") };
     let attempt = match run["attempt"].as_u64() {
-        Some(number @ 2..) => format!(" at try {number}"),
+        Some(number @ 2..) => format!(" at attempt {number}"),
         _ => String::new(),
     };
     let took = if took.is_empty() { took } else { format!(" after {took}") };

@@ -198,7 +198,10 @@ pub(in crate::cli) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure>
         let results = cx.client.value(Request::post(&(job_path(&name) + "/notify-test")))?;
         if results.get(0).is_none() {
             let rest = format!("about {name}; set notify.mail: bellwether job edit {name}");
-            cx.report(&format!("nobody is told {rest}"), &format!("notify nobody {rest}"))?;
+            cx.report(
+                &format!("no recipient is notified {rest}"),
+                &format!("notify no recipient {rest}"),
+            )?;
             code = REFUSED;
         }
         for result in items(&results) {

@@ -94,7 +94,7 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     let mut head = vec!["NAME", "SCHEDULE", "NEXT", "LAST", "RESULT"];
     head.extend(more.iter().map(|(name, _)| name));
     let empty = if cx.line.args.is_empty() && !cx.line.has("failing") {
-        "there is no job yet; see: bellwether help add"
+        "there are no jobs yet; see: bellwether help add"
     } else {
         "there is no such job"
     };
@@ -166,7 +166,7 @@ pub(super) fn job_row(cx: &Context<'_>, job: &Value) -> [String; 5] {
         next if !next.is_empty() => next,
         _ if job["disabled"] == true => "disabled".into(),
         _ if !parent.is_empty() => schedule.clone(),
-        _ if text(job, "schedule") == "@manually" => "by hand".into(),
+        _ if text(job, "schedule") == "@manually" => "manual".into(),
         _ => "never".into(),
     };
     let last = ["last_success", "last_error"].into_iter().max_by_key(|key| job[*key].as_str());

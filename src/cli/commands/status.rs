@@ -130,12 +130,12 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
         needs.push(about);
     }
     if names.is_empty() {
-        return Ok("No job needs you.\n".into());
+        return Ok("No job needs attention.\n".into());
     }
     let width = names.iter().take(JOBS_SHOWN).map(|name| name.chars().count()).max().unwrap_or(0);
     let mut lines = match names.len() {
-        1 => "1 job needs you:\n".to_owned(),
-        count => format!("{count} jobs need you:\n"),
+        1 => "1 job needs attention:\n".to_owned(),
+        count => format!("{count} jobs need attention:\n"),
     };
     for name in names.iter().take(JOBS_SHOWN) {
         let about = jobs.get(name).map_or(String::new(), |needs| needs.join("; "));
@@ -224,7 +224,7 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
         let (since, note) = (cx.since(&pause, "since"), text(&pause, "note"));
         let note = if note.is_empty() { note } else { format!(": {note}") };
         let line = format!("Next:    nothing; the schedules have been paused {since}{note}");
-        return Ok(cx.cut(line) + "\n         To go on: bellwether unpause\n");
+        return Ok(cx.cut(line) + "\n         To resume: bellwether unpause\n");
     }
     let answer = cx.client.open("/v1/upcoming?_end=1")?;
     let count = answer.total.unwrap_or(0);
@@ -246,7 +246,7 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     };
     let leader = match with("role", "leader").next() {
         Some(node) => format!("{} leads", text(node, "Name")),
-        None => "nobody leads".into(),
+        None => "no leader".into(),
     };
     let present = || items(&members).filter(|node| node["statusText"] != "left");
     let count = |is_worker: bool| {
@@ -267,8 +267,8 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     let silent: Vec<String> = with("statusText", "failed").map(|node| text(node, "Name")).collect();
     let silent = match silent.as_slice() {
         [] => String::new(),
-        [name] => format!("; {name} does not answer"),
-        names => format!("; {} do not answer", names.join(", ")),
+        [name] => format!("; {name} does not respond"),
+        names => format!("; {} do not respond", names.join(", ")),
     };
     Ok(cx.cut(format!("Cluster: {servers}, {leader}{workers}{silent}")) + "\n")
 }

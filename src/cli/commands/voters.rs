@@ -51,7 +51,7 @@ pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let reply = value_of(answer)?;
     let wanted = words(&reply, "wanted");
     let of = |key: &str| reply[key].as_array().into_iter().flatten();
-    let mut rows = Rows::new(cx, &["NAME", "VOTES", "ROLE", "STATUS"], "nobody votes");
+    let mut rows = Rows::new(cx, &["NAME", "VOTES", "ROLE", "STATUS"], "no voters");
     let mut nodes: Vec<(&Value, bool)> = of("voters").map(|node| (node, true)).collect();
     nodes.extend(of("learners").map(|node| (node, false)));
     nodes.sort_by_key(|(node, _)| node["Name"].as_str());

@@ -75,7 +75,7 @@ pub(super) fn is_in_use(dir: &Dir) -> bool {
 /// Why they cannot be opened.
 pub(super) fn storage(dir: &Dir) -> Result<ReadStorage, String> {
     let opened = dir.try_clone().and_then(ReadStorage::open);
-    opened.map_err(|error| format!("cannot open the folder journal: {error}"))
+    opened.map_err(|error| format!("cannot open the directory journal: {error}"))
 }
 
 /// Calls `look` with newly opened files until it succeeds, as [`looks`] describes.
@@ -125,7 +125,7 @@ fn check_markers(dir: &Dir) -> Result<(), String> {
     let is_there = |name| dir.metadata(name).map(|found| found.is_some());
     let failed = |error: io::Error| format!("cannot read it: {error}");
     if is_there(UNFINISHED).map_err(failed)? {
-        return Err("a recovery was cut short; run it again: bellwether journal recover \
+        return Err("a recovery was interrupted; run it again: bellwether journal recover \
                     --accept-loss DIR"
             .to_owned());
     }
@@ -206,7 +206,7 @@ pub(super) fn log_verdict(path: &Path, found: &Survey) -> ExitCode {
     let dir = shown(path);
     for FileSummary { file, .. } in found.parts.iter().filter(|part| part.torn.is_some()) {
         warn!(
-            "{dir}: the last group of {file} was cut short by a crash, or is being written; it was \
+            "{dir}: the last group of {file} was truncated by a crash, or is being written; it was \
              never acknowledged, and the next start removes it"
         );
     }
@@ -217,7 +217,7 @@ pub(super) fn log_verdict(path: &Path, found: &Survey) -> ExitCode {
     }
     if found.is_sound() {
         let (files, last) = (found.parts.len(), found.kept.index);
-        info!("{dir} is sound: {files} files, records up to {last}");
+        info!("{dir} is intact: {files} files, records up to {last}");
         return ExitCode::SUCCESS;
     }
     error!(

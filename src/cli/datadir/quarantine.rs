@@ -133,7 +133,7 @@ pub(super) fn move_into(dir: &Dir, folder: &str, names: &[String]) -> Result<(),
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
         Ok(()) | Err(_) => dir.open_dir(folder),
     };
-    let into = made.map_err(|error| format!("cannot make the folder {folder}: {error}"))?;
+    let into = made.map_err(|error| format!("cannot create the directory {folder}: {error}"))?;
     for name in names {
         move_one(dir, name, &into).map_err(|error| format!("cannot move {name}: {error}"))?;
     }

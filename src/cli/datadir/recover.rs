@@ -101,13 +101,13 @@ fn check_possible(found: &Survey) -> Result<(), String> {
     if found.kept.index == Index(0) || node_before(found).is_none() {
         let wrong = found.first_wrong().map(|(part, wrong)| clause(part, wrong));
         return Err(format!(
-            "its jobs cannot be recovered: {}, and there is no sound record before that; restore \
+            "its jobs cannot be recovered: {}, and there is no intact record before that; restore \
              it from a backup, or start afresh with: bellwether reset",
             wrong.unwrap_or_default()
         ));
     }
     if state.applied() != found.kept.index {
-        return Err("its sound records are incomplete".to_owned());
+        return Err("its intact records are incomplete".to_owned());
     }
     Ok(())
 }

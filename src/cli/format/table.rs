@@ -263,7 +263,7 @@ pub(in crate::cli) fn each(
         (Some(failure), _) => Err(failure),
         (None, Ok(())) => Ok(()),
         (None, Err(error)) => {
-            Err(Failure::new(NO_RESPONSE, format!("the answer is not complete: {error}")))
+            Err(Failure::new(NO_RESPONSE, format!("the response is incomplete: {error}")))
         }
     }
 }

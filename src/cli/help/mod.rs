@@ -112,7 +112,7 @@ fn example(setting: &Setting) -> &'static str {
         ValueKind::Flag => "true",
         ValueKind::Text | ValueKind::Name | ValueKind::Tag(_) => "alpha",
         ValueKind::Host => "cron.example.com",
-        ValueKind::Origin => "https://board.example.com",
+        ValueKind::Origin => "https://dashboard.example.com",
         ValueKind::Variable => "LANG",
         ValueKind::Zone => "Europe/Paris",
         ValueKind::SocketRole => "group:adm read",
@@ -217,7 +217,7 @@ pub(super) fn man_dkron() -> String {
         let _ = writeln!(text, ".It Fl -{}", setting.name);
         let what = match setting.status {
             Support::Ignored(why) => format!("No effect: {why}."),
-            Support::Refused(why) => format!("Refused: {why}."),
+            Support::Refused(why) => format!("Rejected: {why}."),
             Support::Works => String::new(),
         };
         text.push_str(&man_text(&what));

@@ -8,8 +8,8 @@ use crate::cli::parser::actions;
 use crate::cli::table::GROUPS;
 use crate::cli::{help, table};
 
-const JOB_KEYS: &str = "Each key of bellwether-job(5) is an option, with a value as in a file of \
-                        jobs. --user sets run_as_user.";
+const JOB_KEYS: &str = "Each key of bellwether-job(5) is an option, with a value as in a job \
+                        file. --user sets run_as_user.";
 
 /// A part of a description.
 enum Block<'a> {

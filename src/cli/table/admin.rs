@@ -66,14 +66,14 @@ pub(super) const CLUSTER: &[Row] = &[
         .args(&[NODE.repeated()])
         .guesses(&["voters rm", "voters delete"])
         .help(
-            "Takes the vote from servers, which remain nodes of the cluster:
+            "Removes servers from the voters; they remain nodes of the cluster:
   bellwether voters remove n2",
         )
         .remote(voters::remove),
     changes("voters replace", "replace a voter by another server")
         .args(&[Arg::new("OLD", Kind::Name), Arg::new("NEW", Kind::Name)])
         .help(
-            "Lets the server NEW vote instead of OLD:
+            "Replaces the voter OLD with the server NEW:
   bellwether voters replace n2 n4",
         )
         .remote(voters::replace),
@@ -102,7 +102,7 @@ you can read FILE. If the backup fails, FILE stays as it was:
             Opt::flag("partial")
                 .sent()
                 .excludes("replace")
-                .help("Leaves out invalid jobs, instead of refusing all."),
+                .help("Skips invalid jobs, instead of rejecting all."),
             YES,
         ])
         .help(
@@ -121,7 +121,7 @@ At a terminal, --replace asks before it deletes a job.",
             "Checks every byte of every file in the data directory DIR, also while an agent uses
 it. Prints one JSON object per file on standard output, and the result on standard error.
 
-The exit code is 0 if the directory is sound, else 1. An incomplete last group, which a crash can
+The exit code is 0 if the directory is intact, else 1. An incomplete last group, which a crash can
 leave behind, does not count as damage.",
         )
         .local(|line| Ok(Invocation::Journal(JournalCommand::Verify(line.arg(0).into())))),
@@ -172,8 +172,8 @@ deleted.",
             ),
             Opt::flag("genesis").help(
                 "Moves only the agreement of new servers to create a cluster, and needs no --yes. \
-                 If one of them failed for good before the cluster began, run this on each of the \
-                 others.",
+                 If one of them failed permanently before the cluster began, run this on each of \
+                 the others.",
             ),
         ])
         .help(
@@ -251,7 +251,7 @@ To replace a server-key, give the workers their new keys between steps 2 and 3."
             Arg::new("ROLE", Kind::Choice(&["read", "run", "write", "admin"])).optional(),
         ])
         .help(
-            "Makes a token, with which a client may call the API over TCP. It shows the token for
+            "Generates a token for a client that calls the API over TCP. It shows the token for
 the client, and prints the line for the token-file of the agents, which does not contain the token:
   bellwether keygen token ann read >> /etc/bellwether/tokens
 
@@ -259,7 +259,7 @@ Then send SIGHUP to the agents. ROLE is read, run, write or admin. Without it, t
 read.
 
 Clients send the token as \"Authorization: Bearer TOKEN\". This program reads it from
-$BELLWETHER_TOKEN_FILE or ~/.config/bellwether/token, which nobody else may read.",
+$BELLWETHER_TOKEN_FILE or ~/.config/bellwether/token, which only its owner may read.",
         )
         .local(|line| keygen::parse_token(line).map(Invocation::MakeToken)),
 ];

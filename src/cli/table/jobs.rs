@@ -58,7 +58,7 @@ policy, token or key file.",
         .aliases(&["ls", "list", "job list", "job ls"])
         .guesses(&["get"])
         .help(
-            "Lists the jobs. A WORD selects those with this text in their names, and KEY=VALUE
+            "Lists the jobs. A WORD selects those with this substring in their names, and KEY=VALUE
 those with this label in their metadata:
   bellwether jobs
   bellwether jobs backup team=shop
@@ -178,7 +178,7 @@ the command, not the run.",
     changes("kill", "end a run, or all runs of a job")
         .args(&[JOB_OR_RUN.repeated()])
         .takes(&[Opt::flag("forget")
-            .help("Gives up a run on a node that will not return, instead of ending it.")])
+            .help("Abandons a run on a node that will not return, instead of ending it.")])
         .aliases(&["job kill"])
         .guesses(&["stop", "cancel", "job stop"])
         .help(
@@ -235,7 +235,7 @@ after -- is a shell script; several words are a program and its arguments:
         .aliases(&["show", "describe", "job get", "job describe", "job status"])
         .guesses(&["get", "inspect", "cat", "info"])
         .help(
-            "Shows a job as a file of jobs has it, with its state in comments:
+            "Shows a job as a job file has it, with its state in comments:
   bellwether job show backup",
         )
         .remote(jobs::show),
@@ -245,12 +245,12 @@ after -- is a shell script; several words are a program and its arguments:
         .aliases(&["edit"])
         .guesses(&["update", "set", "job update", "job set"])
         .help(
-            "Opens a job in $VISUAL or $EDITOR, and stores the result. A text that is not stored
-is kept in a file:
+            "Opens a job in $VISUAL or $EDITOR, and stores the result. If the job cannot be
+stored, the edits are kept in a file:
   bellwether job edit backup",
         )
         .remote(edit::edit),
-    reads("job export", "print jobs as a file of jobs")
+    reads("job export", "print jobs as a job file")
         .args(JOBS)
         .takes(&[SET])
         .ignores(RELEASED_JOB_OPTIONS)
@@ -291,7 +291,7 @@ is kept in a file:
   bellwether job apply -f jobs.conf --dry-run
   bellwether job apply -f jobs/ --set shop --prune
 
-A file of jobs has a section [NAME] for each job, with lines key = value. Values have no quotes or
+A job file has a section [NAME] for each job, with lines key = value. Values have no quotes or
 escapes. At a terminal, --prune asks before it deletes a job.",
         )
         .remote(apply::apply),
@@ -322,7 +322,7 @@ escapes. At a terminal, --prune asks before it deletes a job.",
         .remote(jobs::enable),
     changes("job delete", "delete jobs and their history")
         .args(JOBS)
-        .takes(&[SET, Opt::flag("kill").sent().help("Also ends the open runs."), YES])
+        .takes(&[SET, Opt::flag("kill").sent().help("Also kills the open runs."), YES])
         .aliases(&["job rm", "job remove"])
         .guesses(&["rm", "del", "remove", "job del"])
         .help(
@@ -342,7 +342,7 @@ terminal, it asks before it deletes several jobs or a set:
 The exit code is 1 if there is no recipient, or if a test was not delivered.",
         )
         .remote(jobs::notify_test),
-    reads("import crontab", "print a crontab as a file of jobs")
+    reads("import crontab", "print a crontab as a job file")
         .args(&[Arg::new("FILE", Kind::File).optional().repeated()])
         .takes(&[
             Opt::value("user", "USER").short('u').help(
@@ -361,13 +361,13 @@ The exit code is 1 if there is no recipient, or if a test was not delivered.",
             ),
         ])
         .help(
-            "Prints the lines of a crontab as a file of jobs, and changes nothing. Warnings name
+            "Prints the lines of a crontab as a job file, and changes nothing. Warnings name
 what cron did otherwise, with file and line:
   crontab -l | bellwether import crontab - > jobs.conf
   bellwether import crontab --system /etc/crontab /etc/cron.d/backup
 
-MAILTO becomes notify.mail: these people get a mail when the job fails and one when it works
-again, with the end of its output, but none for other runs. MAILTO=\"\" becomes notify = none.
+MAILTO becomes notify.mail: these people get a mail when the job fails and one when it
+recovers, with the end of its output, but none for other runs. MAILTO=\"\" becomes notify = none.
 Without MAILTO, the settings of the agent decide who is notified.
 
 Cron continues to run its lines. To move without a double run:

@@ -58,7 +58,7 @@ const OUTPUT_NARROW: Opt = OUTPUT
 const OUTPUT_JSON: Opt =
     OUTPUT.kind(Kind::Format(&["json"])).help("json for the response of the API.");
 const NO_HEADER: Opt = Opt::flag("no-header").help("Omits the names of the columns.");
-const YES: Opt = Opt::flag("yes").short('y').help("Does not ask before it deletes jobs.");
+const YES: Opt = Opt::flag("yes").short('y').help("Deletes jobs without confirmation.");
 
 const fn reads(name: &'static str, summary: &'static str) -> Command {
     Command::new(name, Effect::Reads, summary)

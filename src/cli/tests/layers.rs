@@ -169,8 +169,8 @@ fn a_value_that_loses_is_checked_all_the_same() {
         errors,
         [
             "--max-running: \"0\" is out of range (1-10000)".to_owned(),
-            "BELLWETHER_MAX_RUNNING: \"many\" is not a whole number (1-10000)".to_owned(),
-            format!("{path}:2:15: max-running: \"none\" is not a whole number (1-10000)"),
+            "BELLWETHER_MAX_RUNNING: \"many\" is not an integer (1-10000)".to_owned(),
+            format!("{path}:2:15: max-running: \"none\" is not an integer (1-10000)"),
             format!("{path}:3:13: log-level: \"x\" is none of error, warn, info, debug"),
         ]
     );
@@ -258,7 +258,7 @@ fn check_dkron(setting: &Setting, result: Result<AgentSettings, Vec<String>>) {
             assert_eq!(result.unwrap().warnings, [warning]);
         }
         Support::Refused(why) => {
-            assert_eq!(result.unwrap_err(), [format!("--{name}: is refused: {why}")]);
+            assert_eq!(result.unwrap_err(), [format!("--{name}: is rejected: {why}")]);
         }
     }
 }
@@ -357,7 +357,7 @@ fn with_tokens_an_address_may_be_open_and_one_warning_says_that_they_are_not_enc
 #[test]
 fn an_address_for_others_is_refused_with_the_lines_that_would_work() {
     let text = |place: &str, address: &str, [local, tokens, open]: [&str; 3]| {
-        let start = "can be reached from other hosts, and nothing tells who may call";
+        let start = "can be reached from other hosts, and no authentication is configured";
         format!(
             "{place}: {address} {start}; this would work:\n    {local}\n        to serve this host \
              only, or\n    {tokens}\n        in addition, with a line that bellwether keygen token \
@@ -441,7 +441,7 @@ fn other_wrong_settings_are_refused() {
 
 #[test]
 fn paths_that_only_a_shell_expands_are_refused_with_the_path_to_write() {
-    let whole = "the whole path, which begins with /";
+    let whole = "the absolute path";
     let variables = [("HOME", "/home/ann"), ("USER", "ann")];
     for (path, wanted) in [
         ("~/bw", "/home/ann/bw"),

@@ -87,8 +87,8 @@ fn a_wrong_line_is_refused_with_one_clause() {
         (&["launcher", "--data-dir="], "--data-dir: must not be empty"),
         (
             &["launcher", "--data-dir", "~somebody/d"],
-            "--data-dir: \"~somebody/d\" is not expanded here; write the whole path, which begins \
-             with /",
+            "--data-dir: \"~somebody/d\" is not expanded here; write the absolute \
+             path",
         ),
         (&["launcher", "--data-dir", "d", "x"], "\"x\" is not an option"),
         (

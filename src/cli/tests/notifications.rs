@@ -91,10 +91,10 @@ fn links_and_heartbeats_are_read() {
 #[test]
 fn wrong_settings_for_notices_are_refused_with_a_reason() {
     for (flag, why) in [
-        ("--notify-mail=Ann <a@b>", "\"Ann <a@b>\" is no mail address; write ann@example.org"),
+        ("--notify-mail=Ann <a@b>", "\"Ann <a@b>\" is not a mail address; write ann@example.org"),
         ("--notify-mail=", "must not be empty"),
         ("--notify-on=failed", "must hold \"failure\", \"recovery\""),
-        ("--notify-webhook=ftp://a", "\"ftp://a\" is no URL for HTTP"),
+        ("--notify-webhook=ftp://a", "\"ftp://a\" is not an HTTP URL"),
         ("--notify-command=a 'b", "never closed"),
         ("--webhook-headers=secret", "must be like \"Name: value\""),
         ("--webhook-payload={{ .Nobody }}", "has {{ .Nobody }}, which is none of .Report"),

@@ -204,7 +204,7 @@ fn check_config_reads_the_keys_that_the_file_names() {
     };
     assert!(check().contains("keys: cannot be read: No such file"), "{}", check());
     std::fs::write(&keys, KEY).unwrap();
-    for (mode, said) in [(0o644, "this mends it: chmod 600"), (0o600, "conf: OK")] {
+    for (mode, said) in [(0o644, "to fix it: chmod 600"), (0o600, "conf: OK")] {
         std::fs::set_permissions(&keys, std::os::unix::fs::PermissionsExt::from_mode(mode))
             .unwrap();
         assert!(check().contains(said), "{}", check());

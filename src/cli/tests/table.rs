@@ -119,9 +119,9 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
     let example = "write ADDRESS:PORT, as in 127.0.0.1:8080";
     for (name, text, error) in [
         ("server", "yes", "\"yes\" is neither true nor false".to_owned()),
-        ("max-running", "x", "\"x\" is not a whole number (1-10000)".into()),
-        ("max-running", "", "\"\" is not a whole number (1-10000)".into()),
-        ("max-running", "+5", "\"+5\" is not a whole number (1-10000)".into()),
+        ("max-running", "x", "\"x\" is not an integer (1-10000)".into()),
+        ("max-running", "", "\"\" is not an integer (1-10000)".into()),
+        ("max-running", "+5", "\"+5\" is not an integer (1-10000)".into()),
         ("max-running", "0", "\"0\" is out of range (1-10000)".into()),
         ("max-running", "10001", "\"10001\" is out of range (1-10000)".into()),
         (
@@ -140,7 +140,7 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
         (
             "snapshot-after",
             "64M",
-            "\"64M\" is not a whole number of B, KiB, MiB, GiB or TiB (4KiB-1TiB)".into(),
+            "\"64M\" is not an integer with the unit B, KiB, MiB, GiB or TiB (4KiB-1TiB)".into(),
         ),
         ("leave-timeout", "1h1ns", "\"1h1ns\" is out of range (0s-1h0m0s)".into()),
         (
@@ -192,7 +192,7 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
         (
             "http-host",
             "a:80",
-            "\"a:80\" has a port; write the name alone, any port is answered".into(),
+            "\"a:80\" has a port; write the name alone, any port is accepted".into(),
         ),
         ("http-host", "http://a", "\"http://a\" is a URL; write the name of the host alone".into()),
         ("http-host", "::1", "\"::1\" needs brackets, as in [::1]".into()),
@@ -201,12 +201,12 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
         (
             "cors-origin",
             "*",
-            "\"*\" is not the origin of a page, as https://board.example.com is".into(),
+            "\"*\" is not the origin of a page, as https://dashboard.example.com is".into(),
         ),
         (
             "cors-origin",
             "ftp://a",
-            "\"ftp://a\" is not the origin of a page, as https://board.example.com is".into(),
+            "\"ftp://a\" is not the origin of a page, as https://dashboard.example.com is".into(),
         ),
         ("cors-origin", "http://a/", "\"http://a/\" has a path; write http://HOST".into()),
         ("cors-origin", "http://*.a", "\"*.a\" is not the name of a host".into()),
@@ -216,7 +216,7 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
         (
             "tag",
             "a=b:2",
-            "the value of \"a=b:2\" ends like a count, so that no job could ask for it".into(),
+            "the value of \"a=b:2\" ends like a count, so no job could select it".into(),
         ),
         ("tag", "a=\n", "\"a=\\n\" has a control character".into()),
         ("log-level", "loud", "\"loud\" is none of error, warn, info, debug".into()),

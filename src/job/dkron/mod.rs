@@ -53,15 +53,16 @@ pub(super) fn read_old_env(
         None | Some(Value::Null) => return Ok(()),
         Some(Value::Array(pairs)) => pairs,
         Some(other) => {
-            let detail = format!("must be an array of texts, not {}", kind(&other));
+            let detail = format!("must be an array of strings, not {}", kind(&other));
             return Err(DefinitionError::new(OLD_ENV, detail));
         }
     };
     let pairs = pairs.iter().map(|pair| match pair {
         Value::String(pair) => Ok(pair.as_str()),
-        other => {
-            Err(DefinitionError::new(OLD_ENV, format!("must have only texts, not {}", kind(other))))
-        }
+        other => Err(DefinitionError::new(
+            OLD_ENV,
+            format!("must have only strings, not {}", kind(other)),
+        )),
     });
     let env = read_pairs(OLD_ENV, pairs.collect::<Result<Vec<_>, _>>()?, warnings);
     object.insert("env".into(), env);
@@ -81,7 +82,7 @@ pub(super) fn variables(
     warnings: &mut Vec<String>,
 ) -> Result<Value, DefinitionError> {
     let Value::String(text) = value else {
-        return Err(DefinitionError::new(key, format!("must be a text, not {}", kind(value))));
+        return Err(DefinitionError::new(key, format!("must be a string, not {}", kind(value))));
     };
     if text.len() > SPEC_MAX_BYTES {
         let length = text.len();
@@ -129,7 +130,7 @@ pub(super) fn env_text(env: &Texts) -> String {
 /// If the value is not a text in base64.
 pub(super) fn payload(key: &str, value: &Value) -> Result<Value, DefinitionError> {
     let Value::String(text) = value else {
-        return Err(DefinitionError::new(key, format!("must be a text, not {}", kind(value))));
+        return Err(DefinitionError::new(key, format!("must be a string, not {}", kind(value))));
     };
     // Go ignores the ends of lines.
     let bytes = from_base64(&text.replace(['\r', '\n'], ""));

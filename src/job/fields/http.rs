@@ -112,7 +112,7 @@ fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
         let example = "give one such as \"https://example.com/path\"";
         return Err(match url {
             "" => invalid(URL, format!("is missing; {example}")),
-            _ => invalid(URL, format!("{} is no URL for HTTP; {example}", quoted(url))),
+            _ => invalid(URL, format!("{} is not an HTTP URL; {example}", quoted(url))),
         });
     }
     let mut options = vec![
@@ -122,7 +122,7 @@ fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     ];
     let method = get(spec, "method").trim().to_ascii_uppercase();
     if !method.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'-') {
-        return Err(invalid("method", format!("{} is no method of HTTP", quoted(&method))));
+        return Err(invalid("method", format!("{} is not an HTTP method", quoted(&method))));
     }
     // The standard input is free, because curl gets its options there.
     let body = Some(get(spec, "body")).filter(|body| !body.is_empty()).unwrap_or(&spec.payload);
@@ -163,11 +163,13 @@ fn headers(json: &str) -> Result<Vec<String>, DefinitionError> {
     }
     let refused = |why: &str| Err(invalid(HEADERS, why));
     let Ok(lines) = serde_json::from_str::<Vec<String>>(json) else {
-        return refused("must be a JSON array of texts, such as \"[\\\"Accept: text/plain\\\"]\"");
+        return refused(
+            "must be a JSON array of strings, such as \"[\\\"Accept: text/plain\\\"]\"",
+        );
     };
     let lines = lines.iter().filter(|line| !line.is_empty());
     // The text may be a secret.
-    let why = "each text must be the name of a header, a colon and a value in one line";
+    let why = "each string must be the name of a header, a colon and a value in one line";
     lines.map(|line| header(line)).collect::<Option<_>>().ok_or(()).or_else(|()| refused(why))
 }
 
@@ -266,7 +268,7 @@ fn expected_body(spec: &Spec) -> Result<Option<Regex>, DefinitionError> {
     let built = RegexBuilder::new(text).size_limit(EXPRESSION_MAX_BYTES).build();
     built.map(Some).map_err(|error| {
         let text = quoted(text);
-        invalid("expectBody", format!("{text} is no expression that can be used: {error}"))
+        invalid("expectBody", format!("{text} is not a valid regular expression: {error}"))
     })
 }
 
@@ -432,18 +434,22 @@ mod tests {
         }
         for url in ["file:///etc/passwd", "-K/etc/passwd", "a.example", "http://a/\nb", "://"] {
             let why = check(&spec(&[("url", url)])).unwrap_err();
-            let sentence = format!("executor_config.url: {} is no URL for HTTP; ", quoted(url));
+            let sentence = format!("executor_config.url: {} is not an HTTP URL; ", quoted(url));
             assert!(why.to_string().starts_with(&sentence), "{why}");
         }
     }
 
     #[test]
     fn values_that_curl_cannot_use_are_refused() {
-        let (header, long) = ("executor_config.headers: each text must be ", "x".repeat(9_000));
+        let (header, long) = ("executor_config.headers: each string must be ", "x".repeat(9_000));
         for (key, value, sentence) in [
             ("url", "", "executor_config.url: is missing; give one such as "),
-            ("method", "GET /x", "executor_config.method: \"GET /X\" is no method of HTTP"),
-            ("headers", "A: b", "executor_config.headers: must be a JSON array of texts, such as "),
+            ("method", "GET /x", "executor_config.method: \"GET /X\" is not an HTTP method"),
+            (
+                "headers",
+                "A: b",
+                "executor_config.headers: must be a JSON array of strings, such as ",
+            ),
             ("headers", r#"["@/etc/passwd"]"#, header),
             ("headers", r#"["@/etc/passwd: x"]"#, header),
             ("headers", r#"["A: b\r\nC: d"]"#, header),
@@ -453,8 +459,8 @@ mod tests {
                 "2xx",
                 "executor_config.expectCode: must be status codes, such as \"200,204\", not \"2xx",
             ),
-            ("expectBody", "(", "executor_config.expectBody: \"(\" is no expression that can be "),
-            ("expectBody", "(a{9}){99}", "executor_config.expectBody: \"(a{9}){99}\" is no "),
+            ("expectBody", "(", "executor_config.expectBody: \"(\" is not a valid regular "),
+            ("expectBody", "(a{9}){99}", "executor_config.expectBody: \"(a{9}){99}\" is not "),
             ("tlsNoVerifyPeer", "x", "executor_config.tlsNoVerifyPeer: must be true or false"),
             ("tlsRootCAsFile", "ca", "executor_config.tlsRootCAsFile: \"ca\" is not an absolute "),
             ("body", &"\"".repeat(40_000), "executor_config: the request has 80"),

@@ -130,7 +130,7 @@ impl NotificationRule {
             let refused = |why: String| Invalid::in_part(key, why);
             let text = || match value {
                 Value::String(text) => Ok(text.trim()),
-                other => Err(refused(format!("must be a text, not {}", kind(other)))),
+                other => Err(refused(format!("must be a string, not {}", kind(other)))),
             };
             match key.as_str() {
                 MAIL => rule.mail = addresses(text()?).map_err(refused)?,
@@ -147,13 +147,15 @@ impl NotificationRule {
                         |_| refused(format!("must be {}", Option::<Duration>::describe(&REMIND)));
                     rule.remind.read(value, &REMIND).map_err(must)?;
                 }
-                _ => return Err(refused(format!("is no key; the keys are {}", KEYS.join(", ")))),
+                _ => {
+                    return Err(refused(format!("is not a key; the keys are {}", KEYS.join(", "))));
+                }
             }
         }
         let names_nobody =
             [&rule.mail, &rule.command, &rule.webhook].iter().all(|to| to.is_empty());
         if names_nobody && !rule.on.is_empty() {
-            Err(Invalid::because("names nobody; give mail, command or webhook"))
+            Err(Invalid::because("has no recipient; give mail, command or webhook"))
         } else {
             Ok(rule)
         }
@@ -204,7 +206,7 @@ pub fn addresses(text: &str) -> Result<String, String> {
     let all: Vec<&str> = text.split(',').map(str::trim).filter(|one| !one.is_empty()).collect();
     let is_strange = |c: char| c.is_control() || c.is_whitespace() || "<>()[]:;\"\\|".contains(c);
     match all.iter().find(|one| one.contains(is_strange) || one.starts_with('-')) {
-        Some(one) => Err(format!("{} is no mail address; write ann@example.org", quoted(one))),
+        Some(one) => Err(format!("{} is not a mail address; write ann@example.org", quoted(one))),
         None => Ok(all.join(", ")),
     }
 }
@@ -235,7 +237,7 @@ pub fn url(text: &str) -> Result<String, String> {
     {
         Ok(text.to_owned())
     } else {
-        Err(format!("{} is no URL for HTTP", quoted(text)))
+        Err(format!("{} is not an HTTP URL", quoted(text)))
     }
 }
 
@@ -391,23 +393,26 @@ mod tests {
             (json!(5), "invalid"),
             (json!("ann@example.org"), "invalid"),
             (json!(many), "notify: has 9 rules, at most 8 are allowed"),
-            (json!([{ "on": ["late"] }]), "notify[0]: names nobody; give mail, command or webhook"),
+            (
+                json!([{ "on": ["late"] }]),
+                "notify[0]: has no recipient; give mail, command or webhook",
+            ),
             (json!(["a"]), r#"notify[0]: must be an object, not "a""#),
             (
                 json!({ "mial": "a" }),
-                "notify.mial: is no key; the keys are mail, command, webhook, \
+                "notify.mial: is not a key; the keys are mail, command, webhook, \
                                       on, after, remind",
             ),
             (
                 json!({ "mail": "a\nBcc: b" }),
-                r#"notify.mail: "a\nBcc: b" is no mail address; write ann@example.org"#,
+                r#"notify.mail: "a\nBcc: b" is not a mail address; write ann@example.org"#,
             ),
             (
                 json!({ "mail": "-oQ/tmp" }),
-                r#"notify.mail: "-oQ/tmp" is no mail address; write ann@example.org"#,
+                r#"notify.mail: "-oQ/tmp" is not a mail address; write ann@example.org"#,
             ),
-            (json!({ "webhook": "ftp://x" }), r#"notify.webhook: "ftp://x" is no URL for HTTP"#),
-            (json!({ "mail": "a", "after": 0 }), "notify.after: must be a whole number 1-1000"),
+            (json!({ "webhook": "ftp://x" }), r#"notify.webhook: "ftp://x" is not an HTTP URL"#),
+            (json!({ "mail": "a", "after": 0 }), "notify.after: must be an integer 1-1000"),
         ] {
             assert_eq!(read(&json), expected, "{json}");
         }

@@ -155,7 +155,7 @@ impl FieldType for ProcessLimits {
         for (key, value) in object {
             let refused = |why: String| Invalid::in_part(key, why);
             let Some((_, place, range)) = LIMITS.iter().find(|(name, ..)| name == key) else {
-                return Err(refused(format!("is no limit; the limits are {}", names())));
+                return Err(refused(format!("is not a limit; the limits are {}", names())));
             };
             if value.is_null() || value == "" {
                 *place(self) = None;

@@ -134,7 +134,7 @@ pub(in crate::job) fn warnings(request: &Map<String, Value>) -> Vec<String> {
     let Some(Value::Object(processors)) = request.get("processors") else { return Vec::new() };
     let warning = |(name, config): (&String, &Value)| {
         if let (FILES, Value::Object(config)) = (&**name, config) {
-            let what = "processors: \"files\" has no effect: log_dir must be a path from / on";
+            let what = "processors: \"files\" has no effect: log_dir must be an absolute path";
             return folder(config).is_none().then(|| what.to_owned());
         }
         let asks = |config: &Map<String, Value>| !config.is_empty() || name == FLUENT;

@@ -114,7 +114,7 @@ impl FieldType for String {
     }
 
     fn describe(max_bytes: &usize) -> String {
-        format!("a text of at most {max_bytes} bytes")
+        format!("a string of at most {max_bytes} bytes")
     }
 
     fn json_schema(max_bytes: &usize) -> Value {
@@ -169,7 +169,7 @@ impl FieldType for u64 {
     }
 
     fn describe(range: &Self::Bounds) -> String {
-        format!("a whole number {}-{}", range.start(), range.end())
+        format!("an integer {}-{}", range.start(), range.end())
     }
 
     fn json_schema(range: &Self::Bounds) -> Value {
@@ -311,7 +311,7 @@ impl FieldType for Texts {
                     check_text(text, limits.value_max_bytes).map_err(inner)?;
                     self.insert(key.clone(), text.clone());
                 }
-                other => return Err(inner(format!("must be a text, not {}", kind(other)))),
+                other => return Err(inner(format!("must be a string, not {}", kind(other)))),
             }
         }
         if self.len() > limits.count_max {
@@ -326,7 +326,7 @@ impl FieldType for Texts {
     }
 
     fn describe(limits: &TextsLimits) -> String {
-        format!("an object of at most {} texts", limits.count_max)
+        format!("an object of at most {} strings", limits.count_max)
     }
 
     fn json_schema(limits: &TextsLimits) -> Value {
@@ -424,7 +424,7 @@ pub(in crate::job) fn check_text(text: &str, max_bytes: usize) -> Result<(), Str
         return Err(format!("is {} bytes long, at most {max_bytes} are allowed", text.len()));
     }
     match text.find('\0') {
-        Some(at) => Err(format!("has a NUL, which no text may hold (column {})", at + 1)),
+        Some(at) => Err(format!("has a NUL, which is not allowed in a string (column {})", at + 1)),
         None => Ok(()),
     }
 }

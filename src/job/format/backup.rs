@@ -140,7 +140,7 @@ mod tests {
             (r#"{"last_success":"0001-01-01T00:00:00Z","status":"running"}"#, ""),
             (
                 r#"{"success_count":-1}"#,
-                "success_count: must be a whole number 0-18446744073709551615, not -1",
+                "success_count: must be an integer 0-18446744073709551615, not -1",
             ),
             (
                 r#"{"last_error":7}"#,

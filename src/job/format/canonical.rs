@@ -543,7 +543,7 @@ mod tests {
             (good.replace("\"note\":\"n\"", "\"note\":\"\""), form),
             (
                 good.replace("{\"name\":\"a\",", "{\"name\":\"a\",\"name\":\"a\","),
-                "is not valid JSON: the key \"name\" is there twice (line 1 column 18)",
+                "is not valid JSON: the key \"name\" appears twice (line 1 column 18)",
             ),
             (r#"{"keep":7,"name":"a","note":"n"}"#.into(), form),
             (good.replace("\"keep\"", "\"retries\":0,\"keep\""), form),

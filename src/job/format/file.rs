@@ -213,12 +213,12 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
             let object = keys.entry(own).or_insert_with(|| Map::new().into());
             let (object, part) = match part.split_once('.').filter(|_| own == "processors") {
                 Some((plugin, option)) => {
-                    let plugins = object.as_object_mut().ok_or("is no object")?;
+                    let plugins = object.as_object_mut().ok_or("is not an object")?;
                     (plugins.entry(plugin).or_insert_with(|| Map::new().into()), option)
                 }
                 None => (object, part),
             };
-            let object = object.as_object_mut().ok_or("is no object")?;
+            let object = object.as_object_mut().ok_or("is not an object")?;
             let value = match (own, value.parse::<u64>()) {
                 ("processors", _) if value == "{}" => Map::new().into(),
                 ("limits", Ok(number)) => number.into(),
@@ -248,7 +248,7 @@ fn typed(field: &JobField, value: String) -> Result<Value, String> {
         Some(b'0'..=b'9') => value
             .parse::<u64>()
             .map(Value::from)
-            .map_err(|_| format!("{}: must be a whole number", field.key)),
+            .map_err(|_| format!("{}: must be an integer", field.key)),
         _ => Ok(value.into()),
     }
 }
@@ -490,7 +490,7 @@ mod tests {
         let wanted = [
             "1: a job begins with its name, as in [backup]",
             "3: \"scedule\" is not a key of a job; did you mean schedule?",
-            "4: retries: must be a whole number",
+            "4: retries: must be an integer",
             "5: tags: write one part in each line, as in tags.key = value",
             "6: owner: has no parts",
             "7: \"note\" has no \"=\"; write key = value",

@@ -32,13 +32,13 @@ pub struct RunTotals {
     pub recent: String,
     /// How many fires have failed since the last success.
     pub failures_in_a_row: u32,
-    /// The notices about the job that could not be delivered yet. In lists, there are none.
+    /// The notifications about the job that could not be delivered yet. In lists, there are none.
     pub undelivered: Vec<UndeliveredNotification>,
     /// Warnings for the user. Without warnings, the key is left out.
     pub warnings: Vec<String>,
 }
 
-/// The oldest notice about a job that somebody should have got by now.
+/// The oldest notification about a job that a recipient should have received by now.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UndeliveredNotification {
     /// The name of the job.
@@ -93,10 +93,11 @@ json_object! {
     recent: &str = &totals.recent;
     /// How many times the job has failed since its last success.
     failures_in_a_row: u32 = totals.failures_in_a_row;
-    /// Notices about the job that could not be delivered yet. Only the object of one job has them.
+    /// Notifications about the job that could not be delivered yet. Only the object of one job has
+    /// them.
     undelivered: Maybe<&Vec<UndeliveredNotification>> =
         Maybe(Some(&totals.undelivered).filter(|all| !all.is_empty()));
-    /// What the definition asks for and does not get.
+    /// Messages about parts of the definition that do not work as written.
     warnings: Maybe<&Vec<String>> = Maybe(Some(&totals.warnings).filter(|all| !all.is_empty()));
 }
 

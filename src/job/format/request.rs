@@ -122,7 +122,7 @@ impl Draft {
         let body_name = match self.object.get("name") {
             None | Some(Value::Null) => None,
             Some(Value::String(name)) => Some(name.as_str()),
-            Some(other) => return Err(invalid(format!("must be a text, not {}", kind(other)))),
+            Some(other) => return Err(invalid(format!("must be a string, not {}", kind(other)))),
         };
         if let (Some(body), Some(path)) = (body_name, path_name) {
             if body != path {

@@ -59,10 +59,10 @@ impl Service {
         let now = clock::now();
         let (runs, alive) = self.table.counts();
         if self.stop_by.is_some() {
-            log::warn!(alive; "the launcher was asked again to stop, and kills its runs");
+            log::warn!(alive; "the launcher received a second stop request, and kills its runs");
             return self.table.kill_at_once(now.mono);
         }
-        log::warn!(runs, alive; "the launcher was asked to stop, and ends its runs");
+        log::warn!(runs, alive; "the launcher received a stop request, and terminates its runs");
         self.table.stop(now);
         self.stop_by = Some(now.mono + STOP_GRACE_MAX + KILL_WAIT);
     }

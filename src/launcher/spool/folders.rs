@@ -172,7 +172,7 @@ pub(in crate::launcher) fn prepare_of_root(folder: &Path, gid: u32) -> io::Resul
         return dir.give_to_root(gid);
     }
     let why = "it must belong to root and the group of the agent, with the mode 750; name a new or \
-               empty folder";
+               empty directory";
     Err(io::Error::new(io::ErrorKind::InvalidInput, why))
 }
 

@@ -223,7 +223,7 @@ impl Core {
             }
         };
         if produced == Produced::Cut {
-            let message = "an answer of the leader is incomplete: the leader is gone";
+            let message = "the leader's response is incomplete: the leader is unreachable";
             self.log(Level::Warn, message, Vec::new());
         }
         if matches!(produced, Produced::Done | Produced::Cut) {
@@ -257,7 +257,8 @@ impl Core {
             // The leader may still lead, and refuses other restores while it waits for a piece.
             let piece = PeerMessage::BodyPiece(sent.number, sent.pieces, None);
             self.send(sent.leader.0, piece);
-            let sentence = "the leader is gone, and nothing was changed; try again in a moment";
+            let sentence =
+                "the leader is unreachable, and nothing was changed; try again in a moment";
             self.reply(
                 sent.request,
                 if sent.is_whole {

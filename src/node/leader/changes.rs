@@ -19,7 +19,7 @@ const WAITING_MAX: usize = 1_024;
 const PENDING_MAX: usize = 4_096;
 /// The warning in the answer when a job is stored, but not run at once as the client has asked.
 const NOT_RUN: &str = "runoncreate: the job is stored and was not run: another run of it is open, \
-                       no node may run it, or it was changed at the same moment";
+                       no node may run it, or it was changed concurrently";
 
 /// A change whose record is not applied yet.
 #[derive(Debug)]

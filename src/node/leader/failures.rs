@@ -218,7 +218,7 @@ mod tests {
             (
                 decided(FinalState::TimedOut, Reason::Untraceable),
                 &format!("x\n{long}"),
-                Some("WARN run timed out: ?, reason=its traces contradict each other, output=L"),
+                Some("WARN run timed out: ?, reason=its records are inconsistent, output=L"),
             ),
             (
                 exit(FinalState::Failed, Some(1)),
@@ -233,7 +233,7 @@ mod tests {
             (
                 decided(FinalState::Lost, Reason::Untraceable),
                 "",
-                Some("WARN run lost: ?, reason=its traces contradict each other"),
+                Some("WARN run lost: ?, reason=its records are inconsistent"),
             ),
             (
                 decided(FinalState::Missed, Reason::DeadlinePassed),
@@ -322,7 +322,7 @@ mod tests {
         );
 
         let (_, lost) = lines(&mut node, Record::Operation(Operation::Remove(away())));
-        let reason = "reason=its node was removed, so nobody knows how it ended";
+        let reason = "reason=its node was removed, so the outcome is unknown";
         assert_eq!(
             lost,
             [format!("WARN run lost: job=a, run={group}-away-1, node=away, {reason}")]

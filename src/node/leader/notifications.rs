@@ -176,7 +176,7 @@ impl Leader {
                 Some(entry) => {
                     notification::outcome(entry, &message.recipient, &core.settings.notifications)
                 }
-                None if is_gone || late_at <= now => Some(Err("nobody knows its end".to_owned())),
+                None if is_gone || late_at <= now => Some(Err("outcome unknown".to_owned())),
                 None => None,
             };
             let Some(result) = result else {
@@ -192,9 +192,9 @@ impl Leader {
             core.forget_delivery(run);
             let fields = vec![("to", message.recipient.label()), ("reason", reason)];
             if !goes_on {
-                core.log(Level::Error, "a notice was given up after an hour", fields);
+                core.log(Level::Error, "a notification was dropped after an hour", fields);
             } else if is_first {
-                let text = "a notice could not be delivered; it is tried again for an hour";
+                let text = "notification failed; it is retried for an hour";
                 core.log(Level::Warn, text, fields);
             }
         }
@@ -256,7 +256,7 @@ impl Leader {
         self.notifier.beat_failed = result.is_err();
         let to = ("to", recipient.label());
         match result {
-            Ok(()) => core.log(Level::Info, "the heartbeat works again", vec![to]),
+            Ok(()) => core.log(Level::Info, "the heartbeat has recovered", vec![to]),
             Err(reason) => {
                 core.log(Level::Warn, "the heartbeat failed", vec![to, ("reason", reason)]);
             }

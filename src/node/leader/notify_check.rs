@@ -48,7 +48,8 @@ impl Leader {
         test: NotificationTest,
     ) {
         if self.notification_tests.running.len() >= TESTS_MAX {
-            return core.reply(request, overloaded_by("too many notices are being tested"));
+            return core
+                .reply(request, overloaded_by("too many test notifications are in progress"));
         }
         let rules = core
             .state
@@ -62,7 +63,7 @@ impl Leader {
             let run = notification::test_run(core.identity.node, self.notification_tests.sent);
             let mut result = NotificationTestResult { to: recipient.label(), result: None };
             if test.sends && !core.worker.has_launcher() {
-                result.result = Some(Err("the launcher of the leader does not answer".into()));
+                result.result = Some(Err("the launcher of the leader does not respond".into()));
             } else if test.sends {
                 let notification = test_notification(core, test, &recipient);
                 let notifications = [(test_id(core, self.notification_tests.sent), &notification)];
@@ -94,7 +95,7 @@ impl Leader {
                 };
                 message.result = core.deliveries.get(run).and_then(outcome);
                 if message.result.is_none() && running.until <= core.now.mono {
-                    message.result = Some(Err("no answer in time".into()));
+                    message.result = Some(Err("timed out".into()));
                 }
             }
         }

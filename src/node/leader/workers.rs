@@ -29,7 +29,11 @@ impl Leader {
             let (beats, silent) = self.sessions.tick(core.now.mono);
             beats.into_iter().for_each(|(node, beat)| core.send_session(node, beat));
             for node in silent {
-                core.log(Level::Warn, "a node is silent", vec![("node", node.to_string())]);
+                core.log(
+                    Level::Warn,
+                    "a node has stopped responding",
+                    vec![("node", node.to_string())],
+                );
                 self.end_session(core, node, None);
             }
         }
@@ -118,7 +122,8 @@ impl Leader {
     fn refusal_of_node(&self, core: &Core, member: &Member) -> Option<String> {
         let known = core.state.member(member.id);
         if known.is_some_and(|known| known.store == member.store && known.boot > member.boot) {
-            let why = "a later start of this node is registered: its data directory was put back";
+            let why = "a later start of this node is registered: its data directory was restored \
+                from an older copy";
             return Some(why.into());
         }
         let schema = core.state.schema();
@@ -146,8 +151,8 @@ impl Leader {
             let Member { name, id, address, .. } = holder;
             // Without the exact time: the node logs this text whenever it changes.
             format!(
-                "the name {name:?} belongs to node {id} at {address:?}; it is given away when that \
-                 one was silent for {} s",
+                "the name {name:?} belongs to node {id} at {address:?}; it is released when that \
+                 node has not responded for {} s",
                 TAKE_OVER_AFTER.as_secs(),
             )
         })

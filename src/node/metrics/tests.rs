@@ -53,7 +53,7 @@ fn samples(text: &str) -> Samples {
             assert!(line.starts_with(last), "{line} follows {last}");
             let (name, value) = line.rsplit_once(' ').expect("a value");
             let before = samples.insert(name.to_owned(), value.parse().expect("a number"));
-            assert_eq!(before, None, "{name} is there twice");
+            assert_eq!(before, None, "{name} appears twice");
         }
     }
     samples

@@ -29,7 +29,7 @@ fields!(Caller { role: role, who, origin: origin });
 pub(super) fn check_forward(caller: &Caller, request: &Request) -> Result<(), &'static str> {
     let Request { method, path, query, headers, body: _, host, version_10 } = request;
     if caller.who.len() > ACTOR_MAX_BYTES {
-        return Err("name of who asks");
+        return Err("name of the caller");
     }
     if !METHODS.contains(method) {
         return Err("method");
@@ -55,7 +55,7 @@ pub(super) fn check_answer(response: &Response) -> Result<(), &'static str> {
         return Err("number of fields");
     }
     if !response.headers.iter().all(|(name, _)| ANSWER_FIELDS.contains(name)) {
-        return Err("header field of an answer");
+        return Err("header field of a response");
     }
     match response.body {
         Body::Empty | Body::Bytes(_) => Ok(()),
@@ -138,7 +138,7 @@ pub(super) mod sent_response {
     pub(in super::super) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<Response>> {
         let status = input.u16()?;
         let headers = input.list(|input| {
-            Ok((at_place(&ANSWER_FIELDS, input, "header field of an answer")?, input.get()?))
+            Ok((at_place(&ANSWER_FIELDS, input, "header field of a response")?, input.get()?))
         })?;
         let body = input.get::<Option<Vec<u8>>>()?.map_or(Body::Empty, Body::Bytes);
         Ok(Box::new(Response { status, headers, body }))

@@ -538,7 +538,7 @@ fn both_sides_check_the_limits_of_requests_and_answers() {
     };
     for (message, fits, what) in [
         (who(ACTOR_MAX_BYTES), true, ""),
-        (who(ACTOR_MAX_BYTES + 1), false, "name of who asks"),
+        (who(ACTOR_MAX_BYTES + 1), false, "name of the caller"),
         (path("/"), true, ""),
         (path(""), false, "path"),
         (path("*"), false, "path"),
@@ -578,7 +578,7 @@ fn only_listed_header_names_are_forwarded() {
         (forward(peer(), Request { host: Some("a".into()), ..request() }), "host of a request"),
         (forward(peer(), Request { version_10: true, ..request() }), "host of a request"),
         (answer(Response::new(200, stream)), "a body that is made piece by piece"),
-        (answer(Response::new(200, Body::Empty).header("X", "y")), "header field of an answer"),
+        (answer(Response::new(200, Body::Empty).header("X", "y")), "header field of a response"),
     ] {
         assert_eq!(message.frame(node(1), Index(0)), Err(WireError::Unsendable(what)));
     }
@@ -591,7 +591,7 @@ fn only_listed_header_names_are_forwarded() {
         (&of_forward, HEADER + 8 + 2 + 9, 2, "truth value"),
         (&of_forward, HEADER + 8 + 2 + 9 + 1, 7, "method"),
         (&of_forward, end - 6 - 8, 4, "header field of a request"),
-        (&of_answer, HEADER + 8 + 8 + 2 + 4, 11, "header field of an answer"),
+        (&of_answer, HEADER + 8 + 8 + 2 + 4, 11, "header field of a response"),
         (&of_report, of_report.len() - 1, 4, "report"),
     ] {
         let mut bad = frame.clone();

@@ -288,7 +288,7 @@ impl SnapshotLoader {
         if is_first && self.state.notifications.restore(entry) {
             Ok(())
         } else {
-            Err(SnapshotError::Order("notices out of order, or too many"))
+            Err(SnapshotError::Order("notifications out of order, or too many"))
         }
     }
 

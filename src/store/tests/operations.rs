@@ -86,7 +86,7 @@ fn the_number_of_former_names_is_limited() {
     let entries = entries(&world.state);
     assert!(load(&entries).unwrap() == world.state);
     let again = [&entries[..2], &entries[1..]].concat();
-    assert!(load(&again).is_err(), "a name that is there twice");
+    assert!(load(&again).is_err(), "a name that appears twice");
 }
 
 #[test]

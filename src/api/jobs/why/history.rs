@@ -124,7 +124,7 @@ impl WhyQuestion<'_> {
         let started = self.show(ending.started.second());
         let tries = match last.run.attempt {
             1 => String::new(),
-            attempt => format!(" at try {attempt}"),
+            attempt => format!(" at attempt {attempt}"),
         };
         let is_alike = |run: &&Execution| {
             run.run.attempt == last.run.attempt
@@ -203,7 +203,7 @@ impl WhyQuestion<'_> {
             InterruptionCause::ClockJump | InterruptionCause::Pause(_) => {
                 let text = format!(
                     "The leader's clock went from {from} to {until} at once: its machine slept, or \
-                     somebody set the clock."
+                     the clock was set."
                 );
                 ("clock", text)
             }

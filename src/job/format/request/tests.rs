@@ -72,21 +72,21 @@ const LONG_NAME: &str =
 #[test]
 fn invalid_texts_numbers_and_keywords_get_an_error_message() {
     for (key, sentence) in [
-        (r#""owner":5"#, "owner: must be a text of at most 256 bytes, not 5"),
-        (r#""note":["a"]"#, "note: must be a text of at most 4096 bytes, not an array"),
-        (r#""note":"a\u0000b""#, "note: has a NUL, which no text may hold (column 2)"),
+        (r#""owner":5"#, "owner: must be a string of at most 256 bytes, not 5"),
+        (r#""note":["a"]"#, "note: must be a string of at most 4096 bytes, not an array"),
+        (r#""note":"a\u0000b""#, "note: has a NUL, which is not allowed in a string (column 2)"),
         (r#""disabled":"maybe""#, "disabled: must be true or false, not \"maybe\""),
         (r#""disabled":1"#, "disabled: must be true or false, not 1"),
-        (r#""keep":-1"#, "keep: must be a whole number 0-10000, not -1"),
-        (r#""keep":1.5"#, "keep: must be a whole number 0-10000, not 1.5"),
-        (r#""keep":"ten""#, "keep: must be a whole number 0-10000, not \"ten\""),
-        (r#""keep":true"#, "keep: must be a whole number 0-10000, not a boolean"),
-        (r#""keep":10001"#, "keep: must be a whole number 0-10000, not 10001"),
-        (r#""keep":"10001""#, "keep: must be a whole number 0-10000, not \"10001\""),
-        (r#""catchup_max":0"#, "catchup_max: must be a whole number 1-10000, not 0"),
-        (r#""catchup_max":10001"#, "catchup_max: must be a whole number 1-10000, not 10001"),
-        (r#""retries":11"#, "retries: must be a whole number 0-10, not 11"),
-        (r#""retries":-1"#, "retries: must be a whole number 0-10, not -1"),
+        (r#""keep":-1"#, "keep: must be an integer 0-10000, not -1"),
+        (r#""keep":1.5"#, "keep: must be an integer 0-10000, not 1.5"),
+        (r#""keep":"ten""#, "keep: must be an integer 0-10000, not \"ten\""),
+        (r#""keep":true"#, "keep: must be an integer 0-10000, not a boolean"),
+        (r#""keep":10001"#, "keep: must be an integer 0-10000, not 10001"),
+        (r#""keep":"10001""#, "keep: must be an integer 0-10000, not \"10001\""),
+        (r#""catchup_max":0"#, "catchup_max: must be an integer 1-10000, not 0"),
+        (r#""catchup_max":10001"#, "catchup_max: must be an integer 1-10000, not 10001"),
+        (r#""retries":11"#, "retries: must be an integer 0-10, not 11"),
+        (r#""retries":-1"#, "retries: must be an integer 0-10, not -1"),
         (
             r#""retry_backoff":"99ms""#,
             "retry_backoff: must be a duration of 100ms to 5m0s, such as \"90s\", not \"99ms\"",
@@ -97,11 +97,11 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
         ),
         (
             r#""output_limit":1048575"#,
-            "output_limit: must be a whole number 1048576-1099511627776, not 1048575",
+            "output_limit: must be an integer 1048576-1099511627776, not 1048575",
         ),
         (
             r#""output_limit":1099511627777"#,
-            "output_limit: must be a whole number 1048576-1099511627776, not 1099511627777",
+            "output_limit: must be an integer 1048576-1099511627776, not 1099511627777",
         ),
         (
             r#""timeout":"5 minutes""#,
@@ -156,7 +156,7 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
             r#""concurrency":"no""#,
             "concurrency: must be \"allow\", \"forbid\", \"queue\" or \"replace\", not \"no\"",
         ),
-        (r#""queue_max":101"#, "queue_max: must be a whole number 0-100, not 101"),
+        (r#""queue_max":101"#, "queue_max: must be an integer 0-100, not 101"),
         (r#""run_on":0"#, "run_on: must be \"all\", \"any\" or a number 1-1024, not 0"),
         (r#""run_on":1025"#, "run_on: must be \"all\", \"any\" or a number 1-1024, not 1025"),
         (r#""run_on":"one""#, "run_on: must be \"all\", \"any\" or a number 1-1024, not \"one\""),
@@ -169,10 +169,10 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
 #[test]
 fn invalid_objects_zones_and_times_get_an_error_message() {
     for (key, sentence) in [
-        (r#""tags":[]"#, "tags: must be an object of at most 64 texts, not an array"),
-        (r#""tags":{"a":5}"#, "tags.a: must be a text, not a number"),
+        (r#""tags":[]"#, "tags: must be an object of at most 64 strings, not an array"),
+        (r#""tags":{"a":5}"#, "tags.a: must be a string, not a number"),
         (r#""tags":{"":"x"}"#, "tags: has an empty key; give it a name"),
-        (r#""tags":{"a\nb":{}}"#, "tags.a\\nb: must be a text, not an object"),
+        (r#""tags":{"a\nb":{}}"#, "tags.a\\nb: must be a string, not an object"),
         (r#""tags":{"role":"web:0"}"#, "tags.role: the count in \"web:0\" is out of range 1-1024"),
         (
             r#""tags":{"role":"web:99999999999999999999"}"#,
@@ -187,18 +187,15 @@ fn invalid_objects_zones_and_times_get_an_error_message() {
         (
             LONG_NAME,
             "env.xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx…: must be a \
-             text, not an object",
+             string, not an object",
         ),
         (r#""env":{"A,B":"1"}"#, "env.A,B: the name of a variable must not hold \"=\" or \",\""),
-        (
-            r#""env":{"A":"********"}"#,
-            "env.A: has the mask for its value, and no older value to keep",
-        ),
+        (r#""env":{"A":"********"}"#, "env.A: has a masked value, but no stored value to keep"),
         (
             r#""executor_config":{"env":"=1"}"#,
             "executor_config.env: has an empty key; give it a name",
         ),
-        (r#""executor_config":{"x":[]}"#, "executor_config.x: must be a text, not an array"),
+        (r#""executor_config":{"x":[]}"#, "executor_config.x: must be a string, not an array"),
         (
             r#""executor_config":{"timeout":"x"}"#,
             "executor_config.timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\", \
@@ -244,7 +241,7 @@ fn missing_keys_and_malformed_bodies_get_an_error_message() {
         ("{}", "name: is missing; every job needs one"),
         (r#"{"name":null}"#, "name: is missing; every job needs one"),
         (r#"{"nmae":"x"}"#, "name: is missing; every job needs one; the body has \"nmae\" instead"),
-        (r#"{"name":5}"#, "name: must be a text, not a number"),
+        (r#"{"name":5}"#, "name: must be a string, not a number"),
         (r#"{"name":""}"#, "name: must not be empty"),
         (
             r#"{"name":"a b"}"#,
@@ -294,7 +291,7 @@ fn missing_keys_and_malformed_bodies_get_an_error_message() {
     let malformed = read(b"[]", None, Mode::Replace, None, &context()).unwrap_err();
     assert_eq!(
         malformed,
-        "the body is not a valid JSON object: a JSON object is needed, not an array \
+        "the body is not a valid JSON object: a JSON object is required, not an array \
          (line 1 column 1)"
     );
 }
@@ -321,10 +318,10 @@ fn values_that_ask_for_nothing_are_accepted() {
             r#""limits":{"memory":1000}"#,
             "limits.memory: must be a size of 1MiB to 1PiB, such as \"512MiB\", not 1000",
         ),
-        (r#""limits":{"nice":-5}"#, "limits.nice: must be a whole number 0-19, not -5"),
+        (r#""limits":{"nice":-5}"#, "limits.nice: must be an integer 0-19, not -5"),
         (
             r#""limits":{"cores":1}"#,
-            "limits.cores: is no limit; the limits are cpu_seconds, memory, nice, open_files, \
+            "limits.cores: is not a limit; the limits are cpu_seconds, memory, nice, open_files, \
              processes",
         ),
         (
@@ -362,7 +359,7 @@ fn values_that_ask_for_nothing_are_accepted() {
             r#""executor":"http""#,
             "executor_config.url: is missing; give one such as \"https://example.com/path\"",
         ),
-        (r#""env":{"A":{"file":"/etc/key"}}"#, "env.A: must be a text, not an object"),
+        (r#""env":{"A":{"file":"/etc/key"}}"#, "env.A: must be a string, not an object"),
     ] {
         refused(&job(key), sentence);
     }
@@ -690,7 +687,7 @@ fn spellings_of_dkrons_clients_are_read() {
         (
             &job(r#""processors":{"files":{"log_dir":"tmp"}}"#),
             "",
-            "processors: \"files\" has no effect: log_dir must be a path from / on".into(),
+            "processors: \"files\" has no effect: log_dir must be an absolute path".into(),
         ),
         (&job(r#""processors":{"fluent":{}}"#), "", "processors: \"fluent\" has no effect".into()),
         (
@@ -718,11 +715,11 @@ fn spellings_of_dkrons_clients_are_read() {
     for (key, sentence) in [
         (
             r#""environment_variables":{"A":"1"}"#,
-            "environment_variables: must be an array of texts, not an object",
+            "environment_variables: must be an array of strings, not an object",
         ),
         (
             r#""environment_variables":[1]"#,
-            "environment_variables: must have only texts, not a number",
+            "environment_variables: must have only strings, not a number",
         ),
     ] {
         refused(&job(key), sentence);

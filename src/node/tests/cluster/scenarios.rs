@@ -1014,7 +1014,7 @@ fn a_name_is_given_away_in_a_leadership_of(age: u64) {
     world.machines[old].launcher_at = world.t;
     world.pass(30 * SECOND);
     assert!(holds(&world, new) && !holds(&world, old), "it stays so");
-    let refused = world.notes["the leader refuses this node"];
+    let refused = world.notes["the leader rejects this node"];
     assert_eq!(refused, 2, "each refused node gets the reason often, and logs it once");
 }
 
