@@ -87,7 +87,7 @@ pub mod settings;
 
 // The routes of the API.
 pub mod api;
-// Who is told that something went wrong.
+// Notifications.
 pub mod notification;
 // The state machine that contains all of them.
 pub mod node;

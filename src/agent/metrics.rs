@@ -1,6 +1,6 @@
 //! Measures what `GET /metrics` shows of the system.
 //!
-//! A disk may be slow to tell its free space, and the folder with the output of runs may have
+//! A disk may be slow to tell its free space, and the directory with the output of runs may have
 //! thousands of files. So a thread of its own measures. If it takes too long, the last values are
 //! used: the metrics are needed most when a disk hangs.
 
@@ -55,7 +55,7 @@ impl Meter {
         self.waiting.push((request, until));
     }
 
-    /// The requests that can be answered, with the values for them.
+    /// The requests that can be served, with the values for them.
     pub(super) fn take(&mut self, now: Mono) -> Vec<(RequestId, SystemMeasures)> {
         let new = self.thread.as_ref().and_then(|(_, measured)| measured.try_iter().last());
         self.last = new.unwrap_or(self.last);

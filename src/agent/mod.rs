@@ -71,7 +71,7 @@ pub struct AgentSettings {
     pub stops_jobs: bool,
     /// How long a graceful shutdown may take. After that, the agent ends immediately.
     pub leave_timeout: Duration,
-    /// Who is told of the trouble of jobs, and how.
+    /// The recipients of notifications, and how they are reached.
     pub notifications: NotificationSettings,
     /// The file with the password for [`NotificationSettings::mail_server`], if the settings have
     /// none.

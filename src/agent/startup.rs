@@ -84,7 +84,7 @@ pub(super) fn directory(settings: &AgentSettings) -> Result<OpenDirectory, Start
         .map_err(|error| unusable(settings, &error))
 }
 
-/// Lets the own launcher of an agent write output into the folder that the settings name.
+/// Lets the own launcher of an agent write output into the directory that the settings name.
 pub(super) fn spool(settings: &AgentSettings, dir: &Dir) -> Result<(), StartupError> {
     if !settings.values.has_own_launcher {
         return Ok(());

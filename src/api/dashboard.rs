@@ -27,8 +27,8 @@ pub(super) static FILES: [(&str, &str); 15] = [
     ("text.js", include_str!("../../ui/text.js")),
 ];
 
-/// What each file is sent with. A browser then runs only the scripts of this folder, sends nothing
-/// to other hosts, and refuses scripts that would turn text into HTML.
+/// What each file is sent with. A browser then runs only the scripts of this directory, sends
+/// nothing to other hosts, and refuses scripts that would turn text into HTML.
 const FIELDS: [(&str, &str); 6] = [
     (
         "Content-Security-Policy",

@@ -82,7 +82,7 @@ pub const STARTING: &str = "starting";
 /// The error code for a full disk: changes are refused, or the node is not ready.
 pub const DISK_FULL: &str = "disk_full";
 
-/// The query key with which a client asks for a response that includes all changes already
+/// The query key with which a client requests a response that includes all changes already
 /// confirmed to any client.
 pub const CONSISTENT: &str = "consistent";
 
@@ -114,7 +114,7 @@ pub struct ApiView<'a> {
     pub default_zone: &'a str,
     /// The settings that stand by themselves.
     pub settings: &'a Settings,
-    /// Who is told about jobs that have no rules of their own.
+    /// The recipients of notifications about jobs that have no rules of their own.
     pub notification_rules: &'a [NotificationRule],
     /// This node.
     pub me: NodeId,
@@ -168,7 +168,7 @@ pub enum ApiAction {
     /// This node, the leader, must hand over to the given voter. With `None` it hands over to the
     /// voter whose journal is the most complete.
     Transfer(Option<NodeId>),
-    /// The leader must send a test to everybody who is told about a job, and then respond.
+    /// The leader must send a test to each recipient of a job, and then respond.
     TestNotifications(NotificationTest),
     /// The response must include every change that was confirmed before the request arrived. When
     /// that is certain, the caller passes the request to [`handle`] again, without [`CONSISTENT`].
@@ -179,7 +179,7 @@ pub enum ApiAction {
     /// The response takes more than one turn. The caller continues the [`Search`] until it ends.
     Search(Box<Search>),
     /// The client waits for the end of the run that it starts. The caller passes the request to
-    /// [`handle`] again, without [`WAIT`], and answers with [`runs_of_group`].
+    /// [`handle`] again, without [`WAIT`], and responds with [`runs_of_group`].
     Wait(Box<RunWait>),
     /// Only the leader can handle the request. The client is authorised, so the node may forward
     /// it.
@@ -316,7 +316,7 @@ pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: In
 /// The record that claims a manual run of `job`.
 ///
 /// # Errors
-/// A sentence that says why the job can't run at the moment.
+/// A message that says why the job can't run at the moment.
 pub fn claim_manually(view: &ApiView<'_>, job: &Job) -> Result<Record, String> {
     trigger::claim_manually(view, job, false).map(Record::Claim).map_err(|error| error.message)
 }
@@ -438,7 +438,7 @@ fn wants_pretty(request: &Request) -> bool {
     request.query.iter().any(|(key, _)| key == params::PRETTY.key)
 }
 
-/// The result of a handler: an answer, or an error response that ends the handler early.
+/// The result of a handler: a response, or an error response that ends the handler early.
 type Handled = Result<ApiAction, ApiError>;
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::settings;
 use crate::settings::types::{Setting, ValueKind};
 use crate::text::quoted;
 
-/// The parsed arguments after a verb.
+/// The parsed arguments after a command.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct ParsedArgs {
     /// The given values. The values of one setting are in the order of the command line.

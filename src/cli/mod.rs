@@ -69,7 +69,7 @@ pub enum Invocation {
     Reload(reload::ReloadCommand),
     /// Inspect or recover a data directory.
     Journal(journal::JournalCommand),
-    /// Move the data of an agent into another folder.
+    /// Move the data of an agent into another directory.
     Reset(reset::ResetCommand),
     /// Print a new key. If a worker is named, print the key that is derived from the server key for
     /// this worker.

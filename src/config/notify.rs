@@ -1,7 +1,8 @@
-//! The settings for notifications: who is told what about jobs without rules of their own, and how.
+//! The settings for notifications: who is notified what about jobs without rules of their own, and
+//! how.
 //!
 //! Dkron's settings for notifications are among them. They choose recipients and formats, but the
-//! recipients are told once per trouble instead of once per run.
+//! recipients are notified once per alert instead of once per run.
 
 use super::World;
 use super::given::{Findings, SettingSource};
@@ -132,7 +133,7 @@ fn format(values: &Values, [url, template, headers]: [&str; 3]) -> Option<Webhoo
     Some(WebhookFormat { url: values.text(url)?, template, headers })
 }
 
-/// `path` with the folder in which sendmail is.
+/// `path` with the directory in which sendmail is.
 fn with_sbin(path: String) -> String {
     const SBIN: &str = "/usr/sbin";
     if path.split(':').any(|folder| folder == SBIN) { path } else { format!("{path}:{SBIN}") }

@@ -1,4 +1,4 @@
-//! The texts that settings about notifications accept.
+//! The strings that settings about notifications accept.
 
 use crate::job::fields::http;
 use crate::job::fields::notify::{addresses, kinds, program, url};

@@ -97,7 +97,7 @@ impl Values {
         names.filter(|name| effective(self, *name) != effective(other, *name)).collect()
     }
 
-    /// All texts that were given for a setting.
+    /// All strings that were given for a setting.
     pub(super) fn texts(&self, name: &str) -> impl Iterator<Item = String> {
         self.all(name).filter_map(|(_, value)| match value {
             Value::Text(text) => Some(text.clone()),

@@ -34,7 +34,7 @@ pub enum Program {
 /// One process to start.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SpawnOrder {
-    /// The run. If the launcher has it in its table, it answers with its state and starts nothing.
+    /// The run. If the launcher has it in its table, it responds with its state and starts nothing.
     pub run: RunId,
     /// The launcher that may carry out the order. Any other launcher refuses it.
     pub instance: Instance,
@@ -214,7 +214,7 @@ pub enum ListedRun {
     Ended(Exit),
     /// Never started, and not yet acknowledged by the agent.
     Failed(StartFailure),
-    /// Like `Failed`, with a sentence that says what was wrong and what would be right.
+    /// Like `Failed`, with a message that says what was wrong and what would be right.
     Explained(StartFailure, Vec<u8>),
     /// Like `Ended`, but something has gone wrong with the end.
     Disturbed(Exit, StartFailure),

@@ -14,13 +14,13 @@ pub const RANGES_MAX: usize = 64;
 /// A question for a part of the output of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct OutputQuestion {
-    /// The number of the question, for the answer.
+    /// The number of the question, for the response.
     pub number: u64,
     /// The run.
     pub run: RunId,
     /// The offset of the first byte.
     pub offset: u64,
-    /// Whether the answer must have the list of kept ranges, and what comes after a missing part.
+    /// Whether the response must have the list of kept ranges, and what comes after a missing part.
     /// This takes longer.
     pub looks_around: bool,
 }
@@ -76,7 +76,7 @@ pub fn logged_lines(tail: &[u8], total: u64) -> Vec<String> {
     lines[lines.len().saturating_sub(LINES_MAX)..].iter().map(|&line| line.into()).collect()
 }
 
-/// Joins the parts of an output to a text. One line stands for each missing part.
+/// Joins the parts of an output to a string. One line stands for each missing part.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct OutputText {
     /// The offset of the next byte.

@@ -43,7 +43,7 @@ impl<'o> Object<'o> {
         self.out
     }
 
-    /// Writes a text.
+    /// Writes a string.
     pub fn text(&mut self, key: &str, value: &str) -> &mut Self {
         push_text(self.key(key), value);
         self
@@ -54,13 +54,13 @@ impl<'o> Object<'o> {
         self.raw(key, if value { "true" } else { "false" })
     }
 
-    /// Writes a whole number.
+    /// Writes an integer.
     pub fn number(&mut self, key: &str, value: impl Into<i128>) -> &mut Self {
         push_number(self.key(key), value.into());
         self
     }
 
-    /// Writes a whole number or null.
+    /// Writes an integer or null.
     pub fn maybe_number(&mut self, key: &str, value: Option<impl Into<i128>>) -> &mut Self {
         match value {
             Some(value) => self.number(key, value),
@@ -103,7 +103,7 @@ impl<'o> Object<'o> {
     }
 }
 
-/// Writes a whole number.
+/// Writes an integer.
 pub fn push_number(out: &mut Vec<u8>, number: impl Display) {
     // Writing to a vector can't fail.
     let _ = write!(out, "{number}");

@@ -1,9 +1,9 @@
 //! The audit trail: who changed what, and when.
 //!
-//! Each change that a person or a program asked for adds an entry. Decisions of the scheduler and
-//! reports of nodes add none. The log of the agent is the archive; the state has the newest
-//! entries, so that every server can show them. A cluster keeps them only if all of its servers can
-//! read them, because they must all have the same state.
+//! Each change that a client requested adds an entry. Decisions of the scheduler and reports of
+//! nodes add none. The log of the agent is the archive; the state has the newest entries, so that
+//! every server can show them. A cluster keeps them only if all of its servers can read them,
+//! because they must all have the same state.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -27,7 +27,7 @@ pub struct AuditEntry {
     pub index: Index,
     /// When the change was made.
     pub wall: Wall,
-    /// Who asked for the change: see [`super::Entry::actor`].
+    /// Who requested the change: see [`super::Entry::actor`].
     pub actor: String,
     /// The kind of change.
     pub action: AuditAction,
@@ -108,7 +108,7 @@ impl State {
         }
     }
 
-    /// Adds the record that was just applied to the audit trail, if somebody asked for it and it
+    /// Adds the record that was just applied to the audit trail, if a client requested it and it
     /// has had an effect.
     pub(super) fn keep_audit(&mut self, change: &StateChange, index: Index, wall: Wall) {
         let Some((action, subject)) = self.news.audited.take() else { return };

@@ -1,10 +1,10 @@
-//! Stored answers to requests with an idempotency key. A client that repeats such a request gets
-//! the same answer.
+//! Stored responses to requests with an idempotency key. A client that repeats such a request gets
+//! the same response.
 //!
-//! The key is part of the change's record, so both are stored or neither. An answer is kept for one
-//! hour by the wall times of the records, and at most [`ANSWERS_MAX`] answers are kept; the oldest
-//! are dropped first. The body of an answer is not stored: it is created again from the current
-//! state.
+//! The key is part of the change's record, so both are stored or neither. A response is kept for
+//! one hour by the wall times of the records, and at most [`ANSWERS_MAX`] answers are kept; the
+//! oldest are dropped first. The body of a response is not stored: it is created again from the
+//! current state.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -12,14 +12,14 @@ use std::rc::Rc;
 use crate::ident::{Index, JobId};
 use crate::time::Wall;
 
-/// Maximum number of stored answers.
+/// Maximum number of stored responses.
 pub const ANSWERS_MAX: usize = 100_000;
-/// How long an answer is kept, in milliseconds.
+/// How long a response is kept, in milliseconds.
 pub(super) const ANSWER_KEPT_MS: i64 = 3_600_000;
 /// Maximum length of a key, in bytes.
 pub const KEY_MAX_BYTES: usize = 64;
 
-/// The idempotency key of a request, with the data that is needed to repeat the answer.
+/// The idempotency key of a request, with the data that is needed to repeat the response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RequestKey {
     /// The key: 1 to [`KEY_MAX_BYTES`] bytes.
@@ -27,16 +27,16 @@ pub struct RequestKey {
     /// A fingerprint of the request. It detects that a client uses one key for two different
     /// requests.
     pub print: u64,
-    /// The HTTP status of the answer.
+    /// The HTTP status of the response.
     pub status: u16,
 }
 
-/// The stored answer to a request with an idempotency key.
+/// The stored response to a request with an idempotency key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoredResponse {
-    /// The key and the answer's status.
+    /// The key and the response's status.
     pub key: RequestKey,
-    /// When it was answered.
+    /// When the response was sent.
     pub wall: Wall,
     /// The job that was changed.
     pub job: JobId,
@@ -46,7 +46,7 @@ pub struct StoredResponse {
     pub claimed: bool,
 }
 
-/// All stored answers.
+/// All stored responses.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct StoredResponses {
     by_index: BTreeMap<Index, StoredResponse>,
@@ -54,8 +54,8 @@ pub(super) struct StoredResponses {
 }
 
 impl StoredResponses {
-    /// Stores the answer of the record at `index`. Returns the answers that it replaces: an older
-    /// one with the same key, and the oldest beyond [`ANSWERS_MAX`].
+    /// Stores the response of the record at `index`. Returns the responses that it replaces: an
+    /// older one with the same key, and the oldest beyond [`ANSWERS_MAX`].
     pub(super) fn put(
         &mut self,
         index: Index,
@@ -72,14 +72,14 @@ impl StoredResponses {
         dropped
     }
 
-    /// Removes and returns the oldest answer if it has expired at `now`. Call this until it returns
-    /// `None`.
+    /// Removes and returns the oldest response if it has expired at `now`. Call this until it
+    /// returns `None`.
     pub(super) fn expire(&mut self, now: Wall) -> Option<(Index, StoredResponse)> {
         let is_old = self.by_index.first_key_value().is_some_and(|(_, first)| !is_kept(first, now));
         is_old.then(|| self.drop_oldest())?
     }
 
-    /// The answers of the records from `from` to `to`, both included, oldest first.
+    /// The responses of the records from `from` to `to`, both included, oldest first.
     pub(super) fn range(
         &self,
         from: Index,
@@ -89,14 +89,14 @@ impl StoredResponses {
         self.by_index.range(from..=to).map(|(&index, answered)| (index, answered))
     }
 
-    /// The answer to the request with the key `text`, unless it has expired at `now`.
+    /// The response to the request with the key `text`, unless it has expired at `now`.
     pub(super) fn get(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
         let index = *self.by_key.get(text)?;
         let answered = self.by_index.get(&index)?;
         is_kept(answered, now).then_some((index, answered))
     }
 
-    /// All answers, oldest first.
+    /// All responses, oldest first.
     pub(super) fn iter(
         &self,
     ) -> impl ExactSizeIterator<Item = (Index, &StoredResponse)> + DoubleEndedIterator {

@@ -38,7 +38,7 @@ pub enum InterruptionCause {
     Pause(String),
     /// The disk of the leader was full.
     DiskFull,
-    /// The clock of the leader went forward at once: its machine slept, or somebody set the clock.
+    /// The clock of the leader went forward at once: its machine slept, or the clock was set.
     ClockJump,
 }
 

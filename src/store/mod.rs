@@ -238,9 +238,9 @@ impl State {
         Some(self.remember(key, change, deleted, index, wall))
     }
 
-    /// Stores the answer to a request with an idempotency key, so that a repeated request gets the
-    /// same answer. `deleted` is the name of the job that the change deleted. A change that was not
-    /// made is not stored, so the client may try it again.
+    /// Stores the response to a request with an idempotency key, so that a repeated request gets
+    /// the same response. `deleted` is the name of the job that the change deleted. A change that
+    /// was not made is not stored, so the client may try it again.
     fn remember(
         &mut self,
         key: RequestKey,
@@ -254,7 +254,7 @@ impl State {
                 (job, false)
             }
             StateChange::Claimed(job, _) => (job, true),
-            // A restore changes many jobs, so its answer names none.
+            // A restore changes many jobs, so its response names none.
             StateChange::Restored(_) => (JobId(0), false),
             StateChange::EpochStarted(_)
             | StateChange::Members
@@ -393,8 +393,8 @@ impl State {
         self.checkpoint
     }
 
-    /// The stored answer to the request with the idempotency key `text`, and the index of its
-    /// record. `None` when the key is unknown or its answer is at least an hour old at `now`.
+    /// The stored response to the request with the idempotency key `text`, and the index of its
+    /// record. `None` when the key is unknown or its response is at least an hour old at `now`.
     pub fn answered(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
         self.answers.get(text, now)
     }
@@ -413,8 +413,8 @@ impl State {
         }
     }
 
-    /// Lets the jobs of `set_back` go on at once. The new clock era tells their next due times from
-    /// those that the wrong clock has shown.
+    /// Lets the jobs of `set_back` continue at once. The new clock era tells their next due times
+    /// from those that the wrong clock has shown.
     fn set_back(&mut self, SetBack { to, jobs }: &SetBack) {
         self.clock_era = self.clock_era.wrapping_add(1);
         if let Some(paused) = &mut self.paused {

@@ -1,8 +1,7 @@
-//! What the recipients of notifications have been told about the jobs, and what they are still to
-//! be told.
+//! What the recipients of notifications have received about the jobs, and what is still pending.
 //!
 //! The leader decides each notification once, and the decision is a record. So a new leader sends
-//! what is still waiting, repeats nothing, and knows whom to tell that a job works again. Delivered
+//! what is still waiting, repeats nothing, and knows whom to notify of a recovery. Delivered
 //! notifications leave the state.
 
 use std::collections::BTreeMap;
@@ -16,11 +15,11 @@ use crate::time::Wall;
 /// Maximum number of notifications that wait for one recipient. Beyond it, notifications are only
 /// counted.
 pub const WAITING_MAX: usize = 1_000;
-/// Maximum number of pairs of a job and a recipient that knows of its trouble. Beyond it, further
-/// trouble is not told.
+/// Maximum number of pairs of a job and a recipient that knows of its alert. Beyond it, further
+/// alerts are not sent.
 pub const TOLD_MAX: usize = 100_000;
 
-/// One thing that one recipient is told about one job.
+/// One notification to one recipient about one job.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notification {
     /// The job.
@@ -31,31 +30,31 @@ pub struct Notification {
     pub kind: NotificationKind,
     /// When that happened.
     pub at: Wall,
-    /// Since when the job has been in trouble; like `at` if the notification is not about trouble.
+    /// Since when the alert has been active; like `at` if the notification is not about an alert.
     pub since: Wall,
     /// How often it has failed in a row, or how many due times it has missed.
     pub count: u32,
     /// The run that is the reason, if there is one.
     pub run: Option<RunId>,
-    /// The first notification about the same trouble; `None` if this is the first.
+    /// The first notification about the same alert; `None` if this is the first.
     pub first: Option<NotificationId>,
 }
 
-/// The trouble of a job that a recipient knows of.
+/// The alert of a job that a recipient knows of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Told {
-    /// The trouble: one of the kinds for which [`NotificationKind::is_trouble`] is true, or
-    /// `Missed`.
+    /// The alert: one of the kinds for which [`NotificationKind::is_trouble`] is true, or `Missed`.
     pub kind: NotificationKind,
-    /// Since when the job has been in trouble.
+    /// Since when the alert has been active.
     pub since: Wall,
-    /// When the recipient was last told.
+    /// When the recipient was last notified.
     pub at: Wall,
-    /// The first notification about this trouble.
+    /// The first notification about this alert.
     pub first: NotificationId,
 }
 
-/// Notifications that no longer wait, because one message has told them or could not be delivered.
+/// Notifications that no longer wait, because one message has delivered them or could not be
+/// delivered.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SettledNotifications {
     /// The recipient.
@@ -64,18 +63,18 @@ pub struct SettledNotifications {
     pub notifications: Vec<NotificationId>,
     /// How many notifications without a place among the waiting ones the message has counted.
     pub dropped: u32,
-    /// Whether the message was delivered. If not, the recipient does not know of the trouble.
+    /// Whether the message was delivered. If not, the recipient does not know of the alert.
     pub delivered: bool,
 }
 
 /// A record about notifications.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct NotificationChanges {
-    /// Somebody was or will be told what has happened until this time.
+    /// Notifications have been decided for all events until this time.
     pub until: Wall,
     /// Notifications that no longer wait. They are settled first.
     pub settled: Vec<SettledNotifications>,
-    /// Trouble that is over or no longer matters, although nobody is told so.
+    /// Alerts that have ended or no longer matter, although no notification is sent.
     pub forgotten: Vec<(JobId, RecipientId)>,
     /// New notifications.
     pub decided: Vec<Notification>,
@@ -90,7 +89,7 @@ pub struct Notifications {
     told: BTreeMap<(JobId, RecipientId), Told>,
 }
 
-/// What one recipient is still to be told.
+/// The pending notifications of one recipient.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct WaitingNotifications {
     notifications: BTreeMap<NotificationId, Notification>,
@@ -105,7 +104,7 @@ impl State {
 }
 
 impl Notifications {
-    /// Somebody was or will be told what has happened until this time.
+    /// Notifications have been decided for all events until this time.
     pub fn until(&self) -> Wall {
         self.until
     }
@@ -133,13 +132,13 @@ impl Notifications {
         self.waiting.get(&recipient).map_or(0, |waiting| waiting.dropped)
     }
 
-    /// The trouble of `job` that its recipients know of.
+    /// The alert of `job` that its recipients know of.
     pub fn told(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &Told)> {
         let range = (job, RecipientId(0))..=(job, RecipientId(u64::MAX));
         self.told.range(range).map(|((_, recipient), told)| (*recipient, told))
     }
 
-    /// The jobs of whose trouble recipients know, in order of id. A job may come more than once.
+    /// The jobs of whose alerts recipients know, in order of id. A job may come more than once.
     pub fn troubled_jobs(&self) -> impl Iterator<Item = JobId> + '_ {
         self.told.keys().map(|(job, _)| *job)
     }
@@ -264,7 +263,7 @@ pub(super) enum NotificationEntry {
     Waiting(NotificationId, Notification),
     /// See [`Notifications::dropped`].
     Dropped(RecipientId, u32),
-    /// Trouble that a recipient knows of.
+    /// An alert that a recipient knows of.
     Told(JobId, RecipientId, Told),
 }
 

@@ -10,7 +10,7 @@ use crate::journal::storage::{Blocks, Storage, StorageError, Stored};
 use crate::rng::Rng;
 use crate::sys::file::{Access, Dir, allocate, is_open_once};
 
-/// The folder of segments in a data directory.
+/// The directory of segments in a data directory.
 const FOLDER: &str = "journal";
 /// Size of one write, in bytes, on file systems where only writing reserves space.
 const WRITE_BYTES: usize = 64 * 1024;
@@ -29,7 +29,7 @@ pub(crate) struct FileStorage {
 }
 
 impl FileStorage {
-    /// The storage in the directory `top`. Creates the folder of segments if it does not exist.
+    /// The storage in the directory `top`. Creates the directory of segments if it does not exist.
     pub(crate) fn open(top: Dir) -> io::Result<Self> {
         match top.make_dir(FOLDER) {
             Ok(()) => top.sync()?,
@@ -231,7 +231,7 @@ impl ReadStorage {
     /// The directory behind `top`.
     ///
     /// # Errors
-    /// When the folder of segments exists but cannot be opened.
+    /// When the directory of segments exists but cannot be opened.
     pub(crate) fn open(top: Dir) -> io::Result<Self> {
         let folder = match top.open_dir(FOLDER) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,

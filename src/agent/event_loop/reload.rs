@@ -1,5 +1,5 @@
 //! What an agent reads again while it runs. It reports each error to the log, to `/ready` and to
-//! `bellwether reload`, and goes on.
+//! `bellwether reload`, and continues.
 
 use log::{error, info, warn};
 

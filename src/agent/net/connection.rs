@@ -34,7 +34,7 @@ pub(super) struct Conn {
     pub(super) is_ended: bool,
     /// Whether the agent has shut down its side.
     pub(super) is_shut: bool,
-    /// The request that waits for its answer.
+    /// The request that waits for its response.
     pub(in crate::agent) request: Option<RequestId>,
     /// Whether the node waits for the next piece of the request's body.
     pub(super) wants_body: bool,
@@ -51,7 +51,7 @@ pub(super) struct Conn {
 /// What a connection wants from the node.
 #[derive(Debug)]
 pub(in crate::agent) enum ConnRequest {
-    /// The answer to this request.
+    /// The response to this request.
     Respond(RequestId, Caller, Box<Request>),
     /// Nothing. The connection delivers the piece of the body that the node waits for, or `None` if
     /// the body was truncated.
@@ -92,7 +92,7 @@ impl Conn {
         }
     }
 
-    /// The next request, if the last one is answered.
+    /// The next request, if the last one is served.
     pub(super) fn next_request(&mut self, access: &mut ApiAccess, now: Now) -> Option<Request> {
         if self.request.is_some() {
             return None;
@@ -105,7 +105,7 @@ impl Conn {
             self.page = ForeignPage::of(request, &access.hosts);
             self.is_identified = true;
         }
-        // The answer does not depend on the body, which must not take up memory.
+        // The response does not depend on the body, which must not take up memory.
         if self.accepted.caller.role.is_none() {
             self.http.skip_body();
         }

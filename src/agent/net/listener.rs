@@ -127,7 +127,7 @@ impl Listener {
             Self::Tcp(listener) => {
                 let (stream, from) = listener.accept()?;
                 let address = from.ip().to_canonical();
-                // Without this option answers are only slower.
+                // Without this option responses are only slower.
                 let _ = stream.set_nodelay(true);
                 // Without this one, a client that vanishes while it waits is never noticed.
                 let _ = tcp::give_up_after(&stream, CLIENT_TIMEOUT);

@@ -20,7 +20,7 @@ use crate::timer::TimerQueue;
 const READ_BYTES: usize = 16 * 1024;
 /// Maximum number of connections that are accepted in one turn.
 const ACCEPTED_MAX: usize = 64;
-/// Maximum memory for the requests and answers of all clients without a role, of those with one,
+/// Maximum memory for the requests and responses of all clients without a role, of those with one,
 /// and of administrators, in bytes. Above a limit, the connection in this group that holds the most
 /// memory is closed. So nobody can take the memory of those who may do more.
 const HELD_MAX_BYTES: [usize; 3] = [16 * 1024 * 1024, 64 * 1024 * 1024, 64 * 1024 * 1024];
@@ -37,14 +37,14 @@ pub(in crate::agent) struct Conns {
     requests: BTreeMap<RequestId, Token>,
     timers: TimerQueue<Mono, Token>,
     /// The connections that did nothing when there were too many for the last time, each with
-    /// whether its client takes no answer, and since when.
+    /// whether its client takes no response, and since when.
     idle: BTreeSet<((bool, Mono), Token)>,
     next_token: usize,
     next_request: u64,
     /// The memory that the connections of each group hold, in bytes.
     held: [usize; HELD_MAX_BYTES.len()],
     ending: bool,
-    /// How many requests were answered with status codes from 200, 300, 400 and 500 on.
+    /// How many requests were served with status codes from 200, 300, 400 and 500 on.
     pub(in crate::agent) answers: [u64; 4],
     /// The buffer for all reads.
     buffer: Box<[u8]>,
@@ -145,7 +145,7 @@ impl Conns {
         let Some(conn) = self.conns.get_mut(&token) else { return false };
         conn.read(&mut self.buffer, now);
         // Check for a request before and after the write. The write may free the output buffer for
-        // a pipelined request that has waited behind a long answer, and no event reports that.
+        // a pipelined request that has waited behind a long response, and no event reports that.
         for is_before_write in [true, false] {
             if let Some(request) = conn.next_request(&mut self.access, now) {
                 self.next_request += 1;
@@ -189,7 +189,7 @@ impl Conns {
         again
     }
 
-    /// Answers a request. Returns the connection, which must then be pumped.
+    /// Responds to a request. Returns the connection, which must then be pumped.
     pub(in crate::agent) fn answer(
         &mut self,
         id: RequestId,
@@ -270,8 +270,8 @@ impl Conns {
         self.timers.next_deadline()
     }
 
-    /// Ends every connection as soon as its client has all answers. Returns the connections, which
-    /// must then be pumped.
+    /// Ends every connection as soon as its client has all responses. Returns the connections,
+    /// which must then be pumped.
     pub(in crate::agent) fn finish(&mut self, now: Now) -> Vec<Token> {
         self.ending = true;
         self.conns.values_mut().for_each(|conn| conn.http.finish(now));
@@ -285,7 +285,7 @@ impl Conns {
     fn add(&mut self, mut accepted: AcceptedSocket, registry: &Registry, now: Now) {
         let token = Token(self.next_token);
         self.next_token += 1;
-        // The new connection is dropped if all others have a request that is being answered, or if
+        // The new connection is dropped if all others have a request that is being served, or if
         // the system is short of memory.
         if self.conns.len() >= self.max
             || registry.register(&mut accepted.socket, token, Interest::READABLE).is_err()

@@ -28,7 +28,7 @@ struct SystemFiles<'a> {
 /// `/etc/localtime`, which may be a link or a copy, else from `/etc/timezone`, else `UTC`.
 ///
 /// # Errors
-/// When the system names a zone that can't be used; the sentence says why, and how to set another.
+/// When the system names a zone that can't be used; the message says why, and how to set another.
 pub fn system_zone(zones: &FileZones) -> Result<String, String> {
     let (localtime, timezone) = ("/etc/localtime".into(), "/etc/timezone".into());
     let files = SystemFiles { zones, localtime, timezone };

@@ -122,7 +122,7 @@ pub const ANSWER_FIELDS: [&str; 11] = [
 /// The fields of a request that a page may set, apart from those that need no permission.
 const ALLOWED_FIELDS: &str =
     "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Range";
-/// Fields of answers that pages may see in addition to [`ANSWER_FIELDS`].
+/// Fields of responses that pages may see in addition to [`ANSWER_FIELDS`].
 const MORE_FIELDS: &str = "Content-Range, X-Whom";
 /// How long a browser may remember what is allowed, in seconds.
 const MAX_AGE: &str = "600";
@@ -317,8 +317,8 @@ fn foreign_origin<'a>(hosts: &HostRule, request: &'a Request) -> Option<&'a str>
     hosts.origins.iter().any(|known| known == origin).then_some(origin)
 }
 
-/// A page of another site that sent a request. Its browser shows it the answer only if the answer
-/// says so (CORS, <https://fetch.spec.whatwg.org/#http-cors-protocol>).
+/// A page of another site that sent a request. Its browser shows it the response only if the
+/// response says so (CORS, <https://fetch.spec.whatwg.org/#http-cors-protocol>).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ForeignPage {
     origin: String,
@@ -327,7 +327,7 @@ pub struct ForeignPage {
 }
 
 impl ForeignPage {
-    /// The page that sent `request`; `None` if there is none, or if it may not see the answer.
+    /// The page that sent `request`; `None` if there is none, or if it may not see the response.
     pub fn of(request: &Request, hosts: &HostRule) -> Option<Self> {
         let origin = foreign_origin(hosts, request)?.to_owned();
         let asks = request.headers.get("Access-Control-Request-Method").is_some();

@@ -3,7 +3,7 @@
 //! A restore reads the lines of a backup, or a JSON array of jobs from Dkron, one job at a time
 //! while the body arrives. Every job is checked like a definition that a client posts. The node
 //! stages the jobs and then applies all of them at once. If a job is invalid, the rest is still
-//! read, so that one answer names all invalid jobs. Then no job is changed, unless the client has
+//! read, so that one response names all invalid jobs. Then no job is changed, unless the client has
 //! allowed to leave out the invalid ones.
 //!
 //! In a restore, the `reader` parses the body, the `plan` decides what is skipped or deleted,
@@ -45,11 +45,11 @@ use report::RestoreResults;
 const RESTORE_PATH: &str = "/v1/restore";
 /// Largest body, in bytes.
 const RESTORE_MAX_BYTES: usize = 1024 * 1024 * 1024;
-/// Most invalid jobs that an answer names, and that a restore leaves out.
+/// Most invalid jobs that a response names, and that a restore leaves out.
 pub(super) const REFUSED_MAX: usize = 1_000;
 /// Most invalid jobs that an error has as objects of their own.
 pub(super) const ERRORS_MAX: usize = 100;
-/// Most characters of the name of an invalid job that an answer shows.
+/// Most characters of the name of an invalid job that a response shows.
 const NAME_MAX_CHARS: usize = 128;
 /// Most names that one call of [`Restore::free_names`] frees.
 const FREED_AT_ONCE: usize = 16 * 1024;

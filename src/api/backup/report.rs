@@ -106,7 +106,7 @@ json_object! {
     name: Option<&str> = job.name;
     /// created, replaced, unchanged, removed or left_out.
     result: &str = job.result;
-    /// What the definition asks for and does not get.
+    /// Messages about parts of the definition that do not work as written.
     warnings: Maybe<&Vec<String>> = Maybe(job.warnings);
     /// Why the job was left out.
     error: Maybe<&str> = Maybe(job.error);

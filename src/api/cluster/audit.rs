@@ -41,7 +41,7 @@ json_object! {
     version: u64 = change.0.index.0;
     /// When the change was made.
     time: Wall = change.0.wall;
-    /// Who asked for it: the name of a token, or the number of a user of the host.
+    /// Who requested it: the name of a token, or the number of a user of the host.
     who: &str = split(&change.0.actor).0;
     /// The address that the request came from; empty for a local socket.
     from: &str = split(&change.0.actor).1;

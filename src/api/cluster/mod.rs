@@ -105,7 +105,7 @@ json_object! {
     counts: MemberCounts<'_>;
     /// Whether the nodes encrypt their messages.
     encrypted: String = counts.0.encrypted.to_string();
-    /// How many of them do not answer.
+    /// How many of them do not respond.
     failed: String = counts.count(|member| status_of(counts.0, member) == FAILED);
     /// How many of them have left.
     left: String = counts.count(|member| member.state != MemberState::Registered);
@@ -352,7 +352,7 @@ json_object! {
     ProtocolMax: u16 = node.member.schema;
     /// The oldest form of messages that the node reads.
     ProtocolMin: u16 = PROTOCOL_MIN;
-    /// 1 is alive, 3 has left, 4 does not answer.
+    /// 1 is alive, 3 has left, 4 does not respond.
     Status: u8 = status_of(node.view, node.member).0;
     /// Its tags.
     Tags: Texts = tags(node.member);
@@ -362,7 +362,7 @@ json_object! {
     epoch: Maybe<u64> = Maybe(node.epoch);
     /// The number of the node.
     id: String = node.member.id.to_string();
-    /// When it last answered. Only the leader shows this of other nodes.
+    /// When it last responded. Only the leader shows this of other nodes.
     last_seen: Maybe<Wall> = Maybe(node.last_seen());
     /// leader, server or worker.
     role: &str = node.role();

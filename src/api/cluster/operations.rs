@@ -126,7 +126,7 @@ pub(in crate::api) fn pause_state(call: &Call<'_>) -> Handled {
 /// Whether the cluster is paused.
 pub(in crate::api) struct PauseState<'a> {
     paused: bool,
-    /// The pause, if there is one. The answer to a change does not show it.
+    /// The pause, if there is one. The response to a change does not show it.
     pause: Option<Option<&'a Paused>>,
 }
 

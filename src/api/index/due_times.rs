@@ -89,7 +89,7 @@ impl Steps {
     }
 }
 
-/// The numbers of due times in the steps that a client asked for last.
+/// The numbers of due times in the steps that a client requested last.
 #[derive(Debug, Default)]
 pub(in crate::api) struct DueTimes(Option<DueCounts>);
 

@@ -2,7 +2,7 @@
 //!
 //! Runs are counted when their end is applied, because the histories of busy jobs reach back only a
 //! few hours. Those that had ended when the node started are counted from the histories, when a
-//! client first asks for a timeline.
+//! client first requests a timeline.
 
 use std::collections::BTreeMap;
 

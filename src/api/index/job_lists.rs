@@ -1,8 +1,8 @@
-//! The jobs of the lists that clients ask for again and again, each list in its order.
+//! The jobs of the lists that clients request repeatedly, each list in its order.
 //!
 //! The first request for a list reads all jobs, in steps that delay no due job. From then on, every
 //! record that changes a job also moves the job in these lists, so that the next request costs only
-//! what it shows. Lists that nobody asks for are dropped. They are not part of the state.
+//! what it shows. Lists that are no longer requested are dropped. They are not part of the state.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ pub(in crate::api) enum ListQuery {
     Jobs(JobQuery),
     /// For a list of runs: the jobs that have some of them, in the order of the newest one.
     Runs(RunQuery),
-    /// For the jobs that need someone, in the order of the time from which they do.
+    /// For the jobs that need attention, in the order of the time from which they do.
     Attention { is_paused: bool },
 }
 

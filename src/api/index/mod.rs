@@ -1,7 +1,7 @@
 //! What a node keeps beside the state, so that lists and timelines cost only what they show.
 //!
-//! None of it is replicated or written to disk. It is read from the state when a client first asks
-//! for it, in steps that delay no due job, and is then kept up to date by each record.
+//! None of it is replicated or written to disk. It is read from the state when a client first
+//! requests it, in steps that delay no due job, and is then kept up to date by each record.
 //!
 //! `job_lists` keeps lists of jobs, each in an `order`. `due_times`, with its `due_counter`, and
 //! `ended_runs` keep the counts of the timeline.
@@ -20,7 +20,7 @@ use ended_runs::EndedRuns;
 use job_lists::{JobLists, ListQuery};
 use order::Order;
 
-/// What must be read from the state before a request can be answered.
+/// What must be read from the state before a request can be served.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Need {
     /// The jobs of a list.

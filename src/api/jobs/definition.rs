@@ -1,4 +1,4 @@
-//! The definition of a job in requests and answers, as keys or as a job file.
+//! The definition of a job in requests and responses, as keys or as a job file.
 
 use serde_json::{Map, Value};
 

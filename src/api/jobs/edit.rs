@@ -170,7 +170,7 @@ fn times(old: Option<&Spec>, spec: &Spec, now: Second) -> Times {
     Times { mark: moves.then(|| now.max(start)), anchor: other_times.then_some(now) }
 }
 
-/// The answer if the definition is already the wanted one. Then nothing is recorded, except a run
+/// The response if the definition is already the wanted one. Then nothing is recorded, except a run
 /// if the client wants one.
 fn unchanged(
     call: &Call<'_>,

@@ -1,4 +1,4 @@
-//! Tests whether those who are to be told about a job can be reached.
+//! Tests whether the recipients of a job can be reached.
 
 use crate::api::{ApiAction, Call, Handled};
 use crate::http::Response;
@@ -28,7 +28,7 @@ pub struct NotificationTestResult {
 
 json_object! {
     test: NotificationTestResult;
-    /// Who gets notices about the job: mail addresses, a program, or the server of a URL.
+    /// Who gets notifications about the job: mail addresses, a program, or the server of a URL.
     to: &str = &test.to;
     /// Whether the test was delivered; null if none was sent.
     delivered: Option<bool> = test.result.as_ref().map(Result::is_ok);

@@ -19,8 +19,8 @@ use crate::store::Job;
 /// Approximate size of a job object without its stored definition, in bytes.
 const SHOWN_BYTES: usize = 1_536;
 
-/// How long a notice waits before it is shown, in milliseconds. Without any trouble it may wait for
-/// a minute, to share a message with others.
+/// How long a notification waits before it is shown, in milliseconds. Normally it may wait for a
+/// minute, to share a message with others.
 const SHOWN_AFTER_MS: i64 = 90_000;
 /// Most recipients that are looked at for a list.
 const RECIPIENTS_MAX: usize = 1_000;
@@ -190,7 +190,7 @@ fn dependents(view: &ApiView<'_>, job: &Job) -> Vec<String> {
     names
 }
 
-/// The oldest notice about `job` for each recipient that should have got it by now.
+/// The oldest notification about `job` for each recipient that should have got it by now.
 pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<UndeliveredNotification> {
     if view.state.notifications().recipients().next().is_none() {
         return Vec::new();
@@ -200,7 +200,8 @@ pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<Undelivere
     all.iter().filter_map(|to| undelivered_to(view, job, to)).collect()
 }
 
-/// The oldest notice for each recipient that should have got it by now, for at most `max` of them.
+/// The oldest notification for each recipient that should have got it by now, for at most `max` of
+/// them.
 pub(in crate::api) fn undelivered(view: &ApiView<'_>, max: usize) -> Vec<UndeliveredNotification> {
     let notifications = view.state.notifications();
     let oldest = |id| {

@@ -83,7 +83,7 @@ pub fn runs_of_group(
 ///
 /// # Errors
 /// If the cluster is paused and `force` is false; if the job forbids overlapping runs and a run is
-/// open or will be retried; if the queue of the job is full; if too many runs by hand wait; if no
+/// open or will be retried; if the queue of the job is full; if too many manual runs wait; if no
 /// node may run the job; or if too few of these nodes are reachable.
 pub(in crate::api) fn claim_manually(
     view: &ApiView<'_>,

@@ -1,7 +1,7 @@
 //! Says why a job did or did not run at some time.
 //!
-//! The answer comes only from what the cluster has recorded, never from a guess. What is no longer
-//! kept is called forgotten.
+//! The response comes only from what the cluster has recorded, never from a guess. What is no
+//! longer kept is called forgotten.
 
 mod history;
 mod moment;
@@ -286,7 +286,7 @@ impl WhyQuestion<'_> {
         })
     }
 
-    /// The job runs after another one, or only by hand.
+    /// The job runs after another one, or only manually.
     fn without_due_times(&self) -> Option<Explained> {
         let valid = self.in_force()?;
         let parent = &*valid.timing.parent;

@@ -70,7 +70,7 @@ impl Page {
         self.start.min(total)..self.end.map_or(total, |end| end.min(total))
     }
 
-    /// How many items [`Page::window`] reads: one beyond the page tells whether the list goes on.
+    /// How many items [`Page::window`] reads: one beyond the page tells whether the list continues.
     pub(in crate::api) fn items_needed(&self) -> usize {
         self.end.map_or(usize::MAX, |end| end.saturating_add(1))
     }
@@ -117,7 +117,7 @@ pub(in crate::api) struct JobQuery {
     sort: Option<SortKey>,
 }
 
-/// The value by which jobs are sorted. The order of texts ignores upper and lower case. Jobs with
+/// The value by which jobs are sorted. The order of strings ignores upper and lower case. Jobs with
 /// equal values are in the order of their names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum SortKey {

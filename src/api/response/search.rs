@@ -23,7 +23,7 @@ pub(in crate::api) enum Outcome {
     Next(Task),
 }
 
-/// A request that is answered in steps. In each turn, call [`Search::prepare`] and, if that returns
+/// A request that is served in steps. In each turn, call [`Search::prepare`] and, if that returns
 /// true, [`Search::resume`].
 pub struct Search {
     task: Task,

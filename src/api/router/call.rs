@@ -83,7 +83,7 @@ impl<'a> Call<'a> {
     /// The number of `param`; `None` if it is missing or empty.
     ///
     /// # Errors
-    /// 400 if the value is not a whole number.
+    /// 400 if the value is not an integer.
     pub(in crate::api) fn number(&self, param: &Param) -> Result<Option<usize>, ApiError> {
         match self.text(param) {
             None => Ok(None),
@@ -170,7 +170,7 @@ impl<'a> Call<'a> {
         parse(&zone).map(Some)
     }
 
-    /// The names and texts of `param`, which is written as `key[name]=text`.
+    /// The names and strings of `param`, which is written as `key[name]=text`.
     pub(in crate::api) fn texts(&self, param: &Param) -> Vec<(&'a str, &'a str)> {
         self.check(param);
         let name = |key: &'a str| key.strip_prefix(param.key)?.strip_prefix('[')?.strip_suffix(']');

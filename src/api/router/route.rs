@@ -61,7 +61,7 @@ pub(in crate::api) enum ReplyBody {
     Preview,
     /// The jobs that are due next.
     Upcoming,
-    /// The jobs that need someone.
+    /// The jobs that need attention.
     Attention,
     /// What became of test messages.
     NotificationTests,
@@ -75,7 +75,7 @@ pub(in crate::api) enum ReplyBody {
     Members,
     /// Whether this node leads, as a sentence.
     Leads,
-    /// What somebody wants to know first.
+    /// An overview of the cluster.
     Summary,
     /// The state of this node.
     Status,
@@ -87,7 +87,7 @@ pub(in crate::api) enum ReplyBody {
     Health,
     Readiness,
     Metrics,
-    /// Changes that somebody asked for.
+    /// Changes that a client requested.
     Audit,
     /// Why a job did or did not run.
     Reason,

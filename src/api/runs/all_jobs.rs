@@ -21,7 +21,7 @@ use crate::api::{ApiView, Call, Handled};
 use crate::ident::JobId;
 use crate::schedule::Budget;
 
-/// Most runs in one answer, and how many it has if the query does not say.
+/// Most runs in one response, and how many it has if the query does not say.
 const RUNS_MAX: usize = 10_000;
 const RUNS_DEFAULT: usize = 1_000;
 

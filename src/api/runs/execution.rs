@@ -133,7 +133,7 @@ json_object! {
     job_deleted: Maybe<bool> = Maybe(Some(true).filter(|_| run.job_deleted));
     /// Whether the node can be reached, in the list of open runs.
     reachable: Maybe<bool> = Maybe(run.contact.map(|contact| contact.0));
-    /// When the node last answered, in the list of open runs.
+    /// When the node last responded, in the list of open runs.
     last_seen: Maybe<Wall> = Maybe(run.contact.map(|contact| contact.1));
 }
 

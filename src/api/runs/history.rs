@@ -45,7 +45,7 @@ pub(super) fn id_of(view: &ApiView<'_>, shown: &Shown<'_>) -> String {
 }
 
 /// The outcomes of the last runs of `job`, newest last, a letter each: the first one of the state.
-/// Attempts that were retried do not count, nor do skipped runs or those of a fire that goes on.
+/// Attempts that were retried do not count, nor do skipped runs or those of a fire that continues.
 pub(in crate::api) fn outcomes(job: &Job) -> String {
     let mut is_last = last_attempts(job);
     let letters = newest_first(job).filter_map(|shown| {

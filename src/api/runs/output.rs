@@ -35,7 +35,7 @@ enum ByteRange {
     Last(u64),
 }
 
-/// Answers with the output of an execution.
+/// Responds with the output of an execution.
 pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
     let (job, Shown::Run(execution)) = find_named(call, call.segment(0), call.segment(1))? else {
         // Nothing was run, so nothing was printed.

@@ -1,5 +1,5 @@
-//! Finds the jobs that need someone: those that fail, that are late, or that have a run which takes
-//! much longer than usual.
+//! Finds the jobs that need attention: those that fail, that are late, or that have a run which
+//! takes much longer than usual.
 //!
 //! The scheduler knows the rhythm of each job, so nobody has to set a limit, see
 //! [`JobHealth`]. Any server answers.

@@ -1,4 +1,4 @@
-//! The route that says in one answer what needs somebody, what runs, and what comes next.
+//! The route that says in one response what needs attention, what runs, and what comes next.
 //!
 //! A dashboard asks for this every few seconds. All lists in it are kept from one request to the
 //! next, see [`crate::api::index::job_lists`].
@@ -90,11 +90,11 @@ json_object! {
     summary: ClusterSummary<'_>;
     /// The number of jobs.
     jobs: u64 = summary.view.state.jobs_by_name().len() as u64;
-    /// The jobs that need someone, the newest trouble first.
+    /// The jobs that need attention, the newest problem first.
     attention: &Vec<JobTrouble> = summary.attention;
     /// The newest missed and lost runs of the last 24 hours.
     unstarted: RunRows<'_> = RunRows(summary.view, summary.unstarted);
-    /// The notices that could not be delivered yet, the oldest for each recipient.
+    /// The notifications that could not be delivered yet, the oldest for each recipient.
     undelivered: Vec<UndeliveredNotification> = undelivered(summary.view, SHOWN_MAX);
     /// The number of open runs.
     open_runs: u64 = summary.open_count as u64;
@@ -104,9 +104,9 @@ json_object! {
     next: Option<NextJob<'_>> = summary.next();
     /// The name of the leader; empty if there is none.
     leader: &str = leader_name(summary.view);
-    /// How many nodes answer.
+    /// How many nodes respond.
     nodes_alive: u64 = members_by_status(summary.view)[0].1 as u64;
-    /// How many nodes do not answer.
+    /// How many nodes do not respond.
     nodes_failed: u64 = members_by_status(summary.view)[1].1 as u64;
     /// Whether the cluster is paused.
     pause: PauseState<'_> = PauseState::of(summary.view);

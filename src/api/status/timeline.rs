@@ -1,4 +1,4 @@
-//! Routes that show when runs of all jobs were and will be, and which jobs need someone.
+//! Routes that show when runs of all jobs were and will be, and which jobs need attention.
 
 use super::attention::JobTrouble;
 use crate::api::index::due_counter::{DueCounter, TooMuchWork, add};
@@ -131,7 +131,7 @@ json_object! {
     timed_out: Maybe<u32> = step.count("timed_out");
     /// Runs that were killed.
     killed: Maybe<u32> = step.count("killed");
-    /// Runs of which nobody knows how they ended.
+    /// Runs whose outcome is unknown.
     lost: Maybe<u32> = step.count("lost");
     /// Runs that were not to start.
     skipped: Maybe<u32> = step.count("skipped");

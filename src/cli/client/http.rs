@@ -1,4 +1,5 @@
-//! A client of the API for the verbs that ask an agent. It finds the agent of this host by itself.
+//! A client of the API for the commands that ask an agent. It finds the agent of this host by
+//! itself.
 
 use std::fmt;
 use std::fs::File;

@@ -1,4 +1,4 @@
-//! The verbs that start, follow and end runs: `run`, `output` and `kill`.
+//! The commands that start, follow and end runs: `run`, `output` and `kill`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};

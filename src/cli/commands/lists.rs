@@ -1,4 +1,4 @@
-//! The verbs that show lists and reasons: `jobs`, `runs`, `upcoming`, `nodes` and `why`.
+//! The commands that show lists and reasons: `jobs`, `runs`, `upcoming`, `nodes` and `why`.
 
 use std::process::ExitCode;
 

@@ -1,7 +1,7 @@
 //! `bellwether next`: shows when a schedule is due, and explains the schedule.
 //!
-//! This verb needs no running agent, but uses the same parser and the same time zone as an agent.
-//! An error message marks the wrong part of the schedule, and the exit code is then 2.
+//! This command needs no running agent, but uses the same parser and the same time zone as an
+//! agent. An error message marks the wrong part of the schedule, and the exit code is then 2.
 
 use std::io::{self, Write};
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `bellwether status`: what needs someone, what runs, what is next, and how the cluster is.
+//! `bellwether status`: what needs attention, what runs, what is next, and how the cluster is.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;

@@ -1,9 +1,9 @@
 //! `bellwether ui`: the dashboard of an agent for a browser on this host.
 //!
-//! The service listens on a Unix socket, which browsers can't use. So this verb listens on a port
-//! of the loopback device, and passes requests on to the agent as the user who called it. Other
-//! users of the host and pages of other sites reach this port, too. Therefore the agent gets only
-//! the requests that have the secret from the printed address.
+//! The service listens on a Unix socket, which browsers can't use. So this command listens on a
+//! port of the loopback device, and passes requests on to the agent as the user who called it.
+//! Other users of the host and pages of other sites reach this port, too. Therefore the agent gets
+//! only the requests that have the secret from the printed address.
 
 use std::io::{self, Cursor, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};

@@ -1,5 +1,5 @@
 //! Inspects a data directory without changing it: what each file contains, what is wrong with it,
-//! and the state that results from the sound part. All verbs about a directory begin with this.
+//! and the state that results from the sound part. All commands about a directory begin with this.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,5 +1,5 @@
-//! Moves the files of a stopped agent into another folder. The verbs that change a data directory
-//! use this instead of deleting data.
+//! Moves the files of a stopped agent into another directory. The commands that change a data
+//! directory use this instead of deleting data.
 
 use std::fs::File;
 use std::io;
@@ -13,7 +13,7 @@ use crate::cli::command::CommandLine;
 use crate::sys::file::{self, Access, Dir};
 use crate::sys::{clock, user};
 
-/// The names of an agent's files and folders, and of temporary files that a crash may leave.
+/// The names of an agent's files and directories, and of temporary files that a crash may leave.
 const OURS: [&str; 8] =
     ["hard", "hard.tmp", "runs", "runs.tmp", "snapshot", "snapshot.tmp", "torn.tmp", "journal"];
 
@@ -86,11 +86,11 @@ fn check_owner(path: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// The refusal while an agent uses the directory.
+/// The error while an agent uses the directory.
 pub(super) const IN_USE: &str = "an agent is using it; stop that first";
 
-/// The names of the agent's files and folders. The order matters if moving them is interrupted: the
-/// identity comes early, because an agent refuses to start without it.
+/// The names of the agent's files and directories. The order matters if moving them is interrupted:
+/// the identity comes early, because an agent refuses to start without it.
 ///
 /// # Errors
 /// When the directory cannot be listed.
@@ -109,7 +109,7 @@ pub(in crate::cli) fn ours(dir: &Dir) -> io::Result<Vec<String>> {
     Ok(torn)
 }
 
-/// An unused name for a folder: `PREFIX-` and the Unix time.
+/// An unused name for a directory: `PREFIX-` and the Unix time.
 ///
 /// # Errors
 /// When the directory cannot be read.
@@ -124,10 +124,10 @@ pub(super) fn folder_name(dir: &Dir, prefix: &str) -> io::Result<String> {
     }
 }
 
-/// Durably moves `names` into the folder, in order. Creates the folder if it does not exist.
+/// Durably moves `names` into the directory, in order. Creates the directory if it does not exist.
 ///
 /// # Errors
-/// A sentence that describes the error. Files that were moved before the error are not moved back.
+/// A message that describes the error. Files that were moved before the error are not moved back.
 pub(super) fn move_into(dir: &Dir, folder: &str, names: &[String]) -> Result<(), String> {
     let made = match dir.make_dir(folder) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
@@ -140,7 +140,7 @@ pub(super) fn move_into(dir: &Dir, folder: &str, names: &[String]) -> Result<(),
     Ok(())
 }
 
-/// Durably moves one file or folder to another directory.
+/// Durably moves one file or directory to another directory.
 ///
 /// # Errors
 /// Those of the system.

@@ -2,7 +2,7 @@
 //!
 //! All records before the first damage become the snapshot of a new cluster with a new node. As the
 //! cluster and the node are new, promises in lost records have no effect, and old runs are not
-//! confused with new ones. The new files are built in a separate folder and then replace the old
+//! confused with new ones. The new files are built in a separate directory and then replace the old
 //! ones. During this time, a marker file prevents any agent from starting in the directory. It also
 //! lets an interrupted recovery continue where it stopped.
 
@@ -28,7 +28,7 @@ use crate::sys::file::{Access, Dir};
 use crate::sys::{clock, random};
 use crate::time::{Now, Wall};
 
-/// The folder in which the new files are built.
+/// The directory in which the new files are built.
 pub(super) const BUILT: &str = "recovery.tmp";
 /// Maximum size of the marker file, in bytes.
 const MARK_MAX_BYTES: u64 = 64;
@@ -122,7 +122,7 @@ fn loses_records(found: &Survey) -> bool {
     found.parts.iter().any(|part| part.file.starts_with("journal") && part.wrong.is_some())
 }
 
-/// Sentences that describe what is damaged and which data is lost.
+/// Messages that describe what is damaged and which data is lost.
 fn losses(found: &Survey) -> Vec<String> {
     let damaged = found.parts.iter().filter_map(|part| Some(clause(part, part.wrong.as_ref()?)));
     let mut sentences: Vec<String> = damaged.collect();
@@ -259,15 +259,15 @@ fn snapshot(
         journal.snapshot_chunk(storage, &chunk)?;
     }
     // The new journal contains no output of ended runs. This output stays in the old files, which
-    // are kept in another folder.
+    // are kept in another directory.
     let outputs = Outputs { extract: &|_| None, keep: &[], keep_before: Index(0) };
     while journal.snapshot_finish_step(storage, &outputs)? == SnapshotProgress::More {}
     Ok(())
 }
 
 /// Continues the recovery from the step in the marker file. First, all old files are moved into the
-/// folder that the marker file names. Then all new files are moved into the data directory. Each
-/// step can be repeated. Returns the name of the folder with the old files.
+/// directory that the marker file names. Then all new files are moved into the data directory. Each
+/// step can be repeated. Returns the name of the directory with the old files.
 fn put_in_place(dir: &Dir) -> Result<String, String> {
     let text = read_mark(dir).map_err(|error| format!("cannot read {UNFINISHED}: {error}"))?;
     let parts = text.trim_end().split_once(' ').filter(|(phase, folder)| {

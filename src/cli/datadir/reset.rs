@@ -1,4 +1,4 @@
-//! `bellwether reset`: moves the data of a stopped agent into another folder, so that the agent
+//! `bellwether reset`: moves the data of a stopped agent into another directory, so that the agent
 //! next starts with an empty data directory. It can also move only the agreement of a new server to
 //! create a cluster with other servers.
 
@@ -23,7 +23,7 @@ pub struct ResetCommand {
     consent: Consent,
 }
 
-/// Which files are moved into another folder.
+/// Which files are moved into another directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ResetScope {
     All,
@@ -86,7 +86,7 @@ fn reset(path: &Path, consent: Consent, next: &str) -> Result<ExitCode, String> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Moves only the agreement into another folder. The node must not belong to a cluster yet.
+/// Moves only the agreement into another directory. The node must not belong to a cluster yet.
 fn disagree(path: &Path, consent: Consent) -> Result<ExitCode, String> {
     let dir = open(path)?;
     if is_in_use(&dir) {

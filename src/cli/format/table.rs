@@ -1,4 +1,4 @@
-//! Prints lists as columns, and reads them from an answer while it still arrives.
+//! Prints lists as columns, and reads them from a response while it still arrives.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
 //! The help of the daemons, the example of a configuration file, and the lists of options in the
-//! man pages: all made from the table of settings, and from the texts in the folder `help`.
+//! man pages: all made from the table of settings, and from the texts in the directory `help`.
 //!
 //! `usage` has the help of the other commands, and `completion` the scripts for shells.
 

@@ -65,7 +65,7 @@ impl SentValues {
         masked
     }
 
-    /// Puts the stored texts in the place of those that [`SentValues::masked`] returns.
+    /// Puts the stored strings in the place of those that [`SentValues::masked`] returns.
     pub(in crate::job) fn unmask(&self, request: &mut Map<String, Value>) {
         if self.get("processors").is_none() && self.env().is_none() {
             return;
@@ -86,7 +86,7 @@ impl SentValues {
     }
 }
 
-/// Replaces all texts in `value` by [`MASK`].
+/// Replaces all strings in `value` by [`MASK`].
 fn mask_texts(value: &mut Value) {
     match value {
         Value::String(text) => *text = MASK.into(),

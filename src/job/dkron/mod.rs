@@ -95,7 +95,7 @@ pub(super) fn variables(
     Ok(read_pairs(key, text.split(','), warnings))
 }
 
-/// Converts pairs such as `A=1` to an object. Like in Dkron, a text without "=" sets no variable.
+/// Converts pairs such as `A=1` to an object. Like in Dkron, a string without "=" sets no variable.
 fn read_pairs<'p>(
     key: &str,
     pairs: impl IntoIterator<Item = &'p str>,
@@ -124,10 +124,10 @@ pub(super) fn env_text(env: &Texts) -> String {
     pairs.join(",")
 }
 
-/// Converts Dkron's `payload`, which is in base64, to a text.
+/// Converts Dkron's `payload`, which is in base64, to a string.
 ///
 /// # Errors
-/// If the value is not a text in base64.
+/// If the value is not a string in base64.
 pub(super) fn payload(key: &str, value: &Value) -> Result<Value, DefinitionError> {
     let Value::String(text) = value else {
         return Err(DefinitionError::new(key, format!("must be a string, not {}", kind(value))));

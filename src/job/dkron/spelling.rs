@@ -71,7 +71,7 @@ fn may_differ(field: &JobField, value: &Value, is_change: bool) -> bool {
         Value::Bool(_) | Value::Number(_) | Value::Array(_) => return false,
     };
     match field.key {
-        // These texts are stored unchanged.
+        // These strings are stored unchanged.
         "command" | "disabled_reason" | "displayname" | "env" | "note" | "owner"
         | "owner_email" | "payload" => false,
         "timezone" => true,

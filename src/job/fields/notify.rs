@@ -1,4 +1,4 @@
-//! `notify`: who is told when something goes wrong with a job, and when it works again.
+//! `notify`: who is notified when a job fails or recovers.
 //!
 //! The value is a list of rules. A single rule may also be given as an object. An empty list stands
 //! for the rules in the configuration of the agent, and `"none"` for nobody.
@@ -20,22 +20,22 @@ pub const RULES_MAX: usize = 8;
 pub const RECIPIENT_MAX_BYTES: usize = 2_048;
 /// Most failures in a row that a rule waits for.
 pub const AFTER_MAX: u64 = 1_000;
-/// How often a rule may repeat that a job is still in trouble.
+/// The range of the reminder interval.
 const REMIND: OptionalDuration = OptionalDuration {
     range: Duration::from_secs(60)..=Duration::from_secs(365 * 86_400),
     zero_is_none: true,
 };
-/// The value that stands for no notices at all.
+/// The value that stands for no notifications at all.
 const NONE: &str = "none";
 
-/// What a notice is about.
+/// What a notification is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum NotificationKind {
     /// The job has failed.
     Failure,
     /// The job works again.
     Recovery,
-    /// Due times of the job were missed, or nobody knows how a run has ended.
+    /// Due times of the job were missed, or the outcome is unknown.
     Missed,
     /// A success of the job is overdue.
     Late,
@@ -45,16 +45,16 @@ pub enum NotificationKind {
     Start,
     /// A run has succeeded.
     Success,
-    /// The job is still in trouble.
+    /// An alert of the job is still active.
     Reminder,
     /// The job changes between failures and successes all the time.
     Unstable,
-    /// Nothing has happened: somebody tests whether the recipient can be reached.
+    /// A test of whether the recipient can be reached.
     Test,
 }
 
 impl NotificationKind {
-    /// Whether the job is in trouble from this notice on, until a notice says otherwise.
+    /// Whether an alert is active from this notification on, until a notification says otherwise.
     pub fn is_trouble(self) -> bool {
         matches!(self, Self::Failure | Self::Late | Self::Long | Self::Unstable)
     }
@@ -73,7 +73,7 @@ impl Word for NotificationKind {
     ];
 }
 
-/// What a rule tells if it does not say.
+/// The default events of a rule.
 const USUAL: [NotificationKind; 5] = [
     NotificationKind::Failure,
     NotificationKind::Recovery,
@@ -82,20 +82,20 @@ const USUAL: [NotificationKind; 5] = [
     NotificationKind::Long,
 ];
 
-/// Who is told, and what.
+/// Who is notified, and what.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NotificationRule {
     /// Mail addresses, separated by commas; empty if there is none.
     pub mail: String,
-    /// A program with its arguments, which gets the notice as JSON on its standard input.
+    /// A program with its arguments, which gets the notification as JSON on its standard input.
     pub command: String,
-    /// A URL that gets the notice as JSON.
+    /// A URL that gets the notification as JSON.
     pub webhook: String,
-    /// What is told, in order and without duplicates.
+    /// The events that are notified, in order and without duplicates.
     pub on: Vec<NotificationKind>,
-    /// How many failures in a row count as trouble, 1-[`AFTER_MAX`].
+    /// How many failures in a row raise an alert, 1-[`AFTER_MAX`].
     pub after: u64,
-    /// How often it is repeated that the job is still in trouble.
+    /// The interval of reminders while an alert is active.
     pub remind: Option<Duration>,
 }
 
@@ -110,7 +110,7 @@ const MAIL: &str = "mail";
 const COMMAND: &str = "command";
 const WEBHOOK: &str = "webhook";
 const KEYS: [&str; 6] = [MAIL, COMMAND, WEBHOOK, "on", "after", "remind"];
-/// The names under which the secret texts of a job are kept when a client sends their masks.
+/// The names under which the secret strings of a job are kept when a client sends their masks.
 const SECRETS: [[&str; 2]; RULES_MAX] = [
     ["0.command", "0.webhook"],
     ["1.command", "1.webhook"],
@@ -241,7 +241,7 @@ pub fn url(text: &str) -> Result<String, String> {
     }
 }
 
-/// A list of kinds, or a text with commas. `none` stands for an empty list.
+/// A list of kinds, or a string with commas. `none` stands for an empty list.
 ///
 /// # Errors
 /// What is wrong with `json`, as a clause.
@@ -275,7 +275,7 @@ impl FieldType for Vec<NotificationRule> {
         };
         *self = match json {
             Value::String(text) if text.trim() == NONE => vec![nobody()],
-            // Files of jobs have only texts.
+            // Files of jobs have only strings.
             Value::String(text) if text.trim_start().starts_with(['[', '{']) => {
                 let json = serde_json::from_str(text).map_err(|_| Invalid::Value)?;
                 return self.read(&json, &());

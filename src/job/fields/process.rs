@@ -40,7 +40,7 @@ impl Word for Executor {
     const WORDS: &'static [(Self, &'static str)] = &[(Self::Shell, "shell"), (Self::Http, "http")];
 }
 
-/// The texts in `executor_config` that clients without the right to see secrets don't get.
+/// The strings in `executor_config` that clients without the right to see secrets don't get.
 pub(in crate::job) fn secret_headers(
     executor: Executor,
     config: &mut Texts,

@@ -21,20 +21,20 @@ pub struct Processors {
     pub log: bool,
     /// The syslog of that node.
     pub syslog: bool,
-    /// The folder for a file with the output of each run, on the node that runs the job. Empty if
-    /// there is to be none.
+    /// The directory for a file with the output of each run, on the node that runs the job. Empty
+    /// if there is to be none.
     pub files: String,
 }
 
 const LOG: &str = "log";
 const SYSLOG: &str = "syslog";
 const FILES: &str = "files";
-/// The key of `files` with the folder.
+/// The key of `files` with the directory.
 const LOG_DIR: &str = "log_dir";
-/// Dkron's folder if the key is missing.
+/// Dkron's directory if the key is missing.
 const LOG_DIR_DEFAULT: &str = "/var/log/dkron";
-/// The stored form has the folder behind this, as the name of a processor without an object. Nodes
-/// that don't know `files` yet ignore that.
+/// The stored form has the directory behind this, as the name of a processor without an object.
+/// Nodes that don't know `files` yet ignore that.
 pub(in crate::job) const STORED_FILES: &str = "files=";
 /// The other processor that Dkron has without a licence. It does something even if its object is
 /// empty.
@@ -114,7 +114,7 @@ impl FieldType for Processors {
     }
 }
 
-/// The folder that the object of `files` names; `None` if no file can be there.
+/// The directory that the object of `files` names; `None` if no file can be there.
 fn folder(config: &Map<String, Value>) -> Option<&str> {
     match config.get(LOG_DIR) {
         None | Some(Value::Null) => Some(LOG_DIR_DEFAULT),

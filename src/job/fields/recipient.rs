@@ -1,4 +1,4 @@
-//! The recipients of notices.
+//! The recipients of notifications.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use crate::job::NotificationRule;
 use crate::job::format::canonical::peek;
 use crate::rng::stable_hash;
 
-/// Somebody who can be told something.
+/// A recipient of notifications.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Recipient {
     /// Mail addresses or local users, separated by commas.

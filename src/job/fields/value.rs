@@ -1,7 +1,8 @@
 //! The types of job fields. Each type defines how its values are read from JSON, written as JSON
 //! and described in error messages.
 //!
-//! Flags and numbers may also be given as texts, because Dkron's `executor_config` has only texts.
+//! Flags and numbers may also be given as strings, because Dkron's `executor_config` has only
+//! strings.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -24,7 +25,7 @@ pub(in crate::job) const TIME_MAX: Wall = Wall(253_402_300_799_999);
 /// Longest text of a time, in bytes.
 const TIME_MAX_BYTES: usize = 64;
 
-/// A JSON object whose values are all texts.
+/// A JSON object whose values are all strings.
 pub type Texts = BTreeMap<String, String>;
 
 /// Stores the JSON value of `key` in `place`.
@@ -93,7 +94,7 @@ pub(in crate::job) trait FieldType {
     /// The JSON Schema of the canonical values. [`FieldType::read`] accepts others, too.
     fn json_schema(bounds: &Self::Bounds) -> Value;
 
-    /// The texts in the value with their keys. The key of a single text is empty.
+    /// The strings in the value with their keys. The key of a single string is empty.
     fn texts(&mut self) -> Vec<(&str, &mut String)> {
         Vec::new()
     }
@@ -129,7 +130,7 @@ impl FieldType for String {
 impl FieldType for bool {
     type Bounds = ();
 
-    /// Accepts the same texts as Go's `strconv.ParseBool`, like Dkron.
+    /// Accepts the same strings as Go's `strconv.ParseBool`, like Dkron.
     fn read(&mut self, json: &Value, (): &()) -> Result<(), Invalid> {
         *self = match json {
             Value::Bool(flag) => *flag,
@@ -213,7 +214,7 @@ impl FieldType for Duration {
 /// The limits of an optional duration.
 pub(in crate::job) struct OptionalDuration {
     pub(in crate::job) range: RangeInclusive<Duration>,
-    /// Whether zero means "no duration". The empty text always does.
+    /// Whether zero means "no duration". The empty string always does.
     pub(in crate::job) zero_is_none: bool,
 }
 
@@ -400,13 +401,13 @@ impl<T: Word> FieldType for T {
     }
 }
 
-/// The whole number in `json`, which may be a number or a text of digits.
+/// The integer in `json`, which may be a number or a string of digits.
 fn whole(json: &Value) -> Option<u64> {
     match json {
         Value::Number(number) => number.as_u64().or_else(|| {
             let float = number.as_f64()?;
             // Some clients send every number as a float. Beyond 2^53, floats can't represent every
-            // whole number.
+            // integer.
             let exact = float.fract() == 0.0 && (0.0..9e15).contains(&float);
             exact.then_some(float as u64)
         }),
@@ -415,7 +416,7 @@ fn whole(json: &Value) -> Option<u64> {
     }
 }
 
-/// Checks a text of a client.
+/// Checks a string of a client.
 ///
 /// # Errors
 /// What is wrong with it, as a clause.

@@ -338,8 +338,8 @@ fn text_end(json: &[u8], open: usize) -> usize {
 }
 
 /// Appends `executor_config`: some fields under Dkron's keys, followed by `rest`. All its values
-/// are texts. Unless the client sent other keys, it always has the flags, but other values only if
-/// they differ from their defaults.
+/// are strings. Unless the client sent other keys, it always has the flags, but other values only
+/// if they differ from their defaults.
 fn show_config(values: &[Option<&[u8]>], sent: StoredObject<'_>, rest: &[u8], out: &mut Vec<u8>) {
     let config = sent.get(CONFIG).map(StoredObject);
     out.push(b'{');
@@ -380,7 +380,7 @@ fn show_config(values: &[Option<&[u8]>], sent: StoredObject<'_>, rest: &[u8], ou
     out.extend_from_slice(rest.strip_prefix(b"{").unwrap_or(rest));
 }
 
-/// Appends the texts of an object as `"K=V,K=V"`. It copies their escapes unchanged, because the
+/// Appends the strings of an object as `"K=V,K=V"`. It copies their escapes unchanged, because the
 /// same characters need escaping in the combined text.
 fn push_pairs(texts: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');

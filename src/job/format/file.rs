@@ -354,7 +354,7 @@ fn names_somebody(rule: &Map<String, Value>) -> bool {
     ["mail", "command", "webhook"].iter().any(|key| rule.contains_key(*key))
 }
 
-/// A list of words as a text.
+/// A list of words as a string.
 fn words(value: &Value) -> Value {
     let Value::Array(words) = value else { return value.clone() };
     let words: Vec<&str> = words.iter().filter_map(Value::as_str).collect();

@@ -13,7 +13,7 @@ pub(super) fn read_only_keys() -> impl Iterator<Item = &'static str> + Clone {
 }
 
 /// The schema of the definition in a request. Values in other forms are accepted, too, such as a
-/// number in a text.
+/// number in a string.
 pub fn definition_schema() -> Value {
     let property = |field: &JobField| {
         let mut schema = described((field.json_schema)(), &field.manual());

@@ -84,7 +84,7 @@ impl StateChange {
 pub(in crate::store) struct News {
     /// The runs that have ended, with their jobs.
     pub(in crate::store) ended: Vec<(JobId, Execution)>,
-    /// Who asked for the record.
+    /// Who requested the record.
     pub(in crate::store) actor: String,
     /// What the audit trail says about the record if that has an effect.
     pub(in crate::store) audited: Option<(AuditAction, String)>,
@@ -143,7 +143,7 @@ pub enum AuditAction {
     Disable,
     /// A job was deleted.
     Delete,
-    /// A job was started by hand.
+    /// A job was started manually.
     Run,
     /// The history of a job was cleared.
     ClearHistory,

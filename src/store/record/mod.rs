@@ -117,7 +117,7 @@ impl Servers {
     }
 }
 
-/// The jobs that go on at once after the clock was set back a little.
+/// The jobs that continue at once after the clock was set back a little.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SetBack {
     /// The current time. In the jobs, a later `decided_until` or start of the `@every` interval is
@@ -242,7 +242,7 @@ pub enum FireTrigger {
     Schedule,
     /// The due time passed unnoticed, for instance while there was no leader, and is caught up.
     Catchup,
-    /// A user started the job by hand.
+    /// A user started the job manually.
     Manual,
     /// The parent job succeeded.
     Parent,
@@ -261,7 +261,7 @@ pub struct Claim {
     /// The version of the definition that the runs use.
     pub version: u64,
     /// The due time, which also becomes the job's `decided_until`; `None` for a fire that was
-    /// started by hand or by a parent job.
+    /// started manually or by a parent job.
     pub due: Option<Second>,
     /// The clock era in which `due` was computed: see [`super::State::clock_era`].
     pub clock_era: u32,

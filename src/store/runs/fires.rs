@@ -12,7 +12,7 @@ use crate::time::{Second, Wall};
 pub struct Fire {
     /// Index of the claim record.
     pub group: Index,
-    /// The due time; `None` if the fire was started by hand or by a parent job.
+    /// The due time; `None` if the fire was started manually or by a parent job.
     pub due: Option<Second>,
     /// What caused the fire.
     pub trigger: FireTrigger,
@@ -54,9 +54,9 @@ pub struct Run {
 /// Whether and why a run must end before its time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Killed {
-    /// It may go on.
+    /// It may continue.
     No,
-    /// An operator asked for its end.
+    /// An operator requested its end.
     OnRequest,
     /// A later run of the job replaces it.
     Replaced,
@@ -67,7 +67,7 @@ pub enum Killed {
 pub struct Execution {
     /// Index of the claim record.
     pub group: Index,
-    /// The due time; `None` if the fire was started by hand or by a parent job.
+    /// The due time; `None` if the fire was started manually or by a parent job.
     pub due: Option<Second>,
     /// When the fire was claimed. After the fire has ended, this is its due time, if it has one.
     pub claimed: Wall,

@@ -304,7 +304,7 @@ impl SnapshotLoader {
         }
     }
 
-    /// Begins the answers, the staged jobs or the audit trail, which follow the last job.
+    /// Begins the responses, the staged jobs or the audit trail, which follow the last job.
     fn begin_last(&mut self, place: LoadPosition) -> Result<(), SnapshotError> {
         self.close_job()?;
         if self.place > place {

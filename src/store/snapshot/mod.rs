@@ -1,9 +1,9 @@
 //! Encodes a snapshot of the state piece by piece, while the state continues to change.
 //!
-//! A snapshot is a sequence of entries: a header; the former names of nodes; the interruptions;
-//! the notifications; each job in order of id, followed by its open fires, the summaries of its
-//! ended fires, its skips and its former schedules; the stored answers; the staged jobs of a
-//! restore; the audit trail. A chunk ends with the entry that reaches [`CHUNK_BYTES`]. Equal states
+//! A snapshot is a sequence of entries: a header; the former names of nodes; the interruptions; the
+//! notifications; each job in order of id, followed by its open fires, the summaries of its ended
+//! fires, its skips and its former schedules; the stored responses; the staged jobs of a restore;
+//! the audit trail. A chunk ends with the entry that reaches [`CHUNK_BYTES`]. Equal states
 //! therefore have equal chunks on every node, however many calls it takes to create them. If a job
 //! changes before the cursor reaches it, the old version is encoded at once, so the snapshot shows
 //! the state as it was at the start.
@@ -141,7 +141,7 @@ impl State {
         cursor.walk.keep(id, Before { entries, newest_output }, bytes);
     }
 
-    /// Saves an answer that is about to be dropped, if the unfinished snapshot still needs it.
+    /// Saves a response that is about to be dropped, if the unfinished snapshot still needs it.
     pub(super) fn save_response(&mut self, index: Index, answered: StoredResponse) {
         if let Some(cursor) = &mut self.cursor {
             if index <= cursor.walk.index() && cursor.place <= SnapshotPosition::Response(index) {
@@ -207,7 +207,7 @@ impl Cursor {
         }
     }
 
-    /// Encodes answers from index `from` on until a chunk is complete.
+    /// Encodes responses from index `from` on until a chunk is complete.
     fn take_answers(&mut self, state: &State, from: Index) {
         let mut kept = state.answers.range(from, self.walk.index()).peekable();
         while self.out.full.is_empty() {
@@ -217,7 +217,7 @@ impl Cursor {
                 self.place = SnapshotPosition::Staged(Index(0));
                 return;
             };
-            // An answer was either dropped or is still stored, never both.
+            // A response was either dropped or is still stored, never both.
             let entry = match (self.dropped.remove(&index), kept.next_if(|(at, _)| *at == index)) {
                 (Some(answered), _) => answer_entry(index, &answered),
                 (None, Some((_, answered))) => answer_entry(index, answered),

@@ -114,7 +114,7 @@ impl Life {
         Self { disk: disk.clone(), acked, given: acked, was_full: false }
     }
 
-    /// Starts, fills the disk, waits for room, and goes on until there is a ballast again.
+    /// Starts, fills the disk, waits for room, and continues until there is a ballast again.
     fn live(&mut self) -> Result<End, BootError> {
         let contents = start(&mut self.disk)?;
         let mut files = contents.files.on(std::mem::take(&mut self.disk));

@@ -51,7 +51,7 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
 }
 
 impl WhyQuestion<'_> {
-    /// The runs that were due, or were started by hand, at the time of the question.
+    /// The runs that were due, or were started manually, at the time of the question.
     pub(super) fn ran(&self) -> Option<Explained> {
         let is_meant = |execution: &Execution| {
             let at = execution.scheduled_for().second();

@@ -59,7 +59,7 @@ json_object! {
     text: &str = &reply.explained.text;
     /// The job.
     job_name: &str = &reply.job_name;
-    /// The time that the answer is about.
+    /// The time that the response is about.
     at: Wall = reply.at;
     /// The time zone of the times in the text.
     timezone: &str = &reply.timezone;
