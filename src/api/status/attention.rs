@@ -2,7 +2,7 @@
 //! takes much longer than usual.
 //!
 //! The scheduler knows the rhythm of each job, so nobody has to set a limit, see
-//! [`JobHealth`]. Any server answers.
+//! [`JobHealth`]. Any server responds.
 
 use std::rc::Rc;
 
