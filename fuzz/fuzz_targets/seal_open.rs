@@ -1,7 +1,7 @@
 #![no_main]
 #![allow(dead_code, reason = "each program calls one target of all")]
 
-#[path = "../../tests/fuzz_targets/mod.rs"]
-mod fuzz_targets;
+#[path = "../../tests/fuzz/targets/mod.rs"]
+mod targets;
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz_targets::seal::seal_open(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| targets::seal::seal_open(bytes));

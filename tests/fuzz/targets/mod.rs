@@ -1,4 +1,4 @@
-//! What must hold for any bytes, one function a target. Two drivers call them: `tests/fuzz.rs` on
+//! What must hold for any bytes, one function a target. Two drivers call them: `tests/fuzz` on
 //! every `cargo test`, from seeds, and cargo-fuzz through `fuzz/fuzz_targets`.
 
 pub(crate) mod cron;

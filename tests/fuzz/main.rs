@@ -6,10 +6,10 @@
 //! files.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
-mod fuzz_targets;
+mod targets;
 
 use bellwether::rng::Rng;
-use fuzz_targets::{cron, gossip, http, job, journal, seal, wire};
+use targets::{cron, gossip, http, job, journal, seal, wire};
 use std::panic::{RefUnwindSafe, catch_unwind};
 use std::path::Path;
 

@@ -1,6 +1,6 @@
 //! A data directory with anything in its files.
 
-#[path = "../../src/journal/sim.rs"]
+#[path = "../../../src/journal/sim.rs"]
 mod sim;
 
 use bellwether::exec::order::Process;
