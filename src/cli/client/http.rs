@@ -269,12 +269,15 @@ impl ClientResponse {
         }
         let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut parsed = httparse::Response::new(&mut headers);
-        parsed.parse(&head).map_err(|_| wrong("the response is not HTTP"))?;
+        if parsed.parse(&head) != Ok(httparse::Status::Complete(head.len())) {
+            return Err(wrong("the response is not HTTP"));
+        }
         let header = |name: &str| {
             let found = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
-            found.and_then(|header| std::str::from_utf8(header.value).ok())
+            found.map(|header| std::str::from_utf8(header.value).unwrap_or_default())
         };
-        let length = header("Content-Length").and_then(|text| text.parse().ok());
+        let length = header("Content-Length").map(str::parse).transpose();
+        let length = length.map_err(|_| wrong("the response has an invalid Content-Length"))?;
         let is_chunked = header("Transfer-Encoding").is_some();
         let total = header("X-Total-Count").and_then(|text| text.parse().ok());
         let group = header("X-Execution-Group").and_then(|text| text.parse().ok());
@@ -367,15 +370,21 @@ impl<R: BufRead> ChunkedBody<R> {
         let mut line = Vec::new();
         // A line end follows each chunk.
         let lines = if self.is_first { 1 } else { 2 };
-        for _ in 0..lines {
+        for index in 0..lines {
+            if index > 0 && line != b"\r\n" && !line.is_empty() {
+                return Err(wrong("the response has a chunk without a line end"));
+            }
             line.clear();
             self.reader.by_ref().take(CHUNK_LINE_MAX_BYTES).read_until(b'\n', &mut line)?;
         }
         self.is_first = false;
         match httparse::parse_chunk_size(&line) {
-            Ok(httparse::Status::Complete((_, size))) => self.left = size,
+            // httparse takes a line without digits for the last chunk.
+            Ok(httparse::Status::Complete((_, size))) if line[0].is_ascii_hexdigit() => {
+                self.left = size;
+            }
             Ok(httparse::Status::Partial) => return Err(ErrorKind::UnexpectedEof.into()),
-            Err(_) => return Err(wrong("the response has an invalid chunk")),
+            Ok(_) | Err(_) => return Err(wrong("the response has an invalid chunk")),
         }
         self.is_over = self.left == 0;
         Ok(())
