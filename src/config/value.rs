@@ -11,7 +11,7 @@ use crate::api::Role;
 use crate::cron::duration;
 use crate::job::spec;
 use crate::settings::types::{Fallback, ValueKind};
-use crate::text::{character, is_invisible, quoted};
+use crate::text::{character, escape_control, is_invisible, quoted};
 use crate::{cron, ident, settings};
 
 /// Longest path, in bytes: the system's own limit.
@@ -198,7 +198,7 @@ pub(super) fn check_expanded(
     }
     let path = expanded(text, variable).filter(|path| path.starts_with('/') && !is_template);
     let path = path.unwrap_or_else(|| "the absolute path".into());
-    Err(format!("{} is not expanded here; write {path}", quoted(text)))
+    Err(format!("{} is not expanded here; write {}", quoted(text), escape_control(&path)))
 }
 
 /// `text` with the home directory and the variables that it names; `None` if one is unknown.
