@@ -30,7 +30,7 @@ pub use auth::authorize::{
     check_origin, forwarded,
 };
 pub use auth::tokens::{ApiToken, TokenCheck, TokenFileError, read_tokens, token_line};
-pub use backup::reader::ReadStep;
+pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, streamed};
 pub use cluster::members_by_status;

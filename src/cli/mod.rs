@@ -35,6 +35,7 @@ use crate::config::given::GivenSetting;
 use crate::config::{World, load};
 use crate::text::{escape_control, quoted};
 use crate::{agent, launcher, settings};
+pub use client::http::ClientResponse;
 use command::{Command, CommandLine};
 use commands::{check_config, crontab, keygen, next, reload};
 use datadir::{journal, reset};

@@ -43,7 +43,7 @@ impl Grants {
     }
 
     /// What both `self` and `limit` grant.
-    pub(super) fn within(mut self, limit: &Self) -> Self {
+    pub fn within(mut self, limit: &Self) -> Self {
         self.users = self.names().intersection(&limit.names()).map(|&name| name.clone()).collect();
         self.any_writer.retain(|name| limit.any_writer.contains(name));
         self.default_user.take_if(|name| Some(&*name) != limit.default_user.as_ref());

@@ -33,6 +33,7 @@ pub use reload::ReloadReport;
 pub use spool::SpoolLimits;
 pub use spool::folders::choose_spool;
 pub use spool::reading::{read_output, read_output_end, spool_bytes};
+pub use upgrade_state::UpgradeState;
 
 use std::ffi::CString;
 use std::io;
@@ -42,8 +43,6 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
-
-use upgrade_state::UpgradeState;
 
 use crate::exec::order::ExitStatus;
 use crate::sys::file::{Access, Dir};

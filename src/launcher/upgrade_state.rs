@@ -17,7 +17,7 @@ use crate::sys::{file, process};
 
 /// The state.
 #[derive(Debug)]
-pub(super) struct UpgradeState {
+pub struct UpgradeState {
     /// [`UpgradeState::FORMAT`].
     pub(super) format: u32,
     /// The launcher stays the same for its agent.
@@ -54,7 +54,7 @@ fields!(UpgradeState {
 impl UpgradeState {
     /// The number of this format. Raise it with each change of these fields, or of those inside
     /// them: a program that can't read the state does not take over.
-    pub(super) const FORMAT: u32 = 1;
+    pub const FORMAT: u32 = 1;
 
     /// Reads the state, as [`UpgradeState::write`] wrote it.
     ///

@@ -88,12 +88,12 @@ impl Template {
 
     /// The body of a request with the values that `value` returns for the names. They are escaped
     /// for the format that the template begins like.
-    pub(super) fn fill(&self, value: impl Fn(&str) -> String) -> String {
+    pub fn fill(&self, value: impl Fn(&str) -> String) -> String {
         self.fill_quoted(self.quoting, value)
     }
 
     /// The text of a mail, which is plain however it begins.
-    pub(super) fn fill_plain(&self, value: impl Fn(&str) -> String) -> String {
+    pub fn fill_plain(&self, value: impl Fn(&str) -> String) -> String {
         self.fill_quoted(Quoting::Plain, value)
     }
 
@@ -108,7 +108,7 @@ impl Template {
     }
 
     /// The type of the text, for a header.
-    pub(super) fn content_type(&self) -> &'static str {
+    pub fn content_type(&self) -> &'static str {
         match self.quoting {
             Quoting::Plain => "text/plain; charset=utf-8",
             Quoting::Json => "application/json",

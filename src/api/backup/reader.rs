@@ -35,7 +35,7 @@ type NextObject = ReadStep<(Place, Map<String, Value>)>;
 
 /// The position of an object: its line and, in an array, its number. Both count from 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::api) struct Place {
+pub struct Place {
     line: usize,
     number: Option<usize>,
 }
@@ -78,7 +78,7 @@ enum Expected {
 
 /// Reads objects from a text that arrives in pieces.
 #[derive(Debug)]
-pub(super) struct ObjectReader {
+pub struct ObjectReader {
     /// The boundary, if the text is sent as the only file of a form (RFC 7578).
     boundary: Option<String>,
     text: Vec<u8>,
@@ -99,7 +99,7 @@ pub(super) struct ObjectReader {
 impl ObjectReader {
     /// Creates a reader for a new text. If the text is the only file of a form, `form` is the
     /// form's `Content-Type`.
-    pub(in crate::api) fn new(form: Option<&str>) -> Self {
+    pub fn new(form: Option<&str>) -> Self {
         let boundary = |kind: &str| {
             let value = kind.split(';').find_map(|part| part.trim().strip_prefix("boundary="));
             value.unwrap_or_default().trim_matches('"').to_owned()
@@ -118,25 +118,26 @@ impl ObjectReader {
     }
 
     /// Adds the next piece of the text.
-    pub(in crate::api) fn feed(&mut self, piece: &[u8], is_last: bool) {
+    pub fn feed(&mut self, piece: &[u8], is_last: bool) {
         self.text.drain(..self.at);
         self.at = 0;
         self.text.extend_from_slice(piece);
         self.is_complete = is_last;
     }
 
-    pub(in crate::api) fn is_array(&self) -> bool {
+    /// Whether the text is a JSON array.
+    pub fn is_array(&self) -> bool {
         self.place.number.is_some()
     }
 
     /// Allows nothing but white space after the last object.
-    pub(super) fn expect_end(&mut self) {
+    pub fn expect_end(&mut self) {
         self.expected = Expected::End;
     }
 
     /// Allows the text to end after any line. Without this, a call of [`Self::expect_end`] must
     /// announce its end.
-    pub(super) fn may_end(&mut self) {
+    pub fn may_end(&mut self) {
         self.may_end = true;
     }
 
@@ -144,7 +145,8 @@ impl ObjectReader {
     ///
     /// # Errors
     /// 400 if the text is malformed or truncated.
-    pub(in crate::api) fn next(&mut self) -> Result<NextObject, ApiError> {
+    #[allow(clippy::should_implement_trait)] // An iterator would go on after an error.
+    pub fn next(&mut self) -> Result<NextObject, ApiError> {
         loop {
             let Some(&byte) = self.text.get(self.at) else { return self.at_end() };
             if self.expected == Expected::Start && !self.is_utf8 {

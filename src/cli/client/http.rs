@@ -60,16 +60,17 @@ pub(in crate::cli) enum RequestBody {
 }
 
 /// The answer to a request.
-pub(in crate::cli) struct ClientResponse {
-    pub(in crate::cli) status: u16,
+pub struct ClientResponse {
+    /// The status code.
+    pub status: u16,
     /// How many items a list has before it is cut into pages.
     pub(in crate::cli) total: Option<u64>,
     /// The number of the runs that the request has started.
     pub(in crate::cli) group: Option<u64>,
     /// All header fields.
-    pub(in crate::cli) fields: Vec<(String, String)>,
+    pub fields: Vec<(String, String)>,
     /// The body. Its reader fails with `UnexpectedEof` if the connection ends too early.
-    pub(in crate::cli) body: Box<dyn Read>,
+    pub body: Box<dyn Read>,
 }
 
 /// Why there is no answer.
@@ -258,7 +259,7 @@ impl ClientResponse {
     }
 
     /// Reads the head of an answer. Some answers tell the length of a body that they do not have.
-    fn read(stream: Stream, may_have_body: bool) -> io::Result<Self> {
+    pub fn read(stream: impl Read + 'static, may_have_body: bool) -> io::Result<Self> {
         let mut reader = BufReader::new(stream);
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {

@@ -53,11 +53,11 @@ struct ImportRules {
 
 /// The result of an import.
 #[derive(Debug, Default)]
-pub(in crate::cli) struct Imported {
+pub struct Imported {
     /// The file of jobs.
-    pub(in crate::cli) text: String,
+    pub text: String,
     /// What a person should know, each with its file and line.
-    pub(in crate::cli) remarks: Vec<String>,
+    pub remarks: Vec<String>,
     jobs: usize,
     left_out: usize,
     names: JobNames,
@@ -115,7 +115,7 @@ pub(in crate::cli) fn parse(line: &CommandLine) -> Result<ImportCommand, String>
 
 impl ImportCommand {
     /// Adds the jobs of the file `name`, which contains `bytes`.
-    pub(in crate::cli) fn import(&self, name: &str, bytes: &[u8], to: &mut Imported) {
+    pub fn import(&self, name: &str, bytes: &[u8], to: &mut Imported) {
         Import { name, rules: &self.rules, to, variables: Vec::new(), comment: None }.file(bytes);
     }
 }
