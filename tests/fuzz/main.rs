@@ -9,9 +9,12 @@
 mod targets;
 
 use bellwether::rng::Rng;
-use targets::{cron, gossip, http, job, journal, seal, wire};
 use std::panic::{RefUnwindSafe, catch_unwind};
 use std::path::Path;
+use targets::{
+    client, config, cron, crontab, gossip, http, job, journal, launcher, notification, restore,
+    seal, secrets, time, wire,
+};
 
 /// The default number of seeds.
 const SEEDS: u64 = 2_000;
@@ -63,6 +66,91 @@ fn gossip_messages_are_invalid_or_encoded_to_the_same_bytes_and_harm_no_node() {
 fn frames_are_invalid_or_encoded_to_the_same_bytes() {
     fuzz("wire_decode", SEEDS * 10, &[], wire::wire_decode);
 }
+
+#[test]
+fn launcher_requests_have_one_encoding_and_are_the_same_in_pieces() {
+    fuzz("launcher_request", SEEDS, &[], launcher::launcher_request);
+}
+
+#[test]
+fn launcher_replies_have_one_encoding_and_are_the_same_in_pieces() {
+    fuzz("launcher_reply", SEEDS, &[], launcher::launcher_reply);
+}
+
+#[test]
+fn a_policy_with_an_error_never_grants_more() {
+    fuzz("launcher_policy", SEEDS, &WORDS_OF_SETTINGS, launcher::launcher_policy);
+}
+
+#[test]
+fn the_upgrade_state_has_one_encoding() {
+    fuzz("launcher_upgrade", SEEDS, &[], launcher::launcher_upgrade);
+}
+
+#[test]
+fn each_configuration_file_is_valid_or_causes_printable_errors() {
+    fuzz("config_read", SEEDS, &WORDS_OF_SETTINGS, config::config_read);
+}
+
+#[test]
+fn each_command_line_is_valid_or_causes_printable_errors() {
+    fuzz("args_parse", SEEDS, &WORDS_OF_SETTINGS, config::args_parse);
+}
+
+#[test]
+fn a_restore_finds_the_same_objects_in_pieces() {
+    fuzz("restore_read", SEEDS, &WORDS_OF_JSON, restore::restore_read);
+}
+
+#[test]
+fn each_crontab_is_imported_as_a_job_file() {
+    fuzz("crontab_import", SEEDS, &WORDS_OF_CRON, crontab::crontab_import);
+}
+
+#[test]
+fn a_token_file_with_an_error_never_grants_more() {
+    fuzz("tokens_read", SEEDS, &WORDS_OF_SETTINGS, secrets::tokens_read);
+}
+
+#[test]
+fn an_error_in_a_key_file_shows_no_key() {
+    fuzz("keys_read", SEEDS, &WORDS_OF_SETTINGS, secrets::keys_read);
+}
+
+#[test]
+fn a_value_does_not_change_the_structure_of_a_template() {
+    fuzz("template_fill", SEEDS, &WORDS_OF_JSON, notification::template_fill);
+}
+
+#[test]
+fn the_failure_of_a_webhook_is_one_line_without_secrets() {
+    fuzz("webhook_outcome", SEEDS, &WORDS_OF_JSON, notification::webhook_outcome);
+}
+
+#[test]
+fn the_client_reads_exactly_the_body_that_was_sent() {
+    fuzz("response_read", SEEDS, &WORDS_OF_HTTP, client::response_read);
+}
+
+#[test]
+fn times_and_durations_survive_a_round_trip() {
+    fuzz("time_parse", SEEDS, &WORDS_OF_CRON, time::time_parse);
+}
+
+#[test]
+fn each_directory_of_inputs_has_a_cargo_fuzz_program() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let read = |path: &str| std::fs::read_to_string(root.join("fuzz").join(path)).expect(path);
+    for entry in std::fs::read_dir(root.join("tests/testdata/fuzz")).expect("it exists") {
+        let name = entry.expect("it is readable").file_name().to_string_lossy().into_owned();
+        let program = format!("fuzz_targets/{name}.rs");
+        assert!(read("Cargo.toml").contains(&program), "fuzz/Cargo.toml lacks {program}");
+        assert!(read(&program).contains(&format!("::{name}(bytes)")), "{program}");
+    }
+}
+
+const WORDS_OF_SETTINGS: [&str; 12] =
+    ["\n", "\r", "\t", " = ", "=", ",", " #", ":", "--", "\u{1b}[2J", "\u{9b}", "\u{feff}"];
 
 const WORDS_OF_CRON: [&str; 32] = [
     "*",

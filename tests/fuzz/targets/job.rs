@@ -1,5 +1,6 @@
 //! Job definitions from strangers.
 
+use super::checks::check_message;
 use super::zones::{RULES, zone};
 use bellwether::cron::Zone;
 use bellwether::job::format::file;
@@ -22,11 +23,6 @@ fn context(zones: &BTreeMap<String, Zone>) -> Context<'_> {
     }
 }
 
-fn check_refusal(refusal: &str) {
-    assert!(!refusal.is_empty());
-    assert!(!refusal.contains(char::is_control), "{refusal:?}");
-}
-
 /// Any text is a job file or gets a sentence fit for a terminal; the file that is written for the
 /// job means the same job.
 pub(crate) fn file_read(bytes: &[u8]) {
@@ -39,7 +35,7 @@ pub(crate) fn file_read(bytes: &[u8]) {
             .map_err(|error| error.to_string())
     };
     match read(&String::from_utf8_lossy(bytes)) {
-        Err(refusal) => check_refusal(&refusal),
+        Err(refusal) => check_message(&refusal),
         Ok(parsed) => {
             let mut shown = Vec::new();
             render(parsed.canonical(), &RunTotals::default(), &mut shown);
@@ -63,7 +59,7 @@ pub(crate) fn job_read(bytes: &[u8]) {
         let parsed = match read(None, mode) {
             Ok(parsed) => parsed,
             Err(refusal) => {
-                check_refusal(&refusal);
+                check_message(&refusal);
                 continue;
             }
         };
