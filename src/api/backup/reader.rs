@@ -277,10 +277,16 @@ impl ObjectReader {
         }
         let place = self.place;
         let rest = rest.get(..OBJECT_MAX_BYTES).unwrap_or(rest);
-        let read = json::read_first_object(rest).map_err(|error| {
-            let place = Place { line: place.line + error.line - 1, ..place };
-            malformed(place, &format!("{} (column {})", error.message, error.column))
-        })?;
+        let may_continue = !self.is_complete && rest.len() < OBJECT_MAX_BYTES;
+        let read = match json::read_first_object(rest) {
+            Ok(read) => read,
+            // The character or the number with the error may continue in the next piece.
+            Err(error) if may_continue && is_near_end(&error, rest) => None,
+            Err(error) => {
+                let why = format!("{} (column {})", error.message, error.column);
+                return Err(malformed(Place { line: place.line + error.line - 1, ..place }, &why));
+            }
+        };
         let Some((object, length)) = read else {
             if rest.len() == OBJECT_MAX_BYTES {
                 let why = format!("it is too long, a job has at most {OBJECT_MAX_BYTES} bytes");
@@ -296,6 +302,12 @@ impl ObjectReader {
         self.expected = Expected::Separator;
         Ok(ReadStep::Item((place, object)))
     }
+}
+
+/// Whether fewer bytes follow the position of `error` than a character may have.
+fn is_near_end(error: &json::JsonError, bytes: &[u8]) -> bool {
+    let lines = bytes.split_inclusive(|&byte| byte == b'\n').take(error.line.saturating_sub(1));
+    lines.map(<[u8]>::len).sum::<usize>() + error.column + text::FORMAT_BYTES > bytes.len()
 }
 
 fn not_one_file() -> ApiError {
