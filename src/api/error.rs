@@ -3,11 +3,10 @@
 
 use std::fmt;
 
-use serde_json::Value;
-
+use super::types::{ErrorBody, JsonStr, NestedErrors};
 use crate::http::Response;
 use crate::job::DefinitionError;
-use crate::json::object::{JsonValue, Maybe, json_object};
+use crate::json::object::ToJson;
 
 /// Why a request failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -214,63 +213,42 @@ impl ApiError {
         self
     }
 
-    /// Reads the body of an error response; `None` if it is none. Older servers send only the code
-    /// and the message. Control characters in the strings are not escaped.
-    pub fn from_json(json: &Value) -> Option<Self> {
-        let string = |key: &str| json[key].as_str().map(str::to_owned);
-        let message = string("error")?;
-        let code = ErrorCode::ALL.iter().find(|code| json["code"] == code.name());
-        let errors = json["errors"].as_array().into_iter().flatten();
+    /// Reads the body of an error response; `None` if it is none. Control characters in the strings
+    /// are not escaped.
+    pub fn from_body(body: ErrorBody) -> Option<Self> {
+        let string = |string: JsonStr<'_>| string.raw().to_owned();
+        let message = Some(body.error).filter(|message| !message.is_empty()).map(string)?;
+        let code = ErrorCode::ALL.iter().find(|code| body.code == code.name());
         Some(Self {
             code: code.copied().unwrap_or(ErrorCode::Other),
-            detail: string("detail").unwrap_or_else(|| message.clone()),
+            detail: body.detail.map_or_else(|| message.clone(), string),
             message,
-            job: string("job"),
-            field: string("field"),
-            line: json["line"].as_u64().and_then(|line| line.try_into().ok()),
-            column: json["column"].as_u64().and_then(|column| column.try_into().ok()),
-            parameter: string("parameter"),
-            remedy: json["remedy"].as_str().and_then(Remedy::parse),
-            errors: errors.filter_map(Self::from_json).collect(),
+            job: body.job.map(string),
+            field: body.field.map(string),
+            line: body.line,
+            column: body.column,
+            parameter: body.parameter.map(string),
+            remedy: body.remedy.and_then(|remedy| Remedy::parse(remedy.raw())),
+            errors: body.errors.0.into_iter().filter_map(Self::from_body).collect(),
             headers: Vec::new(),
         })
     }
 }
 
-json_object! {
-    error: ApiError;
-    /// What is wrong, for people.
-    error: &String = &error.message;
-    /// What is wrong, for programs.
-    code: &str = error.code.name();
-    /// The message without the location and the remedy, if it has any.
-    detail: Maybe<&String> = Maybe(Some(&error.detail).filter(|detail| **detail != error.message));
-    /// The name of the job that the error is about.
-    job: Maybe<&String> = Maybe(error.job.as_ref());
-    /// The invalid key of the job, such as `schedule` or `env.PATH`.
-    field: Maybe<&String> = Maybe(error.field.as_ref());
-    /// The line in the job file or the backup, from 1.
-    line: Maybe<u64> = Maybe(error.line.map(|line| line as u64));
-    /// The position in the value of `field` or `parameter`, in bytes from 1.
-    column: Maybe<u64> = Maybe(error.column.map(u64::from));
-    /// The invalid query parameter.
-    parameter: Maybe<&String> = Maybe(error.parameter.as_ref());
-    /// The query parameter that overrides this error, such as `force` or `delete-up-to=3`.
-    remedy: Maybe<String> = Maybe(error.remedy.map(|remedy| remedy.to_string()));
-    /// An object like this one for each of the first 100 jobs that a restore refuses.
-    errors: Maybe<Nested<'_>> = Maybe((!error.errors.is_empty()).then_some(Nested(&error.errors)));
-}
-
-/// The errors within an error. Their schema is not spelt out, because it would be endless.
-struct Nested<'a>(&'a Vec<ApiError>);
-
-impl JsonValue for Nested<'_> {
-    fn put(&self, out: &mut Vec<u8>) {
-        self.0.put(out);
-    }
-
-    fn schema() -> Value {
-        serde_json::json!({ "type": "array", "items": { "type": "object" } })
+impl From<ApiError> for ErrorBody {
+    fn from(error: ApiError) -> Self {
+        Self {
+            detail: (error.detail != error.message).then(|| error.detail.into()),
+            error: error.message.into(),
+            code: error.code.name().into(),
+            job: error.job.map(Into::into),
+            field: error.field.map(Into::into),
+            line: error.line,
+            column: error.column,
+            parameter: error.parameter.map(Into::into),
+            remedy: error.remedy.map(|remedy| remedy.to_string().into()),
+            errors: NestedErrors(error.errors.into_iter().map(Self::from).collect()),
+        }
     }
 }
 
@@ -285,9 +263,10 @@ impl From<DefinitionError> for ApiError {
 }
 
 impl From<ApiError> for Response {
-    fn from(error: ApiError) -> Self {
-        let mut response = Self::json(error.code.status(), error.to_json());
-        response.headers = error.headers;
+    fn from(mut error: ApiError) -> Self {
+        let headers = std::mem::take(&mut error.headers);
+        let mut response = Self::json(error.code.status(), ErrorBody::from(error).to_json());
+        response.headers = headers;
         match response.status {
             429 | 503 => response.header("Retry-After", "1"),
             _ => response,
@@ -328,8 +307,8 @@ mod tests {
             let located = plain.clone().in_field("env.A: b").at_line(3).of_job("a");
             let errors = vec![located, plain.clone().in_parameter("at")];
             let error = ApiError { errors, ..plain.with_remedy(remedy) };
-            let json = serde_json::from_slice(&error.to_json()).unwrap();
-            assert_eq!(ApiError::from_json(&json), Some(error));
+            let body = serde_json::from_slice(&ErrorBody::from(error.clone()).to_json()).unwrap();
+            assert_eq!(ApiError::from_body(body), Some(error));
         }
     }
 
@@ -339,8 +318,10 @@ mod tests {
             (json!({ "error": "no", "code": "paused" }), Some(ErrorCode::Paused)),
             (json!({ "error": "no", "code": "new", "remedy": "new=1" }), Some(ErrorCode::Other)),
             (json!("no"), None),
+            (json!({}), None),
         ] {
-            assert_eq!(ApiError::from_json(&json), code.map(|code| ApiError::new(code, "no")));
+            let read = serde_json::from_value(json).ok().and_then(ApiError::from_body);
+            assert_eq!(read, code.map(|code| ApiError::new(code, "no")));
         }
     }
 }

@@ -24,6 +24,7 @@ mod response;
 mod router;
 mod runs;
 mod status;
+pub mod types;
 
 pub use auth::authorize::{
     ANSWER_FIELDS, Caller, CallerOrigin, ForeignPage, HostRule, Role, SENT_FIELDS, TokenError,
@@ -49,7 +50,7 @@ pub use runs::output::{OutputRequest, output_head};
 pub use runs::reason::{
     Cause, of_run as why_ended, of_skip as why_skipped, of_start as why_not_started,
 };
-pub use runs::render::execution_json;
+pub use runs::render::execution_object;
 
 use core::net::SocketAddr;
 use std::collections::BTreeSet;

@@ -70,7 +70,7 @@ macro_rules! variants {
             }
 
             /// The name of the variant in the output; empty if it is never printed.
-            pub fn name(&self) -> &'static str {
+            pub const fn name(&self) -> &'static str {
                 match self {
                     $(Self::$variant { .. } => concat!($($text)?),)*
                 }

@@ -14,27 +14,31 @@ pub const FIRST: Second = Second(-62_135_596_800);
 /// 9999-12-31T23:59:59Z, the last second that the format can represent.
 pub const LAST: Second = Second(253_402_300_799);
 
+/// The length of the longest time in UTC.
+pub const UTC_MAX_BYTES: usize = "2026-01-02T03:04:05.006Z".len();
+
 const EPOCH: DateTime = Date::constant(1970, 1, 1).to_datetime(Time::MIN);
 
 /// Formats a time in UTC: `2026-01-02T03:04:05Z`. Milliseconds (`.006`) are only written if they
 /// are not 0.
 pub fn format_utc(at: Wall) -> String {
-    let mut text = Vec::with_capacity("2026-01-02T03:04:05.006Z".len());
-    write_utc(at, &mut text);
-    String::from_utf8(text).unwrap_or_default()
+    String::from_utf8_lossy(utc_in(at, &mut [0; UTC_MAX_BYTES])).into_owned()
 }
 
-/// Appends the text that [`format_utc`] returns.
-pub fn write_utc(at: Wall, out: &mut Vec<u8>) {
+/// Like [`format_utc`], but without allocating: returns the part of `buffer` that has the time.
+pub fn utc_in(at: Wall, buffer: &mut [u8; UTC_MAX_BYTES]) -> &[u8] {
     let last = Wall(LAST.wall().0 + MS_PER_SECOND - 1);
     let at = at.clamp(FIRST.wall(), last);
-    out.extend_from_slice(&digits_of(date_time(at.second().0)));
+    let (seconds, rest) = buffer.split_at_mut(19);
+    seconds.copy_from_slice(&digits_of(date_time(at.second().0)));
     let ms = at.0.rem_euclid(MS_PER_SECOND);
-    if ms > 0 {
-        let ms = [ms / 100, ms / 10 % 10, ms % 10].map(|digit| b'0' + digit as u8);
-        out.extend_from_slice(&[b'.', ms[0], ms[1], ms[2]]);
+    if ms == 0 {
+        rest[0] = b'Z';
+        return &buffer[..20];
     }
-    out.push(b'Z');
+    let ms = [ms / 100, ms / 10 % 10, ms % 10].map(|digit| b'0' + digit as u8);
+    rest.copy_from_slice(&[b'.', ms[0], ms[1], ms[2], b'Z']);
+    buffer
 }
 
 /// Formats a time as the local time of `zone` with its offset from UTC:

@@ -31,7 +31,8 @@ pub use fields::process::{Executor, Shell};
 pub use fields::processors::Processors;
 pub use format::backup::{Kept, render_kept};
 pub use format::render::{
-    Counts, Pretty, RunTotals, Status, UndeliveredNotification, differences, pretty, render,
+    Counts, NamedKeys, Pretty, RunTotals, Status, UndeliveredNotification, differences, pretty,
+    render,
 };
 pub use format::request::{Context, Draft, known_keys};
 pub use format::schema::{definition_schema, job_schema};

@@ -154,13 +154,13 @@ pub(super) fn random_hot(rng: &mut Rng) -> RunTotals {
             status: Status::WORDS[rng.below(4) as usize].0,
         },
         next: rng.chance(1, 2).then(|| at(rng)),
-        dependent_jobs: (0..rng.below(3)).map(|_| random_text(rng, 5)).collect(),
+        dependent_jobs: (0..rng.below(3)).map(|_| random_text(rng, 5).into()).collect(),
         version: rng.next_u64(),
         created_at: at(rng),
         updated_at: at(rng),
-        recent: random_text(rng, 5),
+        recent: random_text(rng, 5).into(),
         failures_in_a_row: rng.below(9) as u32,
         undelivered: Vec::new(),
-        warnings: (0..rng.below(3)).map(|_| random_text(rng, 5)).collect(),
+        warnings: (0..rng.below(3)).map(|_| random_text(rng, 5).into()).collect(),
     }
 }

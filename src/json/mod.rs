@@ -4,11 +4,12 @@
 //! The grammar is that of serde_json (RFC 8259). The stricter rules are those of I-JSON (RFC 7493),
 //! because different parsers may read an ambiguous text differently.
 //!
-//! [`write`](mod@write) writes JSON key by key, and [`object`] writes the objects of responses from
-//! tables.
+//! [`object`] and [`string`] are what responses are made of. [`write`](mod@write) writes the
+//! canonical form of job definitions, whose bytes must not depend on a library.
 #![forbid(unsafe_code)]
 
 pub mod object;
+pub mod string;
 pub mod write;
 
 use std::cell::Cell;

@@ -1,37 +1,116 @@
-//! The JSON objects of responses. Each is written from a table of its keys, which also gives the
-//! schema in the description of the API.
+//! The structs of responses. [`json_struct`] derives their JSON with serde, and their schema in the
+//! description of the API from the same fields and doc comments.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
-use super::write::{Object, push_number, push_text, push_texts, push_time};
-use crate::time::Wall;
+use super::string::JsonStr;
+use crate::cron::civil;
+use crate::time::{Second, Wall};
 
-/// A type of values in the JSON objects of responses.
-pub trait JsonValue {
-    /// Whether an object may lack the key of such a value.
-    const IS_OPTIONAL: bool = false;
+/// Defines structs that implement `Serialize`, `Deserialize`, `Default` and [`JsonSchema`].
+///
+/// A missing key is read as the default of its field, and an unknown key is ignored. The doc
+/// comment of a field is its description in the schema. After it, a field may have
+/// `#[serde(rename = …)]` and `#[serde(skip_serializing_if = …)]`, which makes its key optional.
+/// The first field may have `#[serde(flatten)]` before its doc comment.
+macro_rules! json_struct {
+    ($(
+        $(#[$attribute:meta])+
+        pub struct $name:ident $(<$life:lifetime>)? {
+            $(#[serde(flatten)] #[doc = $base_help:literal] pub $base:ident: $base_type:ty,)?
+            $(
+                $(#[doc = $help:literal])+
+                $(#[serde(rename = $key:literal)])?
+                $(#[serde(skip_serializing_if = $skip:literal)])?
+                pub $field:ident: $type:ty,
+            )+
+        }
+    )+) => {$(
+        $(#[$attribute])+
+        #[derive(Clone, PartialEq, Eq, Debug, Default, serde::Serialize, serde::Deserialize)]
+        #[serde(default)]
+        pub struct $name $(<$life>)? {
+            $(#[serde(flatten)] #[doc = $base_help] pub $base: $base_type,)?
+            $(
+                $(#[doc = $help])+
+                $(#[serde(rename = $key)])?
+                $(#[serde(skip_serializing_if = $skip)])?
+                pub $field: $type,
+            )+
+        }
 
-    /// Appends the value as JSON.
-    fn put(&self, out: &mut Vec<u8>);
+        impl $(<$life>)? $name $(<$life>)? {
+            /// The keys, in the order in which they are written.
+            pub fn keys() -> impl Iterator<Item = &'static str> + Clone + use<> {
+                const KEYS: &[&str] = &[$([$($key,)? stringify!($field)][0]),+];
+                std::iter::empty()$(.chain(<$base_type>::keys()))?.chain(KEYS.iter().copied())
+            }
 
-    /// Whether the object lacks the key of this value.
-    fn is_left_out(&self) -> bool {
-        false
-    }
+            /// The keys with their schemas.
+            pub fn rows() -> Vec<$crate::json::object::KeyRow> {
+                let own = [$($crate::json::object::KeyRow::of::<$type>(
+                    [$($key,)? stringify!($field)][0],
+                    concat!($($help),+),
+                    !concat!($($skip)?).is_empty(),
+                )),+];
+                std::iter::empty()$(.chain(<$base_type>::rows()))?.chain(own).collect()
+            }
+        }
 
+        impl $(<$life>)? $crate::json::object::JsonSchema for $name $(<$life>)? {
+            fn schema() -> serde_json::Value {
+                $crate::json::object::object_schema(Self::rows())
+            }
+        }
+    )+};
+}
+pub(crate) use json_struct;
+
+/// A type that the fields of a [`json_struct`] may have. `String` is left out on purpose, so that
+/// every string of a response is a [`JsonStr`].
+pub trait JsonSchema {
     /// The JSON Schema of all values of the type.
     fn schema() -> Value;
 
-    /// The value as JSON.
-    fn to_json(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        self.put(&mut out);
-        out
+    /// The schema under an optional key, which is left out in place of `None`.
+    fn optional_schema() -> Value {
+        Self::schema()
     }
 }
+
+/// Writes compact JSON.
+pub trait ToJson: Serialize {
+    /// Appends the value.
+    fn write_json(&self, out: &mut Vec<u8>) {
+        let written = serde_json::to_writer(out, self);
+        assert!(written.is_ok(), "only a map whose keys are not strings has no JSON");
+    }
+
+    /// Returns the value.
+    fn to_json(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.write_json(&mut out);
+        out
+    }
+
+    /// Appends the keys of this object to the one at the end of `out`, and closes that. It must
+    /// have at least one key and no closing brace.
+    fn finish_object(&self, out: &mut Vec<u8>) {
+        let start = out.len();
+        self.write_json(out);
+        if out[start..] == *b"{}" {
+            out.remove(start);
+        } else {
+            out[start] = b',';
+        }
+    }
+}
+
+impl<T: Serialize + ?Sized> ToJson for T {}
 
 /// One key of a JSON object, for the description of the API.
 pub struct KeyRow {
@@ -45,9 +124,9 @@ pub struct KeyRow {
 
 impl KeyRow {
     /// The row of a key whose values have the type `T`.
-    pub fn of<T: JsonValue>(key: &'static str, help: &str) -> Self {
-        let schema = described(T::schema(), help.trim());
-        Self { key, is_optional: T::IS_OPTIONAL, schema }
+    pub fn of<T: JsonSchema>(key: &'static str, help: &str, is_optional: bool) -> Self {
+        let schema = if is_optional { T::optional_schema() } else { T::schema() };
+        Self { key, is_optional, schema: described(schema, help.trim()) }
     }
 }
 
@@ -55,18 +134,6 @@ impl KeyRow {
 pub fn described(mut schema: Value, help: &str) -> Value {
     schema["description"] = help.replace('`', "").into();
     schema
-}
-
-/// A JSON object that is written from a table of its keys, see [`json_object`].
-pub trait JsonObject {
-    /// The keys, in the order in which they are written.
-    const KEYS: &'static [&'static str];
-
-    /// Writes the keys and their values.
-    fn put_keys(&self, object: &mut Object<'_>);
-
-    /// The table.
-    fn rows() -> Vec<KeyRow>;
 }
 
 /// The JSON Schema of an object with the keys in `rows`.
@@ -79,125 +146,34 @@ pub fn object_schema(rows: Vec<KeyRow>) -> Value {
     json!({ "type": "object", "required": required, "properties": properties })
 }
 
-/// Makes a type a [`JsonObject`]. The first name stands for the value of the type in the table. A
-/// row of the table is:
-///
-/// `/// What the key means.`
-/// `key: type of the value = value;`
-macro_rules! json_object {
-    ($object:ident: $type:ty; $(
-        $(#[doc = $help:literal])+
-        $key:ident: $value_type:ty = $value:expr;
-    )+) => {
-        impl $crate::json::object::JsonObject for $type {
-            const KEYS: &'static [&'static str] = &[$(stringify!($key)),+];
-
-            fn put_keys(&self, out: &mut $crate::json::write::Object<'_>) {
-                let $object = self;
-                $({
-                    let value: $value_type = $value;
-                    if !$crate::json::object::JsonValue::is_left_out(&value) {
-                        $crate::json::object::JsonValue::put(&value, out.key(stringify!($key)));
-                    }
-                })+
-            }
-
-            fn rows() -> Vec<$crate::json::object::KeyRow> {
-                vec![$(
-                    $crate::json::object::KeyRow::of::<$value_type>(
-                        stringify!($key),
-                        concat!($($help),+),
-                    )
-                ),+]
-            }
-        }
-
-        impl $crate::json::object::JsonValue for $type {
-            fn put(&self, out: &mut Vec<u8>) {
-                let mut object = $crate::json::write::Object::begin(out);
-                $crate::json::object::JsonObject::put_keys(self, &mut object);
-                object.end();
-            }
-
-            fn schema() -> serde_json::Value {
-                $crate::json::object::object_schema(
-                    <Self as $crate::json::object::JsonObject>::rows(),
-                )
-            }
-        }
-    };
-}
-pub(crate) use json_object;
-
-/// A value whose key is left out if there is none.
-pub struct Maybe<T>(pub Option<T>);
-
-impl<T: JsonValue> JsonValue for Maybe<T> {
-    const IS_OPTIONAL: bool = true;
-
-    fn put(&self, out: &mut Vec<u8>) {
-        self.0.put(out);
-    }
-
-    fn is_left_out(&self) -> bool {
-        self.0.is_none()
-    }
-
-    fn schema() -> Value {
-        T::schema()
-    }
+/// For `skip_serializing_if`: whether a value is 0, false or empty.
+pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
-impl<T: JsonValue> JsonValue for Option<T> {
-    fn put(&self, out: &mut Vec<u8>) {
-        match self {
-            Some(value) => value.put(out),
-            None => out.extend_from_slice(b"null"),
-        }
-    }
-
+impl<T: JsonSchema> JsonSchema for Option<T> {
     fn schema() -> Value {
         let mut schema = T::schema();
         let kind = schema["type"].take();
         schema["type"] = json!([kind, "null"]);
         schema
     }
-}
 
-impl<T: JsonValue + ?Sized> JsonValue for &T {
-    fn put(&self, out: &mut Vec<u8>) {
-        T::put(self, out);
-    }
-
-    fn schema() -> Value {
+    fn optional_schema() -> Value {
         T::schema()
     }
 }
 
-impl<T: JsonValue> JsonValue for Vec<T> {
-    fn put(&self, out: &mut Vec<u8>) {
-        out.push(b'[');
-        for (at, value) in self.iter().enumerate() {
-            out.extend((at > 0).then_some(b','));
-            value.put(out);
-        }
-        out.push(b']');
-    }
-
+impl<T: JsonSchema> JsonSchema for Vec<T> {
     fn schema() -> Value {
         json!({ "type": "array", "items": T::schema() })
     }
 }
 
-/// Implements [`JsonValue`] for simple types: the schema, and how a value is appended.
-macro_rules! json_values {
-    ($($($type:ty)|+ = $schema:tt, |$value:ident, $out:ident| $put:expr;)+) => {
-        $($(impl JsonValue for $type {
-            fn put(&self, $out: &mut Vec<u8>) {
-                let $value = self;
-                $put;
-            }
-
+/// Implements [`JsonSchema`] from rows of `types = schema;`.
+macro_rules! schemas {
+    ($($($type:ty)|+ = $schema:tt;)+) => {
+        $($(impl JsonSchema for $type {
             fn schema() -> Value {
                 json!($schema)
             }
@@ -205,15 +181,41 @@ macro_rules! json_values {
     };
 }
 
-json_values! {
-    str | String | Cow<'_, str> = { "type": "string" }, |text, out| push_text(out, text);
-    bool = { "type": "boolean" },
-        |flag, out| out.extend_from_slice(if *flag { b"true" } else { b"false" });
-    u8 | u16 | u32 | u64 | usize = { "type": "integer", "minimum": 0 },
-        |number, out| push_number(out, *number);
-    i32 = { "type": "integer" }, |number, out| push_number(out, *number);
-    Wall = { "type": "string", "format": "date-time" }, |at, out| push_time(out, *at);
-    Value = {}, |json, out| out.extend_from_slice(json.to_string().as_bytes());
-    BTreeMap<String, String> = { "type": "object", "additionalProperties": { "type": "string" } },
-        |texts, out| push_texts(out, texts);
+schemas! {
+    JsonStr<'_> = { "type": "string" };
+    bool = { "type": "boolean" };
+    u8 | u16 | u32 | u64 | usize = { "type": "integer", "minimum": 0 };
+    i32 = { "type": "integer" };
+    Wall | Second = { "type": "string", "format": "date-time" };
+    Value = {};
+    BTreeMap<JsonStr<'_>, JsonStr<'_>> =
+        { "type": "object", "additionalProperties": { "type": "string" } };
+}
+
+// These are not beside their types, because the launcher uses those and must not use serde.
+impl Serialize for Wall {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut buffer = [0; civil::UTC_MAX_BYTES];
+        let ascii = civil::utc_in(*self, &mut buffer);
+        serializer.serialize_str(std::str::from_utf8(ascii).unwrap_or_default())
+    }
+}
+
+impl<'de> Deserialize<'de> for Wall {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let at = civil::parse_rfc3339(&String::deserialize(deserializer)?);
+        at.ok_or_else(|| D::Error::custom("a time is not in RFC 3339 format"))
+    }
+}
+
+impl Serialize for Second {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.wall().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Second {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Wall::deserialize(deserializer).map(Wall::second)
+    }
 }

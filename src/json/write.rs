@@ -21,12 +21,6 @@ impl<'o> Object<'o> {
         Object { out, empty: true }
     }
 
-    /// Continues the object at the end of `out`. It must have at least one key and no closing
-    /// brace.
-    pub fn resume(out: &'o mut Vec<u8>) -> Self {
-        Object { out, empty: false }
-    }
-
     /// Closes the object.
     pub fn end(self) {
         self.out.push(b'}');
@@ -58,28 +52,6 @@ impl<'o> Object<'o> {
     pub fn number(&mut self, key: &str, value: impl Into<i128>) -> &mut Self {
         push_number(self.key(key), value.into());
         self
-    }
-
-    /// Writes an integer or null.
-    pub fn maybe_number(&mut self, key: &str, value: Option<impl Into<i128>>) -> &mut Self {
-        match value {
-            Some(value) => self.number(key, value),
-            None => self.raw(key, "null"),
-        }
-    }
-
-    /// Writes a time in UTC.
-    pub fn time(&mut self, key: &str, at: Wall) -> &mut Self {
-        push_time(self.key(key), at);
-        self
-    }
-
-    /// Writes a time in UTC or null.
-    pub fn maybe_time(&mut self, key: &str, at: Option<Wall>) -> &mut Self {
-        match at {
-            Some(at) => self.time(key, at),
-            None => self.raw(key, "null"),
-        }
     }
 
     /// Writes an array of texts.
@@ -124,7 +96,7 @@ pub fn push_texts<'t>(
 /// Writes a time in UTC as a JSON string.
 pub(crate) fn push_time(out: &mut Vec<u8>, at: Wall) {
     out.push(b'"');
-    civil::write_utc(at, out);
+    out.extend_from_slice(civil::utc_in(at, &mut [0; civil::UTC_MAX_BYTES]));
     out.push(b'"');
 }
 

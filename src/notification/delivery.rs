@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::facts::{MessageContext, NotificationFacts};
 use super::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
 use super::message::{MessageLimits, NotificationMessage, output_record, told};
-use super::payload::payload;
+use super::payload::{Payload, payload};
 use super::settings::{Heartbeat, MailServer, NotificationSettings};
 use super::template::Template;
 use crate::cron::civil::format_utc;
@@ -244,16 +244,6 @@ fn value(message: &NotificationMessage<'_, '_>, name: &str, limits: MessageLimit
             let start = output.len().saturating_sub(limits.output);
             String::from_utf8_lossy(&output[start..]).into_owned()
         }
-        key => {
-            let json = serde_json::from_str(&payload(message, limits)).unwrap_or_default();
-            match &json {
-                serde_json::Value::Object(all) => match all.get(key) {
-                    Some(serde_json::Value::String(text)) => text.clone(),
-                    Some(other) => other.to_string(),
-                    None => String::new(),
-                },
-                _ => String::new(),
-            }
-        }
+        key => Payload::new(message, limits).value(key),
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
-use super::report::{JobDifference, RestoredJob, UnchangedJobs};
+use super::report::UnchangedJobs;
 use super::settle::{CHECKED_AT_ONCE, Link, LinkCheck, Links, Pruned, SetMembers, check_version};
 use crate::api::change::Editor;
 use crate::api::error::{ApiError, ErrorCode, Remedy};
@@ -17,13 +17,14 @@ use crate::api::jobs::dry_run::next_of;
 use crate::api::jobs::render;
 use crate::api::router::call::bad_query;
 use crate::api::router::params::{ADOPT, DELETE_UP_TO, DRY_RUN, PARTIAL, PRUNE, REPLACE, SET};
+use crate::api::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
 use crate::api::{ApiView, Call};
 use crate::ident::check_job_name;
 use crate::job::fields::value::Texts;
 use crate::job::format::canonical::peek;
 use crate::job::warnings::limited;
 use crate::job::{Draft, differences};
-use crate::json::object::JsonValue;
+use crate::json::object::ToJson;
 use crate::json::quoted;
 use crate::store::{Job, RestorePart};
 
@@ -203,14 +204,14 @@ impl RestorePlan {
             all
         });
         let result = match (stored, same) {
-            (None, _) => "created",
-            (_, None) => "replaced",
-            (_, Some(_)) => "unchanged",
+            (None, _) => RestoreResult::Created,
+            (_, None) => RestoreResult::Replaced,
+            (_, Some(_)) => RestoreResult::Unchanged,
         };
         self.say(RestoredJob {
-            warnings: Some(&warnings).filter(|warnings| !warnings.is_empty()),
+            warnings: JsonStr::all(warnings),
             next: Some(next),
-            differences: differences.filter(|_| same.is_none()),
+            changes: differences.filter(|_| same.is_none()),
             ..RestoredJob::new(&put.name, result)
         })?;
         Ok(false)
@@ -236,7 +237,7 @@ impl RestorePlan {
             );
             return Err(ApiError::new(ErrorCode::TooManyJobs, sentence));
         }
-        self.rows.insert(job.name.unwrap_or_default().to_owned(), row);
+        self.rows.insert(job.name.unwrap_or_default().raw().to_owned(), row);
         Ok(())
     }
 
@@ -315,7 +316,7 @@ impl RestorePlan {
             if self.prune && set_of(job) == self.set {
                 members.add(job, &self.links);
             } else if self.replace && !self.links.contains_key(&*job.name) {
-                self.say(RestoredJob::new(&job.name, "removed"))?;
+                self.say(RestoredJob::new(&job.name, RestoreResult::Removed))?;
             }
         }
         if let Some(last) = jobs.get(CHECKED_AT_ONCE - 1) {
@@ -324,7 +325,9 @@ impl RestorePlan {
         let set = self.set.as_deref().unwrap_or_default();
         let pruned = members.prune(view, self.editor, set, &self.links, self.delete_up_to)?;
         if self.is_dry {
-            pruned.iter().try_for_each(|(name, _)| self.say(RestoredJob::new(name, "removed")))?;
+            pruned.iter().try_for_each(|(name, _)| {
+                self.say(RestoredJob::new(name, RestoreResult::Removed))
+            })?;
         }
         self.pruned = pruned;
         Ok(Step::Links(LinkCheck::default()))

@@ -6,11 +6,12 @@ use std::rc::Rc;
 use serde_json::Value;
 
 use crate::api::jobs::render;
+use crate::api::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
 use crate::api::{ApiError, ApiView};
 use crate::cron::civil;
 use crate::ident::JobId;
 use crate::job::warnings::{TagLookup, limited};
-use crate::json::object::{JsonValue, Maybe, json_object};
+use crate::json::object::ToJson;
 use crate::store::Restored;
 use crate::time::Wall;
 
@@ -53,13 +54,14 @@ impl RestoreResults {
             Some(_) | None => None,
         };
         let next = match unchanged {
-            Some((name, (id, _))) => Some((name, id, "unchanged")),
-            None => self.jobs.next().map(|(name, id, result)| (name, id, word(result))),
+            Some((name, (id, _))) => Some((name, id, RestoreResult::Unchanged)),
+            None => self.jobs.next().map(|(name, id, result)| (name, id, result_of(result))),
         };
         let Some((name, id, result)) = next else {
             let error = self.left_out.next()?;
-            let (name, error) = (error.job.as_deref(), Some(&*error.message));
-            RestoredJob { name, error, ..RestoredJob::new("", "left_out") }.put(out);
+            let (name, error) = (error.job.map(Into::into), Some(error.message.into()));
+            let result = RestoreResult::LeftOut.into();
+            RestoredJob { name, result, error, ..RestoredJob::default() }.write_json(out);
             return Some(());
         };
         let job = view.state.job(id);
@@ -67,81 +69,29 @@ impl RestoreResults {
             render::lasting(view, (&job.spec, &job.timing.timezone), has_node)
         });
         let about_request = self.warnings.remove(&*name).unwrap_or_default();
-        let warnings = limited(lasting.into_iter().chain(about_request));
-        let warnings = Some(&warnings).filter(|warnings| !warnings.is_empty());
-        let differences = self.differences.remove(&*name);
-        RestoredJob { warnings, differences, ..RestoredJob::new(&name, result) }.put(out);
+        let warnings = JsonStr::all(limited(lasting.into_iter().chain(about_request)));
+        let changes = self.differences.remove(&*name);
+        RestoredJob { warnings, changes, ..RestoredJob::new(&name, result) }.write_json(out);
         Some(())
     }
 }
 
-fn word(result: Restored) -> &'static str {
+fn result_of(result: Restored) -> RestoreResult {
     match result {
-        Restored::Created => "created",
-        Restored::Replaced => "replaced",
-        Restored::Removed => "removed",
+        Restored::Created => RestoreResult::Created,
+        Restored::Replaced => RestoreResult::Replaced,
+        Restored::Removed => RestoreResult::Removed,
     }
-}
-
-/// What a restore did with a job, or would do.
-pub(in crate::api) struct RestoredJob<'a> {
-    pub(in crate::api) name: Option<&'a str>,
-    pub(in crate::api) result: &'static str,
-    pub(in crate::api) warnings: Option<&'a Vec<String>>,
-    pub(in crate::api) error: Option<&'a str>,
-    pub(in crate::api) next: Option<Option<Wall>>,
-    pub(super) differences: Option<Vec<JobDifference>>,
-}
-
-impl<'a> RestoredJob<'a> {
-    pub(in crate::api) fn new(name: &'a str, result: &'static str) -> Self {
-        let (warnings, error, next, differences) = (None, None, None, None);
-        Self { name: Some(name), result, warnings, error, next, differences }
-    }
-}
-
-json_object! {
-    job: RestoredJob<'_>;
-    /// The name of the job, if it is known.
-    name: Option<&str> = job.name;
-    /// created, replaced, unchanged, removed or left_out.
-    result: &str = job.result;
-    /// Messages about parts of the definition that do not work as written.
-    warnings: Maybe<&Vec<String>> = Maybe(job.warnings);
-    /// Why the job was left out.
-    error: Maybe<&str> = Maybe(job.error);
-    /// In a dry run: the next due time.
-    next: Maybe<Option<Wall>> = Maybe(job.next);
-    /// What differs from the replaced job. Without dry-run, only the first 10,000 jobs have it.
-    changes: Maybe<&Vec<JobDifference>> = Maybe(job.differences.as_ref());
-}
-
-/// A value that a restore changes.
-#[derive(Debug)]
-pub(super) struct JobDifference {
-    key: String,
-    old: Value,
-    new: Value,
 }
 
 impl JobDifference {
-    pub(in crate::api) fn all(differences: Vec<(String, Value, Value)>) -> Vec<Self> {
-        differences.into_iter().map(|(key, old, new)| Self { key, old, new }).collect()
+    pub(super) fn all(differences: Vec<(String, Value, Value)>) -> Vec<Self> {
+        differences.into_iter().map(|(key, old, new)| Self { key: key.into(), old, new }).collect()
     }
 
     /// The difference between two times; `None` if they are equal.
     pub(super) fn of_times(key: &str, old: Option<Wall>, new: Option<Wall>) -> Option<Self> {
         let shown = |at: Option<Wall>| at.map_or(Value::Null, |at| civil::format_utc(at).into());
-        (old != new).then(|| Self { key: key.to_owned(), old: shown(old), new: shown(new) })
+        (old != new).then(|| Self::new(key, shown(old), shown(new)))
     }
-}
-
-json_object! {
-    difference: JobDifference;
-    /// The key in the job object.
-    key: &String = &difference.key;
-    /// The value before the restore.
-    old: &Value = &difference.old;
-    /// The value after it.
-    new: &Value = &difference.new;
 }

@@ -2,10 +2,10 @@
 
 use crate::api::response::paging::Page;
 use crate::api::router::params::{ACTION, SUBJECT, WHO};
+use crate::api::types::AuditItem;
 use crate::api::{ApiAction, Call, Handled};
-use crate::json::object::{JsonValue, json_object};
+use crate::json::object::ToJson;
 use crate::store::AuditEntry;
-use crate::time::Wall;
 
 /// Most entries in one answer.
 const SHOWN_MAX: usize = 1_000;
@@ -27,28 +27,21 @@ pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
     let total = found.len();
     let mut shown = page.cut(found);
     shown.truncate(SHOWN_MAX);
-    let shown: Vec<Change<'_>> = shown.into_iter().map(Change).collect();
+    let shown: Vec<AuditItem<'_>> = shown.into_iter().map(item).collect();
     let response = call.json(200, shown.to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", total.to_string())))
 }
 
-/// One change, as the API shows it.
-pub(in crate::api) struct Change<'a>(&'a AuditEntry);
-
-json_object! {
-    change: Change<'_>;
-    /// The version of the job after the change; the number of the change for others.
-    version: u64 = change.0.index.0;
-    /// When the change was made.
-    time: Wall = change.0.wall;
-    /// Who requested it: the name of a token, or the number of a user of the host.
-    who: &str = split(&change.0.actor).0;
-    /// The address that the request came from; empty for a local socket.
-    from: &str = split(&change.0.actor).1;
-    /// What was done.
-    action: &str = change.0.action.name();
-    /// The job, the job and its run, the node, or the note of a pause.
-    name: &str = &change.0.subject;
+fn item(entry: &AuditEntry) -> AuditItem<'_> {
+    let (who, from) = split(&entry.actor);
+    AuditItem {
+        version: entry.index.0,
+        time: entry.wall,
+        who: who.into(),
+        from: from.into(),
+        action: entry.action.name().into(),
+        name: (&*entry.subject).into(),
+    }
 }
 
 /// The name of a caller, and the address that the request came from; empty for a local socket.

@@ -7,24 +7,24 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{MemberObject, member_named};
+use super::{member_named, member_object};
 use crate::api::change::Change;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::jobs::definition::{malformed, optional_object};
 use crate::api::router::params::NOTE;
 use crate::api::runs::render::{Shown, Style};
+use crate::api::types::PauseState;
 use crate::api::{
     ApiAction, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, runs,
 };
 use crate::http::Response;
 use crate::ident::{JobId, NodeId, RunId};
-use crate::json::object::{JsonValue, Maybe, json_object};
+use crate::json::object::ToJson;
 use crate::run::launch::{execution_id, node_name};
 use crate::store::{
-    Ending, Execution, FinalState, Finished, Job, Killed, Operation, PAUSE_NOTE_MAX_BYTES, Paused,
-    Reason, RunState,
+    Ending, Execution, FinalState, Finished, Job, Killed, Operation, PAUSE_NOTE_MAX_BYTES, Reason,
+    RunState,
 };
-use crate::time::Wall;
 
 /// How long a node must be unreachable before an operator may forget its runs or remove it. Until
 /// then it may reconnect at any moment.
@@ -103,7 +103,7 @@ pub(in crate::api) fn remove_member(call: &Call<'_>) -> Handled {
         return Err(conflict(&sentence));
     }
     check_gone(call.view, (member.id, &member.name), "stop it first")?;
-    let body = MemberObject::of(call.view, member).to_json();
+    let body = member_object(call.view, member).to_json();
     let change = Change::Operation(Operation::Remove(member.id));
     Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(call.json(200, body))))
 }
@@ -120,32 +120,16 @@ pub(in crate::api) fn undrain(call: &Call<'_>) -> Handled {
 
 /// Shows whether the cluster is paused, since when, and the note about it.
 pub(in crate::api) fn pause_state(call: &Call<'_>) -> Handled {
-    Ok(ApiAction::Now(call.json(200, PauseState::of(call.view).to_json())))
+    Ok(ApiAction::Now(call.json(200, pause_object(call.view).to_json())))
 }
 
-/// Whether the cluster is paused.
-pub(in crate::api) struct PauseState<'a> {
-    paused: bool,
-    /// The pause, if there is one. The response to a change does not show it.
-    pause: Option<Option<&'a Paused>>,
-}
-
-impl<'a> PauseState<'a> {
-    pub(in crate::api) fn of(view: &ApiView<'a>) -> Self {
-        let pause = view.state.paused();
-        Self { paused: pause.is_some(), pause: Some(pause) }
+pub(in crate::api) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
+    let pause = view.state.paused();
+    PauseState {
+        note: Some(pause.map_or("", |pause| &pause.note).into()),
+        paused: pause.is_some(),
+        since: Some(pause.map(|pause| pause.since.wall())),
     }
-}
-
-json_object! {
-    state: PauseState<'_>;
-    /// The note about the pause.
-    note: Maybe<&str> = Maybe(state.pause.map(|pause| pause.map_or("", |pause| &pause.note)));
-    /// Whether the cluster is paused.
-    paused: bool = state.paused;
-    /// The last second whose due times still ran.
-    since: Maybe<Option<Wall>> =
-        Maybe(state.pause.map(|pause| pause.map(|pause| pause.since.wall())));
 }
 
 /// Pauses the cluster: jobs have no due times from this moment on. For a cluster that is already
@@ -178,13 +162,13 @@ pub(in crate::api) fn unpause(call: &Call<'_>) -> Handled {
 }
 
 fn set_paused(call: &Call<'_>, operation: Operation, paused: bool) -> Handled {
-    let response = call.json(200, PauseState { paused, pause: None }.to_json());
+    let response = call.json(200, PauseState { paused, note: None, since: None }.to_json());
     Ok(call.change(ChangeLock::Pause, Change::Operation(operation), OnApplied::Fixed(response)))
 }
 
 fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
     let member = member_named(call.view, call.segment(0))?;
-    let mut object = MemberObject::of(call.view, member);
+    let mut object = member_object(call.view, member);
     object.drained = drained;
     let response = call.json(200, object.to_json());
     if call.view.state.is_drained(member.id) == drained {

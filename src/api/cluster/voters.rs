@@ -4,17 +4,17 @@
 //! voters one at a time until they match. A request for a set that is already wanted changes
 //! nothing, so clients may repeat each of these requests.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-use super::{MemberObject, member_named};
+use super::{member_named, member_object};
 use crate::api::change::Change;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
+use crate::api::types::{JsonStr, Voter, VoterList};
 use crate::api::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, cluster, conflict};
 use crate::cluster::VOTERS_MAX;
 use crate::ident::NodeId;
-use crate::json::object::{JsonValue, json_object};
-use crate::json::write::Object;
+use crate::json::object::ToJson;
 use crate::store::{Member, MemberState, Servers};
 
 /// Most nodes that each list of a request may name.
@@ -74,54 +74,19 @@ pub(in crate::api) fn shown(view: &ApiView<'_>) -> Vec<u8> {
 
 /// The list if `servers` were the servers of the cluster.
 pub(in crate::api) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8> {
-    VoterList(view, servers).to_json()
-}
-
-pub(in crate::api) struct VoterList<'a>(&'a ApiView<'a>, &'a Servers);
-
-impl<'a> VoterList<'a> {
-    fn objects(&self, nodes: &'a [NodeId]) -> Vec<VoterObject<'a>> {
-        nodes.iter().map(|&node| VoterObject(self.0, node)).collect()
-    }
-}
-
-json_object! {
-    list: VoterList<'_>;
-    /// The nodes that get the journal, and will vote.
-    learners: Vec<VoterObject<'_>> = list.objects(&list.1.learners);
-    /// How many of the voters may fail at the same time.
-    tolerates: usize = list.1.wanted.len().saturating_sub(1) / 2;
-    /// Whether other nodes are to vote than those that do.
-    under_way: bool = list.1.wanted != list.1.voters;
-    /// The nodes that vote.
-    voters: Vec<VoterObject<'_>> = list.objects(&list.1.voters);
-    /// The names of the nodes that are to vote.
-    wanted: Vec<String> =
-        list.1.wanted.iter().map(|&node| name_of(list.0, node)).collect();
-    /// What to know about this number of voters.
-    warnings: Vec<String> = warning(list.1.wanted.len()).into_iter().collect();
-}
-
-/// A node of the list. If it became a voter before it registered, only its number is known.
-struct VoterObject<'a>(&'a ApiView<'a>, NodeId);
-
-impl JsonValue for VoterObject<'_> {
-    fn put(&self, out: &mut Vec<u8>) {
-        match self.0.state.member(self.1) {
-            Some(member) => MemberObject::of(self.0, member).put(out),
-            None => {
-                let mut object = Object::begin(out);
-                object.text("id", &self.1.to_string());
-                object.end();
-            }
-        }
-    }
-
-    fn schema() -> Value {
-        let mut schema = MemberObject::schema();
-        schema["required"] = json!(["id"]);
-        schema
-    }
+    let voter = |&node: &NodeId| match view.state.member(node) {
+        Some(member) => Voter::Registered(Box::new(member_object(view, member))),
+        None => Voter::Unregistered { id: node.to_string().into() },
+    };
+    let list = VoterList {
+        learners: servers.learners.iter().map(voter).collect(),
+        tolerates: servers.wanted.len().saturating_sub(1) / 2,
+        under_way: servers.wanted != servers.voters,
+        voters: servers.voters.iter().map(voter).collect(),
+        wanted: JsonStr::all(servers.wanted.iter().map(|&node| name_of(view, node))),
+        warnings: JsonStr::all(warning(servers.wanted.len())),
+    };
+    list.to_json()
 }
 
 /// A warning if this number of voters tolerates fewer failures than users may expect.

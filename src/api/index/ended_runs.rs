@@ -12,12 +12,9 @@ use crate::api::runs::render::{Shown, skip_state};
 use crate::cron;
 use crate::ident::Index;
 use crate::schedule::Budget;
-use crate::store::{Execution, Job, JobCursor, RunState, State, StateChange};
+use crate::store::{Execution, FinalState, Job, JobCursor, RunState, State, StateChange};
 use crate::time::{Second, Wall};
 
-/// The states in which a run can end, in the order of the counts.
-pub(in crate::api) const OUTCOMES: [&str; 7] =
-    ["succeeded", "failed", "timed_out", "killed", "lost", "skipped", "missed"];
 /// How long the counts are kept, in minutes.
 const KEPT_MINUTES: i64 = 7 * 24 * 60;
 
@@ -26,8 +23,8 @@ const RARE_MAX: u64 = 24;
 /// How many parents of a job are asked for their schedule.
 const PARENTS_MAX: usize = 100;
 
-/// How many runs ended in each of [`OUTCOMES`].
-pub(in crate::api) type OutcomeCounts = [u32; OUTCOMES.len()];
+/// How many runs ended in each [`FinalState`], by its `kind`.
+pub(in crate::api) type OutcomeCounts = [u32; 7];
 
 /// Whether `job` runs more often than hourly on its days, so that its runs would hide those of
 /// others. A job that runs after another one is like that one.
@@ -147,18 +144,18 @@ impl EndedRuns {
 
     fn count_run(&mut self, state: &State, execution: &Execution, is_frequent: bool) {
         if let RunState::Ended(ending) = execution.run.state {
-            self.count(state, ending.started, ending.end.name(), is_frequent);
+            self.count(state, ending.started, ending.end, is_frequent);
         }
     }
 
-    fn count(&mut self, state: &State, at: Wall, outcome: &str, is_frequent: bool) {
+    fn count(&mut self, state: &State, at: Wall, outcome: FinalState, is_frequent: bool) {
         let minute = |at: Wall| at.second().0.div_euclid(60);
         // The clock of a node may be wrong.
         let now = minute(state.newest_wall());
         let both = self.minutes.entry(minute(at).min(now)).or_default();
         let counts = &mut both[usize::from(is_frequent)];
-        for (count, name) in counts.iter_mut().zip(OUTCOMES) {
-            *count = count.saturating_add(u32::from(name == outcome));
+        if let Some(count) = counts.get_mut(usize::from(outcome.kind())) {
+            *count = count.saturating_add(1);
         }
         while self.minutes.first_key_value().is_some_and(|(&first, _)| first < now - KEPT_MINUTES) {
             self.minutes.pop_first();

@@ -8,11 +8,11 @@ use crate::api::response::fields::Fields;
 use crate::api::{ApiView, Call, Handled};
 use crate::cron::{Zone, Zones};
 use crate::http::Response;
+use crate::job::NamedKeys;
 use crate::job::format::file;
 use crate::job::format::file::FileJob;
 use crate::job::{Context, Draft, Mode, Spec};
 use crate::json;
-use crate::json::write::Object;
 use crate::schedule::fits;
 
 /// The key with the job as a job file. Only those get it who name it. A request can have it instead
@@ -103,10 +103,8 @@ pub(in crate::api) fn ephemeral_parent(parent: &str) -> String {
 pub(in crate::api) fn only(view: &ApiView<'_>, fields: &Fields, mut object: Vec<u8>) -> Vec<u8> {
     if fields.names(FILE) {
         let job = serde_json::from_slice(&object).unwrap_or_default();
-        object.pop_if(|last| *last == b'}');
-        let mut more = Object::resume(&mut object);
-        more.text(FILE, &file::write(&job, &context(view)));
-        more.end();
+        let file = Some(file::write(&job, &context(view)).into());
+        NamedKeys { file, ..NamedKeys::default() }.add_to(&mut object);
     }
     fields.pick(&mut object, 0);
     object

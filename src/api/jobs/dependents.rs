@@ -8,7 +8,7 @@ use std::collections::BinaryHeap;
 use std::rc::Rc;
 
 use crate::job::format::canonical::pairs;
-use crate::json::object::JsonValue;
+use crate::json::object::ToJson;
 use crate::schedule::Budget;
 use crate::store::{Job, JobCursor, State};
 
@@ -74,7 +74,7 @@ impl ParentObject {
             let next = self.batches.peek().map(|Reverse((next, _))| next);
             // A child that was deleted and created again may be in two batches.
             if next != Some(&name) {
-                name.put(out);
+                name.write_json(out);
                 out.extend(next.map(|_| b','));
             }
         }

@@ -5,6 +5,7 @@
 
 use super::{preview, render};
 use crate::api::cluster::voters;
+use crate::api::types::JsonStr;
 use crate::api::{ApiAction, ApiView, ChangeRequest, JobStyle, NotificationTest, OnApplied, left};
 use crate::http::Response;
 use crate::job::warnings::limited;
@@ -76,7 +77,7 @@ fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>, style: JobSty
     let totals = RunTotals {
         next: next_of(view, put).map(Second::wall),
         updated_at: now,
-        warnings: limited(lasting.into_iter().chain(warnings)),
+        warnings: JsonStr::all(limited(lasting.into_iter().chain(warnings))),
         ..before
     };
     render::rendered(&put.spec, &totals, style)

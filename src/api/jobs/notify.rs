@@ -1,10 +1,11 @@
 //! Tests whether the recipients of a job can be reached.
 
+use crate::api::types::NotifyResult;
 use crate::api::{ApiAction, Call, Handled};
 use crate::http::Response;
 use crate::ident::JobId;
 use crate::job::pretty;
-use crate::json::object::{JsonValue, json_object};
+use crate::json::object::ToJson;
 
 /// A request to send a test to everybody who is told about a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,29 +27,21 @@ pub struct NotificationTestResult {
     pub result: Option<Result<(), String>>,
 }
 
-json_object! {
-    test: NotificationTestResult;
-    /// Who gets notifications about the job: mail addresses, a program, or the server of a URL.
-    to: &str = &test.to;
-    /// Whether the test was delivered; null if none was sent.
-    delivered: Option<bool> = test.result.as_ref().map(Result::is_ok);
-    /// Why it was not delivered.
-    reason: &str = test.reason();
-}
-
 impl NotificationTestResult {
-    fn reason(&self) -> &str {
-        match &self.result {
-            Some(Err(reason)) => reason,
-            Some(Ok(())) | None => "",
+    fn object(&self) -> NotifyResult<'_> {
+        let reason = self.result.as_ref().and_then(|result| result.as_ref().err());
+        NotifyResult {
+            to: self.to.as_str().into(),
+            delivered: self.result.as_ref().map(Result::is_ok),
+            reason: reason.map_or("", String::as_str).into(),
         }
     }
 }
 
 impl NotificationTest {
     /// The response with what became of each message.
-    pub fn response(&self, results: &Vec<NotificationTestResult>) -> Response {
-        let json = results.to_json();
+    pub fn response(&self, results: &[NotificationTestResult]) -> Response {
+        let json = Vec::from_iter(results.iter().map(NotificationTestResult::object)).to_json();
         Response::json(200, if self.pretty { pretty(&json) } else { json })
     }
 }

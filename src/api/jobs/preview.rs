@@ -8,11 +8,12 @@ use crate::api::response::search;
 use crate::api::response::search::Outcome;
 use crate::api::router::call::{bad_query, known_zone};
 use crate::api::router::params::{COUNT, EXPLAIN, NAME, SCHEDULE, TIMEZONE};
+use crate::api::types::{JsonStr, SchedulePreview};
 use crate::api::{ApiAction, ApiView, Call, Handled};
 use crate::cron::{self, Explanation, Expression, JobTraits, Zone, civil};
 use crate::http::Response;
 use crate::job::{Spec, pretty};
-use crate::json::object::{JsonValue, Maybe, json_object};
+use crate::json::object::ToJson;
 use crate::time::{Second, Wall};
 
 /// Most due times in one preview.
@@ -103,7 +104,8 @@ fn explained(
     let now = call.view.now.wall.second();
     let Explanation { sentence, warnings, .. } = cron::explain(expression, zone, now);
     let (first, times) = (times.first().copied(), shown_times(times, zone));
-    let mut preview = SchedulePreview { times, text: sentence, warnings, same_second: None };
+    let (text, warnings) = (sentence.into(), JsonStr::all(warnings));
+    let mut preview = SchedulePreview { times, text, warnings, same_second: None };
     let (name, wants_pretty) = (name.to_owned(), call.wants_pretty());
     Ok(search::start(call.view, move |view, _| {
         if let Some(at) = first {
@@ -116,27 +118,6 @@ fn explained(
         let body = if wants_pretty { pretty(&preview.to_json()) } else { preview.to_json() };
         Ok(Outcome::Response(Response::json(200, body)))
     }))
-}
-
-/// The next due times of a schedule, with an explanation.
-#[derive(Default)]
-pub(in crate::api) struct SchedulePreview {
-    times: Vec<String>,
-    text: String,
-    warnings: Vec<String>,
-    same_second: Option<u64>,
-}
-
-json_object! {
-    preview: SchedulePreview;
-    /// The next due times.
-    times: &Vec<String> = &preview.times;
-    /// When the schedule is due, in words.
-    text: &str = &preview.text;
-    /// What is probably a mistake.
-    warnings: &Vec<String> = &preview.warnings;
-    /// How many other jobs are due in the second of the first due time.
-    same_second: Maybe<u64> = Maybe(preview.same_second);
 }
 
 fn preview_count(call: &Call<'_>) -> Result<usize, ApiError> {
@@ -167,6 +148,6 @@ fn due_times(
     times
 }
 
-fn shown_times(times: &[Second], zone: &Zone) -> Vec<String> {
-    times.iter().map(|&at| civil::format_in(at, zone)).collect()
+fn shown_times(times: &[Second], zone: &Zone) -> Vec<JsonStr<'static>> {
+    JsonStr::all(times.iter().map(|&at| civil::format_in(at, zone)))
 }

@@ -6,13 +6,13 @@ use std::fmt::Write as _;
 
 use crate::api::ApiView;
 use crate::api::runs::history::{failures_in_a_row, outcomes};
+use crate::api::types::JsonStr;
 use crate::cron;
 use crate::job::fields::recipient::{Recipient, recipients, rules};
 use crate::job::fields::value::Texts;
 use crate::job::format::canonical::{masked, peek};
 use crate::job::warnings::{self, TagLookup, limited};
-use crate::job::{RunTotals, UndeliveredNotification, pretty, render};
-use crate::json::object::JsonValue;
+use crate::job::{NamedKeys, RunTotals, UndeliveredNotification, pretty, render};
 use crate::schedule::fits;
 use crate::store::Job;
 
@@ -75,20 +75,9 @@ pub(in crate::api) fn add_named(
     wants: impl Fn(&str) -> bool,
     out: &mut Vec<u8>,
 ) {
-    if wants(OPEN_RUNS) {
-        add(OPEN_RUNS, &(job.open_runs().count() as u64), out);
-    }
-    if let Some(words) = wants(WORDS).then(|| schedule_words(view, job)).flatten() {
-        add(WORDS, &words, out);
-    }
-}
-
-fn add(key: &str, value: &impl JsonValue, out: &mut Vec<u8>) {
-    if out.pop_if(|last| *last == b'}').is_some() {
-        out.extend_from_slice(format!(",\"{key}\":").as_bytes());
-        value.put(out);
-        out.push(b'}');
-    }
+    let open_runs = wants(OPEN_RUNS).then(|| job.open_runs().count());
+    let words = wants(WORDS).then(|| schedule_words(view, job)).flatten();
+    NamedKeys { open_runs, schedule_text: words.map(Into::into), file: None }.add_to(out);
 }
 
 /// The schedule of `job` in words. A job that this node can't read, or that runs after another one,
@@ -175,17 +164,19 @@ fn childless(
         version: job.version,
         created_at: job.created,
         updated_at: job.updated,
-        recent: outcomes(job),
+        recent: outcomes(job).into(),
         failures_in_a_row: failures_in_a_row(job),
         undelivered: Vec::new(),
-        warnings: limited(lasting(view, definition, has_node).into_iter().chain(warnings)),
+        warnings: JsonStr::all(limited(
+            lasting(view, definition, has_node).into_iter().chain(warnings),
+        )),
     }
 }
 
 /// The names of the child jobs of `job`, sorted.
-fn dependents(view: &ApiView<'_>, job: &Job) -> Vec<String> {
-    let mut names: Vec<String> =
-        view.state.children(&job.name).map(|child| child.name.to_string()).collect();
+fn dependents(view: &ApiView<'_>, job: &Job) -> Vec<JsonStr<'static>> {
+    let mut names =
+        JsonStr::all(view.state.children(&job.name).map(|child| child.name.to_string()));
     names.sort_unstable();
     names
 }
@@ -221,7 +212,7 @@ fn undelivered_to(
 ) -> Option<UndeliveredNotification> {
     let mut waiting = view.state.notifications().waiting(to.id());
     let (_, notification) = waiting.find(|(_, notification)| notification.job == job.id)?;
-    let (job_name, to, since) = (job.name.to_string(), to.label(), notification.at);
+    let (job_name, to, since) = (job.name.to_string().into(), to.label().into(), notification.at);
     let is_late = view.now.wall.ms_since(since) > SHOWN_AFTER_MS;
     is_late.then_some(UndeliveredNotification { job_name, to, since })
 }

@@ -14,13 +14,13 @@ use crate::cron::civil::format_in;
 use crate::cron::{JobTraits, Schedule, Zone};
 use crate::http::{Body, Response};
 use crate::job::format::canonical::disabled_reason;
-use crate::json::object::JsonValue;
+use crate::json::object::ToJson;
 use crate::schedule::replaced_in_a_row;
 use crate::store::{InterruptionCause, Job, JobTiming, Revision};
 use crate::time::Second;
 use moment::Subject;
 use reply::Explained;
-pub(in crate::api) use reply::WhyReply;
+use reply::WhyReply;
 
 /// The question: a job, and a time of at most a day.
 #[derive(Clone)]
@@ -68,7 +68,7 @@ pub(in crate::api) fn explain(call: &Call<'_>) -> Handled {
     }
     let reply = question.reply(explained);
     let Some((_, record)) = reply.explained.pending else {
-        return Ok(ApiAction::Now(call.json(200, reply.to_json())));
+        return Ok(ApiAction::Now(call.json(200, reply.object().to_json())));
     };
     let stream =
         ResponseStream::new(Items::Why(Some(Box::new(reply)), record), call.wants_pretty());

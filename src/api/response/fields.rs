@@ -42,11 +42,6 @@ impl Fields {
         list.split(',').map(|word| find(word.trim())).collect::<Result<_, _>>().map(Some).map(Self)
     }
 
-    /// Only these keys.
-    pub(in crate::api) fn only(keys: &[&'static str]) -> Self {
-        Self(Some(keys.iter().copied().collect()))
-    }
-
     /// Appends an array with the wanted keys of compact JSON objects.
     pub(in crate::api) fn put_array(
         &self,

@@ -7,8 +7,6 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
-use serde_json::{Value, json};
-
 use super::fields::Fields;
 use crate::api::ApiView;
 use crate::api::backup::report::RestoreResults;
@@ -18,10 +16,11 @@ use crate::api::jobs::render;
 use crate::api::jobs::render::JobStyle;
 use crate::api::jobs::why::reply::WhyReply;
 use crate::api::runs::render::{Shown, Style};
-use crate::cron::civil;
+use crate::api::types::{BackupFooter, BackupHeader};
 use crate::ident::{Index, JobId, RunId};
 use crate::job::warnings::TagLookup;
 use crate::job::{Kept, Pretty, render, render_kept};
+use crate::json::object::ToJson;
 use crate::schedule::Budget;
 use crate::store::{Backup, BackupStep, Job, Killed};
 
@@ -289,27 +288,28 @@ impl ResponseStream {
 pub(in crate::api) struct BackupLines {
     backup: Backup,
     /// The first line, until it is written.
-    head: Option<Value>,
+    head: Option<BackupHeader>,
     jobs: u64,
 }
 
 impl BackupLines {
     /// Creates the lines of `backup`, which must have just begun.
     pub(in crate::api) fn new(view: &ApiView<'_>, backup: Backup) -> Self {
-        let head = json!({
-            "format": FORMAT,
-            "version": VERSION,
-            "cluster": format!("{:016x}", view.state.servers().cluster.0),
-            "index": view.state.applied().0,
-            "time": civil::format_utc(view.now.wall),
-        });
+        let head = BackupHeader {
+            cluster: format!("{:016x}", view.state.servers().cluster.0).into(),
+            format: FORMAT.into(),
+            index: view.state.applied().0,
+            time: view.now.wall,
+            version: VERSION,
+        };
         Self { backup, head: Some(head), jobs: 0 }
     }
 
     /// Appends lines to `out` until it is long enough for a piece.
     fn next(&mut self, view: &ApiView<'_>, out: &mut Vec<u8>) -> StreamProgress {
         if let Some(head) = self.head.take() {
-            out.extend_from_slice(format!("{head}\n").as_bytes());
+            head.write_json(out);
+            out.push(b'\n');
         }
         let jobs = &mut self.jobs;
         let step = self.backup.step(view.state, &mut |job| {
@@ -329,8 +329,8 @@ impl BackupLines {
             BackupStep::More => StreamProgress::More,
             BackupStep::Void => StreamProgress::Cut,
             BackupStep::Done => {
-                let last = json!({ "end": FORMAT, "jobs": self.jobs });
-                out.extend_from_slice(format!("{last}\n").as_bytes());
+                BackupFooter { end: FORMAT.into(), jobs: self.jobs }.write_json(out);
+                out.push(b'\n');
                 StreamProgress::Done
             }
         }

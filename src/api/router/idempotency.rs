@@ -5,14 +5,14 @@
 //! a repetition is handled like a new request. The node ensures that two changes with the same key
 //! are never in progress at the same time.
 
-use serde_json::json;
-
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::jobs::render;
 use crate::api::jobs::render::JobStyle;
+use crate::api::types::{DeletedJob, JsonStr};
 use crate::api::{ApiView, OnApplied, WAIT};
 use crate::codec::Encoder;
 use crate::http::{Body, Method, Request, Response};
+use crate::json::object::ToJson;
 use crate::rng::stable_hash;
 use crate::store::{KEY_MAX_BYTES, Record, RequestKey};
 
@@ -70,8 +70,8 @@ pub(in crate::api) fn repeat(
         None if answered.name.is_empty() => b"[]".to_vec(),
         // The job is deleted, so the response has only its name.
         None => {
-            let named = json!({ "id": &*answered.name, "name": &*answered.name });
-            let named = named.to_string().into_bytes();
+            let name = JsonStr::from(&*answered.name);
+            let named = DeletedJob { id: name.clone(), name }.to_json();
             if style.pretty { crate::job::pretty(&named) } else { named }
         }
     };

@@ -4,21 +4,13 @@ use serde_json::{Map, Value, json};
 
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::route::{BodyKind, ReplyBody, Route};
-use crate::api::backup::report::RestoredJob;
-use crate::api::cluster::audit::Change;
-use crate::api::cluster::operations::PauseState;
-use crate::api::cluster::voters::VoterList;
-use crate::api::cluster::{Health, MemberObject, NodeStatus, Readiness};
-use crate::api::error::ApiError;
-use crate::api::jobs::notify::NotificationTestResult;
-use crate::api::jobs::preview::SchedulePreview;
-use crate::api::jobs::why::WhyReply;
-use crate::api::runs::execution::ExecutionObject;
-use crate::api::status::attention::JobTrouble;
-use crate::api::status::summary::ClusterSummary;
-use crate::api::status::timeline::{RunTimeline, UpcomingJob};
+use crate::api::types::{
+    AttentionItem, AuditItem, ErrorBody, Execution, Explanation, Health, JsonStr, Member,
+    NodeStatus, NotifyResult, PauseState, Readiness, RestoredJob, SchedulePreview, Summary,
+    Timeline, UpcomingJob, VoterList,
+};
 use crate::job::{definition_schema, job_schema};
-use crate::json::object::{JsonValue, described};
+use crate::json::object::{JsonSchema, described};
 use crate::time::Wall;
 
 const JSON: &str = "application/json";
@@ -41,9 +33,9 @@ pub(in crate::api) fn document(routes: &[Route]) -> Value {
             "schemas": {
                 "Job": job_schema(),
                 "JobDefinition": definition_schema(),
-                "Execution": ExecutionObject::schema(),
-                "Member": MemberObject::schema(),
-                "Error": ApiError::schema(),
+                "Execution": Execution::schema(),
+                "Member": Member::schema(),
+                "Error": ErrorBody::schema(),
             },
         },
     })
@@ -121,7 +113,7 @@ fn request_body(body: BodyKind) -> Option<Value> {
             let file = json!({
                 "type": "object",
                 "required": ["file"],
-                "properties": { "file": described(str::schema(), help) },
+                "properties": { "file": described(JsonStr::schema(), help) },
             });
             json!({ JSON: { "schema": { "anyOf": [reference("JobDefinition"), file] } } })
         }
@@ -188,32 +180,31 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
             ("the times", schema)
         }
         ReplyBody::Upcoming => ("the jobs that are due", list(UpcomingJob::schema())),
-        ReplyBody::Attention => ("the jobs that need attention", list(JobTrouble::schema())),
+        ReplyBody::Attention => ("the jobs that need attention", list(AttentionItem::schema())),
         ReplyBody::NotificationTests => {
-            ("the delivery result for each recipient", list(NotificationTestResult::schema()))
+            ("the delivery result for each recipient", list(NotifyResult::schema()))
         }
-        ReplyBody::Timeline => ("what ended and what is due in each step", RunTimeline::schema()),
+        ReplyBody::Timeline => ("what ended and what is due in each step", Timeline::schema()),
         ReplyBody::Execution => ("the execution", reference("Execution")),
         ReplyBody::Executions => ("the executions", list(reference("Execution"))),
-        ReplyBody::Output => ("the output", str::schema()),
+        ReplyBody::Output => ("the output", JsonStr::schema()),
         ReplyBody::Member => ("the node", reference("Member")),
         ReplyBody::Members => ("the nodes", list(reference("Member"))),
-        ReplyBody::Leads => ("whether this node is the leader, as a message", str::schema()),
-        ReplyBody::Summary => (
-            "the jobs that need attention, the open runs, and the next due job",
-            ClusterSummary::schema(),
-        ),
+        ReplyBody::Leads => ("whether this node is the leader, as a message", JsonStr::schema()),
+        ReplyBody::Summary => {
+            ("the jobs that need attention, the open runs, and the next due job", Summary::schema())
+        }
         ReplyBody::Status => ("the state of this node", NodeStatus::schema()),
         ReplyBody::Pause => ("whether the cluster is paused", PauseState::schema()),
         ReplyBody::Voters => ("the voters", VoterList::schema()),
         ReplyBody::Restored => ("what was done with each job", list(RestoredJob::schema())),
-        ReplyBody::Backup => ("a first line, each job, and a last line", str::schema()),
+        ReplyBody::Backup => ("a first line, each job, and a last line", JsonStr::schema()),
         ReplyBody::Health => ("the agent runs", Health::schema()),
         ReplyBody::Readiness => ("whether the node is ready, and why not", Readiness::schema()),
-        ReplyBody::Metrics => ("the metrics", str::schema()),
+        ReplyBody::Metrics => ("the metrics", JsonStr::schema()),
         ReplyBody::Document => ("this description", json!({ "type": "object" })),
-        ReplyBody::Audit => ("the changes", list(Change::schema())),
-        ReplyBody::Reason => ("why the job did or did not run", WhyReply::schema()),
+        ReplyBody::Audit => ("the changes", list(AuditItem::schema())),
+        ReplyBody::Reason => ("why the job did or did not run", Explanation::schema()),
     }
 }
 

@@ -5,8 +5,9 @@
 
 use serde_json::{Value, json};
 
-use crate::api::runs::execution::STATES;
+use crate::api::types::ExecutionState;
 use crate::api::{ApiError, ErrorCode};
+use crate::job::fields::value::Word as _;
 
 /// One parameter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -153,7 +154,7 @@ pub(in crate::api) const FIELDS: Param =
 
 pub(in crate::api) const STATE: Param = Param {
     key: "state",
-    kind: ParamKind::Words(&all_and(STATES)),
+    kind: ParamKind::Words(&all_and_states()),
     help: "Only executions in these states; by default those that may have started",
 };
 pub(in crate::api) const JOB: Param = text("job", "Only this job");
@@ -253,11 +254,11 @@ pub(in crate::api) const ACTIONS: [&str; 16] = [
     "change_voters",
 ];
 
-/// `all`, followed by `words`.
-const fn all_and(words: [&'static str; STATES.len()]) -> [&'static str; STATES.len() + 1] {
-    let (mut all, mut at) = (["all"; STATES.len() + 1], 0);
-    while at < words.len() {
-        all[at + 1] = words[at];
+/// `all`, followed by the names of the states.
+const fn all_and_states() -> [&'static str; ExecutionState::WORDS.len() + 1] {
+    let (mut all, mut at) = (["all"; ExecutionState::WORDS.len() + 1], 0);
+    while at < ExecutionState::WORDS.len() {
+        all[at + 1] = ExecutionState::WORDS[at].1;
         at += 1;
     }
     all

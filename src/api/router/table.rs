@@ -21,8 +21,10 @@ use crate::api::error::{ApiError, ErrorCode};
 use crate::api::jobs::{edit, notify, preview, trigger, why};
 use crate::api::runs::{all_jobs, output};
 use crate::api::status::{summary, timeline};
+use crate::api::types::{AllowedMethods, JsonStr};
 use crate::api::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 use crate::http::{Method, Request, Response};
+use crate::json::object::ToJson;
 
 /// The route of a request, and the segments of its path that have names in the table.
 pub(in crate::api) struct RouteMatch {
@@ -271,7 +273,7 @@ pub(in crate::api) fn find(request: &Request) -> Result<RouteMatch, Response> {
 pub(in crate::api) fn not_taken(request: &Request, allowed: &[&str]) -> Response {
     let allow = allowed.join(", ");
     if request.method == Method::Options {
-        let body = serde_json::json!({ "allow": allowed }).to_string().into_bytes();
+        let body = AllowedMethods { allow: JsonStr::all(allowed.iter().copied()) }.to_json();
         return Response::json(200, body).header("Allow", allow);
     }
     let sentence = format!("this path takes {allow}, not {}", request.method.name());

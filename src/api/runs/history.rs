@@ -51,10 +51,10 @@ pub(in crate::api) fn outcomes(job: &Job) -> String {
     let letters = newest_first(job).filter_map(|shown| {
         let state = match shown {
             Shown::Run(execution) if !is_last(&execution) => return None,
-            Shown::Run(execution) => execution.run.outcome()?.end.name(),
+            Shown::Run(execution) => execution.run.outcome()?.end,
             Shown::Skip(_, _, skip) => skip_state(skip.reason),
         };
-        state.chars().next().filter(|_| state != FinalState::Skipped.name())
+        state.name().chars().next().filter(|_| state != FinalState::Skipped)
     });
     let newest: Vec<char> = letters.take(RECENT_MAX).collect();
     newest.into_iter().rev().collect()

@@ -5,7 +5,7 @@
 //! failure.
 
 pub(super) mod all_jobs;
-pub(super) mod execution;
+mod execution;
 pub(super) mod history;
 pub(super) mod output;
 pub(super) mod query;
@@ -24,13 +24,12 @@ use super::response::search::{Outcome, next_within};
 use super::response::stream::{ExecutionItem, Items, ResponseStream};
 use super::response::{fingerprint, search};
 use super::router::params::{OPEN_RUN_SORT, OUTPUT_MAX, RUN_SORT};
+use super::types;
 use super::{ApiAction, ApiView, Call, Handled};
 use crate::cron::civil::format_utc;
 use crate::http::{Body, Response};
 use crate::ident::{Index, JobId, RunId};
-use crate::json::object::JsonObject;
 use crate::store::Job;
-use execution::ExecutionObject;
 use history::{id_of, newest_first};
 use query::states;
 use render::{Shown, Style};
@@ -50,7 +49,7 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
         Some("started_at") => found.sort_by_key(|item| item.started_at(view)),
         Some("finished_at") => found.sort_by_key(Shown::finished_at),
         Some("attempt") => found.sort_by_key(Shown::attempt),
-        Some("state") => found.sort_by_key(|item| item.state(view)),
+        Some("state") => found.sort_by_key(|item| item.state(view).name()),
         _ => {
             found.sort_by_key(|item| (item.group(), item.attempt()));
         }
@@ -187,7 +186,7 @@ impl RunList {
     /// 400 for an invalid parameter.
     pub(super) fn of(call: &Call<'_>, contact: bool) -> Result<Self, ApiError> {
         let style = style(call, contact)?;
-        let fields = Fields::of(call, ExecutionObject::KEYS.iter().copied())?;
+        let fields = Fields::of(call, types::Execution::keys())?;
         // Without these keys, no output need be read from the disk.
         let is_read = ["output", "output_truncated", "reason"].iter().any(|key| fields.has(key));
         let output_max = if is_read { style.output_max } else { Some(0) };

@@ -2,29 +2,28 @@
 
 use std::rc::Rc;
 
-use super::execution::STATES;
 use super::history::{id_of, newest_first};
 use super::render::Shown;
 use crate::api::error::ApiError;
 use crate::api::index::order::Rank;
 use crate::api::router::params::{BEFORE, NODE, SINCE, STATE, UNTIL};
+use crate::api::types::ExecutionState;
 use crate::api::{ApiView, Call};
 use crate::cron::moment::Direction;
+use crate::job::fields::value::Word;
 use crate::run::launch::node_name;
 use crate::schedule::Budget;
-use crate::store::Job;
+use crate::store::{FinalState, Job};
 use crate::time::Wall;
 
 /// A list of jobs is used for all values of `since` and `until` in this many milliseconds, because
 /// a client that asks for the last hour again and again means another time in each request.
 const TIME_STEP_MS: i64 = 600_000;
-/// The states of runs that have not ended.
-const OPEN_STATES: [&str; 5] = ["claimed", "queued", "starting", "running", "terminating"];
 
 /// Which runs a client wants.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(in crate::api) struct RunQuery {
-    states: Vec<&'static str>,
+    states: Vec<ExecutionState>,
     node: Option<String>,
     /// The first and the last start.
     since: Option<Wall>,
@@ -62,7 +61,8 @@ impl RunQuery {
     /// The runs since `since` that were missed or lost.
     pub(in crate::api) fn unstarted(since: Wall) -> Self {
         let (node, until, before, last) = (None, None, None, None);
-        Self { states: vec!["lost", "missed"], node, since: Some(since), until, before, last }
+        let states = [FinalState::Lost, FinalState::Missed].map(ExecutionState::Ended).into();
+        Self { states, node, since: Some(since), until, before, last }
     }
 
     /// The query for the jobs that have such runs.
@@ -81,7 +81,7 @@ impl RunQuery {
     ) -> Option<Rank> {
         // The state of an open run changes without a record.
         let may_be = |shown: &Shown<'_>| match shown.finished_at() {
-            None => OPEN_STATES.iter().any(|state| self.states.contains(state)),
+            None => self.states.iter().any(|state| state.is_open()),
             Some(_) => self.states.contains(&shown.state(view)),
         };
         let mut runs = newest_first(job).inspect(|_| budget.scan_entries(1));
@@ -125,16 +125,16 @@ impl RunQuery {
 ///
 /// # Errors
 /// 400 for an unknown state.
-pub(super) fn states(call: &Call<'_>) -> Result<Vec<&'static str>, ApiError> {
+pub(super) fn states(call: &Call<'_>) -> Result<Vec<ExecutionState>, ApiError> {
     let given = call.words(&STATE)?;
-    let is_wanted = |state: &&str| {
+    let is_wanted = |state: &ExecutionState| {
         if given.is_empty() {
-            !["skipped", "missed"].contains(state)
+            !state.is_unstarted()
         } else {
-            given.contains(state) || given.contains(&"all")
+            given.contains(&state.name()) || given.contains(&"all")
         }
     };
-    Ok(STATES.into_iter().filter(is_wanted).collect())
+    Ok(ExecutionState::WORDS.iter().map(|(state, _)| *state).filter(is_wanted).collect())
 }
 
 /// The group of a run as a signed number.

@@ -1,13 +1,15 @@
 //! Converts executions to the JSON objects of the API.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
-use super::execution::ExecutionObject;
+use super::execution::ExecutionFacts;
 use super::reason;
 use super::reason::Cause;
+use crate::api::types::{self, ExecutionState};
 use crate::api::{ApiView, LeaderView};
 use crate::ident::{Index, NodeId};
-use crate::json::object::JsonValue;
+use crate::json::object::ToJson;
 use crate::run::dispatch::RunContact;
 use crate::run::launch::{claimed_spec, node_name};
 use crate::schedule::usual_duration;
@@ -37,20 +39,22 @@ pub(in crate::api) struct Style {
 }
 
 impl Shown<'_> {
-    /// The state of the execution, one of [`super::execution::STATES`].
-    pub(in crate::api) fn state(&self, view: &ApiView<'_>) -> &'static str {
+    /// The state of the execution.
+    pub(in crate::api) fn state(&self, view: &ApiView<'_>) -> ExecutionState {
         match self {
-            Shown::Skip(_, _, skip) => skip_state(skip.reason),
+            Shown::Skip(_, _, skip) => ExecutionState::Ended(skip_state(skip.reason)),
             Shown::Run(execution) => match execution.run.state {
-                RunState::Ended(ending) => ending.end.name(),
+                RunState::Ended(ending) => ExecutionState::Ended(ending.end),
                 RunState::Open | RunState::Queued if execution.run.killed != Killed::No => {
-                    "terminating"
+                    ExecutionState::Terminating
                 }
-                RunState::Queued => "queued",
+                RunState::Queued => ExecutionState::Queued,
                 RunState::Open => match run_contact(view, execution) {
-                    RunContact::Nothing | RunContact::Unsent | RunContact::Ordered => "claimed",
-                    RunContact::Starting => "starting",
-                    RunContact::Running(_) | RunContact::Concluding => "running",
+                    RunContact::Nothing | RunContact::Unsent | RunContact::Ordered => {
+                        ExecutionState::Claimed
+                    }
+                    RunContact::Starting => ExecutionState::Starting,
+                    RunContact::Running(_) | RunContact::Concluding => ExecutionState::Running,
                 },
             },
         }
@@ -123,46 +127,59 @@ impl Shown<'_> {
         output: Option<&[u8]>,
         out: &mut Vec<u8>,
     ) {
+        self.object(view, job, style, output).write_json(out);
+    }
+}
+
+impl<'a> Shown<'a> {
+    /// The object that [`Self::render`] writes.
+    pub(in crate::api) fn object(
+        self,
+        view: &ApiView<'a>,
+        job: &'a Job,
+        style: Style,
+        output: Option<&'a [u8]>,
+    ) -> types::Execution<'a> {
         match self {
-            Shown::Run(execution) => render_run(view, job, execution, style, output, out),
-            Shown::Skip(index, wall, skip) => {
-                render_skip(self.state(view), job, *index, *wall, skip, out);
+            Shown::Run(execution) => {
+                let progress = progress(view, job, &execution, style, output);
+                run_object(view.state, job, &execution, progress, style, output)
             }
+            Shown::Skip(index, wall, skip) => skip_object(job, index, wall, skip),
         }
     }
 }
 
 /// The state of due times that were skipped for `reason`.
-pub(in crate::api) fn skip_state(reason: SkipReason) -> &'static str {
+pub(in crate::api) fn skip_state(reason: SkipReason) -> FinalState {
     match reason {
-        SkipReason::Lost => FinalState::Lost.name(),
-        SkipReason::Overlap => FinalState::Skipped.name(),
+        SkipReason::Lost => FinalState::Lost,
+        SkipReason::Overlap => FinalState::Skipped,
         SkipReason::WindowPassed
         | SkipReason::NoNode
         | SkipReason::Backlog
         | SkipReason::Withdrawn
         | SkipReason::Unreachable
-        | SkipReason::DeadlinePassed => FinalState::Missed.name(),
+        | SkipReason::DeadlinePassed => FinalState::Missed,
     }
 }
 
 /// What the state alone does not tell about a run.
 struct RunProgress {
-    state: &'static str,
+    state: ExecutionState,
     started_at: Wall,
     reason: String,
     kill_at: Option<Wall>,
     contact: Option<(bool, Wall)>,
 }
 
-fn render_run(
+fn progress(
     view: &ApiView<'_>,
     job: &Job,
     execution: &Execution,
     style: Style,
     output: Option<&[u8]>,
-    out: &mut Vec<u8>,
-) {
+) -> RunProgress {
     let reason = match execution.run.state {
         RunState::Open | RunState::Queued => view
             .leads
@@ -174,49 +191,46 @@ fn render_run(
             reason::of_run(job, execution.group, &ending, output)
         }
     };
-    let progress = RunProgress {
+    RunProgress {
         state: Shown::Run(*execution).state(view),
         started_at: started(view, execution),
         reason,
         kill_at: kill_at(view, job, execution),
         contact: style.contact.then(|| contact(view, execution.run.node)),
-    };
-    put_run(view.state, job, execution, &progress, style, output, out);
+    }
 }
 
-/// The JSON object of a run that has ended or is running. `output` is the end of its output, of
+/// The object of a run that has ended or is running. `output` is the end of its output, of
 /// which the object has at most `output_max` bytes.
-pub fn execution_json(
-    state: &State,
-    job: &Job,
+pub fn execution_object<'a>(
+    state: &'a State,
+    job: &'a Job,
     execution: &Execution,
-    output: Option<&[u8]>,
+    output: Option<&'a [u8]>,
     output_max: usize,
-) -> Vec<u8> {
+) -> types::Execution<'a> {
     let (name, reason) = match execution.run.state {
-        RunState::Open | RunState::Queued => ("running", String::new()),
-        RunState::Ended(ending) => {
-            (ending.end.name(), reason::of_run(job, execution.group, &ending, output))
-        }
+        RunState::Open | RunState::Queued => (ExecutionState::Running, String::new()),
+        RunState::Ended(ending) => (
+            ExecutionState::Ended(ending.end),
+            reason::of_run(job, execution.group, &ending, output),
+        ),
     };
     let started_at = Shown::Run(*execution).recorded_start();
     let (kill_at, contact) = (None, None);
     let progress = RunProgress { state: name, started_at, reason, kill_at, contact };
-    let mut out = Vec::new();
     let style = Style { output_max: Some(output_max), ..Style::default() };
-    put_run(state, job, execution, &progress, style, output, &mut out);
-    out
+    run_object(state, job, execution, progress, style, output)
 }
 
-fn put_run(
-    state: &State,
-    job: &Job,
+fn run_object<'a>(
+    state: &'a State,
+    job: &'a Job,
     execution: &Execution,
-    progress: &RunProgress,
+    progress: RunProgress,
     style: Style,
-    output: Option<&[u8]>,
-    out: &mut Vec<u8>,
-) {
+    output: Option<&'a [u8]>,
+) -> types::Execution<'a> {
     let run = &execution.run;
     // Without a request for it, the object of an ended run stays the same.
     let shows_usual = run.is_open() || style.usual;
@@ -225,14 +239,15 @@ fn put_run(
         RunState::Ended(ending) => Some(ending),
     };
     let output_bytes = ending.map_or(0, |ending| ending.output_bytes);
-    let tail = match output {
+    let output = if ending.is_some() && output_bytes == 0 {
         // Dkron's clients show only the output.
-        _ if ending.is_some() && output_bytes == 0 => progress.reason.as_bytes(),
-        output => output.unwrap_or_default(),
+        last_lines(progress.reason.as_bytes(), style.output_max, 0).to_vec().into()
+    } else {
+        last_lines(output.unwrap_or_default(), style.output_max, output_bytes).into()
     };
-    ExecutionObject {
+    ExecutionFacts {
         job_name: &job.name,
-        node_name: &node_name(state, execution.id()),
+        node_name: node_name(state, execution.id()),
         group: execution.group,
         attempt: run.attempt,
         state: progress.state,
@@ -242,14 +257,14 @@ fn put_run(
         finished_at: ending.map(|ending| ending.finished),
         ending,
         usual: if shows_usual { usual_duration(job) } else { None },
-        output: last_lines(tail, style.output_max, output_bytes),
-        reason: &progress.reason,
+        output,
+        reason: progress.reason.into(),
         skipped: None,
         kill_at: progress.kill_at,
         job_deleted: state.job(job.id).is_none(),
         contact: progress.contact,
     }
-    .put(out);
+    .into()
 }
 
 /// The last lines of an output of `total` bytes, of which `tail` is the end. If one line is longer
@@ -300,13 +315,13 @@ pub(in crate::api) fn contact(view: &ApiView<'_>, node: NodeId) -> (bool, Wall) 
     (is_reachable, Wall(view.now.wall.0.saturating_sub(silent_ms)))
 }
 
-fn render_skip(state: &str, job: &Job, index: Index, wall: Wall, skip: &Skip, out: &mut Vec<u8>) {
-    ExecutionObject {
+fn skip_object<'a>(job: &'a Job, index: Index, wall: Wall, skip: &'a Skip) -> types::Execution<'a> {
+    ExecutionFacts {
         job_name: &job.name,
-        node_name: "",
+        node_name: "".into(),
         group: index,
         attempt: 1,
-        state,
+        state: ExecutionState::Ended(skip_state(skip.reason)),
         trigger: match skip.parent {
             Some(_) => FireTrigger::Parent.name(),
             None => FireTrigger::Schedule.name(),
@@ -316,14 +331,14 @@ fn render_skip(state: &str, job: &Job, index: Index, wall: Wall, skip: &Skip, ou
         finished_at: Some(wall),
         ending: None,
         usual: None,
-        output: b"",
-        reason: reason::of_skip(skip.reason),
+        output: Cow::Borrowed(b""),
+        reason: reason::of_skip(skip.reason).into(),
         skipped: Some(skip),
         kill_at: None,
         job_deleted: false,
         contact: None,
     }
-    .put(out);
+    .into()
 }
 
 /// What the leader knows about an open run; nothing on other nodes.

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use crate::api::ApiView;
 use crate::api::index::order::Rank;
-use crate::json::object::{Maybe, json_object};
+use crate::api::types::AttentionItem;
 use crate::schedule::{Budget, JobHealth, RecentRuns};
 use crate::store::Job;
 use crate::time::{Second, Wall};
@@ -23,21 +23,17 @@ pub(in crate::api) struct JobTrouble {
     long_since: Option<Second>,
 }
 
-json_object! {
-    job: JobTrouble;
-    /// The name of the job.
-    job_name: &str = &job.job_name;
-    /// When the first run failed after the last success, or that success if it is not known.
-    failing_since: Maybe<Wall> = Maybe(job.failing_since.map(Second::wall));
-    /// How many times the job has failed since then, if the history has all of them.
-    failures_in_a_row: Maybe<u32> = Maybe(job.failures);
-    /// Since when a success has been overdue.
-    late_since: Maybe<Wall> = Maybe(job.late_since.map(Second::wall));
-    /// Since when an open run has been taking much longer than usual.
-    long_since: Maybe<Wall> = Maybe(job.long_since.map(Second::wall));
-}
-
 impl JobTrouble {
+    pub(super) fn object(&self) -> AttentionItem<'_> {
+        AttentionItem {
+            job_name: (&*self.job_name).into(),
+            failing_since: self.failing_since.map(Second::wall),
+            failures_in_a_row: self.failures,
+            late_since: self.late_since.map(Second::wall),
+            long_since: self.long_since.map(Second::wall),
+        }
+    }
+
     /// The problems that `job` has at `now`; `None` if it has none.
     pub(in crate::api) fn of(
         view: &ApiView<'_>,

@@ -3,7 +3,7 @@
 use super::attention::JobTrouble;
 use crate::api::index::due_counter::{DueCounter, TooMuchWork, add};
 use crate::api::index::due_times::Steps;
-use crate::api::index::ended_runs::{EndedRuns, OUTCOMES, OutcomeCounts};
+use crate::api::index::ended_runs::EndedRuns;
 use crate::api::index::job_lists::ListQuery;
 use crate::api::index::order::Snapshot;
 use crate::api::index::{Need, Pending};
@@ -13,11 +13,13 @@ use crate::api::response::paging::{JobQuery, Page, Window};
 use crate::api::response::search;
 use crate::api::response::search::{Outcome, next_within, once};
 use crate::api::router::params::{DUE_UNTIL, FREQUENT, JOB};
+use crate::api::types::{Timeline, TimelineStep, UpcomingJob};
 use crate::api::{ApiError, ApiView, Call, Handled};
 use crate::cron::duration;
 use crate::cron::moment::Direction;
-use crate::json::object::{JsonObject, JsonValue, Maybe, json_object};
+use crate::json::object::ToJson;
 use crate::schedule::Budget;
+use crate::store::FinalState;
 use crate::time::{Second, Wall};
 
 /// Most jobs in one list of the next due times.
@@ -40,7 +42,7 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
         let ended = &view.overview.ended;
         let counted = view.overview.due.get(view, &steps).filter(|_| ended.is_read());
         let Ok(due) = counted.ok_or(Need::Timeline(steps))? else { return Ok(too_much_work()) };
-        let mut timeline = RunTimeline::new(&steps, ended, frequent, &due.of(frequent));
+        let mut timeline = timeline(&steps, ended, frequent, &due.of(frequent));
         timeline.frequent_jobs = Some(due.frequent_jobs);
         Ok(responder.json(timeline.to_json(), None))
     }))
@@ -56,7 +58,7 @@ fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {
             add(&mut due, &counts.ok_or(Pending::Turn)?);
             ended = EndedRuns::of_job(view.state, job, budget);
         }
-        Ok(responder.json(RunTimeline::new(&steps, &ended, None, &due).to_json(), None))
+        Ok(responder.json(timeline(&steps, &ended, None, &due).to_json(), None))
     }))
 }
 
@@ -64,87 +66,35 @@ fn too_much_work() -> Outcome {
     Outcome::Response(ApiError::from(TooMuchWork).into())
 }
 
-/// What ended and what is due in equal steps of time.
-pub(in crate::api) struct RunTimeline {
-    from: Wall,
-    step: String,
-    complete_since: Option<Wall>,
-    frequent_jobs: Option<u64>,
-    steps: Vec<TimelineStep>,
-}
-
-impl RunTimeline {
-    fn new(steps: &Steps, ended: &EndedRuns, frequent: Option<bool>, due: &[u64]) -> Self {
-        let step = |(number, due): (i64, &u64)| TimelineStep {
+fn timeline(steps: &Steps, ended: &EndedRuns, frequent: Option<bool>, due: &[u64]) -> Timeline {
+    let step = |(number, &due): (i64, &u64)| {
+        let counts = ended.between(steps.start(number), steps.start(number + 1), frequent);
+        let count = |outcome: FinalState| counts[usize::from(outcome.kind())];
+        TimelineStep {
             at: steps.start(number).wall(),
-            ended: ended.between(steps.start(number), steps.start(number + 1), frequent),
-            due: *due,
-        };
-        Self {
-            from: steps.start(0).wall(),
-            step: duration::format(steps.length()),
-            complete_since: ended.complete_since(),
-            frequent_jobs: None,
-            steps: (0..).zip(due).map(step).collect(),
+            succeeded: count(FinalState::Succeeded),
+            failed: count(FinalState::Failed),
+            timed_out: count(FinalState::TimedOut),
+            killed: count(FinalState::Killed),
+            lost: count(FinalState::Lost),
+            skipped: count(FinalState::Skipped),
+            missed: count(FinalState::Missed),
+            due,
         }
+    };
+    Timeline {
+        from: steps.start(0).wall(),
+        step: duration::format(steps.length()).into(),
+        complete_since: ended.complete_since(),
+        frequent_jobs: None,
+        steps: (0..).zip(due).map(step).collect(),
     }
-}
-
-json_object! {
-    timeline: RunTimeline;
-    /// The beginning of the first step.
-    from: Wall = timeline.from;
-    /// The length of a step.
-    step: &str = &timeline.step;
-    /// The time since which all runs are counted. Before it, those in the histories are.
-    complete_since: Option<Wall> = timeline.complete_since;
-    /// How many jobs run more often than hourly, in the timeline of all jobs.
-    frequent_jobs: Maybe<u64> = Maybe(timeline.frequent_jobs);
-    /// The steps.
-    steps: &Vec<TimelineStep> = &timeline.steps;
-}
-
-struct TimelineStep {
-    at: Wall,
-    ended: OutcomeCounts,
-    due: u64,
-}
-
-impl TimelineStep {
-    /// How many runs ended with this outcome; nothing if there are none.
-    fn count(&self, outcome: &str) -> Maybe<u32> {
-        let counts = OUTCOMES.iter().zip(self.ended);
-        let found = counts.filter(|(name, _)| **name == outcome).map(|(_, count)| count);
-        Maybe(found.into_iter().next().filter(|count| *count > 0))
-    }
-}
-
-json_object! {
-    step: TimelineStep;
-    /// The beginning of the step.
-    at: Wall = step.at;
-    /// Runs that started in it and succeeded.
-    succeeded: Maybe<u32> = step.count("succeeded");
-    /// Runs that failed.
-    failed: Maybe<u32> = step.count("failed");
-    /// Runs that took too long.
-    timed_out: Maybe<u32> = step.count("timed_out");
-    /// Runs that were killed.
-    killed: Maybe<u32> = step.count("killed");
-    /// Runs whose outcome is unknown.
-    lost: Maybe<u32> = step.count("lost");
-    /// Runs that were not to start.
-    skipped: Maybe<u32> = step.count("skipped");
-    /// Runs that could not start in time.
-    missed: Maybe<u32> = step.count("missed");
-    /// Due times that are still to come.
-    due: Maybe<u64> = Maybe(Some(step.due).filter(|due| *due > 0));
 }
 
 /// Lists the jobs that are due until a time, soonest first, each with the number of its due times.
 pub(in crate::api) fn upcoming(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, UPCOMING_MAX, UPCOMING_MAX)?;
-    let fields = Fields::of(call, UpcomingJob::KEYS.iter().copied())?;
+    let fields = Fields::of(call, UpcomingJob::keys())?;
     let now = call.view.now.wall.second();
     let until =
         call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
@@ -163,7 +113,7 @@ pub(in crate::api) fn upcoming(call: &Call<'_>) -> Handled {
                 };
                 let count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
                 let next = Second(next).wall();
-                objects.push(UpcomingJob { job_name: &job.name, next, count }.to_json());
+                objects.push(UpcomingJob { job_name: (&*job.name).into(), next, count }.to_json());
             }
             jobs.next();
         }
@@ -179,7 +129,8 @@ pub(in crate::api) fn attention(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     Ok(search::start(call.view, move |view, budget| {
         let (found, total) = troubles.step(view, budget)?;
-        Ok(responder.json(Vec::from(found).to_json(), total))
+        let items: Vec<_> = found.iter().map(JobTrouble::object).collect();
+        Ok(responder.json(items.to_json(), total))
     }))
 }
 
@@ -216,21 +167,4 @@ impl Troubles {
         }
         Ok(self.page.window(self.found.drain(..)))
     }
-}
-
-/// A job that is due.
-pub(in crate::api) struct UpcomingJob<'a> {
-    job_name: &'a str,
-    next: Wall,
-    count: u64,
-}
-
-json_object! {
-    job: UpcomingJob<'_>;
-    /// The name of the job.
-    job_name: &str = job.job_name;
-    /// The next due time.
-    next: Wall = job.next;
-    /// The number of due times until the end of the list.
-    count: u64 = job.count;
 }

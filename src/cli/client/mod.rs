@@ -187,7 +187,8 @@ impl<'a> ApiClient<'a> {
         if code == 0 {
             return Ok(response);
         }
-        Err(match value_of(response).ok().as_ref().and_then(ApiError::from_json) {
+        let body = value_of(response).ok().and_then(|json| serde_json::from_value(json).ok());
+        Err(match body.and_then(ApiError::from_body) {
             Some(error) => Failure::from_agent(code, error, self.line),
             None => Failure::new(code, format!("the agent responds with status {status}")),
         })

@@ -11,35 +11,24 @@ use super::render::Counts;
 use crate::job::dkron::match_keys;
 use crate::job::error::DefinitionError;
 use crate::job::fields::value::{FieldType, read};
-use crate::json::object::{JsonObject, json_object};
-use crate::json::write::Object;
+use crate::json::object::{ToJson, json_struct};
 use crate::time::{Second, Wall};
 
-/// The values of a job that a backup has in addition to its definition.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Kept {
-    /// The counts of the job's executions.
-    pub counts: Counts,
-    /// When the job was created, if known.
-    pub created_at: Option<Wall>,
-    /// When the definition last changed, if known.
-    pub updated_at: Option<Wall>,
-    /// The time from which `@every` counts, if known.
-    pub anchor: Option<Second>,
-    /// The time up to which all due times are decided, if known.
-    pub decided_until: Option<Second>,
-}
-
-json_object! {
-    kept: Kept;
-    /// When the job was created.
-    created_at: Option<Wall> = kept.created_at;
-    /// When the definition last changed.
-    updated_at: Option<Wall> = kept.updated_at;
-    /// The time from which `@every` counts.
-    anchor: Option<Wall> = kept.anchor.map(Second::wall);
-    /// The time up to which all due times are decided.
-    decided_until: Option<Wall> = kept.decided_until.map(Second::wall);
+json_struct! {
+    /// The values of a job that a backup has in addition to its definition.
+    pub struct Kept {
+        #[serde(flatten)]
+        /// The counts of the job's executions.
+        pub counts: Counts,
+        /// When the job was created, if known.
+        pub created_at: Option<Wall>,
+        /// When the definition last changed, if known.
+        pub updated_at: Option<Wall>,
+        /// The time from which `@every` counts, if known.
+        pub anchor: Option<Second>,
+        /// The time up to which all due times are decided, if known.
+        pub decided_until: Option<Second>,
+    }
 }
 
 /// Appends the line of a job in a backup, without the newline.
@@ -48,10 +37,7 @@ json_object! {
 /// If `stored` was not returned by [`crate::job::Spec::to_bytes`].
 pub fn render_kept(stored: &[u8], kept: &Kept, out: &mut Vec<u8>) {
     canonical::show(stored, out);
-    let mut object = Object::resume(out);
-    kept.counts.put_keys(&mut object);
-    kept.put_keys(&mut object);
-    object.end();
+    kept.finish_object(out);
 }
 
 impl Kept {
@@ -61,7 +47,7 @@ impl Kept {
     /// # Errors
     /// If a value has the wrong type.
     pub fn take(object: &mut Map<String, Value>) -> Result<Self, DefinitionError> {
-        match_keys(object, Counts::KEYS.iter().chain(Self::KEYS).copied());
+        match_keys(object, Self::keys());
         // Dkron has this status for a job that is running there. It is not running here.
         if object.get("status").is_some_and(|status| status == "running") {
             object.remove("status");

@@ -4,117 +4,93 @@
 //! The definition is copied from its stored bytes without parsing them, so that long lists are
 //! cheap.
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
 use super::canonical;
 use crate::job::fields::value::Word;
-use crate::json::object::{JsonObject, JsonValue, Maybe, json_object};
-use crate::json::write::{Object, push_text};
+use crate::json::object::{JsonSchema, ToJson, json_struct};
+use crate::json::string::JsonStr;
 use crate::time::Wall;
 
-/// The values of a job object that the cluster sets. Times are null if the event never happened.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct RunTotals {
-    /// The counts of the job's executions.
-    pub counts: Counts,
-    /// The next due time.
-    pub next: Option<Wall>,
-    /// The names of the child jobs.
-    pub dependent_jobs: Vec<String>,
-    /// The version of the definition, which increases with every change.
-    pub version: u64,
-    /// When the job was created.
-    pub created_at: Wall,
-    /// When the definition last changed.
-    pub updated_at: Wall,
-    /// The outcomes of the last runs, newest last, a letter each: `s`ucceeded, `f`ailed, `t`imed
-    /// out, `k`illed, `l`ost or `m`issed.
-    pub recent: String,
-    /// How many fires have failed since the last success.
-    pub failures_in_a_row: u32,
-    /// The notifications about the job that could not be delivered yet. In lists, there are none.
-    pub undelivered: Vec<UndeliveredNotification>,
-    /// Warnings for the user. Without warnings, the key is left out.
-    pub warnings: Vec<String>,
+json_struct! {
+    /// The values of a job object that the cluster sets. A time is null if there is no such event.
+    pub struct RunTotals {
+        #[serde(flatten)]
+        /// The counts of the job's executions.
+        pub counts: Counts,
+        /// The next due time.
+        pub next: Option<Wall>,
+        /// The jobs that run after this one.
+        pub dependent_jobs: Vec<JsonStr<'static>>,
+        /// The version of the definition, which increases with every change.
+        pub version: u64,
+        /// When the job was created.
+        pub created_at: Wall,
+        /// When the definition last changed.
+        pub updated_at: Wall,
+        /// How the last ten runs ended, newest last, a letter each: s for succeeded, f for failed,
+        /// t for timed out, k for killed, l for lost and m for missed.
+        pub recent: JsonStr<'static>,
+        /// How many times the job has failed since its last success.
+        pub failures_in_a_row: u32,
+        /// Notifications about the job that could not be delivered yet. Only the object of one job
+        /// has them.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub undelivered: Vec<UndeliveredNotification>,
+        /// Messages about parts of the definition that do not work as written.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub warnings: Vec<JsonStr<'static>>,
+    }
+
+    /// The oldest notification about a job that a recipient should have got by now.
+    pub struct UndeliveredNotification {
+        /// The name of the job.
+        pub job_name: JsonStr<'static>,
+        /// Who is to get it: mail addresses, a program, or the server of a URL.
+        pub to: JsonStr<'static>,
+        /// Since when it has been waiting.
+        pub since: Wall,
+    }
+
+    /// The counts and the latest outcomes of a job's runs.
+    #[derive(Copy)]
+    pub struct Counts {
+        /// How many runs succeeded.
+        pub success_count: u64,
+        /// How many runs failed, were killed, timed out or are lost. Retries don't count.
+        pub error_count: u64,
+        /// How many due times and runs were skipped or missed.
+        pub missed_count: u64,
+        /// When a run last succeeded.
+        pub last_success: Option<Wall>,
+        /// When a run last ended without success.
+        pub last_error: Option<Wall>,
+        /// How the last run ended; empty if there was none.
+        pub status: Status,
+    }
+
+    /// The keys of a job object that a client gets only if it names them.
+    pub struct NamedKeys {
+        /// The number of open runs, if fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub open_runs: Option<usize>,
+        /// The schedule in words, if fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub schedule_text: Option<JsonStr<'static>>,
+        /// The job as a job file, if fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub file: Option<JsonStr<'static>>,
+    }
 }
 
-/// The oldest notification about a job that a recipient should have received by now.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct UndeliveredNotification {
-    /// The name of the job.
-    pub job_name: String,
-    /// The recipient, without what may be secret.
-    pub to: String,
-    /// Since when it has been waiting: the time of what it is about.
-    pub since: Wall,
-}
-
-json_object! {
-    notification: UndeliveredNotification;
-    /// The name of the job.
-    job_name: &str = &notification.job_name;
-    /// Who is to get it: mail addresses, a program, or the server of a URL.
-    to: &str = &notification.to;
-    /// Since when it has been waiting.
-    since: Wall = notification.since;
-}
-
-/// The counts and the latest outcomes of a job's runs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Counts {
-    /// Targets whose last attempt succeeded.
-    pub success_count: u64,
-    /// Targets whose last attempt failed, was killed, timed out or is lost.
-    pub error_count: u64,
-    /// Due times and runs that were skipped or missed.
-    pub missed_count: u64,
-    /// When a run last succeeded.
-    pub last_success: Option<Wall>,
-    /// When a run last ended without success.
-    pub last_error: Option<Wall>,
-    /// The outcome of the newest finished fire, see [`Status`].
-    pub status: Status,
-}
-
-json_object! {
-    totals: RunTotals;
-    /// The next due time.
-    next: Option<Wall> = totals.next;
-    /// The jobs that run after this one.
-    dependent_jobs: &Vec<String> = &totals.dependent_jobs;
-    /// The version of the definition, which increases with every change.
-    version: u64 = totals.version;
-    /// When the job was created.
-    created_at: Wall = totals.created_at;
-    /// When the definition last changed.
-    updated_at: Wall = totals.updated_at;
-    /// How the last ten runs ended, newest last, a letter each: s for succeeded, f for failed,
-    /// t for timed out, k for killed, l for lost and m for missed.
-    recent: &str = &totals.recent;
-    /// How many times the job has failed since its last success.
-    failures_in_a_row: u32 = totals.failures_in_a_row;
-    /// Notifications about the job that could not be delivered yet. Only the object of one job has
-    /// them.
-    undelivered: Maybe<&Vec<UndeliveredNotification>> =
-        Maybe(Some(&totals.undelivered).filter(|all| !all.is_empty()));
-    /// Messages about parts of the definition that do not work as written.
-    warnings: Maybe<&Vec<String>> = Maybe(Some(&totals.warnings).filter(|all| !all.is_empty()));
-}
-
-json_object! {
-    counts: Counts;
-    /// How many runs succeeded.
-    success_count: u64 = counts.success_count;
-    /// How many runs failed, were killed, timed out or are lost. Retries don't count.
-    error_count: u64 = counts.error_count;
-    /// How many due times and runs were skipped or missed.
-    missed_count: u64 = counts.missed_count;
-    /// When a run last succeeded.
-    last_success: Option<Wall> = counts.last_success;
-    /// When a run last ended without success.
-    last_error: Option<Wall> = counts.last_error;
-    /// How the last run ended; empty if there was none.
-    status: Status = counts.status;
+impl NamedKeys {
+    /// Adds the keys to the job object at the end of `out`.
+    pub fn add_to(&self, out: &mut Vec<u8>) {
+        if out.pop_if(|last| *last == b'}').is_some() {
+            self.finish_object(out);
+        }
+    }
 }
 
 /// The outcome of the newest finished fire of a job. Fires that certainly started no run are
@@ -141,11 +117,19 @@ impl Word for Status {
     ];
 }
 
-impl JsonValue for Status {
-    fn put(&self, out: &mut Vec<u8>) {
-        push_text(out, self.as_str());
+impl Serialize for Status {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.as_str())
     }
+}
 
+impl<'de> Deserialize<'de> for Status {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self::from_word(&String::deserialize(deserializer)?).unwrap_or_default())
+    }
+}
+
+impl JsonSchema for Status {
     fn schema() -> Value {
         let words: Vec<&str> = Self::WORDS.iter().map(|(_, word)| *word).collect();
         json!({ "type": "string", "enum": words })
@@ -183,10 +167,7 @@ pub fn differences(old: &[u8], new: &[u8]) -> Vec<(String, Value, Value)> {
 /// If `stored` was not returned by [`crate::job::Spec::to_bytes`].
 pub fn render(stored: &[u8], hot: &RunTotals, out: &mut Vec<u8>) {
     canonical::show(stored, out);
-    let mut object = Object::resume(out);
-    hot.counts.put_keys(&mut object);
-    hot.put_keys(&mut object);
-    object.end();
+    hot.finish_object(out);
 }
 
 /// Indents compact JSON by four spaces for each level and adds a newline at the end.

@@ -2,14 +2,15 @@
 
 use serde_json::{Map, Value, json};
 
-use super::render::{Counts, RunTotals};
+use super::render::{NamedKeys, RunTotals};
 use crate::job::spec::{FIELDS, JobField};
-use crate::json::object::{JsonObject, KeyRow, Maybe, described, object_schema};
+use crate::json::object::{KeyRow, described, object_schema};
+use crate::json::string::JsonStr;
 
 /// The keys of a job object that requests can't set. They are ignored, so that a client can send
 /// back a job object that it received.
 pub(super) fn read_only_keys() -> impl Iterator<Item = &'static str> + Clone {
-    ["id"].into_iter().chain(Counts::KEYS.iter().chain(RunTotals::KEYS).copied())
+    ["id"].into_iter().chain(RunTotals::keys())
 }
 
 /// The schema of the definition in a request. Values in other forms are accepted, too, such as a
@@ -37,15 +38,13 @@ pub fn job_schema() -> Value {
         is_optional: field.key != "name",
         schema: described(shown_schema(&(field.json_schema)()), field.meaning.trim()),
     });
+    let string = KeyRow::of::<JsonStr<'_>>;
     let more = [
-        KeyRow::of::<Maybe<String>>("zone", "The time zone, if timezone leaves it to the agent."),
-        KeyRow::of::<Maybe<String>>("schedule_text", "The schedule in words, if fields names it."),
-        KeyRow::of::<Maybe<String>>("file", "The job as a job file, if fields names it."),
-        KeyRow::of::<Maybe<u64>>("open_runs", "The number of open runs, if fields names it."),
-        KeyRow::of::<Maybe<String>>("error", "Why the rest of the definition is missing."),
+        string("zone", "The time zone, if timezone leaves it to the agent.", true),
+        string("error", "Why the rest of the definition is missing.", true),
     ];
-    let id = [KeyRow::of::<String>("id", "The name of the job.")];
-    let set = Counts::rows().into_iter().chain(RunTotals::rows());
+    let id = [string("id", "The name of the job.", false)];
+    let set = NamedKeys::rows().into_iter().chain(RunTotals::rows());
     object_schema(id.into_iter().chain(fields).chain(more).chain(set).collect())
 }
 

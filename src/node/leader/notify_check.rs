@@ -104,7 +104,7 @@ impl Leader {
             !running.test.sends || messages.all(|(.., message)| message.result.is_some())
         };
         for over in self.notification_tests.running.extract_if(.., is_over) {
-            let results = over.messages.into_iter().map(|(.., message)| message).collect();
+            let results: Vec<_> = over.messages.into_iter().map(|(.., message)| message).collect();
             core.reply(over.request, over.test.response(&results));
         }
     }

@@ -6,6 +6,7 @@ use crate::api::runs::history::newest_first;
 use crate::api::runs::reason;
 use crate::api::runs::reason::Cause;
 use crate::api::runs::render::Shown;
+use crate::api::types::ExecutionState;
 use crate::cron::duration;
 use crate::job::{Catchup, Spec};
 use crate::run::launch::{execution_id, node_name};
@@ -107,7 +108,7 @@ impl WhyQuestion<'_> {
     fn open(&self, run: &Execution) -> Explained {
         let shown = Shown::Run(*run);
         let node = node_name(self.view.state, run.id());
-        if matches!(shown.state(self.view), "running" | "terminating") {
+        if matches!(shown.state(self.view), ExecutionState::Running | ExecutionState::Terminating) {
             let since = self.show(shown.started_at(self.view).second());
             return Explained::new("running", format!("It runs since {since} on {node}."));
         }

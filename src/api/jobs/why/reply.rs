@@ -2,8 +2,9 @@
 //! wait until the output of a run is read.
 
 use crate::api::runs::reason::Cause;
+use crate::api::types::{Explanation, JsonStr};
 use crate::ident::Index;
-use crate::json::object::{JsonValue, json_object};
+use crate::json::object::ToJson;
 use crate::time::Wall;
 
 /// The reason why a job did or did not run.
@@ -47,32 +48,23 @@ impl WhyReply {
         if let Some((cause, _)) = &self.explained.pending {
             self.explained.text = with_cause(&self.explained.text, cause, output);
         }
-        self.put(out);
+        self.object().write_json(out);
     }
-}
 
-json_object! {
-    reply: WhyReply;
-    /// The reason as a word; bellwether-job(5) lists all of them.
-    slug: &str = reply.explained.slug;
-    /// What happened, in a few sentences.
-    text: &str = &reply.explained.text;
-    /// The job.
-    job_name: &str = &reply.job_name;
-    /// The time that the response is about.
-    at: Wall = reply.at;
-    /// The time zone of the times in the text.
-    timezone: &str = &reply.timezone;
-    /// The schedule of the job at that time.
-    schedule: Option<&str> = reply.schedule.as_deref();
-    /// When the cluster decided this.
-    decided_at: Option<Wall> = reply.explained.decided;
-    /// What would have made the job run.
-    advice: &str = &reply.explained.advice;
-    /// The ids of the executions.
-    executions: Vec<&str> = reply.explained.executions.iter().map(String::as_str).collect();
-    /// When the job is due next.
-    next: Option<Wall> = reply.next;
+    pub(super) fn object(self) -> Explanation<'static> {
+        Explanation {
+            slug: self.explained.slug.into(),
+            text: self.explained.text.into(),
+            job_name: self.job_name.into(),
+            at: self.at,
+            timezone: self.timezone.into(),
+            schedule: self.schedule.map(Into::into),
+            decided_at: self.explained.decided,
+            advice: self.explained.advice.into(),
+            executions: JsonStr::all(self.explained.executions),
+            next: self.next,
+        }
+    }
 }
 
 /// Ends the sentence about a run with its cause.

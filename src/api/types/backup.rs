@@ -1,0 +1,92 @@
+//! The responses about backups and restores.
+
+use serde_json::Value;
+
+use super::keyword::keywords;
+use super::{JsonStr, Keyword};
+use crate::json::object::json_struct;
+use crate::time::Wall;
+
+json_struct! {
+    /// The first line of a backup.
+    pub struct BackupHeader {
+        /// The id of the cluster, in hexadecimal.
+        pub cluster: JsonStr<'static>,
+        /// The name of the format.
+        pub format: JsonStr<'static>,
+        /// The journal index of the last change that the backup has.
+        pub index: u64,
+        /// When the backup was made.
+        pub time: Wall,
+        /// The version of the format.
+        pub version: u64,
+    }
+
+    /// The last line of a backup.
+    pub struct BackupFooter {
+        /// The name of the format.
+        pub end: JsonStr<'static>,
+        /// The number of jobs.
+        pub jobs: u64,
+    }
+
+    /// What a restore did with a job, or would do.
+    pub struct RestoredJob<'a> {
+        /// The name of the job, if it is known.
+        pub name: Option<JsonStr<'a>>,
+        /// created, replaced, unchanged, removed or left_out.
+        pub result: Keyword<RestoreResult>,
+        /// Messages about parts of the definition that do not work as written.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub warnings: Vec<JsonStr<'a>>,
+        /// Why the job was left out.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub error: Option<JsonStr<'a>>,
+        /// In a dry run: the next due time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub next: Option<Option<Wall>>,
+        /// What differs from the replaced job. Without dry-run, only the first 10,000 jobs have it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub changes: Option<Vec<JobDifference>>,
+    }
+
+    /// A value that a restore changes. The strings in `old` and `new` are not escaped.
+    pub struct JobDifference {
+        /// The key in the job object.
+        pub key: JsonStr<'static>,
+        /// The value before the restore.
+        pub old: Value,
+        /// The value after it.
+        pub new: Value,
+    }
+}
+
+keywords! {
+    /// What a restore does with a job.
+    pub enum RestoreResult {
+        /// There was no job of this name.
+        Created = "created",
+        /// The job had another definition.
+        Replaced = "replaced",
+        /// The job is deleted.
+        Removed = "removed",
+        /// The definition is not valid.
+        LeftOut = "left_out",
+        /// The job was already as wanted.
+        Unchanged = "unchanged",
+    }
+}
+
+impl<'a> RestoredJob<'a> {
+    /// The result of a job, without details.
+    pub fn new(name: &'a str, result: RestoreResult) -> Self {
+        Self { name: Some(name.into()), result: result.into(), ..Self::default() }
+    }
+}
+
+impl JobDifference {
+    /// The difference under `key`.
+    pub fn new(key: &str, old: Value, new: Value) -> Self {
+        Self { key: key.to_owned().into(), old, new }
+    }
+}

@@ -1,0 +1,94 @@
+//! The responses about one job.
+
+use super::{JsonStr, Keyword};
+use crate::job::{RunTotals, Status};
+use crate::json::object::json_struct;
+use crate::time::Wall;
+
+json_struct! {
+    /// The job object, as far as a client reads it by key. The server does not build this: it
+    /// copies the stored definition and appends the totals, see [`crate::job::render`].
+    pub struct Job {
+        #[serde(flatten)]
+        /// The values that the cluster sets.
+        pub totals: RunTotals,
+        /// The name of the job.
+        pub name: JsonStr<'static>,
+        /// When the job is due.
+        pub schedule: JsonStr<'static>,
+        /// The time zone of the schedule.
+        pub timezone: JsonStr<'static>,
+        /// The job after which this one runs.
+        pub parent_job: JsonStr<'static>,
+        /// What the job runs.
+        pub command: JsonStr<'static>,
+        /// The user who runs the command.
+        pub run_as_user: JsonStr<'static>,
+        /// Whether the job has no due times.
+        pub disabled: bool,
+        /// Why the job is disabled.
+        pub disabled_reason: JsonStr<'static>,
+        /// How often a failed run is retried.
+        pub retries: u32,
+        /// Whether a lost run is retried.
+        pub idempotent: bool,
+        /// How the last run ended. It is read in place of the status in `totals`, which has no
+        /// values of other versions, such as `running`.
+        pub status: Keyword<Status>,
+    }
+
+    /// The repeated response to a change of a job that is deleted by now.
+    pub struct DeletedJob<'a> {
+        /// The name of the job.
+        pub id: JsonStr<'a>,
+        /// The same as `id`.
+        pub name: JsonStr<'a>,
+    }
+
+    /// The next due times of a schedule, with an explanation.
+    pub struct SchedulePreview {
+        /// The next due times.
+        pub times: Vec<JsonStr<'static>>,
+        /// When the schedule is due, in words.
+        pub text: JsonStr<'static>,
+        /// What is probably a mistake.
+        pub warnings: Vec<JsonStr<'static>>,
+        /// How many other jobs are due in the second of the first due time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub same_second: Option<u64>,
+    }
+
+    /// Why a job did or did not run.
+    pub struct Explanation<'a> {
+        /// The reason as a word; bellwether-job(5) lists all of them.
+        pub slug: JsonStr<'a>,
+        /// What happened, in a few sentences.
+        pub text: JsonStr<'a>,
+        /// The job.
+        pub job_name: JsonStr<'a>,
+        /// The time that the response is about.
+        pub at: Wall,
+        /// The time zone of the times in the text.
+        pub timezone: JsonStr<'a>,
+        /// The schedule of the job at that time.
+        pub schedule: Option<JsonStr<'a>>,
+        /// When the cluster decided this.
+        pub decided_at: Option<Wall>,
+        /// What would have made the job run.
+        pub advice: JsonStr<'a>,
+        /// The ids of the executions.
+        pub executions: Vec<JsonStr<'a>>,
+        /// When the job is due next.
+        pub next: Option<Wall>,
+    }
+
+    /// The result of a test notification.
+    pub struct NotifyResult<'a> {
+        /// Who gets notifications about the job: mail addresses, a program, or the server of a URL.
+        pub to: JsonStr<'a>,
+        /// Whether the test was delivered; null if none was sent.
+        pub delivered: Option<bool>,
+        /// Why it was not delivered.
+        pub reason: JsonStr<'a>,
+    }
+}

@@ -1,0 +1,30 @@
+//! The JSON objects of responses. The server serializes these structs, the command line
+//! deserializes them, and the description of the API has their schemas.
+//!
+//! A client may be older or newer than its server. So a missing key is read as the default of its
+//! field, an unknown key is ignored, and a [`Keyword`] keeps an unknown value. Strings are
+//! [`JsonStr`]s, which escape control characters when they are printed.
+
+mod backup;
+mod cluster;
+mod error;
+mod jobs;
+mod keyword;
+mod runs;
+mod status;
+
+pub use backup::{BackupFooter, BackupHeader, JobDifference, RestoreResult, RestoredJob};
+pub use cluster::{
+    AgentStatus, AuditItem, Health, Member, MemberCounts, MemberRole, MemberStatus, NodeStatus,
+    PauseState, Problem, Readiness, Voter, VoterList,
+};
+pub use error::{AllowedMethods, ErrorBody, NestedErrors};
+pub use jobs::{DeletedJob, Explanation, Job, NotifyResult, SchedulePreview};
+pub use keyword::Keyword;
+pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};
+pub use status::{AttentionItem, NextJob, Summary, Timeline, TimelineStep, UpcomingJob};
+
+pub use crate::json::string::JsonStr;
+
+#[cfg(test)]
+mod tests;

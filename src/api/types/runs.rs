@@ -1,0 +1,238 @@
+//! The responses about runs.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{JsonStr, Keyword};
+use crate::job::fields::value::Word;
+use crate::json::object::{JsonSchema, is_default, json_struct};
+use crate::store::FinalState;
+use crate::time::Wall;
+
+json_struct! {
+    /// One run, or one range of skipped due times.
+    pub struct Execution<'a> {
+        /// The journal index of the decision to run, the node, and the number of the attempt.
+        pub id: JsonStr<'a>,
+        /// The name of the job.
+        pub job_name: JsonStr<'a>,
+        /// When the run started. If it never did, when that was decided.
+        pub started_at: Wall,
+        /// When the run ended; 0001-01-01T00:00:00Z while it is open.
+        pub finished_at: Wall,
+        /// Whether the run succeeded.
+        pub success: bool,
+        /// The last lines that the run has printed.
+        pub output: JsonStr<'a>,
+        /// The node that runs the job; empty if the run was skipped.
+        pub node_name: JsonStr<'a>,
+        /// The number that all runs of one due time have.
+        pub group: u64,
+        /// The number of the attempt, from 1.
+        pub attempt: u32,
+        /// The state of the run.
+        pub state: Keyword<ExecutionState>,
+        /// Why the job ran: schedule, manual, parent or retry.
+        pub trigger: JsonStr<'a>,
+        /// The due time.
+        pub scheduled_for: Wall,
+        /// The exit code of the process.
+        pub exit_code: Option<i32>,
+        /// The signal that ended the process.
+        pub signal: Option<i32>,
+        /// How long the run took, in milliseconds.
+        pub duration_ms: Option<u64>,
+        /// How long a run of the job usually takes, in milliseconds, if enough runs have succeeded.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub usual_ms: Option<u64>,
+        /// Processor time, in milliseconds.
+        pub cpu_ms: Option<u64>,
+        /// The most memory that a process of the run had, in bytes.
+        pub max_rss_bytes: Option<u64>,
+        /// How much the run has printed, in bytes.
+        pub output_bytes: u64,
+        /// Whether `output` lacks a part.
+        pub output_truncated: bool,
+        /// Why the run ended so, or what it waits for.
+        pub reason: JsonStr<'a>,
+        /// The errno(3) with which the start of the process failed.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub errno: Option<i32>,
+        /// The first of the due times that were skipped.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub skipped_from: Option<Wall>,
+        /// How many due times were skipped.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub skipped_count: Option<SkippedCount>,
+        /// Until when the run may go on that a user has killed. Then its process gets SIGKILL.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub kill_at: Option<Wall>,
+        /// Whether the job was deleted while the run was open.
+        #[serde(skip_serializing_if = "is_default")]
+        pub job_deleted: bool,
+        /// Whether the node can be reached, in the list of open runs.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub reachable: Option<bool>,
+        /// When the node last responded, in the list of open runs.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub last_seen: Option<Wall>,
+    }
+
+    /// The keys of an [`Execution`] that the summary has.
+    pub struct BriefExecution<'a> {
+        /// The id of the execution.
+        pub id: JsonStr<'a>,
+        /// The name of the job.
+        pub job_name: JsonStr<'a>,
+        /// When the run started.
+        pub started_at: Wall,
+        /// When the run ended.
+        pub finished_at: Wall,
+        /// The node that runs the job.
+        pub node_name: JsonStr<'a>,
+        /// The number that all runs of one due time have.
+        pub group: u64,
+        /// The state of the run.
+        pub state: Keyword<ExecutionState>,
+        /// Why the job ran.
+        pub trigger: JsonStr<'a>,
+        /// The due time.
+        pub scheduled_for: Wall,
+        /// How long a run of the job usually takes.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub usual_ms: Option<u64>,
+        /// Why the run ended so, or what it waits for.
+        pub reason: JsonStr<'a>,
+        /// How many due times were skipped.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub skipped_count: Option<SkippedCount>,
+        /// When the process gets SIGKILL.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub kill_at: Option<Wall>,
+    }
+}
+
+/// The state of an [`Execution`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ExecutionState {
+    /// The run is decided, but its node has not confirmed the order.
+    Claimed,
+    /// The run waits for another run of its job.
+    Queued,
+    /// The node has accepted the order.
+    Starting,
+    /// The process runs.
+    Running,
+    /// The run was killed, and has not ended yet.
+    Terminating,
+    /// The run is over, or its due time was skipped.
+    Ended(FinalState),
+}
+
+impl ExecutionState {
+    /// The name in JSON.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Claimed => "claimed",
+            Self::Queued => "queued",
+            Self::Starting => "starting",
+            Self::Running => "running",
+            Self::Terminating => "terminating",
+            Self::Ended(end) => end.name(),
+        }
+    }
+
+    /// Whether the run has not ended.
+    pub fn is_open(self) -> bool {
+        !matches!(self, Self::Ended(_))
+    }
+
+    /// Whether no run was started.
+    pub fn is_unstarted(self) -> bool {
+        matches!(self, Self::Ended(FinalState::Skipped | FinalState::Missed))
+    }
+
+    const fn named(self) -> (Self, &'static str) {
+        (self, self.name())
+    }
+}
+
+impl Word for ExecutionState {
+    const WORDS: &'static [(Self, &'static str)] = &[
+        Self::Claimed.named(),
+        Self::Queued.named(),
+        Self::Starting.named(),
+        Self::Running.named(),
+        Self::Terminating.named(),
+        Self::Ended(FinalState::Succeeded).named(),
+        Self::Ended(FinalState::Failed).named(),
+        Self::Ended(FinalState::Killed).named(),
+        Self::Ended(FinalState::TimedOut).named(),
+        Self::Ended(FinalState::Lost).named(),
+        Self::Ended(FinalState::Skipped).named(),
+        Self::Ended(FinalState::Missed).named(),
+    ];
+
+    fn as_str(self) -> &'static str {
+        self.name()
+    }
+}
+
+impl JsonSchema for ExecutionState {
+    fn schema() -> Value {
+        let words: Vec<&str> = Self::WORDS.iter().map(|(_, word)| *word).collect();
+        json!({ "type": "string", "enum": words })
+    }
+}
+
+/// A number of skipped due times.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum SkippedCount {
+    /// Exactly this many.
+    Exact(u64),
+    /// More than were counted, as in `10000+`.
+    Many(JsonStr<'static>),
+}
+
+impl JsonSchema for SkippedCount {
+    fn schema() -> Value {
+        json!({ "type": ["integer", "string"] })
+    }
+}
+
+/// A list in the summary. Its schema has the descriptions of [`Execution`], and promises no key.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct BriefExecutions<'a>(pub Vec<BriefExecution<'a>>);
+
+impl JsonSchema for BriefExecutions<'_> {
+    fn schema() -> Value {
+        let mut schema = Execution::schema();
+        schema["required"] = json!([]);
+        if let Value::Object(properties) = &mut schema["properties"] {
+            properties.retain(|key, _| BriefExecution::keys().any(|kept| kept == key));
+        }
+        json!({ "type": "array", "items": schema })
+    }
+}
+
+impl<'a> From<Execution<'a>> for BriefExecution<'a> {
+    fn from(run: Execution<'a>) -> Self {
+        Self {
+            id: run.id,
+            job_name: run.job_name,
+            started_at: run.started_at,
+            finished_at: run.finished_at,
+            node_name: run.node_name,
+            group: run.group,
+            state: run.state,
+            trigger: run.trigger,
+            scheduled_for: run.scheduled_for,
+            usual_ms: run.usual_ms,
+            reason: run.reason,
+            skipped_count: run.skipped_count,
+            kill_at: run.kill_at,
+        }
+    }
+}
