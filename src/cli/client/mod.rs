@@ -13,8 +13,11 @@ use std::cell::{Cell, OnceCell};
 use std::io::{BufReader, Cursor, Read};
 use std::time::Duration;
 
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::api::types::{Explanation, Job};
 use crate::api::{ApiError, ErrorCode};
 use crate::cli::command::{CommandLine, Effect};
 use crate::config::World;
@@ -132,9 +135,9 @@ impl<'a> ApiClient<'a> {
         self.accepted(self.exchange(request)?)
     }
 
-    /// Sends a request, and reads the JSON value of the response.
-    pub(super) fn value(&self, request: Request) -> Result<Value, Failure> {
-        self.send(request).and_then(value_of)
+    /// Sends a request, and reads the JSON of the response.
+    pub(super) fn fetch<T: DeserializeOwned>(&self, request: Request) -> Result<T, Failure> {
+        self.send(request).and_then(read_json)
     }
 
     /// The response to a GET request, whose body can be read while it arrives.
@@ -142,8 +145,8 @@ impl<'a> ApiClient<'a> {
         self.send(Request::get(target))
     }
 
-    pub(super) fn get(&self, target: &str) -> Result<Value, Failure> {
-        self.value(Request::get(target))
+    pub(super) fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, Failure> {
+        self.fetch(Request::get(target))
     }
 
     /// The response that a change of an existing object would get; `None` if the agent or its
@@ -176,9 +179,10 @@ impl<'a> ApiClient<'a> {
         let response = self.exchange(Request::get("/v1/openapi.json"))?;
         let document = match response.status {
             404 | 501 => Value::Null,
-            _ => value_of(self.accepted(response)?)?,
+            _ => read_json(self.accepted(response)?)?,
         };
-        let mut parameters = items(&document["paths"]["/v1/restore"]["post"]["parameters"]);
+        let parameters = &document["paths"]["/v1/restore"]["post"]["parameters"];
+        let mut parameters = parameters.as_array().into_iter().flatten();
         Ok(*self.has_dry_runs.get_or_init(|| parameters.any(|known| known["name"] == "dry-run")))
     }
 
@@ -187,21 +191,26 @@ impl<'a> ApiClient<'a> {
         if code == 0 {
             return Ok(response);
         }
-        let body = value_of(response).ok().and_then(|json| serde_json::from_value(json).ok());
-        Err(match body.and_then(ApiError::from_body) {
+        Err(match read_json(response).ok().and_then(ApiError::from_body) {
             Some(error) => Failure::from_agent(code, error, self.line),
             None => Failure::new(code, format!("the agent responds with status {status}")),
         })
     }
 
     /// The job with exactly this name.
-    pub(super) fn job(&self, name: &str) -> Result<Value, Failure> {
-        self.get(&job_path(name)).map_err(|failure| self.or_unknown(name, failure))
+    pub(super) fn job(&self, name: &str) -> Result<Job, Failure> {
+        self.job_with_definition(name).map(|(job, _)| job)
+    }
+
+    /// The job with exactly this name, and its whole JSON object.
+    pub(super) fn job_with_definition(&self, name: &str) -> Result<(Job, Value), Failure> {
+        let json = self.get(&job_path(name)).map_err(|failure| self.or_unknown(name, failure))?;
+        with_definition(json)
     }
 
     /// Whether a job has exactly this name.
     pub(super) fn has_job(&self, name: &str) -> Result<bool, Failure> {
-        match self.get(&job_path(name)) {
+        match self.get::<Job>(&job_path(name)) {
             Err(failure) if failure.is(ErrorCode::NotFound) => Ok(false),
             result => result.map(|_| true),
         }
@@ -225,9 +234,9 @@ impl<'a> ApiClient<'a> {
 
     /// The names of the jobs that begin with `prefix`.
     pub(super) fn names(&self, prefix: &str) -> Result<Vec<String>, Failure> {
-        let jobs =
+        let jobs: Vec<Job> =
             self.get(&format!("/v1/jobs?q={}&fields=name&_end={NAMES_MAX}", in_path(prefix)))?;
-        let names = items(&jobs).map(|job| text(job, "name"));
+        let names = jobs.iter().map(|job| job.name.to_string());
         Ok(names.filter(|name| name.starts_with(prefix)).collect())
     }
 
@@ -239,7 +248,7 @@ impl<'a> ApiClient<'a> {
 
     /// Says that there is no job `name`, and that it was deleted or which one may be meant.
     fn unknown(&self, name: &str) -> Failure {
-        let hint = if self.get(&format!("{}/why", job_path(name))).is_ok() {
+        let hint = if self.get::<Explanation<'_>>(&format!("{}/why", job_path(name))).is_ok() {
             format!("; it was deleted, see: bellwether why {}", escape_control(name))
         } else {
             let names = self.names("").unwrap_or_default();
@@ -254,29 +263,19 @@ pub(super) fn job_path(name: &str) -> String {
     format!("/v1/jobs/{}", in_path(name))
 }
 
-/// The JSON value in a response.
-pub(in crate::cli) fn value_of(response: ClientResponse) -> Result<Value, Failure> {
+/// Reads the JSON in a response.
+pub(super) fn read_json<T: DeserializeOwned>(response: ClientResponse) -> Result<T, Failure> {
     serde_json::from_reader(BufReader::new(response.body.take(RESPONSE_MAX_BYTES)))
-        .map_err(|error| Failure::new(NO_RESPONSE, format!("the response is incomplete: {error}")))
+        .map_err(incomplete)
 }
 
-/// The value under `key` as a string without control characters; empty if there is none.
-pub(super) fn text(value: &Value, key: &str) -> String {
-    match &value[key] {
-        Value::String(text) => escape_control(text),
-        Value::Null => String::new(),
-        other => escape_control(&other.to_string()),
-    }
+/// Reads a job object, and keeps it for code that handles all keys of a definition alike.
+pub(super) fn with_definition(json: Value) -> Result<(Job, Value), Failure> {
+    Ok((Job::deserialize(&json).map_err(incomplete)?, json))
 }
 
-/// The elements of an array; none of any other value.
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-/// The strings of an array, without control characters.
-pub(super) fn strings(list: &Value) -> impl Iterator<Item = String> {
-    items(list).filter_map(Value::as_str).map(escape_control)
+fn incomplete(error: serde_json::Error) -> Failure {
+    Failure::new(NO_RESPONSE, format!("the response is incomplete: {error}"))
 }
 
 #[cfg(test)]

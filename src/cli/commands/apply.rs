@@ -9,8 +9,9 @@ use std::process::ExitCode;
 use serde_json::Value;
 
 use crate::api::ApiError;
+use crate::api::types::RestoredJob;
+use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, text};
 use crate::cli::context::Context;
 use crate::cli::format::report::{Report, confirm_removals};
 use crate::cli::format::table::each;
@@ -54,10 +55,10 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let response = cx.client.send(Request::post(&target).json(&body)).map_err(located)?;
     let mut report = Report::new(cx);
-    each(response, &mut |result| {
-        let place = jobs.get(&text(result, "name"));
+    each(response, &mut |result: RestoredJob<'_>| {
+        let place = result.name.as_ref().and_then(|name| jobs.get(name.raw()));
         let place = place.map(|(file, job)| format!("{file}:{}", job.line));
-        report.add(result, place.as_deref())
+        report.add(&result, place.as_deref())
     })?;
     let is_changed = report.finish()?;
     Ok(if is_changed && cx.line.has("exit-code") { ExitCode::FAILURE } else { ExitCode::SUCCESS })

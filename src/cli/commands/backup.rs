@@ -101,7 +101,7 @@ pub(in crate::cli) fn restore(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         body = from_start(&copy).map_err(unreadable)?;
     }
     let mut report = Report::new(cx);
-    each(cx.client.send(request(body)).map_err(located)?, &mut |job| report.add(job, None))?;
+    each(cx.client.send(request(body)).map_err(located)?, &mut |job| report.add(&job, None))?;
     report.finish()?;
     Ok(ExitCode::SUCCESS)
 }

@@ -5,8 +5,9 @@ use std::process::ExitCode;
 use serde_json::json;
 
 use crate::api::ErrorCode;
+use crate::api::types::VoterList;
 use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, in_path, strings};
+use crate::cli::client::{Request, in_path};
 use crate::cli::context::Context;
 use crate::ident::check_job_name;
 use crate::text::escape_control;
@@ -60,8 +61,8 @@ pub(in crate::cli) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 pub(in crate::cli) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     let is_voter = || {
-        let voters = cx.client.get("/v1/voters");
-        voters.is_ok_and(|voters| strings(&voters["wanted"]).any(|voter| voter == name))
+        let voters = cx.client.get::<VoterList<'_>>("/v1/voters");
+        voters.is_ok_and(|voters| voters.wanted.iter().any(|voter| *voter == name))
     };
     match change_node(cx, Request::change("DELETE", &node_path(cx)), "was removed", "remove") {
         Err(failure) if failure.is(ErrorCode::Conflict) && is_voter() => Err(Failure::refused(

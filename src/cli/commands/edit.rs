@@ -5,15 +5,16 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use tempfile::NamedTempFile;
 
 use super::apply::{parse_file, place};
 use super::selection;
 use crate::agent::FileZones;
+use crate::api::types::{Job, JobDifference, RestoreResult, RestoredJob};
 use crate::api::{ApiError, ErrorCode};
 use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, job_path};
+use crate::cli::client::{Request, job_path, with_definition};
 use crate::cli::context::Context;
 use crate::cli::format::report::Report;
 use crate::config::World;
@@ -35,8 +36,8 @@ pub(in crate::cli) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Opens the job `name` in an editor, and stores what the user has made of it.
 fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
-    let job = cx.client.job(name)?;
-    let before = as_file(cx, &job);
+    let (job, definition) = cx.client.job_with_definition(name)?;
+    let before = as_file(cx, &definition);
     let refuse = |error| Failure::refused(format!("there is no file for the editor: {error}"));
     let file = tempfile::Builder::new().prefix(&format!("{name}-")).suffix(".conf").tempfile();
     let mut file = file.map_err(refuse)?;
@@ -48,20 +49,22 @@ fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
     }
     let path = escape_control(&file.path().to_string_lossy());
     let edited = only_job(&path, &after, name).map_err(Failure::usage);
-    let stored = match edited.and_then(|edited| store(cx, &job, &edited, &path)) {
+    let (stored, new_definition) = match edited.and_then(|edited| store(cx, &job, &edited, &path)) {
         Ok(stored) => stored,
         Err(Failure { code, message, .. }) => {
             return Err(Failure::new(code, format!("{message}\n{}", keep(file, &path))));
         }
     };
-    let changes = changes(&job, &stored);
-    if changes.is_empty() && stored["version"] == job["version"] {
+    let changes = changes(&definition, &new_definition);
+    if changes.is_empty() && stored.totals.version == job.totals.version {
         return cx.report(&format!("{name} was not changed"), &format!("not change {name}"));
     }
-    let shown = json!({
-        "name": name, "result": "replaced", "next": stored["next"], "warnings": stored["warnings"],
-        "changes": changes,
-    });
+    let shown = RestoredJob {
+        warnings: stored.totals.warnings,
+        next: Some(stored.totals.next),
+        changes: Some(changes),
+        ..RestoredJob::new(name, RestoreResult::Replaced)
+    };
     Report::new(cx).add(&shown, None)?;
     if cx.line.is_dry_run() {
         log::info!("would change {name}; {}", keep(file, &path));
@@ -70,15 +73,20 @@ fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
 }
 
 /// Replaces the job `old` by the one from the file at `path`, unless it has changed since.
-fn store(cx: &Context<'_>, old: &Value, new: &file::FileJob, path: &str) -> Result<Value, Failure> {
-    let name = old["name"].as_str().unwrap_or_default();
-    let request = Request::change("PUT", &job_path(name)).json(&new.keys.clone().into());
+fn store(
+    cx: &Context<'_>,
+    old: &Job,
+    new: &file::FileJob,
+    path: &str,
+) -> Result<(Job, Value), Failure> {
+    let name = &old.name;
+    let request = Request::change("PUT", &job_path(name.raw())).json(&new.keys.clone().into());
     let locate = |error: &ApiError| error.field.as_ref().map(|_| place(path, new, error));
-    match cx.client.value(request.header("If-Match", format!("\"{}\"", old["version"]))) {
+    match cx.client.fetch(request.header("If-Match", format!("\"{}\"", old.totals.version))) {
         Err(failure) if failure.is(ErrorCode::VersionMismatch) => Err(Failure::refused(format!(
             "{name} was changed concurrently; see: bellwether job show {name}"
         ))),
-        result => result.map_err(|failure| failure.located(cx.line, &locate)),
+        result => with_definition(result.map_err(|failure| failure.located(cx.line, &locate))?),
     }
 }
 
@@ -137,15 +145,12 @@ fn keep(file: NamedTempFile, path: &str) -> String {
 }
 
 /// The keys of a definition that differ, with their values. `executor_config` repeats others.
-fn changes(old: &Value, new: &Value) -> Vec<Value> {
-    let keys = FIELDS.iter().map(|field| field.key).filter(|key| *key != "executor_config");
-    let mut all: Vec<Value> = keys
-        .filter(|key| old[*key] != new[*key])
-        .map(|key| json!({ "key": key, "old": old[key], "new": new[key] }))
-        .collect();
-    let key = "executor_config";
-    if all.is_empty() && old[key] != new[key] {
-        all.push(json!({ "key": key, "old": old[key], "new": new[key] }));
+fn changes(old: &Value, new: &Value) -> Vec<JobDifference> {
+    let keys = FIELDS.iter().map(|field| field.key).filter(|key| old[*key] != new[*key]);
+    let mut all: Vec<_> =
+        keys.map(|key| JobDifference::new(key, old[key].clone(), new[key].clone())).collect();
+    if all.len() > 1 {
+        all.retain(|change| change.key != "executor_config");
     }
     all
 }

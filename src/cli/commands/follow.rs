@@ -8,19 +8,22 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use serde_json::Value;
-
 use super::selection;
 use crate::api::ErrorCode;
+use crate::api::types::ExecutionState::{self, Ended};
+use crate::api::types::{self, Job};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
-use crate::cli::client::{Request, in_path, items, job_path, text, value_of};
+use crate::cli::client::{Request, in_path, job_path, read_json};
 use crate::cli::context::Context;
-use crate::cli::format::table::copy;
+use crate::cli::format::table::{copy, took};
+use crate::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use crate::sys::file::wait_readable;
 use crate::sys::random;
 use crate::sys::signal::{Signal, SignalPipe};
 use crate::text::escape_control;
+
+type Execution = types::Execution<'static>;
 
 /// The pause between two questions whether a run has ended.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
@@ -61,7 +64,7 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             continue;
         }
         let group = response.group.unwrap_or(0);
-        let last = follow_group(cx, &job_path(name), &value_of(response)?, group)?;
+        let last = follow_group(cx, &job_path(name), &read_json(response)?, group)?;
         code = if code == 0 { last } else { code };
     }
     Ok(ExitCode::from(code))
@@ -86,16 +89,16 @@ fn start(cx: &Context<'_>, request: impl Fn() -> Request) -> Result<ClientRespon
 
 /// Shows the output of all runs that one start has caused, one after the other, and their retries.
 /// Returns the exit code of the first node on which the job did not succeed.
-fn follow_group(cx: &Context<'_>, path: &str, job: &Value, group: u64) -> Result<u8, Failure> {
+fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u8, Failure> {
     let detach = Detach::new();
     let mut shown: Vec<String> = Vec::new();
     let mut tries_left = RETRY_WITHIN;
     loop {
         let runs = runs_of(cx, path, group)?;
-        let new = runs.iter().find(|run| !shown.contains(&text(run, "id")));
+        let new = runs.iter().find(|run| !shown.contains(&run.id.to_string()));
         if let Some(run) = new {
-            let id = text(run, "id");
-            log::info!("run {id} on {}", text(run, "node_name"));
+            let id = run.id.to_string();
+            log::info!("run {id} on {}", run.node_name);
             detach.is_at(&id);
             shown.push(id.clone());
             tries_left = RETRY_WITHIN;
@@ -115,7 +118,7 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Value, group: u64) -> Result
             }
         }
         if last.is_empty() {
-            log::warn!("no run has appeared; see: bellwether why {}", text(job, "name"));
+            log::warn!("no run has appeared; see: bellwether why {}", job.name);
             return Ok(NOBODY_KNOWS);
         }
         return Ok(conclude(&last));
@@ -123,51 +126,50 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Value, group: u64) -> Result
 }
 
 /// Whether another attempt follows a run that has ended.
-fn may_be_retried(run: &Value, job: &Value) -> bool {
-    let is_known = matches!(run["state"].as_str(), Some("failed" | "timed_out"));
-    let is_lost = run["state"] == "lost" && job["idempotent"] == true;
-    (is_known || is_lost) && run["attempt"].as_u64() <= job["retries"].as_u64()
+fn may_be_retried(run: &Execution, job: &Job) -> bool {
+    let is_known = matches!(run.state.known(), Some(Ended(Failed | TimedOut)));
+    let is_lost = run.state.is(Ended(Lost)) && job.idempotent;
+    (is_known || is_lost) && run.attempt <= job.retries
 }
 
 /// The runs that decide: those without a later attempt, in order of their nodes. A retry belongs to
 /// the failed run on its node, or if there is none, to one on another.
-fn last_attempts(runs: &[Value]) -> Vec<&Value> {
-    let mut open: Vec<&Value> = Vec::new();
-    let mut attempts: Vec<u64> = runs.iter().filter_map(|run| run["attempt"].as_u64()).collect();
+fn last_attempts(runs: &[Execution]) -> Vec<&Execution> {
+    let mut open: Vec<&Execution> = Vec::new();
+    let mut attempts: Vec<u32> = runs.iter().map(|run| run.attempt).collect();
     attempts.dedup();
     for attempt in attempts {
-        let new = || runs.iter().filter(|run| run["attempt"] == attempt);
-        let is_before = |run: &&Value| run["attempt"].as_u64() == attempt.checked_sub(1);
+        let new = || runs.iter().filter(|run| run.attempt == attempt);
+        let is_before = |run: &&Execution| Some(run.attempt) == attempt.checked_sub(1);
         let mut moved = 0;
         for run in new() {
-            let same =
-                |before: &&Value| is_before(before) && before["node_name"] == run["node_name"];
+            let same = |before: &&Execution| is_before(before) && before.node_name == run.node_name;
             match open.iter().position(same) {
                 Some(at) => drop(open.remove(at)),
                 None => moved += usize::from(attempt > 1),
             }
         }
         for _ in 0..moved {
-            let failed = |run: &&Value| is_before(run) && run["state"] != "succeeded";
+            let failed = |run: &&Execution| is_before(run) && !run.state.is(Ended(Succeeded));
             if let Some(at) = open.iter().position(failed) {
                 open.remove(at);
             }
         }
         open.extend(new());
     }
-    open.sort_by_key(|run| run["node_name"].as_str());
+    open.sort_by_key(|run| &run.node_name);
     open
 }
 
 /// Says how the job ended on each node if there are several. Returns the first exit code that is
 /// not 0.
-fn conclude(runs: &[&Value]) -> u8 {
+fn conclude(runs: &[&Execution]) -> u8 {
     let failed: Vec<u8> = runs.iter().map(|run| exit_code(run)).filter(|code| *code != 0).collect();
     if runs.len() > 1 {
-        let names = runs.iter().map(|run| text(run, "node_name"));
+        let names = runs.iter().map(|run| run.node_name.to_string());
         let width = names.map(|name| name.chars().count()).max().unwrap_or(0);
         for run in runs {
-            log::info!("{:width$}  {}", text(run, "node_name"), outcome(run));
+            log::info!("{:width$}  {}", run.node_name, outcome(run));
         }
         match failed.len() {
             0 => log::info!("succeeded on all {} nodes", runs.len()),
@@ -218,23 +220,22 @@ impl Detach {
 }
 
 /// The runs that the start with the number `group` has caused.
-fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Value>, Failure> {
+fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Execution>, Failure> {
     let query = format!("state=all&output_size_limit=0&_end={RUNS_MAX}");
-    let all = match cx.client.get(&format!("{path}/executions?{query}")) {
+    let mut runs: Vec<Execution> = match cx.client.get(&format!("{path}/executions?{query}")) {
         // The job was deleted, as an ephemeral one is when it succeeds.
         Err(failure) if failure.is(ErrorCode::NotFound) => {
             cx.client.get(&format!("/v1/executions?before={}&{query}", group + 1))?
         }
         all => all?,
     };
-    let all = all.as_array().into_iter().flatten();
-    let mut runs: Vec<Value> = all.filter(|run| run["group"] == group).cloned().collect();
-    runs.sort_by_key(|run| run["attempt"].as_u64());
+    runs.retain(|run| run.group == group);
+    runs.sort_by_key(|run| run.attempt);
     Ok(runs)
 }
 
 /// Shows the output of a run from the byte `offset` until it ends, and returns the run.
-fn follow_run(cx: &Context<'_>, path: &str, id: &str, offset: u64) -> Result<Value, Failure> {
+fn follow_run(cx: &Context<'_>, path: &str, id: &str, offset: u64) -> Result<Execution, Failure> {
     let run = format!("{path}/executions/{}", in_path(id));
     let show = || {
         let request = Request::get(&format!("{run}/output?follow")).without_timeout();
@@ -261,18 +262,16 @@ fn follow_run(cx: &Context<'_>, path: &str, id: &str, offset: u64) -> Result<Val
     }
 }
 
-fn is_open(run: &Value) -> bool {
-    let open = ["claimed", "queued", "starting", "running", "terminating"];
-    run["state"].as_str().is_some_and(|state| open.contains(&state))
+fn is_open(run: &Execution) -> bool {
+    run.state.known().is_some_and(ExecutionState::is_open)
 }
 
 /// What became of a run, as a sentence.
-fn outcome(run: &Value) -> String {
-    let (state, reason) = (text(run, "state"), text(run, "reason"));
-    let took = crate::cli::format::table::took(run, "duration_ms");
-    let reason = if reason.is_empty() { reason } else { format!(": {reason}") };
-    let attempt = match run["attempt"].as_u64() {
-        Some(number @ 2..) => format!(" at attempt {number}"),
+fn outcome(run: &Execution) -> String {
+    let (state, reason, took) = (&run.state, &run.reason, took(run));
+    let reason = if reason.is_empty() { String::new() } else { format!(": {reason}") };
+    let attempt = match run.attempt {
+        number @ 2.. => format!(" at attempt {number}"),
         _ => String::new(),
     };
     let took = if took.is_empty() { took } else { format!(" after {took}") };
@@ -280,16 +279,15 @@ fn outcome(run: &Value) -> String {
 }
 
 /// The exit code that says what became of a run: its own, or that of a shell or timeout(1).
-fn exit_code(run: &Value) -> u8 {
-    let own = run["exit_code"].as_u64().and_then(|code| u8::try_from(code).ok());
-    let signal = run["signal"].as_u64().and_then(|signal| u8::try_from(signal).ok());
-    let errno = run["errno"].as_i64().and_then(|errno| i32::try_from(errno).ok());
-    let error = errno.map(io::Error::from_raw_os_error);
-    match run["state"].as_str() {
-        Some("succeeded") => 0,
-        Some("timed_out") => TIMED_OUT,
-        Some("failed" | "killed") => match (own, signal) {
-            (Some(0) | None, None) if run["state"] == "killed" => NOBODY_KNOWS,
+fn exit_code(run: &Execution) -> u8 {
+    let own = run.exit_code.and_then(|code| u8::try_from(code).ok());
+    let signal = run.signal.and_then(|signal| u8::try_from(signal).ok());
+    let error = run.errno.map(io::Error::from_raw_os_error);
+    match run.state.known() {
+        Some(Ended(Succeeded)) => 0,
+        Some(Ended(TimedOut)) => TIMED_OUT,
+        Some(Ended(end @ (Failed | Killed))) => match (own, signal) {
+            (Some(0) | None, None) if end == Killed => NOBODY_KNOWS,
             // The command could not be started, as a shell says it.
             (None, None) if error.is_some_and(|error| error.kind() == ErrorKind::NotFound) => 127,
             (None, None) => 126,
@@ -350,27 +348,27 @@ fn incomplete(error: io::Error) -> Failure {
 /// Ends runs, or all open runs of jobs.
 pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let action = if cx.line.has("forget") { "forget" } else { "kill" };
-    let busy = cx.client.get("/v1/busy?output_size_limit=0")?;
+    let busy: Vec<Execution> = cx.client.get("/v1/busy?output_size_limit=0")?;
     let (mut runs, mut idle) = (Vec::new(), Vec::new());
     for word in &cx.line.args {
         let before = runs.len();
-        let is_meant = |run: &&Value| run["job_name"] == **word || run["id"] == **word;
-        runs.extend(items(&busy).filter(is_meant).cloned());
+        let is_meant = |run: &&Execution| run.job_name == word.as_str() || run.id == word.as_str();
+        runs.extend(busy.iter().filter(is_meant).cloned());
         if runs.len() == before {
             match run_with_id(cx, word)? {
                 Some(run) => runs.push(run),
-                None => idle.push(text(&cx.client.job(word)?, "name") + " has no open run"),
+                None => idle.push(format!("{} has no open run", cx.client.job(word)?.name)),
             }
         }
     }
     let mut seen = BTreeSet::new();
-    for run in runs.iter().filter(|run| seen.insert(text(run, "id"))) {
-        let (job, id) = (text(run, "job_name"), text(run, "id"));
+    for run in runs.iter().filter(|run| seen.insert(&run.id)) {
+        let (job, id) = (run.job_name.to_string(), run.id.to_string());
         let request =
             Request::post(&format!("{}/executions/{}/{action}", job_path(&job), in_path(&id)));
-        let after = cx.client.value(request).map_err(|failure| failure.about(&id))?;
+        let after: Execution = cx.client.fetch(request).map_err(|failure| failure.about(&id))?;
         let planned = if is_open(run) { action } else { "stop no process for the ended run" };
-        let done = format!("{id} of {job}: {}", text(&after, "state"));
+        let done = format!("{id} of {job}: {}", after.state);
         cx.report(&done, &format!("{planned} {id} of {job}"))?;
     }
     // A run that has just ended by itself is no reason to let the others continue.
@@ -388,7 +386,7 @@ fn is_run(word: &str) -> bool {
 }
 
 /// The run with this id, whichever job it belongs to; `None` if `id` stands for a job instead.
-pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Value>, Failure> {
+pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution>, Failure> {
     if !is_run(id) {
         return Ok(None);
     }
@@ -396,8 +394,8 @@ pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Value>, F
     let before = group.saturating_add(1);
     let query =
         format!("/v1/executions?state=all&output_size_limit=0&before={before}&_end={RUNS_MAX}");
-    let all = cx.client.get(&query)?;
-    let found = items(&all).find(|run| run["id"] == id).cloned();
+    let all: Vec<Execution> = cx.client.get(&query)?;
+    let found = all.into_iter().find(|run| run.id == id);
     if found.is_none() && !cx.client.has_job(id)? {
         let id = escape_control(id);
         return Err(Failure::refused(format!("no run {id} is kept; see: bellwether runs")));
@@ -408,12 +406,13 @@ pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Value>, F
 /// The path of the job and the id of the run that a word means: a run, or the newest of a job.
 fn run_named(cx: &Context<'_>, word: &str) -> Result<(String, String), Failure> {
     if let Some(run) = run_with_id(cx, word)? {
-        return Ok((job_path(&text(&run, "job_name")), word.to_owned()));
+        return Ok((job_path(run.job_name.raw()), word.to_owned()));
     }
     let path = job_path(&cx.client.full_name(word)?);
-    let newest = cx.client.get(&format!("{path}/executions?output_size_limit=0&_end=1"))?;
-    match newest.get(0) {
-        Some(run) => Ok((path, text(run, "id"))),
+    let newest: Vec<Execution> =
+        cx.client.get(&format!("{path}/executions?output_size_limit=0&_end=1"))?;
+    match newest.first() {
+        Some(run) => Ok((path, run.id.to_string())),
         None => Err(Failure::refused(format!("{word} has not run yet"))),
     }
 }
@@ -421,6 +420,7 @@ fn run_named(cx: &Context<'_>, word: &str) -> Result<(String, String), Failure> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde::Deserialize;
     use serde_json::json;
 
     #[test]
@@ -439,7 +439,7 @@ mod tests {
             ("skipped", json!(null), json!(null), None, 125),
         ] {
             let run = json!({"state":state,"exit_code":code,"signal":signal,"errno":errno});
-            assert_eq!(exit_code(&run), wanted, "{run}");
+            assert_eq!(exit_code(&Execution::deserialize(&run).unwrap()), wanted, "{run}");
         }
     }
 
@@ -458,10 +458,10 @@ mod tests {
                 let state = if *code == 0 { "succeeded" } else { "failed" };
                 json!({"node_name": node, "attempt": attempt, "state": state, "exit_code": code})
             };
-            let runs: Vec<Value> = runs.iter().map(run).collect();
+            let runs: Vec<Execution> =
+                serde_json::from_value(runs.iter().map(run).collect()).unwrap();
             let last = last_attempts(&runs);
-            let found =
-                last.iter().map(|run| format!("{}{}", text(run, "node_name"), run["attempt"]));
+            let found = last.iter().map(|run| format!("{}{}", run.node_name, run.attempt));
             assert_eq!(found.collect::<Vec<_>>(), wanted, "{runs:?}");
         }
     }

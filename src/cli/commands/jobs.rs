@@ -9,9 +9,10 @@ use super::edit::as_file;
 use super::lists::{cause, job_row};
 use super::selection::{self, Selected};
 use crate::api::ErrorCode;
+use crate::api::types::{Job, NotifyResult};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
-use crate::cli::client::{Request, items, job_path, strings, text};
+use crate::cli::client::{Request, job_path};
 use crate::cli::command::{CommandLine, Kind};
 use crate::cli::context::{Context, named_jobs};
 use crate::cli::format::table::{Format, copy, each};
@@ -29,7 +30,7 @@ pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Err(exists());
     }
     let request = Request::post("/v1/jobs").json(&job).header("If-None-Match", "*".into());
-    match cx.client.value(request) {
+    match cx.client.fetch(request) {
         Err(failure) if failure.is(ErrorCode::VersionMismatch) => return Err(exists()),
         stored => report(cx, &stored?, "was added", "add")?,
     }
@@ -76,10 +77,10 @@ fn command(words: &[String]) -> String {
 }
 
 /// Reports a stored job, with the warnings of the agent and the next run.
-fn report(cx: &Context<'_>, job: &Value, done: &str, planned: &str) -> Result<(), Failure> {
-    let name = text(job, "name");
-    strings(&job["warnings"]).for_each(|warning| log::warn!("{name}: {warning}"));
-    let next = match cx.time(job, "next") {
+fn report(cx: &Context<'_>, job: &Job, done: &str, planned: &str) -> Result<(), Failure> {
+    let name = &job.name;
+    job.totals.warnings.iter().for_each(|warning| log::warn!("{name}: {warning}"));
+    let next = match cx.time(job.totals.next) {
         next if !next.is_empty() => format!("; next run: {next}"),
         _ if cx.line.is_dry_run() => String::new(),
         _ => "; it has no next run".to_owned(),
@@ -98,13 +99,13 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             copy(cx, cx.client.open(&job_path(&name))?)?;
             continue;
         }
-        let job = cx.client.job(&name)?;
+        let (job, definition) = cx.client.job_with_definition(&name)?;
         let [.., next, last, result] = job_row(cx, &job);
-        let mut lines = as_file(cx, &job) + &format!("# next run: {next}\n");
+        let mut lines = as_file(cx, &definition) + &format!("# next run: {next}\n");
         if !last.is_empty() {
             lines += &format!("# last run: {last}, {result}{}\n", cause(cx, &job));
         }
-        lines.extend(strings(&job["warnings"]).map(|warning| format!("# warning: {warning}\n")));
+        lines.extend(job.totals.warnings.iter().map(|warning| format!("# warning: {warning}\n")));
         cx.print(lines.as_bytes())?;
     }
     Ok(ExitCode::SUCCESS)
@@ -112,10 +113,10 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Prints the selected jobs, or all, as a file of jobs.
 pub(in crate::cli) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let mut print = |job: &Value| cx.print((as_file(cx, job) + "\n").as_bytes());
+    let mut print = |job: Value| cx.print((as_file(cx, &job) + "\n").as_bytes());
     match selection::to_read(cx)?.as_slice() {
         [] => each(cx.client.open("/v1/jobs")?, &mut print)?,
-        names => names.iter().try_for_each(|name| print(&cx.client.job(name)?))?,
+        names => names.iter().try_for_each(|name| print(cx.client.job_with_definition(name)?.1))?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -135,8 +136,8 @@ fn switch(cx: &Context<'_>, action: &str, option: &str) -> Result<ExitCode, Fail
     let request = |name: &str| Request::post(&format!("{}/{action}", job_path(name))).json(&body);
     selection::check_all(cx, &names, request)?;
     for name in &names {
-        let job = cx.client.value(request(name)).map_err(|failure| failure.about(name))?;
-        if cx.line.option("reason").is_some_and(|reason| job["disabled_reason"] != reason) {
+        let job: Job = cx.client.fetch(request(name)).map_err(|failure| failure.about(name))?;
+        if cx.line.option("reason").is_some_and(|reason| job.disabled_reason != reason) {
             log::warn!("{name}: the reason is not stored; that needs an upgrade of all servers");
         }
         report(cx, &job, &format!("is {action}d"), action)?;
@@ -195,8 +196,9 @@ fn deletion_order(jobs: &[Selected]) -> Result<Vec<String>, String> {
 pub(in crate::cli) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut code = 0;
     for Selected { name, .. } in selection::to_change(cx)? {
-        let results = cx.client.value(Request::post(&(job_path(&name) + "/notify-test")))?;
-        if results.get(0).is_none() {
+        let results: Vec<NotifyResult<'_>> =
+            cx.client.fetch(Request::post(&(job_path(&name) + "/notify-test")))?;
+        if results.is_empty() {
             let rest = format!("about {name}; set notify.mail: bellwether job edit {name}");
             cx.report(
                 &format!("no recipient is notified {rest}"),
@@ -204,14 +206,13 @@ pub(in crate::cli) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure>
             )?;
             code = REFUSED;
         }
-        for result in items(&results) {
-            let outcome = if result["delivered"] == true || cx.line.is_dry_run() {
+        for NotifyResult { to, delivered, reason } in results {
+            let outcome = if delivered == Some(true) || cx.line.is_dry_run() {
                 "delivered".to_owned()
             } else {
                 code = REFUSED;
-                format!("not delivered: {}", text(result, "reason"))
+                format!("not delivered: {reason}")
             };
-            let to = text(result, "to");
             cx.report(&format!("{to}: {outcome}"), &format!("send a test to {to}"))?;
         }
     }

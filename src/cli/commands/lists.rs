@@ -2,17 +2,18 @@
 
 use std::process::ExitCode;
 
-use serde_json::Value;
-
 use super::follow::run_with_id;
 use crate::api::ErrorCode;
+use crate::api::types::{Execution, Explanation, Job, Member, UpcomingJob};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::ClientResponse;
-use crate::cli::client::{in_path, job_path, text, value_of};
+use crate::cli::client::{in_path, job_path, read_json};
 use crate::cli::commands;
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, Rows, copy, each, names, took};
 use crate::cron;
+use crate::job::Status;
+use crate::store::FinalState;
 use crate::text::quoted;
 
 /// The keys of a job that the list needs.
@@ -42,7 +43,7 @@ pub(in crate::cli) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     };
     match Format::of(cx) {
         Format::Json => copy(cx, open("")?)?,
-        Format::Name => names(cx, open("fields=name")?, "name")?,
+        Format::Name => names(cx, open("fields=name")?, |job: Job| job.name)?,
         Format::Columns | Format::Wide => {
             let response = match open(&format!("fields={JOB_FIELDS},disabled_reason")) {
                 // An older agent refuses a key that it does not have.
@@ -69,7 +70,7 @@ fn check_words(cx: &Context<'_>) -> Result<(), Failure> {
         let message =
             format!("jobs takes \"{first}\" as a filter; did you mean: bellwether {}", meant.name);
         let search = format!("/v1/jobs?q={first}&fields=name&_end=1");
-        if !others.is_empty() || cx.client.get(&search)?.get(0).is_none() {
+        if !others.is_empty() || cx.client.get::<Vec<Job>>(&search)?.is_empty() {
             return Err(Failure::usage(message));
         }
         if meant == cx.line.command {
@@ -83,8 +84,10 @@ fn check_words(cx: &Context<'_>) -> Result<(), Failure> {
 }
 
 fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
-    let (zone, user, command) =
-        (("TIMEZONE", "timezone"), ("USER", "run_as_user"), ("COMMAND", "command"));
+    type Column = (&'static str, fn(&Job) -> String);
+    let zone: Column = ("TIMEZONE", |job| job.timezone.to_string());
+    let user: Column = ("USER", |job| job.run_as_user.to_string());
+    let command: Column = ("COMMAND", |job| job.command.to_string());
     let more: &[_] = match Format::of(cx) {
         Format::Wide if cx.is_terminal => &[zone, user, command],
         // Programs count columns, so a new one comes last.
@@ -100,20 +103,20 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     };
     let mut rows = Rows::new(cx, &head, empty);
     let (mut all, mut failing) = (0, 0);
-    each(response, &mut |job| {
-        let is_failing = has_failed(job) && job["disabled"] != true;
+    each(response, &mut |job: Job| {
+        let is_failing = has_failed(&job) && !job.disabled;
         all += 1;
         failing += usize::from(is_failing);
-        let mut row = job_row(cx, job);
+        let mut row = job_row(cx, &job);
         let [.., result] = &mut row;
         if is_failing && failing <= CAUSES_MAX {
-            result.push_str(&cause(cx, job));
+            result.push_str(&cause(cx, &job));
         }
-        let reason = text(job, "disabled_reason");
+        let reason = job.disabled_reason.to_string();
         if !reason.is_empty() {
             result.extend([if result.is_empty() { "" } else { "; " }, "disabled: ", &reason]);
         }
-        rows.push(row.into_iter().chain(more.iter().map(|(_, key)| text(job, key))))
+        rows.push(row.into_iter().chain(more.iter().map(|(_, value)| value(&job))))
     })?;
     rows.finish()?;
     if cx.is_terminal && all > 1 {
@@ -122,22 +125,24 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     Ok(())
 }
 
-fn has_failed(job: &Value) -> bool {
-    matches!(job["status"].as_str(), Some("failed" | "partially_failed"))
+fn has_failed(job: &Job) -> bool {
+    matches!(job.status.known(), Some(Status::Failed | Status::PartiallyFailed))
 }
 
 /// A colon and why the last run of `job` has failed; empty if it has not, or if that is not known.
-pub(in crate::cli) fn cause(cx: &Context<'_>, job: &Value) -> String {
-    let run = has_failed(job).then(|| last_failure(cx, &text(job, "name"))).flatten();
-    run.map_or(String::new(), |run| format!(": {}", text(&run, "reason")))
+pub(in crate::cli) fn cause(cx: &Context<'_>, job: &Job) -> String {
+    let run = has_failed(job).then(|| last_failure(cx, job.name.raw())).flatten();
+    run.map_or(String::new(), |run| format!(": {}", run.reason))
 }
 
 /// The newest failed run of a job, with the end of its output. `None` also if the request fails:
 /// a list is still useful without this detail.
-pub(super) fn last_failure(cx: &Context<'_>, job: &str) -> Option<Value> {
-    let query = "state=failed,timed_out,killed,lost&output_size_limit=400&_end=1\
-                 &fields=reason,output";
-    cx.client.get(&format!("{}/executions?{query}", job_path(job))).ok()?.get(0).cloned()
+pub(super) fn last_failure(cx: &Context<'_>, job: &str) -> Option<Execution<'static>> {
+    let states = [FinalState::Failed, FinalState::TimedOut, FinalState::Killed, FinalState::Lost];
+    let states = states.map(|state| state.name()).join(",");
+    let query = format!("state={states}&output_size_limit=400&_end=1&fields=reason,output");
+    let runs: Vec<_> = cx.client.get(&format!("{}/executions?{query}", job_path(job))).ok()?;
+    runs.into_iter().next()
 }
 
 /// `target` with the options, and with the zone in which the agent is to read their times.
@@ -155,30 +160,29 @@ fn readable(cx: &Context<'_>, schedule: String) -> String {
 }
 
 /// The name of a job, its schedule, the next run, and when and how the last one ended.
-pub(super) fn job_row(cx: &Context<'_>, job: &Value) -> [String; 5] {
-    let parent = text(job, "parent_job");
+pub(super) fn job_row(cx: &Context<'_>, job: &Job) -> [String; 5] {
+    let parent = &job.parent_job;
     let schedule = if parent.is_empty() {
-        readable(cx, text(job, "schedule"))
+        readable(cx, job.schedule.to_string())
     } else {
         format!("after {parent}")
     };
-    let next = match cx.time(job, "next") {
+    let next = match cx.time(job.totals.next) {
         next if !next.is_empty() => next,
-        _ if job["disabled"] == true => "disabled".into(),
+        _ if job.disabled => "disabled".into(),
         _ if !parent.is_empty() => schedule.clone(),
-        _ if text(job, "schedule") == "@manually" => "manual".into(),
+        _ if job.schedule == "@manually" => "manual".into(),
         _ => "never".into(),
     };
-    let last = ["last_success", "last_error"].into_iter().max_by_key(|key| job[*key].as_str());
-    let last = last.map_or(String::new(), |key| cx.time(job, key));
-    let result = match (job["status"].as_str(), job["failures_in_a_row"].as_u64()) {
-        (Some("success"), _) => "succeeded".into(),
-        (Some("partially_failed"), _) => "failed on some nodes".into(),
-        (Some(status), Some(count @ 2..)) => format!("{status}, {count} in a row"),
-        (Some(status), _) => status.to_owned(),
-        (None, _) => String::new(),
+    let counts = job.totals.counts;
+    let last = cx.time(counts.last_success.max(counts.last_error));
+    let result = match (job.status.known(), job.totals.failures_in_a_row) {
+        (Some(Status::Success), _) => FinalState::Succeeded.name().into(),
+        (Some(Status::PartiallyFailed), _) => "failed on some nodes".into(),
+        (_, count @ 2..) => format!("{}, {count} in a row", job.status),
+        _ => job.status.to_string(),
     };
-    [text(job, "name"), schedule, next, last, cx.marked(&result)]
+    [job.name.to_string(), schedule, next, last, cx.marked(&result)]
 }
 
 /// Shows the runs of a job, or of all jobs.
@@ -197,29 +201,30 @@ pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let format = Format::of(cx);
     match format {
         Format::Json => copy(cx, answer)?,
-        Format::Name => names(cx, answer, "id")?,
+        Format::Name => names(cx, answer, |run: Execution<'static>| run.id)?,
         Format::Columns | Format::Wide => {
             let is_wide = format == Format::Wide;
             let more = if is_wide { &["TRIGGER", "EXIT"][..] } else { &[] };
             let head = [&["ID", "JOB", "DUE", "STARTED", "TOOK", "NODE", "RESULT"], more].concat();
             let mut rows =
                 Rows::new(cx, &head, "there is no such run").optional(&["NODE", "STARTED"]);
-            each(answer, &mut |run| {
-                let state = text(run, "state");
-                let result = match text(run, "reason") {
-                    reason if reason.is_empty() => state,
-                    reason => format!("{state}: {reason}"),
+            each(answer, &mut |run: Execution<'_>| {
+                let result = if run.reason.is_empty() {
+                    run.state.to_string()
+                } else {
+                    format!("{}: {}", run.state, run.reason)
                 };
                 let row = [
-                    text(run, "id"),
-                    text(run, "job_name"),
-                    cx.time(run, "scheduled_for"),
-                    cx.start(run),
-                    took(run, "duration_ms"),
-                    text(run, "node_name"),
+                    run.id.to_string(),
+                    run.job_name.to_string(),
+                    cx.time(run.scheduled_for),
+                    cx.start(&run),
+                    took(&run),
+                    run.node_name.to_string(),
                     cx.marked(&result),
                 ];
-                let more = is_wide.then(|| ["trigger", "exit_code"].map(|key| text(run, key)));
+                let exit_code = || run.exit_code.map_or(String::new(), |code| code.to_string());
+                let more = is_wide.then(|| [run.trigger.to_string(), exit_code()]);
                 rows.push(row.into_iter().chain(more.into_iter().flatten()))
             })?;
             rows.finish()?;
@@ -233,14 +238,17 @@ pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let answer = cx.client.open(&with_times(cx, "/v1/upcoming"))?;
     match Format::of(cx) {
         Format::Json => return copy(cx, answer).map(|()| ExitCode::SUCCESS),
-        Format::Name => return names(cx, answer, "job_name").map(|()| ExitCode::SUCCESS),
+        Format::Name => {
+            return names(cx, answer, |job: UpcomingJob<'static>| job.job_name)
+                .map(|()| ExitCode::SUCCESS);
+        }
         Format::Columns | Format::Wide => {}
     }
     let mut rows = Rows::new(cx, &["NEXT", "JOB", "TIMES"], "no job is due until then");
     let mut frequent = Vec::new();
-    each(answer, &mut |job| {
-        let row = [cx.time(job, "next"), text(job, "job_name"), text(job, "count")];
-        if job["count"].as_u64() > Some(OFTEN) {
+    each(answer, &mut |job: UpcomingJob<'_>| {
+        let row = [cx.time(job.next), job.job_name.to_string(), job.count.to_string()];
+        if job.count > OFTEN {
             frequent.push(row);
         } else {
             return rows.push(row);
@@ -258,27 +266,24 @@ pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let format = Format::of(cx);
     match format {
         Format::Json => copy(cx, answer)?,
-        Format::Name => names(cx, answer, "Name")?,
+        Format::Name => names(cx, answer, |node: Member<'static>| node.name)?,
         Format::Columns | Format::Wide => {
             let is_wide = format == Format::Wide;
             let more = if is_wide { &["VERSION", "TAGS"][..] } else { &[] };
             let head = [&["NAME", "ROLE", "STATUS", "ADDRESS"], more].concat();
             let mut rows = Rows::new(cx, &head, "there is no node");
-            each(answer, &mut |node| {
-                let address = match text(node, "Addr") {
-                    address if address.is_empty() => address,
-                    address => format!("{address}:{}", text(node, "Port")),
-                };
-                let status = if node["drained"] == true {
-                    text(node, "statusText") + ", drained"
+            each(answer, &mut |node: Member<'_>| {
+                let address = if node.address.is_empty() {
+                    String::new()
                 } else {
-                    text(node, "statusText")
+                    format!("{}:{}", node.address, node.port)
                 };
-                let tags = node["Tags"].as_object().into_iter().flatten();
-                let tags = tags.map(|(key, _)| format!("{key}={}", text(&node["Tags"], key)));
+                let drained = if node.drained { ", drained" } else { "" };
+                let status = format!("{}{drained}", node.status);
+                let tags = node.tags.iter().map(|(key, value)| format!("{key}={value}"));
                 let more =
-                    is_wide.then(|| [text(node, "version"), tags.collect::<Vec<_>>().join(",")]);
-                let row = [text(node, "Name"), text(node, "role"), status, address];
+                    is_wide.then(|| [node.version.to_string(), tags.collect::<Vec<_>>().join(",")]);
+                let row = [node.name.to_string(), node.role.to_string(), status, address];
                 rows.push(row.into_iter().chain(more.into_iter().flatten()))
             })?;
             rows.finish()?;
@@ -292,7 +297,7 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let (subject, time) = (cx.line.arg(0), cx.line.args[1..].join(" "));
     let (name, at) = match run_with_id(cx, subject)? {
         Some(_) if !time.is_empty() => return Err(Failure::usage("TIME cannot be used with RUN")),
-        Some(run) => (text(&run, "job_name"), subject.to_owned()),
+        Some(run) => (run.job_name.to_string(), subject.to_owned()),
         None => (subject.to_owned(), time),
     };
     let query = if at.is_empty() { at } else { format!("?at={}", in_path(&at)) };
@@ -306,15 +311,18 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         copy(cx, answer)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let reply = value_of(answer)?;
-    let mut lines = cx.wrap(format!("{}: {}", text(&reply, "job_name"), text(&reply, "text")));
-    for (label, key) in [("Hint", "advice"), ("Schedule", "schedule"), ("Next run", "next")] {
-        let value = if key == "next" { cx.time(&reply, key) } else { text(&reply, key) };
+    let why: Explanation<'_> = read_json(answer)?;
+    let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
+    for (label, value) in [
+        ("Hint", why.advice.to_string()),
+        ("Schedule", why.schedule.unwrap_or_default().to_string()),
+        ("Next run", cx.time(why.next)),
+    ] {
         if !value.is_empty() {
             lines += &cx.wrap(format!("  {label}: {value}"));
         }
     }
-    for run in reply["executions"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+    for run in why.executions {
         lines += &format!("  Output: bellwether output {run}\n");
     }
     cx.print(lines.as_bytes())?;

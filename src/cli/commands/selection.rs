@@ -3,11 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
 use crate::api::ErrorCode;
+use crate::api::types::Job;
 use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, in_path, strings, text};
+use crate::cli::client::{Request, in_path};
 use crate::cli::context::Context;
 use crate::cli::format::table::each;
 use crate::text::quoted;
@@ -20,8 +19,9 @@ pub(super) struct Selected {
 }
 
 impl Selected {
-    fn of(job: &Value) -> Self {
-        Self { name: text(job, "name"), children: strings(&job["dependent_jobs"]).collect() }
+    fn of(job: Job) -> Self {
+        let children = job.totals.dependent_jobs.iter().map(ToString::to_string).collect();
+        Self { name: job.name.to_string(), children }
     }
 }
 
@@ -39,7 +39,7 @@ pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
         (names, None) => {
             let mut seen = BTreeSet::new();
             let names = names.iter().filter(|name| seen.insert(*name));
-            names.map(|name| cx.client.job(name).map(|job| Selected::of(&job))).collect()
+            names.map(|name| cx.client.job(name).map(Selected::of)).collect()
         }
     }
 }

@@ -4,14 +4,17 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use serde_json::Value;
-
 use super::lists::last_failure;
+use crate::api::types::{
+    AttentionItem, Execution, ExecutionState, JsonStr, Member, MemberRole, MemberStatus,
+    PauseState, Readiness, SkippedCount, UpcomingJob,
+};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
-use crate::cli::client::{Request, items, strings, text, value_of};
+use crate::cli::client::{Request, read_json};
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, copy, length};
+use crate::store::FinalState;
 use crate::text::escape_control;
 
 /// How long the agent may say nothing: less than a health check may take.
@@ -41,10 +44,10 @@ const REASONS: [(&str, &str); 11] = [
 /// could not load one of its files.
 pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     cx.client.timeout.set(TIMEOUT);
-    let ready = value_of(cx.client.exchange(Request::get("/ready"))?)?;
-    let is_ready = ready["ready"] == true;
+    let ready: Readiness<'_> = read_json(cx.client.exchange(Request::get("/ready"))?)?;
+    let is_ready = ready.ready;
     let is_healthy =
-        is_ready && !strings(&ready["warnings"]).any(|code| code.ends_with("_invalid"));
+        is_ready && !ready.warnings.iter().any(|code| code.raw().ends_with("_invalid"));
     let code = if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(REFUSED) };
     if is_healthy && cx.line.has("quiet") {
         return Ok(code);
@@ -54,10 +57,10 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(code);
     }
     if !is_ready {
-        let reasons = problems(&ready, "reasons").join("; ");
+        let reasons = problems(&ready, &ready.reasons).join("; ");
         cx.print(cx.wrap(format!("This node is not ready: {reasons}")).as_bytes())?;
     }
-    for warning in problems(&ready, "warnings") {
+    for warning in problems(&ready, &ready.warnings) {
         cx.print(cx.wrap(format!("Warning: {warning}")).as_bytes())?;
     }
     if cx.line.has("quiet") {
@@ -77,16 +80,16 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(code)
 }
 
-/// The messages for the codes under `key` in the response of `/ready`. A pause has its own line.
-fn problems(ready: &Value, key: &str) -> Vec<String> {
+/// The messages for some of the `codes` in the response of `/ready`. A pause has its own line.
+fn problems(ready: &Readiness<'_>, codes: &[JsonStr<'_>]) -> Vec<String> {
     let mut messages = Vec::new();
-    for code in strings(&ready[key]).filter(|code| code != "paused") {
+    for code in codes.iter().map(JsonStr::raw).filter(|code| *code != "paused") {
         let before = messages.len();
-        let sent = items(&ready["problems"]).filter(|problem| problem["code"] == code);
-        messages.extend(sent.map(|problem| text(problem, "message")));
+        let sent = ready.problems.iter().filter(|problem| problem.code == code);
+        messages.extend(sent.map(|problem| problem.message.to_string()));
         if messages.len() == before {
             let known = REASONS.iter().find(|(known, _)| *known == code);
-            messages.push(known.map_or(code, |(_, message)| (*message).to_owned()));
+            messages.push(escape_control(known.map_or(code, |(_, message)| message)));
         }
     }
     messages
@@ -97,27 +100,26 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
     let mut names = Vec::new();
     // Clauses that begin with a state, the worst first.
     let mut jobs = BTreeMap::<String, Vec<String>>::new();
-    let list = cx.client.get("/v1/attention")?;
-    for job in items(&list) {
-        let name = text(job, "job_name");
+    for job in cx.client.get::<Vec<AttentionItem<'_>>>("/v1/attention")? {
+        let name = job.job_name.to_string();
         let needs = jobs.entry(name.clone()).or_default();
-        if !job["failing_since"].is_null() {
-            let times = match job["failures_in_a_row"].as_u64() {
+        if let Some(since) = job.failing_since {
+            let times = match job.failures_in_a_row {
                 Some(1) => String::new(),
                 Some(count) => format!(" {count} times"),
                 None => " again and again".into(),
             };
-            let since = cx.since(job, "failing_since");
+            let since = cx.since(since);
             // Only the jobs that are shown are asked about.
             let why = if names.len() < JOBS_SHOWN { last_words(cx, &name) } else { String::new() };
             needs.push(format!("failed{times} {since}{why}"));
         }
-        if !job["long_since"].is_null() {
-            let since = cx.since(job, "long_since");
+        if let Some(since) = job.long_since {
+            let since = cx.since(since);
             needs.push(format!("running longer than usual {since}"));
         }
-        if !job["late_since"].is_null() && needs.is_empty() {
-            needs.push(format!("late {}", cx.since(job, "late_since")));
+        if let Some(since) = job.late_since.filter(|_| needs.is_empty()) {
+            needs.push(format!("late {}", cx.since(since)));
         }
         names.push(name);
     }
@@ -150,20 +152,25 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
 
 /// The runs of the last 24 hours that were missed or lost, by job, in one clause each.
 fn unaccounted(cx: &Context<'_>) -> Result<Vec<(String, String)>, Failure> {
-    let query = "state=missed,lost&since=24h&output_size_limit=0\
+    let states = [FinalState::Missed, FinalState::Lost].map(|state| state.name()).join(",");
+    let query = "since=24h&output_size_limit=0\
                  &fields=job_name,state,scheduled_for,reason,skipped_count";
-    let list = cx.client.get(&format!("/v1/executions?{query}"))?;
-    let mut jobs = BTreeMap::<(String, String), (u64, &Value)>::new();
-    for run in items(&list) {
-        let count = run["skipped_count"].as_u64().unwrap_or(1);
-        let key = (text(run, "job_name"), text(run, "state"));
+    let list: Vec<Execution<'_>> =
+        cx.client.get(&format!("/v1/executions?state={states}&{query}"))?;
+    let mut jobs = BTreeMap::<(String, String), (u64, Execution<'_>)>::new();
+    for run in list {
+        let count = match run.skipped_count {
+            Some(SkippedCount::Exact(count)) => count,
+            Some(SkippedCount::Many(_)) | None => 1,
+        };
+        let key = (run.job_name.to_string(), run.state.to_string());
         jobs.entry(key).or_insert((0, run)).0 += count;
     }
-    let clause = |((name, state), (count, newest)): ((String, String), (u64, &Value))| {
-        let due = cx.time(newest, "scheduled_for");
+    let clause = |((name, state), (count, newest)): ((String, String), (u64, Execution<'_>))| {
+        let due = cx.time(newest.scheduled_for);
         let times = if count == 1 { String::new() } else { format!(" {count} times, last") };
         let due = if cx.is_terminal { due } else { format!("at {due}") };
-        (name, format!("{state}{times} {due}: {}", text(newest, "reason")))
+        (name, format!("{state}{times} {due}: {}", newest.reason))
     };
     Ok(jobs.into_iter().map(clause).collect())
 }
@@ -171,8 +178,8 @@ fn unaccounted(cx: &Context<'_>) -> Result<Vec<(String, String)>, Failure> {
 /// Why the last run of a job has failed, and the last line that it has printed.
 fn last_words(cx: &Context<'_>, job: &str) -> String {
     let Some(run) = last_failure(cx, job) else { return String::new() };
-    let reason = text(&run, "reason");
-    let mut lines = run["output"].as_str().unwrap_or_default().lines().map(str::trim);
+    let reason = run.reason.to_string();
+    let mut lines = run.output.raw().lines().map(str::trim);
     let line = escape_control(lines.rfind(|line| !line.is_empty()).unwrap_or_default());
     if reason.contains(&line) {
         return format!(": {reason}");
@@ -190,11 +197,12 @@ fn running(cx: &Context<'_>) -> Result<String, Failure> {
     let answer = cx.client.open(&path)?;
     let count = answer.total.unwrap_or(0);
     let mut runs = Vec::new();
-    for run in items(&value_of(answer)?) {
-        let (job, state) = (text(run, "job_name"), text(run, "state"));
-        let state = if state == "running" { String::new() } else { format!(" ({state})") };
-        let (node, since) = (text(run, "node_name"), cx.since(run, "started_at"));
-        runs.push(format!("{job} on {node} {since}{state}{}", usual(run)));
+    for run in read_json::<Vec<Execution<'_>>>(answer)? {
+        let Execution { job_name, node_name, state, .. } = &run;
+        let state =
+            if state.is(ExecutionState::Running) { String::new() } else { format!(" ({state})") };
+        let since = cx.since(run.started_at);
+        runs.push(format!("{job_name} on {node_name} {since}{state}{}", usual(&run)));
     }
     let more = match count.saturating_sub(RUNS_SHOWN as u64) {
         0 => String::new(),
@@ -209,8 +217,8 @@ fn running(cx: &Context<'_>) -> Result<String, Failure> {
 }
 
 /// How long the job of a run usually takes, if enough of its runs have succeeded.
-fn usual(run: &Value) -> String {
-    match run["usual_ms"].as_u64() {
+fn usual(run: &Execution<'_>) -> String {
+    match run.usual_ms {
         None => String::new(),
         Some(..1_000) => " (usually less than 1s)".into(),
         Some(usual) => format!(" (usually {})", length(usual / 1_000)),
@@ -219,40 +227,38 @@ fn usual(run: &Value) -> String {
 
 /// The next due time, or why there is none.
 fn next(cx: &Context<'_>) -> Result<String, Failure> {
-    let pause = cx.client.get("/v1/pause")?;
-    if pause["paused"] == true {
-        let (since, note) = (cx.since(&pause, "since"), text(&pause, "note"));
+    let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
+    if pause.paused {
+        let since = pause.since.flatten().map_or(String::new(), |since| cx.since(since));
+        let note = pause.note.unwrap_or_default().to_string();
         let note = if note.is_empty() { note } else { format!(": {note}") };
         let line = format!("Next:    nothing; the schedules have been paused {since}{note}");
         return Ok(cx.cut(line) + "\n         To resume: bellwether unpause\n");
     }
     let answer = cx.client.open("/v1/upcoming?_end=1")?;
     let count = answer.total.unwrap_or(0);
-    let jobs = value_of(answer)?;
-    let Some(job) = jobs.get(0) else {
+    let jobs: Vec<UpcomingJob<'_>> = read_json(answer)?;
+    let Some(job) = jobs.first() else {
         return Ok("Next:    nothing in the next 24 hours\n".into());
     };
     let more = if count == 1 { "1 job".into() } else { format!("{count} jobs") };
-    let (name, at) = (text(job, "job_name"), cx.time(job, "next"));
+    let (name, at) = (&job.job_name, cx.time(job.next));
     let at = if cx.is_terminal { at } else { format!("at {at}") };
     Ok(cx.cut(format!("Next:    {name} {at}; {more} in the next 24 hours")) + "\n")
 }
 
 /// The servers and workers, and which of them do not answer.
 fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
-    let members = cx.client.get("/v1/members")?;
-    let with = |key: &'static str, value: &'static str| {
-        items(&members).filter(move |node| node[key] == value)
-    };
-    let leader = match with("role", "leader").next() {
-        Some(node) => format!("{} leads", text(node, "Name")),
+    let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
+    let leader = match members.iter().find(|node| node.role.is(MemberRole::Leader)) {
+        Some(node) => format!("{} leads", node.name),
         None => "no leader".into(),
     };
-    let present = || items(&members).filter(|node| node["statusText"] != "left");
+    let present = || members.iter().filter(|node| !node.status.is(MemberStatus::Left));
     let count = |is_worker: bool| {
-        let found = present().filter(|node| (node["role"] == "worker") == is_worker);
+        let found = present().filter(|node| node.role.is(MemberRole::Worker) == is_worker);
         let (all, alive) = found.fold((0, 0), |(all, alive), node| {
-            (all + 1, alive + usize::from(node["statusText"] == "alive"))
+            (all + 1, alive + usize::from(node.status.is(MemberStatus::Alive)))
         });
         let kind = if is_worker { "worker" } else { "server" };
         let plural = if all == 1 { "" } else { "s" };
@@ -264,7 +270,8 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     };
     let ((_, servers), (workers, worker_text)) = (count(false), count(true));
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
-    let silent: Vec<String> = with("statusText", "failed").map(|node| text(node, "Name")).collect();
+    let silent = members.iter().filter(|node| node.status.is(MemberStatus::Failed));
+    let silent: Vec<String> = silent.map(|node| node.name.to_string()).collect();
     let silent = match silent.as_slice() {
         [] => String::new(),
         [name] => format!("; {name} does not respond"),

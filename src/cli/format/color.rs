@@ -1,8 +1,10 @@
 //! Marks and colours for the states of runs. A colour never stands alone: the mark and the word say
 //! the same. Both appear only on a terminal.
 
+use crate::api::types::ExecutionState::{Running, Starting, Terminating};
 use crate::cli::context::Context;
 use crate::config::World;
+use crate::store::FinalState::{Failed, Lost, Missed, Skipped, Succeeded, TimedOut};
 
 const RED: &str = "31";
 const GREEN: &str = "32";
@@ -13,10 +15,10 @@ const NONE: &str = "";
 /// The mark of each state, its colour, and the states. The last row is for all others, such as
 /// `killed` and `queued`.
 const MARKS: [(char, &str, &[&str]); 5] = [
-    ('●', GREEN, &["succeeded"]),
-    ('✕', RED, &["failed", "timed_out", "lost"]),
-    ('◇', YELLOW, &["missed", "skipped", "late"]),
-    ('▶', BLUE, &["starting", "running", "terminating"]),
+    ('●', GREEN, &[Succeeded.name()]),
+    ('✕', RED, &[Failed.name(), TimedOut.name(), Lost.name()]),
+    ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late"]),
+    ('▶', BLUE, &[Starting.name(), Running.name(), Terminating.name()]),
     ('◔', NONE, &[]),
 ];
 

@@ -3,24 +3,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::table::each;
 use crate::api::ErrorCode;
+use crate::api::types::RestoreResult::{self, Created, LeftOut, Removed, Replaced, Unchanged};
+use crate::api::types::RestoredJob;
+use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
-use crate::cli::client::{Request, items, strings, text};
 use crate::cli::context::{Context, named_jobs};
 use crate::job::FIELDS;
+use crate::job::fields::value::Word;
 use crate::text::escape_control;
-
-/// The results that the API has for a job, each with its mark. Unchanged jobs have none.
-const RESULTS: [(&str, &str); 5] =
-    [("created", "+"), ("replaced", "~"), ("removed", "-"), ("left_out", "!"), ("unchanged", "")];
+use crate::time::Wall;
 
 /// Collects the results of a restore while they arrive.
 pub(in crate::cli) struct Report<'a, 'b> {
     cx: &'a Context<'b>,
-    counts: BTreeMap<&'static str, usize>,
+    counts: BTreeMap<RestoreResult, usize>,
 }
 
 impl<'a, 'b> Report<'a, 'b> {
@@ -29,36 +30,45 @@ impl<'a, 'b> Report<'a, 'b> {
     }
 
     /// Prints the result of one job. `place` is its file and line, if it comes from one.
-    pub(in crate::cli) fn add(&mut self, job: &Value, place: Option<&str>) -> Result<(), Failure> {
-        let name = text(job, "name");
-        let known = RESULTS.iter().find(|(result, _)| job["result"] == *result);
-        let Some((result, mark)) = known else { return Ok(()) };
+    pub(in crate::cli) fn add(
+        &mut self,
+        job: &RestoredJob<'_>,
+        place: Option<&str>,
+    ) -> Result<(), Failure> {
+        let name = job.name.clone().unwrap_or_default();
+        let Some(result) = job.result.known() else { return Ok(()) };
         *self.counts.entry(result).or_default() += 1;
-        strings(&job["warnings"]).for_each(|warning| log::warn!("{name}: {warning}"));
-        if mark.is_empty() {
-            return Ok(());
-        }
-        let change_of = |key: &str| items(&job["changes"]).find(|change| change["key"] == key);
-        let next = match self.cx.time(job, "next") {
+        job.warnings.iter().for_each(|warning| log::warn!("{name}: {warning}"));
+        let mark = match result {
+            Created => '+',
+            Replaced => '~',
+            Removed => '-',
+            LeftOut => '!',
+            Unchanged => return Ok(()),
+        };
+        let changes = job.changes.as_deref().unwrap_or_default();
+        let change_of = |key: &str| changes.iter().find(|change| change.key == key);
+        let next = match self.cx.time(job.next.flatten()) {
             next if next.is_empty() || change_of("next").is_some() => String::new(),
             next => format!("next run: {next}"),
         };
         let mut out = format!("{mark} {name}");
-        for part in [place.unwrap_or_default(), &text(job, "error"), &next] {
+        let error = job.error.as_ref().map_or(String::new(), ToString::to_string);
+        for part in [place.unwrap_or_default(), &error, &next] {
             out += &if part.is_empty() { String::new() } else { format!("  {part}") };
         }
         out.push('\n');
-        for change in items(&job["changes"]) {
-            out += &match text(change, "key").as_str() {
+        for change in changes {
+            out += &match change.key.raw() {
                 "next" => {
-                    let [old, new] = ["old", "new"].map(|key| self.cx.time(change, key).into());
-                    difference("next run", &old, &new)
+                    let time = |value: &Value| self.cx.time(Wall::deserialize(value).ok()).into();
+                    difference("next run", &time(&change.old), &time(&change.new))
                 }
-                key => difference(key, &change["old"], &change["new"]),
+                key => difference(key, &change.old, &change.new),
             };
         }
         self.cx.print(out.as_bytes()).or_else(Failure::unless_closed_pipe)?;
-        if change_of("disabled").is_some_and(|change| change["new"] == false) {
+        if change_of("disabled").is_some_and(|change| change.new == false) {
             let verb = if self.cx.line.is_dry_run() { "would be" } else { "is now" };
             log::warn!("{name} was disabled, and {verb} enabled");
         }
@@ -67,14 +77,13 @@ impl<'a, 'b> Report<'a, 'b> {
 
     /// Prints the counts. Returns whether anything has changed, or would change.
     pub(in crate::cli) fn finish(self) -> Result<bool, Failure> {
-        let count = |result: &str| self.counts.get(result).copied().unwrap_or(0);
-        let shown = |result: &&str| *result != "left_out" || count(result) > 0;
-        let results = RESULTS.iter().map(|(result, _)| *result).filter(shown);
+        let count = |result| self.counts.get(&result).copied().unwrap_or(0);
+        let shown = RestoreResult::WORDS.iter().filter(|row| row.0 != LeftOut || count(row.0) > 0);
         let counts =
-            results.map(|result| format!("{} {}", count(result), result.replace('_', " ")));
+            shown.map(|(result, word)| format!("{} {}", count(*result), word.replace('_', " ")));
         let counts = counts.collect::<Vec<_>>().join(", ");
         self.cx.report(&counts, &format!("be {counts}; nothing was changed"))?;
-        Ok(["created", "replaced", "removed"].into_iter().any(|result| count(result) > 0))
+        Ok([Created, Replaced, Removed].into_iter().any(|result| count(result) > 0))
     }
 }
 
@@ -93,8 +102,8 @@ pub(in crate::cli) fn confirm_removals(
         return cx.confirm_deletion("the jobs that the input does not have").map(|()| None);
     };
     let mut names = Vec::new();
-    each(preview, &mut |job| {
-        names.extend((job["result"] == "removed").then(|| text(job, "name")));
+    each(preview, &mut |job: RestoredJob<'_>| {
+        names.extend(job.name.filter(|_| job.result.is(Removed)).map(|name| name.to_string()));
         Ok(())
     })?;
     if !names.is_empty() {

@@ -2,12 +2,11 @@
 
 use std::fmt;
 
-use serde::de::{Deserializer as _, SeqAccess, Visitor};
-use serde_json::Value;
+use serde::de::{DeserializeOwned, Deserializer as _, SeqAccess, Visitor};
 
+use crate::api::types::{Execution, ExecutionState, JsonStr};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE};
-use crate::cli::client::text;
 use crate::cli::context::Context;
 use crate::cron::{civil, duration};
 use crate::sys::terminal_columns;
@@ -84,14 +83,14 @@ impl Lines {
     }
 }
 
-/// Prints the texts under `key` of all objects in a list, a line each.
-pub(in crate::cli) fn names(
+/// Prints the `name` of each object in a list, a line each.
+pub(in crate::cli) fn names<T: DeserializeOwned>(
     cx: &Context<'_>,
-    answer: ClientResponse,
-    key: &str,
+    response: ClientResponse,
+    name: fn(T) -> JsonStr<'static>,
 ) -> Result<(), Failure> {
     let mut lines = Lines::default();
-    each(answer, &mut |object| lines.push(cx, &(text(object, key) + "\n")))?;
+    each(response, &mut |object| lines.push(cx, &format!("{}\n", name(object))))?;
     lines.finish(cx)
 }
 
@@ -231,13 +230,13 @@ fn wrap(line: &str, columns: usize) -> String {
 }
 
 /// Calls `take` with each value of a list, as soon as it has arrived.
-pub(in crate::cli) fn each(
+pub(in crate::cli) fn each<T: DeserializeOwned>(
     answer: ClientResponse,
-    take: &mut dyn FnMut(&Value) -> Result<(), Failure>,
+    take: &mut dyn FnMut(T) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    struct Each<'a>(&'a mut dyn FnMut(&Value) -> Result<(), Failure>, &'a mut Option<Failure>);
+    struct Each<'a, T>(&'a mut dyn FnMut(T) -> Result<(), Failure>, &'a mut Option<Failure>);
 
-    impl<'de> Visitor<'de> for Each<'_> {
+    impl<'de, T: DeserializeOwned> Visitor<'de> for Each<'_, T> {
         type Value = ();
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -245,8 +244,8 @@ pub(in crate::cli) fn each(
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-            while let Some(value) = items.next_element::<Value>()? {
-                if let Err(failure) = (self.0)(&value) {
+            while let Some(value) = items.next_element()? {
+                if let Err(failure) = (self.0)(value) {
                     *self.1 = Some(failure);
                     return Err(serde::de::Error::custom("it is not needed any more"));
                 }
@@ -303,39 +302,37 @@ impl Context<'_> {
     }
 
     /// Since when something is so: on a terminal how long, such as `for 9h`, elsewhere as it is.
-    pub(in crate::cli) fn since(&self, value: &Value, key: &str) -> String {
-        let text = value[key].as_str().unwrap_or_default();
-        match civil::parse_rfc3339(text).filter(|_| self.is_terminal) {
-            Some(at) => format!("for {}", length(self.now.ms_since(at).unsigned_abs() / 1_000)),
-            None => format!("since {text}"),
+    pub(in crate::cli) fn since(&self, at: Wall) -> String {
+        if self.is_terminal {
+            format!("for {}", length(self.now.ms_since(at).unsigned_abs() / 1_000))
+        } else {
+            format!("since {}", civil::format_utc(at))
         }
     }
 
     /// When a run started: on a terminal how long after its due time, elsewhere the time itself.
     /// Empty for a run that never started.
-    pub(in crate::cli) fn start(&self, run: &Value) -> String {
-        let at = |key: &str| civil::parse_rfc3339(run[key].as_str()?);
-        match (at("started_at"), at("scheduled_for")) {
-            _ if run["state"] == "missed" || run["state"] == "skipped" => String::new(),
-            (Some(started), Some(due)) if self.is_terminal => {
-                format!("+{}", length(started.ms_since(due).unsigned_abs() / 1_000))
-            }
-            _ => self.time(run, "started_at"),
+    pub(in crate::cli) fn start(&self, run: &Execution<'_>) -> String {
+        if run.state.known().is_some_and(ExecutionState::is_unstarted) {
+            String::new()
+        } else if self.is_terminal {
+            let delay_ms = run.started_at.ms_since(run.scheduled_for).unsigned_abs();
+            format!("+{}", length(delay_ms / 1_000))
+        } else {
+            self.time(run.started_at)
         }
     }
 
-    /// The time under `key`: on a terminal how far away it is, such as `in 4m` or `9h ago`, or with
-    /// `-o wide` the local time; elsewhere as it is.
-    pub(in crate::cli) fn time(&self, value: &Value, key: &str) -> String {
-        let Some(text) = value[key].as_str().filter(|text| !text.starts_with("0001-")) else {
-            return String::new();
-        };
-        match civil::parse_rfc3339(text).filter(|_| self.is_terminal) {
+    /// A time: on a terminal how far away it is, such as `in 4m` or `9h ago`, or with `-o wide` the
+    /// local time; elsewhere in UTC. Empty for `None` and Go's zero time.
+    pub(in crate::cli) fn time(&self, at: impl Into<Option<Wall>>) -> String {
+        match at.into().filter(|at| *at > civil::FIRST.wall()) {
+            None => String::new(),
+            Some(at) if !self.is_terminal => civil::format_utc(at),
             Some(at) if Format::of(self) == Format::Wide => {
                 civil::format_in(at.second(), self.zone())
             }
             Some(at) => distance(at, self.now),
-            None => text.to_owned(),
         }
     }
 }
@@ -356,10 +353,9 @@ pub(in crate::cli) fn length(seconds: u64) -> String {
     }
 }
 
-/// A number of milliseconds as a duration, such as `1m30s`.
-pub(in crate::cli) fn took(value: &Value, key: &str) -> String {
-    let ms = value[key].as_u64();
-    ms.map_or(String::new(), |ms| duration::format(Duration::from_millis(ms)))
+/// How long a run took, such as `1m30s`; empty while it is open.
+pub(in crate::cli) fn took(run: &Execution<'_>) -> String {
+    run.duration_ms.map_or(String::new(), |ms| duration::format(Duration::from_millis(ms)))
 }
 
 #[cfg(test)]
