@@ -369,7 +369,7 @@ fn answer(
     }
     // Even "not found" could contradict a response that this node sent before its restart. Only the
     // leader has metrics of jobs.
-    let shows_jobs = found.route.role.is_some() && found.route.reply != ReplyBody::Metrics;
+    let shows_jobs = found.route.role.is_some() && !matches!(found.route.reply, ReplyBody::Metrics);
     if shows_jobs && view.not_ready.contains(&STARTING) {
         let sentence = "this node does not yet know all of its journal; try again";
         return Err(ApiError::new(ErrorCode::Starting, sentence));

@@ -4,11 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::route::{BodyKind, ReplyBody, Route};
-use crate::api::types::{
-    AttentionItem, AuditItem, ErrorBody, Execution, Explanation, Health, JsonStr, Member,
-    NodeStatus, NotifyResult, PauseState, Readiness, RestoredJob, SchedulePreview, Summary,
-    Timeline, UpcomingJob, VoterList,
-};
+use crate::api::types::{ErrorBody, Execution, JsonStr, Member, Readiness, SchedulePreview};
 use crate::job::{definition_schema, job_schema};
 use crate::json::object::{JsonSchema, described};
 use crate::time::Wall;
@@ -164,6 +160,7 @@ fn responses(route: &Route) -> Value {
 /// What the body of a successful response is, and its schema.
 fn success(reply: ReplyBody) -> (&'static str, Value) {
     match reply {
+        ReplyBody::Json(description, schema) => (description, schema()),
         ReplyBody::Job => ("the job", reference("Job")),
         ReplyBody::Jobs => ("the jobs", list(reference("Job"))),
         ReplyBody::Run => {
@@ -179,32 +176,16 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
             schema["items"] = Wall::schema();
             ("the times", schema)
         }
-        ReplyBody::Upcoming => ("the jobs that are due", list(UpcomingJob::schema())),
-        ReplyBody::Attention => ("the jobs that need attention", list(AttentionItem::schema())),
-        ReplyBody::NotificationTests => {
-            ("the delivery result for each recipient", list(NotifyResult::schema()))
-        }
-        ReplyBody::Timeline => ("what ended and what is due in each step", Timeline::schema()),
         ReplyBody::Execution => ("the execution", reference("Execution")),
         ReplyBody::Executions => ("the executions", list(reference("Execution"))),
         ReplyBody::Output => ("the output", JsonStr::schema()),
         ReplyBody::Member => ("the node", reference("Member")),
         ReplyBody::Members => ("the nodes", list(reference("Member"))),
         ReplyBody::Leads => ("whether this node is the leader, as a message", JsonStr::schema()),
-        ReplyBody::Summary => {
-            ("the jobs that need attention, the open runs, and the next due job", Summary::schema())
-        }
-        ReplyBody::Status => ("the state of this node", NodeStatus::schema()),
-        ReplyBody::Pause => ("whether the cluster is paused", PauseState::schema()),
-        ReplyBody::Voters => ("the voters", VoterList::schema()),
-        ReplyBody::Restored => ("what was done with each job", list(RestoredJob::schema())),
         ReplyBody::Backup => ("a first line, each job, and a last line", JsonStr::schema()),
-        ReplyBody::Health => ("the agent runs", Health::schema()),
         ReplyBody::Readiness => ("whether the node is ready, and why not", Readiness::schema()),
         ReplyBody::Metrics => ("the metrics", JsonStr::schema()),
         ReplyBody::Document => ("this description", json!({ "type": "object" })),
-        ReplyBody::Audit => ("the changes", list(AuditItem::schema())),
-        ReplyBody::Reason => ("why the job did or did not run", Explanation::schema()),
     }
 }
 

@@ -1,9 +1,12 @@
 //! What the table of routes says of each route.
 
+use serde_json::Value;
+
 use super::params::{DRY_RUN, Param};
 use crate::api::auth::authorize::Role;
 use crate::api::{Call, Handled};
 use crate::http::Method;
+use crate::json::object::JsonSchema;
 
 pub(in crate::api) type Handler = fn(&Call<'_>) -> Handled;
 
@@ -50,23 +53,17 @@ pub(in crate::api) enum BodyKind {
     Backup,
 }
 
-/// The kinds of successful responses.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+/// The kinds of successful responses. A new route needs no variant of its own, see [`json`].
+#[derive(Clone, Copy, Debug)]
 pub(in crate::api) enum ReplyBody {
+    /// JSON with this description and schema.
+    Json(&'static str, fn() -> Value),
     Job,
     Jobs,
     /// The job, or its executions if the client has waited for them.
     Run,
     /// A list of times, or an object that also explains the schedule.
     Preview,
-    /// The jobs that are due next.
-    Upcoming,
-    /// The jobs that need attention.
-    Attention,
-    /// What became of test messages.
-    NotificationTests,
-    /// Numbers of runs and due times in steps of time.
-    Timeline,
     Execution,
     Executions,
     /// The output of a run as text.
@@ -75,24 +72,16 @@ pub(in crate::api) enum ReplyBody {
     Members,
     /// Whether this node leads, as a sentence.
     Leads,
-    /// An overview of the cluster.
-    Summary,
-    /// The state of this node.
-    Status,
-    Pause,
-    Voters,
-    /// What a restore did with each job.
-    Restored,
     Backup,
-    Health,
     Readiness,
     Metrics,
-    /// Changes that a client requested.
-    Audit,
-    /// Why a job did or did not run.
-    Reason,
     /// The description of the API.
     Document,
+}
+
+/// A response that is the JSON of a `T`.
+pub(super) fn json<T: JsonSchema>(description: &'static str) -> ReplyBody {
+    ReplyBody::Json(description, T::schema)
 }
 
 pub(super) fn reads(path: &'static str, reply: ReplyBody, handler: Handler) -> Route {

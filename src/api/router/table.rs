@@ -13,7 +13,7 @@ use super::params::{
     REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START,
     STATE, STEP, SUBJECT, TIMEZONE, TO, UNTIL, WAIT, WHO,
 };
-use super::route::{BodyKind, ReplyBody, Route, changes, local, open, reads};
+use super::route::{BodyKind, ReplyBody, Route, changes, json, local, open, reads};
 use crate::api::auth::authorize::Role;
 use crate::api::cluster::operations::{forget, kill};
 use crate::api::cluster::{audit, operations, voters};
@@ -21,7 +21,10 @@ use crate::api::error::{ApiError, ErrorCode};
 use crate::api::jobs::{edit, notify, preview, trigger, why};
 use crate::api::runs::{all_jobs, output};
 use crate::api::status::{summary, timeline};
-use crate::api::types::{AllowedMethods, JsonStr};
+use crate::api::types::{
+    AllowedMethods, AttentionItem, AuditItem, Explanation, Health, JsonStr, NodeStatus,
+    NotifyResult, PauseState, RestoredJob, Summary, Timeline, UpcomingJob, VoterList,
+};
 use crate::api::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 use crate::http::{Method, Request, Response};
 use crate::json::object::ToJson;
@@ -63,6 +66,10 @@ fn jobs_routes() -> Vec<Route> {
     };
     let runs =
         |path| changes(Post, path, Role::Run, ReplyBody::Run, trigger::run).takes(&[FORCE, WAIT]);
+    let results = json::<Vec<NotifyResult<'_>>>("the delivery result for each recipient");
+    let reason = json::<Explanation<'_>>("why the job did or did not run");
+    let upcoming = json::<Vec<UpcomingJob<'_>>>("the jobs that are due");
+    let attention = json::<Vec<AttentionItem<'_>>>("the jobs that need attention");
     vec![
         reads("/v1/jobs", ReplyBody::Jobs, jobs::list)
             .does("List the jobs")
@@ -84,24 +91,18 @@ fn jobs_routes() -> Vec<Route> {
             .does("Enable a disabled job, or disable an enabled one"),
         sets("/v1/jobs/{job}/enable", edit::enable, &[JOB_NOTE]).does("Enable a job"),
         sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE]).does("Disable a job"),
-        changes(
-            Post,
-            "/v1/jobs/{job}/notify-test",
-            Role::Run,
-            ReplyBody::NotificationTests,
-            notify::test,
-        )
-        .does("Send a test notification to each recipient of a job"),
+        changes(Post, "/v1/jobs/{job}/notify-test", Role::Run, results, notify::test)
+            .does("Send a test notification to each recipient of a job"),
         reads("/v1/jobs/{job}/next", ReplyBody::Preview, preview::of_job)
             .does("List the next due times of a job")
             .takes(&[COUNT, EXPLAIN]),
-        reads("/v1/jobs/{job}/why", ReplyBody::Reason, why::explain)
+        reads("/v1/jobs/{job}/why", reason, why::explain)
             .does("Explain why a job did or did not run")
             .takes(&[AT]),
-        reads("/v1/upcoming", ReplyBody::Upcoming, timeline::upcoming)
+        reads("/v1/upcoming", upcoming, timeline::upcoming)
             .does("List the jobs that are due next, soonest first")
             .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, FIELDS]),
-        reads("/v1/attention", ReplyBody::Attention, timeline::attention)
+        reads("/v1/attention", attention, timeline::attention)
             .does("List the jobs that fail, are late, or run longer than usual, newest first")
             .takes(&[START, END]),
         reads("/v1/schedule/next", ReplyBody::Preview, preview::of_schedule)
@@ -127,11 +128,21 @@ fn execution_routes() -> Vec<Route> {
             .does("List the executions of all jobs, newest first")
             .takes(&[START, END, STATE, JOB, NODE, SINCE, UNTIL, LOCAL_ZONE, BEFORE])
             .takes(&[OUTPUT_MAX, FIELDS]),
-        reads("/v1/timeline", ReplyBody::Timeline, timeline::show)
-            .does("Count the runs of all jobs or of one, and the due times, in equal steps")
-            .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT]),
-        reads("/v1/summary", ReplyBody::Summary, summary::show)
-            .does("Show the jobs that need attention, the open runs, and what is due next"),
+        reads(
+            "/v1/timeline",
+            json::<Timeline>("what ended and what is due in each step"),
+            timeline::show,
+        )
+        .does("Count the runs of all jobs or of one, and the due times, in equal steps")
+        .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT]),
+        reads(
+            "/v1/summary",
+            json::<Summary<'_>>(
+                "the jobs that need attention, the open runs, and the next due job",
+            ),
+            summary::show,
+        )
+        .does("Show the jobs that need attention, the open runs, and what is due next"),
         lists("/v1/executions/{job}").does("List the executions of a job, as in Dkron 0.7"),
         reads("/v1/jobs/{job}/executions/{id}", ReplyBody::Execution, runs::show)
             .does("Show an execution")
@@ -160,9 +171,12 @@ fn execution_routes() -> Vec<Route> {
 fn cluster_routes() -> Vec<Route> {
     use Method::{Delete, Get, Post};
     let manages = |method, path, reply, handler| changes(method, path, Role::Admin, reply, handler);
-    let pauses = |path, handler| changes(Post, path, Role::Write, ReplyBody::Pause, handler);
+    let pause_state = json::<PauseState<'_>>("whether the cluster is paused");
+    let voter_list = json::<VoterList<'_>>("the voters");
+    let pauses = |path, handler| changes(Post, path, Role::Write, pause_state, handler);
+    let status = json::<NodeStatus<'_>>("the state of this node");
     vec![
-        Route { on_worker: true, ..reads("/v1", ReplyBody::Status, cluster::status) }
+        Route { on_worker: true, ..reads("/v1", status, cluster::status) }
             .does("Show the state of this node"),
         reads("/v1/members", ReplyBody::Members, cluster::members)
             .does("List the nodes of the cluster")
@@ -181,19 +195,18 @@ fn cluster_routes() -> Vec<Route> {
             .does("Drain a node: start no new runs on it"),
         manages(Post, "/v1/members/{node}/undrain", ReplyBody::Member, operations::undrain)
             .does("Allow new runs on a node again"),
-        reads("/v1/pause", ReplyBody::Pause, operations::pause_state)
+        reads("/v1/pause", pause_state, operations::pause_state)
             .does("Show whether the cluster is paused"),
         pauses("/v1/pause", operations::pause)
             .does("Pause all schedules")
             .with(BodyKind::Keys(&[NOTE])),
         pauses("/v1/unpause", operations::unpause).does("Resume all schedules"),
-        reads("/v1/voters", ReplyBody::Voters, voters::list).does("List the voters"),
-        manages(Post, "/v1/voters", ReplyBody::Voters, voters::change)
+        reads("/v1/voters", voter_list, voters::list).does("List the voters"),
+        manages(Post, "/v1/voters", voter_list, voters::change)
             .does("Add and remove voters")
             .with(BodyKind::Keys(&[ADD, REMOVE])),
-        manages(Delete, "/v1/voters/{node}", ReplyBody::Voters, voters::remove)
-            .does("Remove a voter"),
-        manages(Post, "/v1/voters/replace", ReplyBody::Voters, voters::replace)
+        manages(Delete, "/v1/voters/{node}", voter_list, voters::remove).does("Remove a voter"),
+        manages(Post, "/v1/voters/replace", voter_list, voters::replace)
             .does("Replace a voter by another server")
             .with(BodyKind::Keys(&[OLD, NEW])),
         manages(Post, "/v1/voters/transfer", ReplyBody::Member, voters::transfer)
@@ -203,9 +216,11 @@ fn cluster_routes() -> Vec<Route> {
 }
 
 fn data_routes() -> Vec<Route> {
+    let restored = json::<Vec<RestoredJob<'_>>>("what was done with each job");
+    let audit = json::<Vec<AuditItem<'_>>>("the changes");
     let restore = |path, handler| Route {
         is_streamed: true,
-        ..changes(Method::Post, path, Role::Write, ReplyBody::Restored, handler)
+        ..changes(Method::Post, path, Role::Write, restored, handler)
     };
     vec![
         restore("/v1/restore", backup::restore)
@@ -214,7 +229,7 @@ fn data_routes() -> Vec<Route> {
             .with(BodyKind::Backup),
         Route { role: Some(Role::Admin), ..reads("/v1/backup", ReplyBody::Backup, backup::backup) }
             .does("Download all jobs"),
-        Route { role: Some(Role::Write), ..reads("/v1/audit", ReplyBody::Audit, audit::list) }
+        Route { role: Some(Role::Write), ..reads("/v1/audit", audit, audit::list) }
             .does("List the last changes, and who requested them")
             .takes(&PAGE)
             .takes(&[WHO, SUBJECT, ACTION]),
@@ -224,7 +239,8 @@ fn data_routes() -> Vec<Route> {
         Route { on_worker: true, ..reads("/metrics", ReplyBody::Metrics, cluster::metrics) }
             .does("Show metrics for Prometheus")
             .takes(&[CLUSTER]),
-        open("/health", ReplyBody::Health, cluster::health).does("Check that the agent is running"),
+        open("/health", json::<Health>("the agent runs"), cluster::health)
+            .does("Check that the agent is running"),
         open("/ready", ReplyBody::Readiness, cluster::ready)
             .does("Check whether this node is ready"),
     ]
