@@ -149,12 +149,13 @@ fn times_and_durations_have_the_syntax_of_queries() {
         ("starts_at", "2030-01-31", "2030-01-30T23:00:00Z"),
         ("expires_at", "tomorrow 3:00", "2026-06-02T01:00:00Z"),
         ("expires_at", "2d", "2026-06-03T12:00:00Z"),
-        // This is the form of Dkron, which means UTC.
         ("starts_at", "2030-01-31T08:00", "2030-01-31T08:00:00Z"),
     ] {
         let job = job("a", &json!({ "timezone": "Europe/Paris", key: value }));
         let (_, stored) = send(&mut world, "POST /v1/jobs", &job);
-        assert_eq!((&stored[key], &stored["warnings"]), (&wanted.into(), &Value::Null), "{value}");
+        assert_eq!(stored[key], wanted, "{value}");
+        let warning = stored["warnings"][0].as_str().map(|warning| warning.contains("means UTC"));
+        assert_eq!(warning, value.contains('T').then_some(true), "{value}");
     }
     world.talk(&[(&put("a", r#""expect":"8d12h""#), "201")]);
     let spec = Spec::from_bytes(&world.state.job_named("a").unwrap().spec).unwrap();

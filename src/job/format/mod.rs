@@ -2,7 +2,7 @@
 //!
 //! A job arrives in a [`request`] or a [`file`](mod@file), and is stored in its [`canonical`] form.
 //! [`render`] writes it for responses, and [`backup`] for a backup. `schema` describes the JSON
-//! forms.
+//! forms, and `times` reads local times.
 
 pub mod backup;
 pub mod canonical;
@@ -10,3 +10,4 @@ pub mod file;
 pub mod render;
 pub mod request;
 pub(super) mod schema;
+mod times;

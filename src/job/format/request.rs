@@ -11,8 +11,8 @@ use serde_json::{Map, Value};
 
 use super::canonical::repair_note;
 use super::schema::read_only_keys;
-use crate::cron::moment::Direction;
-use crate::cron::{Expression, JobTraits, Zone, Zones, civil, moment};
+use super::times::LocalTimes;
+use crate::cron::{Expression, JobTraits, Zone, Zones, civil};
 use crate::exec::ProcessLimits;
 use crate::ident::check_job_name;
 use crate::job::dkron::spelling::{FieldValues, GivenValues, Mode, is_config_text, sent_values};
@@ -38,8 +38,6 @@ pub const IGNORED_MAX_CHARS: usize = 64;
 
 /// The key of the time zone that the agent has chosen.
 pub(super) const ZONE: &str = "zone";
-/// The keys whose values are times.
-const TIMES: [&str; 2] = ["starts_at", "expires_at"];
 
 /// The data that the validation of a definition needs.
 #[derive(Clone, Copy)]
@@ -167,7 +165,7 @@ impl Draft {
         let run_on_given = object.get("run_on").is_some_and(|value| !is_unset(value));
         let mut warnings = Vec::new();
         let base = (stored.unwrap_or(&NEW_JOB), is_copy);
-        let local_times = take_local_times(&mut object, context);
+        let local_times = LocalTimes::take(&mut object, context.now.wall());
         let given = read_fields(&mut spec, base, &mut object, &mut warnings)?;
         unmask_password(&mut spec, base.0)?;
         if spec.concurrency == Concurrency::Queue {
@@ -176,7 +174,10 @@ impl Draft {
         spec.check()?;
 
         let expression = check_schedule(&mut spec, stored, context, &object)?;
-        read_local_times(&mut spec, &local_times, context)?;
+        if !local_times.is_empty() {
+            let zone = zone_of(&spec, context);
+            warnings.extend(local_times.read(&mut spec, &zone)?);
+        }
         warnings
             .extend(expression.iter().flat_map(|parsed| about_due_times(&spec, parsed, context)));
         check_parent(&spec)?;
@@ -367,36 +368,10 @@ fn keep_stored_note(object: &mut Map<String, Value>, stored: &Spec) {
     }
 }
 
-/// Removes the times that only [`moment`] can read, because they need the job's time zone or the
-/// current time, and returns them with their fields.
-fn take_local_times(
-    object: &mut Map<String, Value>,
-    context: &Context<'_>,
-) -> Vec<(&'static JobField, String)> {
-    let mut take = |key: &str| {
-        let text = object.get(key).filter(|value| !is_unset(value))?.as_str()?.to_owned();
-        let field = FIELDS.iter().find(|field| field.key == key)?;
-        (field.read)(&mut Spec::default(), key, &object[key]).err()?;
-        moment::parse(&text, context.now.wall(), &Zone::utc(), Direction::Future).ok()?;
-        object.remove(key).map(|_| (field, text))
-    };
-    TIMES.into_iter().filter_map(&mut take).collect()
-}
-
-/// Stores the times that [`take_local_times`] has returned.
-fn read_local_times(
-    spec: &mut Spec,
-    times: &[(&JobField, String)],
-    context: &Context<'_>,
-) -> Result<(), DefinitionError> {
-    for (field, text) in times {
-        let zone = if spec.timezone.is_empty() { context.default_zone } else { &spec.timezone };
-        let zone = context.zones.zone(zone).unwrap_or_else(Zone::utc);
-        let time = moment::parse(text, context.now.wall(), &zone, Direction::Future);
-        let time = time.map_err(|error| DefinitionError::new(field.key, error.to_string()))?;
-        (field.read)(spec, field.key, &civil::format_utc(time.at).into())?;
-    }
-    Ok(())
+/// The time zone in which the local times of `spec` are read.
+fn zone_of(spec: &Spec, context: &Context<'_>) -> Zone {
+    let name = if spec.timezone.is_empty() { context.default_zone } else { &spec.timezone };
+    context.zones.zone(name).unwrap_or_else(Zone::utc)
 }
 
 /// Whether a value stands for the default.
