@@ -13,6 +13,8 @@ use crate::ident::JobId;
 const CHUNK_MAX: usize = 512;
 /// A chunk with fewer jobs is merged with a neighbour.
 const CHUNK_MIN: usize = CHUNK_MAX / 4;
+/// An allocation of this size bypasses the caches that glibc keeps for small blocks.
+const LARGE_BLOCK_BYTES: usize = 4_096;
 
 /// The place of a job in a list: first the number counts, then the text.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -112,6 +114,9 @@ impl Order {
     pub(super) fn pop_chunk(&mut self) -> Option<usize> {
         let count = self.chunks.pop()?.len();
         self.len -= count;
+        // glibc merges and sorts freed blocks only at a later large allocation. Without one here,
+        // that work adds up to a quarter of a second for a million jobs, all in one turn.
+        drop(std::hint::black_box(Vec::<u8>::with_capacity(LARGE_BLOCK_BYTES)));
         Some(count)
     }
 
