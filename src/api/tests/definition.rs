@@ -69,7 +69,10 @@ fn an_answer_has_the_file_of_a_job_if_fields_names_it() {
         ("GET /v1/jobs/a", "200 | ! \"file\""),
         (
             "PATCH /v1/jobs/a?dry-run&fields=disabled,file\n\n{\"command\":\"x\",\"tags\":null}",
-            r#"201 | = {"disabled":false,"file":"[a]\nschedule = @daily\nzone = UTC\ncommand = x\n"}"#,
+            concat!(
+                r#"201 | = {"disabled":false,"#,
+                r#""file":"[a]\nschedule = @daily\nzone = UTC\ncommand = x\n"}"#
+            ),
         ),
         (
             "PATCH /v1/jobs/a?dry-run&fields=file\n\n{\"tags\":{}}",
