@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::text::{Histogram, Metric};
 use crate::ident::{JobId, NodeId, RunId};
 use crate::store::{
-    Ending, Entry, FinalState, Finished, Job, Operation, Overlap, Record, RunState, Skip,
-    SkipReason, State, StateChange,
+    Ending, Entry, FinalState, Finished, Job, Operation, Overlap, Record, RunState, Skip, State,
+    StateChange,
 };
 use crate::time::Wall;
 
@@ -101,7 +101,7 @@ impl RunEnds {
             }
             Record::Skip(skip) => {
                 let count = u64::from(skip.count);
-                ends.push(RunEnd { count, ..RunEnd::new(skip.job, outcome(skip), wall) });
+                ends.push(RunEnd { count, ..RunEnd::new(skip.job, skip.reason.outcome(), wall) });
             }
             Record::JobPut(put) => {
                 queued = state.job_named(&put.name).map_or(Vec::new(), |job| queue_of(job.id));
@@ -153,20 +153,6 @@ fn lost_runs(state: &State, node: NodeId, wall: Wall) -> Vec<RunEnd> {
     runs.map(|(_, job)| RunEnd::new(job, FinalState::Lost, wall)).collect()
 }
 
-/// The outcome of skipped due times, as the API shows it.
-fn outcome(skip: &Skip) -> FinalState {
-    match skip.reason {
-        SkipReason::Lost => FinalState::Lost,
-        SkipReason::Overlap => FinalState::Skipped,
-        SkipReason::WindowPassed
-        | SkipReason::NoNode
-        | SkipReason::Backlog
-        | SkipReason::Withdrawn
-        | SkipReason::Unreachable
-        | SkipReason::DeadlinePassed => FinalState::Missed,
-    }
-}
-
 impl Default for RunCounts {
     fn default() -> Self {
         Self {
@@ -198,8 +184,8 @@ impl RunCounts {
 
     /// Adds a skip that no record of its own has caused.
     pub(super) fn add_skip(&mut self, skip: &Skip, at: Wall) {
-        self.ended[usize::from(outcome(skip).kind())].0 += u64::from(skip.count);
-        self.see(outcome(skip), at);
+        self.ended[usize::from(skip.reason.outcome().kind())].0 += u64::from(skip.count);
+        self.see(skip.reason.outcome(), at);
     }
 
     /// Takes the times of the last runs from the history of `job`, which has those under earlier
@@ -214,7 +200,7 @@ impl RunCounts {
         }
         for (_, wall, skip) in job.skips() {
             count += 1;
-            self.see(outcome(skip), *wall);
+            self.see(skip.reason.outcome(), *wall);
         }
         count
     }

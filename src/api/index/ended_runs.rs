@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::api::ApiView;
 use crate::api::runs::history::newest_first;
-use crate::api::runs::render::{Shown, skip_state};
+use crate::api::runs::render::Shown;
 use crate::cron;
 use crate::ident::Index;
 use crate::schedule::Budget;
@@ -79,7 +79,7 @@ impl EndedRuns {
         if let StateChange::Skipped(job) = change {
             let newest = state.job(*job).and_then(|job| Some((job, job.skips().next_back()?)));
             if let Some((job, (_, wall, skip))) = newest {
-                self.count(state, *wall, skip_state(skip.reason), is_frequent(state, job, budget));
+                self.count(state, *wall, skip.reason.outcome(), is_frequent(state, job, budget));
             }
         }
     }
@@ -135,7 +135,7 @@ impl EndedRuns {
                     self.count_run(state, &execution, is_frequent);
                 }
                 Shown::Skip(index, wall, skip) if index <= until => {
-                    self.count(state, wall, skip_state(skip.reason), is_frequent);
+                    self.count(state, wall, skip.reason.outcome(), is_frequent);
                 }
                 Shown::Run(_) | Shown::Skip(..) => {}
             }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::render::{Shown, skip_state};
+use super::render::Shown;
 use crate::api::ApiView;
 use crate::ident::Index;
 use crate::run::launch::execution_id;
@@ -52,7 +52,7 @@ pub(in crate::api) fn outcomes(job: &Job) -> String {
         let state = match shown {
             Shown::Run(execution) if !is_last(&execution) => return None,
             Shown::Run(execution) => execution.run.outcome()?.end,
-            Shown::Skip(_, _, skip) => skip_state(skip.reason),
+            Shown::Skip(_, _, skip) => skip.reason.outcome(),
         };
         state.name().chars().next().filter(|_| state != FinalState::Skipped)
     });

@@ -13,9 +13,7 @@ use crate::json::object::ToJson;
 use crate::run::dispatch::RunContact;
 use crate::run::launch::{claimed_spec, node_name};
 use crate::schedule::usual_duration;
-use crate::store::{
-    Execution, FinalState, FireTrigger, Job, Killed, RunState, Skip, SkipReason, State,
-};
+use crate::store::{Execution, FireTrigger, Job, Killed, RunState, Skip, State};
 use crate::time::{Now, Wall};
 
 /// One run, or one range of skipped due times.
@@ -42,7 +40,7 @@ impl Shown<'_> {
     /// The state of the execution.
     pub(in crate::api) fn state(&self, view: &ApiView<'_>) -> ExecutionState {
         match self {
-            Shown::Skip(_, _, skip) => ExecutionState::Ended(skip_state(skip.reason)),
+            Shown::Skip(_, _, skip) => ExecutionState::Ended(skip.reason.outcome()),
             Shown::Run(execution) => match execution.run.state {
                 RunState::Ended(ending) => ExecutionState::Ended(ending.end),
                 RunState::Open | RunState::Queued if execution.run.killed != Killed::No => {
@@ -147,20 +145,6 @@ impl<'a> Shown<'a> {
             }
             Shown::Skip(index, wall, skip) => skip_object(job, index, wall, skip),
         }
-    }
-}
-
-/// The state of due times that were skipped for `reason`.
-pub(in crate::api) fn skip_state(reason: SkipReason) -> FinalState {
-    match reason {
-        SkipReason::Lost => FinalState::Lost,
-        SkipReason::Overlap => FinalState::Skipped,
-        SkipReason::WindowPassed
-        | SkipReason::NoNode
-        | SkipReason::Backlog
-        | SkipReason::Withdrawn
-        | SkipReason::Unreachable
-        | SkipReason::DeadlinePassed => FinalState::Missed,
     }
 }
 
@@ -321,7 +305,7 @@ fn skip_object<'a>(job: &'a Job, index: Index, wall: Wall, skip: &'a Skip) -> ty
         node_name: "".into(),
         group: index,
         attempt: 1,
-        state: ExecutionState::Ended(skip_state(skip.reason)),
+        state: ExecutionState::Ended(skip.reason.outcome()),
         trigger: match skip.parent {
             Some(_) => FireTrigger::Parent.name(),
             None => FireTrigger::Schedule.name(),

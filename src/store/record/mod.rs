@@ -416,6 +416,22 @@ pub enum SkipReason {
     DeadlinePassed,
 }
 
+impl SkipReason {
+    /// The state in which the API and the metrics show due times that were skipped for this reason.
+    pub fn outcome(self) -> FinalState {
+        match self {
+            Self::Lost => FinalState::Lost,
+            Self::Overlap => FinalState::Skipped,
+            Self::WindowPassed
+            | Self::NoNode
+            | Self::Backlog
+            | Self::Withdrawn
+            | Self::Unreachable
+            | Self::DeadlinePassed => FinalState::Missed,
+        }
+    }
+}
+
 impl Ending {
     /// Whether a later run has replaced this one, so that it is neither a success nor an error.
     pub fn is_replaced(&self) -> bool {
