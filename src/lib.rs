@@ -32,9 +32,9 @@
 //!   cluster must then fail.
 //! - A module uses only modules that are listed above it here, except that those of the first group
 //!   may use each other. `tests/tidy` checks this and the code style.
-//! - The [`launcher`] may run as root. It uses only [`exec`], [`sys`] and some of the vocabulary,
-//!   which have a common limit on their size. Besides these, its process runs the parser of its
-//!   flags in [`cli`] and the logger in [`agent`].
+//! - The [`launcher`] may run as root. It uses only `logger`, [`exec`], [`sys`] and some of the
+//!   vocabulary, which have a common limit on their size. Before it starts, [`cli`] and [`config`]
+//!   parse the command line of its process, and read nothing else.
 //!
 //! # The modules, lowest layer first
 #![warn(missing_docs)]
@@ -96,6 +96,9 @@ pub mod node;
 pub mod sys;
 
 // The programs: the only event loops.
+// The log of the launcher and the agent.
+mod logger;
+
 // Starts and watches the processes of jobs.
 pub mod launcher;
 

@@ -78,6 +78,42 @@ impl Second {
     pub fn plus(self, seconds: i64) -> Self {
         Self(self.0.saturating_add(seconds))
     }
+
+    /// The date and time in UTC. Times outside the years 1970 to 9999 are replaced by the first or
+    /// the last second of that range.
+    pub fn utc(self) -> UtcTime {
+        let seconds = self.0.clamp(0, 253_402_300_799);
+        let (days, time) = (seconds / 86_400, seconds % 86_400);
+        // Years begin in March here, so that a leap day is the last day of its year.
+        let since_march_0 = days + 719_468;
+        let (era, day) = (since_march_0 / 146_097, since_march_0 % 146_097);
+        let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
+        let day = day - (365 * year + year / 4 - year / 100);
+        let march_month = (5 * day + 2) / 153;
+        let month = (march_month + 2) % 12 + 1;
+        UtcTime {
+            year: era * 400 + year + i64::from(month <= 2),
+            month,
+            day: day - (153 * march_month + 2) / 5 + 1,
+            weekday: (days + 4) % 7,
+            hour: time / 3_600,
+            minute: time / 60 % 60,
+            second: time % 60,
+        }
+    }
+}
+
+/// A date and a time of day in UTC. `month` and `day` begin at 1; `weekday` is 0 on Sundays.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[allow(missing_docs)]
+pub struct UtcTime {
+    pub year: i64,
+    pub month: i64,
+    pub day: i64,
+    pub weekday: i64,
+    pub hour: i64,
+    pub minute: i64,
+    pub second: i64,
 }
 
 impl Sub for Second {

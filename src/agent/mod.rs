@@ -6,7 +6,6 @@
 
 mod disk;
 mod event_loop;
-pub(crate) mod log;
 mod metrics;
 mod net;
 mod processes;
@@ -32,9 +31,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ::log::{error, info, warn};
+use log::{error, info, warn};
 
 use crate::api::HostRule;
+use crate::logger;
 use crate::mesh::Beginning;
 use crate::notification::NotificationSettings;
 use crate::settings::Settings;
@@ -131,7 +131,10 @@ impl AgentSettings {
 pub fn run(settings: &AgentSettings, changed: ChangedSettings<'_>) -> ExitCode {
     // Best effort: on older kernels jobs start later while the machine is busy.
     let _ = process::ask_for_short_slices();
-    log::start(settings.values.log_level.to_level_filter(), settings.values.log_format == "json");
+    logger::start(
+        settings.values.log_level.to_level_filter(),
+        settings.values.log_format == "json",
+    );
     for warning in &settings.warnings {
         warn!(warning; "setting");
     }

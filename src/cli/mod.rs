@@ -34,7 +34,7 @@ use log::{Level, LevelFilter, Log, Metadata, Record, error, warn};
 use crate::config::given::GivenSetting;
 use crate::config::{World, load};
 use crate::text::{escape_control, quoted};
-use crate::{agent, launcher, settings};
+use crate::{launcher, logger, settings};
 pub use client::http::ClientResponse;
 use command::{Command, CommandLine};
 use commands::{check_config, crontab, keygen, next, reload};
@@ -143,7 +143,7 @@ pub fn commands() -> impl Iterator<Item = &'static Command> + Clone {
 pub fn start_log(action: &Invocation) {
     match action {
         Invocation::Agent(_) => {}
-        Invocation::Launcher(..) => agent::log::start(LevelFilter::Info, false),
+        Invocation::Launcher(..) => logger::start(LevelFilter::Info, false),
         _ => {
             log::set_max_level(LevelFilter::Info);
             let _ = log::set_logger(&Messages);

@@ -6,7 +6,7 @@
 use std::io::Write as _;
 
 use crate::ident::StreamId;
-use crate::time::Wall;
+use crate::time::{UtcTime, Wall};
 
 /// The fields that only the connection writes.
 const OWN_FIELDS: [&str; 5] =
@@ -140,23 +140,12 @@ fn push_field(out: &mut Vec<u8>, name: &str, value: &str) {
 /// Writes the time as in `Date: Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, section 5.6.7). Times
 /// outside the years 1970 to 9999 are replaced by the first or the last second of that range.
 fn push_date(out: &mut Vec<u8>, at: Wall) {
-    const WEEKDAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
+    const WEEKDAYS: [&str; 7] = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
     const MONTHS: [&str; 12] =
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let seconds = at.second().0.clamp(0, 253_402_300_799);
-    let (days, time) = (seconds / 86_400, seconds % 86_400);
-    // Years begin in March here, so that a leap day is the last day of its year.
-    let since_march_0 = days + 719_468;
-    let (era, day) = (since_march_0 / 146_097, since_march_0 % 146_097);
-    let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let march_month = (5 * day + 2) / 153;
-    let day = day - (153 * march_month + 2) / 5 + 1;
-    let month = (march_month + 2) % 12;
-    let year = era * 400 + year + i64::from(month < 2);
+    let UtcTime { year, month, day, weekday, hour, minute, second } = at.second().utc();
     let name = |names: &[&'static str], at: i64| names[at as usize % names.len()];
-    let (weekday, month) = (name(&WEEKDAYS, days), name(&MONTHS, month));
-    let (hour, minute, second) = (time / 3_600, time / 60 % 60, time % 60);
+    let (weekday, month) = (name(&WEEKDAYS, weekday), name(&MONTHS, month - 1));
     let _ = write!(
         out,
         "Date: {weekday}, {day:02} {month} {year:04} {hour:02}:{minute:02}:{second:02} GMT\r\n"

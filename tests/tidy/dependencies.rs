@@ -6,7 +6,7 @@ use crate::{Complaint, complain};
 /// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
 /// operating system, 3 the programs. In layers 1 and 3 a module uses only those above it in this
 /// list.
-const MODULES: [(&str, u8); 31] = [
+const MODULES: [(&str, u8); 32] = [
     ("time", 0),
     ("timer", 0),
     ("ident", 0),
@@ -33,6 +33,7 @@ const MODULES: [(&str, u8); 31] = [
     ("notification", 1),
     ("node", 1),
     ("sys", 2),
+    ("logger", 3),
     ("launcher", 3),
     ("agent", 3),
     ("config", 3),

@@ -6,14 +6,25 @@ use crate::tree::ALLOWED_CRATES;
 use crate::{Complaint, complain};
 
 /// The launcher and the modules that it may use. These may in turn use only each other.
-const MODULES: [&str; 10] =
-    ["launcher", "exec", "sys", "buffer", "codec", "ident", "key_value", "text", "time", "timer"];
+const MODULES: [&str; 11] = [
+    "launcher",
+    "logger",
+    "exec",
+    "sys",
+    "buffer",
+    "codec",
+    "ident",
+    "key_value",
+    "text",
+    "time",
+    "timer",
+];
 
 /// The crates that they may use.
 const CRATES: [&str; 5] = ["libc", "log", "mio", "rustix", "tempfile"];
 
 /// Most lines of code in all of [`MODULES`].
-const LINES_MAX: usize = 8_000;
+const LINES_MAX: usize = 9_000;
 
 /// Privileged code uses only the listed modules and crates.
 pub(crate) fn imports(source: &Source) -> Vec<Complaint> {
@@ -74,6 +85,7 @@ mod tests {
             ("src/launcher/child.rs", "fn f(errno: i32) { errno as u8 }", 0),
             ("src/launcher/child.rs", "#[cfg(test)]\nmod tests { use crate::rng::Rng; }", 0),
             ("src/exec/order.rs", "use crate::rng::Rng; use regex_lite::Regex;", 2),
+            ("src/logger.rs", "use crate::cron::civil; use serde_json::Value;", 2),
             ("src/codec.rs", "use serde::Serialize;", 1),
             ("src/agent/mod.rs", "use crate::job::Spec; use serde_json::Value;", 0),
         ] {

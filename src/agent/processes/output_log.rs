@@ -11,11 +11,11 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use log::{info, warn};
 
-use crate::agent::log::{OUTPUT, cut};
 use crate::agent::timezone::FileZones;
 use crate::agent::timezone::system::system_zone;
 use crate::cron::{Zone, Zones, civil};
 use crate::exec::output::LoggedRun;
+use crate::logger::{OUTPUT, cut};
 use crate::text::escape_control;
 use crate::time::{Mono, Now};
 

@@ -16,15 +16,13 @@ use std::time::Duration;
 
 use log::kv::{Error, Key, Value as FieldValue, VisitSource};
 use log::{LevelFilter, Log, Metadata, Record};
-use serde_json::{Map, Value};
 
-use crate::cron::civil;
 use crate::sys::{clock, file};
 use crate::text::{escape_control, escape_json};
-use crate::time::Mono;
+use crate::time::{MS_PER_SECOND, Mono, UtcTime, Wall};
 
 /// The target of lines with the output of runs, whose number the caller limits.
-pub(super) const OUTPUT: &str = "output";
+pub(crate) const OUTPUT: &str = "output";
 /// Maximum length of a line, in bytes. A write of this size to a pipe is atomic.
 const LINE_MAX_BYTES: usize = 4_096;
 /// How often one message may be written in one window. A job that has had no such line in the
@@ -203,16 +201,15 @@ impl DaemonLog {
         fields: &[(String, String)],
         value_max: usize,
     ) -> String {
-        let time = self.with_time.then(|| civil::format_utc(clock::now().wall));
+        let time = self.with_time.then(|| format_time(clock::now().wall));
         let level = level.as_str().to_lowercase();
         let fields = fields.iter().map(|(key, value)| (key, cut(value, value_max)));
         if self.json {
-            let mut object = Map::new();
-            object.extend(time.map(|time| ("time".into(), time.into())));
-            object.insert("level".into(), level.into());
-            object.insert("msg".into(), message.into());
-            object.extend(fields.map(|(key, value)| (key.clone(), value.into())));
-            return escape_json(&Value::Object(object).to_string());
+            let mut object = BTreeMap::from([("level", level.as_str()), ("msg", message)]);
+            object.extend(time.as_deref().map(|time| ("time", time)));
+            object.extend(fields.map(|(key, value)| (key.as_str(), value)));
+            let member = |(key, value)| format!("{}:{}", json_string(key), json_string(value));
+            return format!("{{{}}}", object.into_iter().map(member).collect::<Vec<_>>().join(","));
         }
         let mut text = time.map_or_else(String::new, |time| format!("time={time} "));
         text.push_str(&format!("level={level} msg=\"{}\"", escape_control(message)));
@@ -224,7 +221,7 @@ impl DaemonLog {
 }
 
 /// The first `bytes_max` bytes of `text`, or fewer so that no character is cut.
-pub(super) fn cut(text: &str, bytes_max: usize) -> &str {
+pub(crate) fn cut(text: &str, bytes_max: usize) -> &str {
     let end = (0..=bytes_max.min(text.len())).rev().find(|&at| text.is_char_boundary(at));
     &text[..end.unwrap_or(0)]
 }
@@ -239,9 +236,35 @@ fn text_value(value: &str) -> String {
     format!("\"{}\"", escape_control(&escaped))
 }
 
+/// `text` as a JSON string without control characters.
+fn json_string(text: &str) -> String {
+    let escaped = text.replace('\\', "\\\\").replace('"', "\\\"");
+    let escaped = escaped.replace('\n', "\\n").replace('\r', "\\r").replace('\t', "\\t");
+    format!("\"{}\"", escape_json(&escaped))
+}
+
+/// Formats a time as `cron::civil` does, which needs a crate that the launcher must not use.
+fn format_time(at: Wall) -> String {
+    let UtcTime { year, month, day, hour, minute, second, .. } = at.second().utc();
+    let ms = at.0.rem_euclid(MS_PER_SECOND);
+    let fraction = if ms == 0 { String::new() } else { format!(".{ms:03}") };
+    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z")
+}
+
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
+    use crate::cron::civil;
+
+    #[test]
+    fn times_are_written_as_in_the_api() {
+        let days = (0..150_000).map(|day| day * 86_399_999);
+        for at in days.chain([1, 1_000, 951_782_400_000, 253_402_300_799_999]).map(Wall) {
+            assert_eq!(format_time(at), civil::format_utc(at));
+        }
+    }
 
     #[test]
     fn a_value_never_ends_its_field_or_line() {
@@ -285,7 +308,7 @@ mod tests {
 
     #[test]
     fn a_line_of_json_has_no_control_characters_and_keeps_its_values() {
-        let value = "\u{1b}[2J\u{9b}31m\u{7f}\r\n\"é";
+        let value = "\u{1b}[2J\u{9b}31m\u{7f}\r\n\t\0\\n\"é\\";
         let line = log(true).line(log::Level::Warn, "odd", &[("x".to_owned(), value.to_owned())]);
         assert!(!line.trim_end().contains(|c: char| c.is_control()), "{line:?}");
         assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["x"], value);
