@@ -3,11 +3,13 @@
 use std::io::{stderr, stdout};
 use std::process::ExitCode;
 
-use bellwether::cli;
+use bellwether::cli::{self, Invocation};
 use bellwether::config::World;
 
 fn main() -> ExitCode {
     match cli::try_parse_from(std::env::args_os().skip(1)) {
+        // The launcher may run as root, so its process does not even collect a `World`.
+        Ok(Invocation::Launcher(settings, policy)) => cli::run_launcher(&settings, policy),
         Ok(action) => {
             cli::start_log(&action);
             cli::run(action, &World::real(), &mut stdout(), &mut stderr())

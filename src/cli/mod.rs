@@ -138,12 +138,10 @@ pub fn commands() -> impl Iterator<Item = &'static Command> + Clone {
     table::rows().map(|row| &row.command)
 }
 
-/// Starts the log that `action` writes to standard error. An agent starts its own log, according to
-/// its settings.
+/// Starts the log that `action` writes to standard error. The daemons start their own logs.
 pub fn start_log(action: &Invocation) {
     match action {
-        Invocation::Agent(_) => {}
-        Invocation::Launcher(..) => logger::start(LevelFilter::Info, false),
+        Invocation::Agent(_) | Invocation::Launcher(..) => {}
         _ => {
             log::set_max_level(LevelFilter::Info);
             let _ = log::set_logger(&Messages);
@@ -182,10 +180,7 @@ pub fn run(
             Ok(code) => Ok(code),
             Err(errors) => Ok(refuse(errors).report(err)),
         },
-        Invocation::Launcher(settings, policy) => {
-            let policy = policy.map(|path| launcher::PolicyFile { path });
-            Ok(launcher::run(&settings, policy))
-        }
+        Invocation::Launcher(settings, policy) => Ok(run_launcher(&settings, policy)),
         Invocation::Remote(line) => match table::find(line.command.name).map(|row| row.action) {
             Some(Action::Remote(handler)) => Ok(commands::run(handler, &line, world, out)),
             _ => Err(format!("{} sends no request to an agent", line.command.name)),
@@ -212,6 +207,12 @@ pub fn run(
         error!("{why}");
         ExitCode::FAILURE
     })
+}
+
+/// Runs a launcher, perhaps with a policy file, and returns the exit code of the process.
+pub fn run_launcher(settings: &launcher::LauncherSettings, policy: Option<PathBuf>) -> ExitCode {
+    logger::start(LevelFilter::Info, false);
+    launcher::run(settings, policy.map(|path| launcher::PolicyFile { path }))
 }
 
 /// Prints the crontabs of `command` as a file of jobs, and says what a person should know.

@@ -73,7 +73,8 @@ pub(crate) fn load_file(path: &Path, world: &World) -> Result<AgentSettings, Vec
     sum.settle(world).map(|(settings, _)| settings)
 }
 
-/// The settings of a launcher with the flags `given`, and the path of its policy file.
+/// The settings of a launcher with the flags `given`, and the path of its policy file. This may
+/// run as root, and reads neither a file nor the environment.
 ///
 /// # Errors
 /// The first error.
@@ -98,8 +99,7 @@ pub fn launcher(
             Ok(Value::Text(path)) => {
                 // An agent passes the whole path, which may contain any character.
                 if !path.starts_with('/') {
-                    let variable = |name: &str| std::env::var(name).ok();
-                    let checked = value::check_expanded(&path, &variable);
+                    let checked = value::check_expanded(&path, &|_| None);
                     checked.map_err(|why| format!("{given}: {why}"))?;
                 }
                 dir = Some(path.into());
