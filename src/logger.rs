@@ -5,7 +5,7 @@
 //! fields of a line. If standard error is a full pipe or is closed, lines are dropped and counted.
 //! A line is `key=value` text or a JSON object; control characters are escaped. A message that
 //! repeats too often is suppressed for a while, so that a recurring fault does not fill the disk;
-//! another line then says how often.
+//! another line then says how often. In the journal, a line begins with its priority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -17,7 +17,7 @@ use std::time::Duration;
 use log::kv::{Error, Key, Value as FieldValue, VisitSource};
 use log::{LevelFilter, Log, Metadata, Record};
 
-use crate::sys::{clock, file};
+use crate::sys::{clock, file, service};
 use crate::text::{escape_control, escape_json};
 use crate::time::{MS_PER_SECOND, Mono, UtcTime, Wall};
 
@@ -35,16 +35,17 @@ const WINDOW: Duration = Duration::from_secs(10);
 /// Makes this process log to standard error: messages of the level `least` and above, as JSON
 /// objects or as text. Only the first call in a process has an effect on the format.
 pub(crate) fn start(least: LevelFilter, json: bool) {
-    // journald(8) puts its own time before each line.
-    let with_time = std::env::var_os("JOURNAL_STREAM").is_none();
-    let _ = log::set_boxed_logger(Box::new(DaemonLog { json, with_time, lines: Mutex::default() }));
+    let is_journal = service::is_stderr_journal();
+    let _ =
+        log::set_boxed_logger(Box::new(DaemonLog { json, is_journal, lines: Mutex::default() }));
     log::set_max_level(least);
 }
 
 #[derive(Debug)]
 struct DaemonLog {
     json: bool,
-    with_time: bool,
+    /// Whether standard error is connected to journald(8), which adds the time itself.
+    is_journal: bool,
     lines: Mutex<LineCounts>,
 }
 
@@ -183,9 +184,10 @@ impl DaemonLog {
     /// Formats a line. If it is too long, shortens the longest values, so that a JSON object stays
     /// valid.
     fn line(&self, level: log::Level, message: &str, fields: &[(String, String)]) -> String {
+        let prefix = if self.is_journal { priority_prefix(level) } else { "" };
         let mut value_max = LINE_MAX_BYTES;
         loop {
-            let mut line = self.line_with(level, message, fields, value_max);
+            let mut line = prefix.to_owned() + &self.line_with(level, message, fields, value_max);
             if line.len() < LINE_MAX_BYTES || value_max == 0 {
                 line.push('\n');
                 return line;
@@ -201,7 +203,7 @@ impl DaemonLog {
         fields: &[(String, String)],
         value_max: usize,
     ) -> String {
-        let time = self.with_time.then(|| format_time(clock::now().wall));
+        let time = (!self.is_journal).then(|| format_time(clock::now().wall));
         let level = level.as_str().to_lowercase();
         let fields = fields.iter().map(|(key, value)| (key, cut(value, value_max)));
         if self.json {
@@ -217,6 +219,16 @@ impl DaemonLog {
             text.push_str(&format!(" {key}={}", text_value(value)));
         }
         text
+    }
+}
+
+/// The prefix from which journald takes the priority of a line, sd-daemon(3).
+fn priority_prefix(level: log::Level) -> &'static str {
+    match level {
+        log::Level::Error => "<3>",
+        log::Level::Warn => "<4>",
+        log::Level::Info => "<6>",
+        log::Level::Debug | log::Level::Trace => "<7>",
     }
 }
 
@@ -283,7 +295,24 @@ mod tests {
     }
 
     fn log(json: bool) -> DaemonLog {
-        DaemonLog { json, with_time: true, lines: Mutex::default() }
+        DaemonLog { json, is_journal: false, lines: Mutex::default() }
+    }
+
+    #[test]
+    fn a_line_in_the_journal_has_its_priority_and_no_time() {
+        use log::Level::{Debug, Error, Info, Warn};
+        for (json, level, value, wanted) in [
+            (false, Error, "a", r#"<3>level=error msg="m" x=a"#),
+            (false, Warn, "<0>", r#"<4>level=warn msg="m" x=<0>"#),
+            (false, Info, "\n<0>a\r\0", r#"<6>level=info msg="m" x="\n<0>a\r\x00""#),
+            (false, Debug, "a", r#"<7>level=debug msg="m" x=a"#),
+            (true, Warn, "\n<0>a\0", r#"<4>{"level":"warn","msg":"m","x":"\n<0>a\u0000"}"#),
+        ] {
+            let journal = DaemonLog { is_journal: true, ..log(json) };
+            let fields = [("x".to_owned(), value.to_owned())];
+            assert_eq!(journal.line(level, "m", &fields), format!("{wanted}\n"));
+            assert!(!log(json).line(level, "m", &fields).starts_with('<'));
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -73,9 +74,38 @@ fn watchdog_of(limit_us: Option<String>, pid: Option<String>, me: u32) -> Option
     Some(Duration::from_micros(limit_us))
 }
 
+/// Whether standard error is connected to the journal. `JOURNAL_STREAM` alone does not say so,
+/// because a process inherits it even if its output is redirected; see systemd.exec(5).
+pub fn is_stderr_journal() -> bool {
+    std::env::var("JOURNAL_STREAM").is_ok_and(|stream| is_stream(&stream, io::stderr().as_fd()))
+}
+
+/// Whether `stream` is the `DEVICE:INODE` of `fd`.
+fn is_stream(stream: &str, fd: BorrowedFd<'_>) -> bool {
+    rustix::fs::fstat(fd).is_ok_and(|found| stream == format!("{}:{}", found.st_dev, found.st_ino))
+}
+
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::MetadataExt;
+
     use super::*;
+
+    #[test]
+    fn a_stream_is_identified_by_device_and_inode() {
+        let file = tempfile::tempfile().unwrap();
+        let found = file.metadata().unwrap();
+        let (device, inode) = (found.dev(), found.ino());
+        for (stream, expected) in [
+            (format!("{device}:{inode}"), true),
+            (format!("{device}:{}", inode + 1), false),
+            (format!("{}:{inode}", device + 1), false),
+            (format!("{device}:{inode}:"), false),
+            (String::new(), false),
+        ] {
+            assert_eq!(is_stream(&stream, file.as_fd()), expected, "{stream}");
+        }
+    }
 
     #[test]
     fn a_watchdog_is_for_the_process_that_it_names() {

@@ -7,6 +7,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod container;
+mod logging;
 
 use common::{Agent, DEADLINE, wait_until};
 use std::net::TcpListener;
