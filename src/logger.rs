@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use log::kv::{Error, Key, Value as FieldValue, VisitSource};
@@ -23,6 +23,8 @@ use crate::time::{MS_PER_SECOND, Mono, UtcTime, Wall};
 
 /// The target of lines with the output of runs, whose number the caller limits.
 pub(crate) const OUTPUT: &str = "output";
+/// The target of lines about the ends of runs, whose limit is [`RUN_ENDS_MAX`].
+pub(crate) const RUN_END: &str = "run_end";
 /// Maximum length of a line, in bytes. A write of this size to a pipe is atomic.
 const LINE_MAX_BYTES: usize = 4_096;
 /// How often one message may be written in one window. A job that has had no such line in the
@@ -30,14 +32,22 @@ const LINE_MAX_BYTES: usize = 4_096;
 const REPEATS_MAX: u32 = 20;
 /// Most jobs that get such a line.
 const JOBS_MAX: usize = 200;
+/// Like [`REPEATS_MAX`], for the ends of runs. Each result has a message of its own, so successes
+/// never displace failures.
+const RUN_ENDS_MAX: u32 = 1_000;
 const WINDOW: Duration = Duration::from_secs(10);
+
+static LOG: OnceLock<DaemonLog> = OnceLock::new();
 
 /// Makes this process log to standard error: messages of the level `least` and above, as JSON
 /// objects or as text. Only the first call in a process has an effect on the format.
 pub(crate) fn start(least: LevelFilter, json: bool) {
     let is_journal = service::is_stderr_journal();
-    let _ =
-        log::set_boxed_logger(Box::new(DaemonLog { json, is_journal, lines: Mutex::default() }));
+    let _ = log::set_logger(LOG.get_or_init(|| DaemonLog {
+        json,
+        is_journal,
+        lines: Mutex::default(),
+    }));
     log::set_max_level(least);
 }
 
@@ -53,8 +63,8 @@ struct DaemonLog {
 #[derive(Debug, Default)]
 struct LineCounts {
     dropped: u64,
-    /// The texts of messages are constant, so there are few.
-    seen: BTreeMap<String, Repeats>,
+    /// By message and limit. The texts of messages are constant, so there are few.
+    seen: BTreeMap<(String, u32), Repeats>,
 }
 
 /// How often a message came since its window began.
@@ -85,8 +95,8 @@ const NEVER: Mono = Mono(u64::MAX);
 /// Logs how many lines were left out because their messages had repeated too often, when the time
 /// for that has come. Returns when to call it again; `None` if nothing was left out.
 pub(crate) fn tell_left_out(now: Mono) -> Option<Mono> {
-    if TELL_AT.load(Ordering::Relaxed) <= now.0 {
-        log::logger().flush();
+    if let Some(log) = LOG.get().filter(|_| TELL_AT.load(Ordering::Relaxed) <= now.0) {
+        log.flush_until(now);
     }
     Some(Mono(TELL_AT.load(Ordering::Relaxed))).filter(|at| *at != NEVER)
 }
@@ -99,34 +109,35 @@ impl Log for DaemonLog {
     fn log(&self, record: &Record<'_>) {
         let message = record.args().to_string();
         let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        self.tell_left_out(&mut lines);
+        let now = clock::mono();
+        self.tell_left_out(&mut lines, now);
         let mut fields = LineFields::default();
         // This returns only errors of the visitor, and this visitor never fails.
         let _ = record.key_values().visit(&mut fields);
         let job = fields.0.iter().find(|(key, _)| key == "job").map(|(_, name)| name.as_str());
-        if record.target() == OUTPUT || lines.admit(&message, job, clock::mono()) {
+        let max = if record.target() == RUN_END { RUN_ENDS_MAX } else { REPEATS_MAX };
+        if record.target() == OUTPUT || lines.admit(&message, max, job, now) {
             self.write(record.level(), &message, fields, &mut lines);
         }
         TELL_AT.store(lines.tell_at().0, Ordering::Relaxed);
     }
 
+    /// Reports all suppressed lines, even if their windows have not ended.
     fn flush(&self) {
-        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        self.tell_left_out(&mut lines);
-        TELL_AT.store(lines.tell_at().0, Ordering::Relaxed);
+        self.flush_until(NEVER);
     }
 }
 
 impl LineCounts {
-    /// Whether `message`, which may be about `job`, may be written at `now`.
-    fn admit(&mut self, message: &str, job: Option<&str>, now: Mono) -> bool {
-        let repeats = self.seen.entry(message.to_owned()).or_default();
+    /// Whether `message`, which may be about `job`, may be written at `now`. `max` is its limit.
+    fn admit(&mut self, message: &str, max: u32, job: Option<&str>, now: Mono) -> bool {
+        let repeats = self.seen.entry((message.to_owned(), max)).or_default();
         if repeats.written == 0 || now.since(repeats.since) >= WINDOW {
             *repeats = Repeats { since: now, ..Repeats::default() };
         }
         let has_room = repeats.jobs.len() < JOBS_MAX;
         let is_first = has_room && job.is_some_and(|job| repeats.jobs.insert(job.to_owned()));
-        let is_admitted = is_first || repeats.written < REPEATS_MAX;
+        let is_admitted = is_first || repeats.written < max;
         *(if is_admitted { &mut repeats.written } else { &mut repeats.left_out }) += 1;
         is_admitted
     }
@@ -140,7 +151,7 @@ impl LineCounts {
     /// The messages whose window has ended at `now`, and how often each was left out in it.
     fn take_left_out(&mut self, now: Mono) -> Vec<(String, u32)> {
         let mut left_out = Vec::new();
-        self.seen.retain(|message, repeats| {
+        self.seen.retain(|(message, _), repeats| {
             let is_due = repeats.left_out > 0 && now.since(repeats.since) >= WINDOW;
             if is_due {
                 left_out.push((message.clone(), repeats.left_out));
@@ -152,9 +163,15 @@ impl LineCounts {
 }
 
 impl DaemonLog {
+    fn flush_until(&self, now: Mono) {
+        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        self.tell_left_out(&mut lines, now);
+        TELL_AT.store(lines.tell_at().0, Ordering::Relaxed);
+    }
+
     /// Writes how often each message was left out, if its window has ended.
-    fn tell_left_out(&self, lines: &mut LineCounts) {
-        for (message, count) in lines.take_left_out(clock::mono()) {
+    fn tell_left_out(&self, lines: &mut LineCounts, now: Mono) {
+        for (message, count) in lines.take_left_out(now) {
             let fields = vec![("of".into(), message), ("count".into(), count.to_string())];
             let message = "repeated messages suppressed";
             self.write(log::Level::Warn, message, LineFields(fields), lines);
@@ -346,17 +363,19 @@ mod tests {
     #[test]
     fn a_message_that_repeats_is_limited() {
         let mut lines = LineCounts::default();
-        let written = (0..100).filter(|_| lines.admit("again", None, Mono(0))).count();
+        let written = (0..100).filter(|_| lines.admit("again", REPEATS_MAX, None, Mono(0))).count();
         assert_eq!(written, REPEATS_MAX as usize);
-        assert!(lines.admit("another", None, Mono(0)));
-        assert!(lines.admit("again", None, Mono(0) + WINDOW));
+        assert!(lines.admit("another", REPEATS_MAX, None, Mono(0)));
+        assert!(lines.admit("again", REPEATS_MAX, None, Mono(0) + WINDOW));
     }
 
     #[test]
     fn jobs_that_fail_all_the_time_do_not_hide_another_one() {
         let mut lines = LineCounts::default();
         let mut written = |job: &str, count: usize| {
-            (0..count).filter(|_| lines.admit("run failed", Some(job), Mono(0))).count()
+            (0..count)
+                .filter(|_| lines.admit("run failed", REPEATS_MAX, Some(job), Mono(0)))
+                .count()
         };
         assert_eq!(written("often", 100), REPEATS_MAX as usize);
         assert_eq!((written("rare", 1), written("rare", 1)), (1, 0));
@@ -365,13 +384,27 @@ mod tests {
         assert_eq!(lines.take_left_out(Mono(0) + WINDOW)[0].1 as usize, 81 + JOBS_MAX + 2);
     }
 
+    #[test]
+    fn a_flood_of_successes_is_counted_and_suppresses_no_failure() {
+        let mut lines = LineCounts::default();
+        for (message, max, count, wanted) in [
+            ("run succeeded", RUN_ENDS_MAX, RUN_ENDS_MAX + 7, RUN_ENDS_MAX),
+            ("run failed", REPEATS_MAX, REPEATS_MAX, REPEATS_MAX),
+            ("run failed", RUN_ENDS_MAX, RUN_ENDS_MAX, RUN_ENDS_MAX),
+        ] {
+            let written = (0..count).filter(|_| lines.admit(message, max, Some("a"), Mono(0)));
+            assert_eq!(written.count(), wanted as usize, "{message}");
+        }
+        assert_eq!(lines.take_left_out(NEVER), [("run succeeded".to_owned(), 7)]);
+    }
+
     /// The next such message may come a day later.
     #[test]
     fn what_was_left_out_is_told_when_its_window_ends() {
         let mut lines = LineCounts::default();
         for (message, count, at) in [("again", 100, 0), ("few", REPEATS_MAX, 0), ("later", 25, 1)] {
             (0..count).for_each(|_| {
-                lines.admit(message, None, Mono(at));
+                lines.admit(message, REPEATS_MAX, None, Mono(at));
             });
         }
         let end = Mono(0) + WINDOW;

@@ -40,7 +40,7 @@ use super::systemd::ServiceManager;
 use super::timezone::FileZones;
 use crate::exec::order::LauncherEvent;
 use crate::ident::{RunId, StreamId};
-use crate::logger::tell_left_out;
+use crate::logger::{RUN_END, tell_left_out};
 use crate::mesh::Beginning;
 use crate::metrics::SystemMeasures;
 use crate::node::{Effect, Input, LogRecord, Node, Produced};
@@ -267,7 +267,8 @@ impl Agent<'_> {
                 Effect::Publish(run, lines) => {
                     self.publisher.publish(&run, &lines, &self.zones, self.now);
                 }
-                Effect::Log(note) => write_log(&note),
+                Effect::Log(note) => write_log(&note, ""),
+                Effect::LogRunEnd(note) => write_log(&note, RUN_END),
                 Effect::Exit => self.begin_exit(),
             }
         }
@@ -384,15 +385,16 @@ impl Agent<'_> {
         if self.link_has_more {
             let mut events = Vec::new();
             self.link_has_more = self.link.read(&mut events);
+            // First, because it names the user of the runs that have just started.
+            if let Some(status) = self.link.take_policy() {
+                self.input(Input::Policy(Box::new(status)));
+            }
             for event in events {
                 if let LauncherEvent::Welcome { table, .. } = &event {
                     let runs = table.iter().map(|(run, _)| *run);
                     self.watches.forget(runs, self.poll.registry());
                 }
                 self.input(Input::Launcher(event));
-            }
-            if let Some(status) = self.link.take_policy() {
-                self.input(Input::Policy(Box::new(status)));
             }
         }
     }
@@ -474,12 +476,12 @@ impl Agent<'_> {
     }
 }
 
-/// Writes a message of the node to the log.
-fn write_log(note: &LogRecord) {
+/// Writes a message of the node to the log. `target` selects its rate limit.
+fn write_log(note: &LogRecord, target: &str) {
     if note.level <= log::max_level() {
         let fields = note.fields.as_slice();
         let mut record = log::Record::builder();
-        record.level(note.level).key_values(&fields);
+        record.level(note.level).target(target).key_values(&fields);
         log::logger().log(&record.args(format_args!("{}", note.message)).build());
     }
 }

@@ -138,14 +138,14 @@ pub fn run(settings: &AgentSettings, changed: ChangedSettings<'_>) -> ExitCode {
     for warning in &settings.warnings {
         warn!(warning; "setting");
     }
-    run_until_the_end(settings.clone(), changed).unwrap_or_else(
-        |StartupError { why, is_lasting }| {
-            error!(why; "cannot start");
-            // Best effort: the log has the same text.
-            let _ = service::notify(&format!("STATUS=cannot start: {why}"));
-            service::start_failure(is_lasting)
-        },
-    )
+    let ended = run_until_the_end(settings.clone(), changed);
+    log::logger().flush();
+    ended.unwrap_or_else(|StartupError { why, is_lasting }| {
+        error!(why; "cannot start");
+        // Best effort: the log has the same text.
+        let _ = service::notify(&format!("STATUS=cannot start: {why}"));
+        service::start_failure(is_lasting)
+    })
 }
 
 /// Why an agent cannot start.

@@ -1,7 +1,8 @@
 //! Opens the data directory, the listeners and the port for other nodes when an agent starts, and
 //! creates the settings of the node.
 
-use std::io;
+use std::time::Duration;
+use std::{io, thread};
 
 use mio::net::{TcpListener, UnixListener};
 use mio::{Interest, Poll, Registry, Token};
@@ -22,13 +23,15 @@ use crate::mesh::{LocalNode, Mesh, Randoms};
 use crate::node::{self, Level, LogRecord};
 use crate::notification::NotificationSettings;
 use crate::sys::file::Dir;
-use crate::sys::{random, tcp, unix_socket};
+use crate::sys::{random, tcp, unix_socket, user};
 use crate::time::Now;
 
 /// The API's Unix socket, in the data directory.
 pub(crate) const API_SOCKET: &str = "api.sock";
 /// How many connections may wait at each listener until they are accepted.
 const WAITING_MAX: i32 = 4_096;
+/// How long the start waits for the name of the agent's user.
+const USER_NAME_WAIT: Duration = Duration::from_secs(1);
 /// The first token of a listener.
 pub(super) const FIRST_LISTENER: usize = 16;
 
@@ -50,6 +53,7 @@ pub(super) fn node_settings(
     Ok(node::NodeSettings {
         values: settings.values.clone(),
         name: settings.node_name.clone(),
+        user: user_name(),
         tags: settings.tags.clone(),
         address: peers.map_or_else(String::new, |peers| peers.address().to_string()),
         api_address: settings.http_addrs.first().copied(),
@@ -67,6 +71,18 @@ pub(super) fn node_settings(
         warnings,
         notifications: notifications(settings)?,
     })
+}
+
+/// The name of the user of this process, or else its ID. A name service may hang.
+fn user_name() -> String {
+    let uid = user::uid();
+    let (sender, receiver) = crossbeam_channel::bounded(1);
+    // Without a thread, the sender is dropped and the wait ends at once.
+    let _ = thread::Builder::new().spawn(move || sender.send(user::look_up(uid)));
+    match receiver.recv_timeout(USER_NAME_WAIT) {
+        Ok(Ok(Some(user))) => user.name.to_string_lossy().into_owned(),
+        Ok(Ok(None) | Err(_)) | Err(_) => uid.to_string(),
+    }
 }
 
 /// The settings for notifications, with the password of the mail server.

@@ -41,6 +41,11 @@ impl HostStatus {
         self.policy.as_ref().filter(|_| !user.is_empty())?.refusal(user)
     }
 
+    /// The state of the launcher's policy, if it is known.
+    pub fn policy(&self) -> Option<&PolicyStatus> {
+        self.policy.as_ref()
+    }
+
     /// Replaces the state of the launcher's policy, and the problems that follow from it.
     pub fn set_policy(&mut self, policy: Option<PolicyStatus>) {
         let status = policy.clone().unwrap_or_default();

@@ -48,7 +48,8 @@ pub use response::stream::{ResponseStream, StreamProgress};
 pub use router::idempotency::key_text;
 pub use runs::output::{OutputRequest, output_head};
 pub use runs::reason::{
-    Cause, of_run as why_ended, of_skip as why_skipped, of_start as why_not_started,
+    Cause, is_failed_start, of_run as why_ended, of_skip as why_skipped,
+    of_start as why_not_started,
 };
 pub use runs::render::execution_object;
 

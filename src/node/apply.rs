@@ -20,7 +20,7 @@ impl Node {
                 }
             }
             let notes = match self.leader {
-                Some(_) => failures::of_entry(&core.state, &entry),
+                Some(_) => failures::of_entry(&core.state, &entry, &core.run_ends),
                 None => Vec::new(),
             };
             if let Some(leader) = &mut self.leader {

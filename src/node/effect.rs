@@ -198,6 +198,8 @@ pub enum Effect {
     Publish(Box<LoggedRun>, Vec<String>),
     /// Write a line to the log.
     Log(LogRecord),
+    /// Write the line about the end of a run of this node, which has a higher rate limit.
+    LogRunEnd(LogRecord),
     /// Send all waiting data, then end the process.
     Exit,
 }

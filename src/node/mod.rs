@@ -22,6 +22,7 @@ mod reads;
 mod replies;
 mod requests;
 mod rules;
+mod run_ends;
 mod run_waits;
 mod searches;
 mod sessions;
@@ -66,6 +67,7 @@ use leader_search::LeaderSearch;
 use metrics::Scrape;
 use outputs::OutputReaders;
 use reads::Reads;
+use run_ends::RunEnds;
 use run_waits::RunWaits;
 use searches::Searches;
 use transfer::Transfers;
@@ -83,6 +85,8 @@ pub struct NodeSettings {
     pub values: Settings,
     /// The name of the node.
     pub name: String,
+    /// The user of the agent. Jobs run as this user if the launcher has no policy.
+    pub user: String,
     /// The address at which other nodes reach it; empty without a network.
     pub address: String,
     /// The TCP address of its API, if it has one.
@@ -168,6 +172,7 @@ struct Core {
     forwards: Forwards,
     reads: Reads,
     searches: Searches,
+    run_ends: RunEnds,
     run_waits: RunWaits,
     outputs: OutputReaders,
     /// Large responses that are being sent, and whether each of them waits for outputs from the
@@ -282,6 +287,7 @@ impl Node {
             forwards: Forwards::new(seed),
             reads: Reads::new(seed.rotate_left(21)),
             searches: Searches::default(),
+            run_ends: RunEnds::default(),
             run_waits: RunWaits::default(),
             outputs: OutputReaders::new(seed.rotate_left(35)),
             streams: BTreeMap::new(),
@@ -481,6 +487,7 @@ impl Node {
     /// sends all new data to the disk as one batch.
     fn end_turn(&mut self) {
         self.carry_out_tasks();
+        self.core.log_deferred_ends();
         self.core.consensus.settle();
         self.do_consensus_actions();
         self.core.flush();

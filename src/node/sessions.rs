@@ -200,6 +200,7 @@ impl Core {
 
     /// Carries out a task of the worker.
     pub(super) fn carry_out(&mut self, task: WorkerTask) {
+        self.track_run(&task);
         match task {
             WorkerTask::Append(record) => self.batch.runs.push(record),
             WorkerTask::Launcher(command) => self.effects.push_back(Effect::Launcher(command)),

@@ -97,6 +97,7 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
             ..Settings::default()
         },
         name: "n".into(),
+        user: "agent".into(),
         tags: Vec::new(),
         address: String::new(),
         api_address: None,
@@ -152,6 +153,7 @@ pub(super) fn sync_one(node: &mut Node, answers: &mut Vec<Response>) -> bool {
             | Effect::Watch(..)
             | Effect::Publish(..)
             | Effect::Log(_)
+            | Effect::LogRunEnd(_)
             | Effect::Exit => {}
         }
     }

@@ -4,6 +4,10 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
+use serde_json::json;
+
+use crate::common::{Agent, DEADLINE, wait_until};
+
 /// Each daemon fails to start, because its data directory would be inside a regular file.
 #[test]
 fn lines_have_a_priority_only_if_standard_error_is_the_journal() {
@@ -26,4 +30,66 @@ fn lines_have_a_priority_only_if_standard_error_is_the_journal() {
         let line = text.lines().find(|line| line.contains("cannot start"));
         assert!(line.is_some_and(|line| line.starts_with(start)), "{args}: {text}");
     }
+}
+
+/// The lines about the ends of runs, once the agent has stopped.
+fn run_lines(agent: &mut Agent) -> Vec<String> {
+    agent.stop();
+    agent.wait_for_log(r#"msg="stopping""#);
+    agent.log().lines().filter(|line| line.contains(r#"msg="run "#)).map(Into::into).collect()
+}
+
+/// Waits until the only run of the job `a` has ended in `state`, and returns its ID.
+fn ended_run(agent: &Agent, state: &str) -> String {
+    wait_until(DEADLINE, "the run has ended", || {
+        let run = agent.get("/v1/jobs/a/executions").json()[0].clone();
+        (run["state"] == state).then(|| run["id"].as_str().unwrap().to_owned())
+    })
+}
+
+#[test]
+fn a_run_leaves_one_line_and_its_notification_none() {
+    let uid = bellwether::sys::user::uid();
+    let account = bellwether::sys::user::look_up(uid).unwrap();
+    let user = account.map_or(uid.to_string(), |user| user.name.into_string().unwrap());
+    for (command, level, result) in [("true", "info", "succeeded"), ("false", "warn", "failed")] {
+        let mut agent = Agent::builder().flag("--node-name", "n").start();
+        let file = agent.home().join("notified");
+        let notify = json!({"command": format!("touch {}", file.display())});
+        let job =
+            json!({"name": "a", "schedule": "@manually", "command": command, "notify": notify});
+        agent.unix().post("/v1/jobs", &job).expect(201);
+        agent.post("/v1/jobs/a/run", "").expect(200);
+        let id = ended_run(&agent, result);
+        if result == "failed" {
+            wait_until(DEADLINE, "the notification is delivered", || file.exists().then_some(()));
+        }
+        let wanted = format!(
+            "level={level} msg=\"run {result}\" job=a run={id} user={user} node=n result={result} \
+             duration_ms="
+        );
+        let lines = run_lines(&mut agent);
+        assert!(lines.len() == 1 && lines[0].contains(&wanted), "{wanted}: {lines:?}");
+    }
+}
+
+#[test]
+fn a_run_that_ends_while_the_agent_is_stopped_is_logged_with_its_job() {
+    let mut agent = Agent::start();
+    let [started, go, done] = ["started", "go", "done"].map(|name| agent.home().join(name));
+    let command = "touch started; until [ -e go ]; do sleep 0.02; done; touch done; exit 3";
+    let job = json!({
+        "name": "a", "schedule": "@manually", "command": command, "shell": true,
+        "cwd": agent.home(),
+    });
+    agent.post("/v1/jobs", &job).expect(201);
+    agent.post("/v1/jobs/a/run", "").expect(200);
+    wait_until(DEADLINE, "the run has started", || started.exists().then_some(()));
+    agent.stop();
+    fs::write(go, "").unwrap();
+    wait_until(DEADLINE, "the run is over", || done.exists().then_some(()));
+    agent.restart();
+    let wanted = format!("msg=\"run failed\" job=a run={} node=", ended_run(&agent, "failed"));
+    let lines = run_lines(&mut agent);
+    assert!(lines.len() == 1 && lines[0].contains(&wanted), "{wanted}: {lines:?}");
 }

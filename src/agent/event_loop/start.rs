@@ -69,7 +69,7 @@ impl<'a> Agent<'a> {
         let node_settings = startup::node_settings(settings, &zones, seed, opened.warnings)?;
         let dir = opened.dir;
         let node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
-        write_log(&startup::listening(&listeners, settings));
+        write_log(&startup::listening(&listeners, settings), "");
         let link = launcher_link(settings, &dir).map_err(failed("open the data directory"))?;
         Ok(Self {
             poll,

@@ -45,6 +45,11 @@ impl Cause {
         Self { ending, spec: Rc::clone(&job.spec), is_current: job.version <= group.0 }
     }
 
+    /// The cause of `ending`, for a node that does not have the job.
+    pub fn without_job(ending: Ending) -> Self {
+        Self { ending, spec: Rc::default(), is_current: false }
+    }
+
     /// The cause of the end of `execution`; `None` while it is open.
     pub fn of(job: &Job, execution: &Execution) -> Option<Self> {
         match execution.run.state {
@@ -138,7 +143,7 @@ pub fn of_run(job: &Job, group: Index, ending: &Ending, output: Option<&[u8]>) -
 }
 
 /// Whether the program of the run was never executed.
-fn is_failed_start(ending: &Ending) -> bool {
+pub fn is_failed_start(ending: &Ending) -> bool {
     let Some(Reason::StartFailed(stage, _)) = ending.reason else { return false };
     // These stages are about the end of a process, whose output is its own.
     let has_run = [StartStage::Signal.kind(), StartStage::Stop.kind()].contains(&stage);

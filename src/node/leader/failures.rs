@@ -1,4 +1,5 @@
-//! Says in the leader's log which runs did not succeed, and why.
+//! Says in the leader's log which runs did not succeed, and why. It leaves out the runs that this
+//! node has already logged as their worker.
 //!
 //! The log limits how often each of these messages is written, and counts those that it leaves out.
 
@@ -9,6 +10,7 @@ use crate::ident::{Index, NodeId, RunId};
 use crate::job::Spec;
 use crate::node::Core;
 use crate::node::effect::{Effect, Level, LogRecord};
+use crate::node::run_ends::{RunEnds, cause_fields, headline};
 use crate::run::launch::{execution_id, node_name};
 use crate::schedule::why_no_node;
 use crate::store::{
@@ -16,12 +18,9 @@ use crate::store::{
     StateChange,
 };
 
-/// Most characters of the last line of output in a log line.
-const LAST_LINE_MAX_CHARS: usize = 200;
-
 /// The notes about the runs that `entry` ends without success. Call this before the entry is
 /// applied. If it then changes nothing or adds a skip, the notes are wrong.
-pub(in crate::node) fn of_entry(state: &State, entry: &Entry) -> Vec<LogRecord> {
+pub(in crate::node) fn of_entry(state: &State, entry: &Entry, own: &RunEnds) -> Vec<LogRecord> {
     let lost = |node: NodeId, reason| -> Vec<LogRecord> {
         let runs = state.open_runs().filter(|(run, _)| run.node == node);
         let note = |(run, job)| {
@@ -40,6 +39,9 @@ pub(in crate::node) fn of_entry(state: &State, entry: &Entry) -> Vec<LogRecord> 
         record => record,
     };
     match record {
+        Record::Finished(Finished { run, ending, .. }) if own.is_logged(*run, ending.end) => {
+            Vec::new()
+        }
         Record::Finished(Finished { run, ending, tail }) => {
             let job = state.open_run(*run).and_then(|job| state.job_or_deleted(job));
             job.and_then(|job| note(state, job, *run, ending, tail)).into_iter().collect()
@@ -111,41 +113,24 @@ impl Leader {
 
 /// The note about the end of `run`; `None` if it succeeded or was killed on request.
 fn note(state: &State, job: &Job, run: RunId, ending: &Ending, tail: &[u8]) -> Option<LogRecord> {
-    let (level, message) = match ending.end {
-        FinalState::Succeeded | FinalState::Killed => return None,
-        FinalState::Failed => (Level::Warn, "run failed"),
-        FinalState::TimedOut => (Level::Warn, "run timed out"),
-        FinalState::Lost => (Level::Warn, "run lost"),
-        FinalState::Missed => (Level::Warn, "run missed"),
-        FinalState::Skipped => (Level::Info, "run skipped"),
-    };
-    let reason = api::why_ended(job, run.group, ending, Some(tail));
-    let last = last_line(tail).filter(|line| !reason.contains(line.trim_end_matches('…')));
+    if matches!(ending.end, FinalState::Succeeded | FinalState::Killed) {
+        return None;
+    }
+    let (level, message) = headline(ending.end);
     let mut fields = vec![
         ("job", job.name.to_string()),
         ("run", execution_id(state, run)),
         ("node", node_name(state, run).into_owned()),
-        ("reason", reason),
     ];
-    fields.extend(last.map(|line| ("output", line)));
+    fields.extend(cause_fields(&api::Cause::new(job, run.group, *ending), tail));
     Some(LogRecord { level, message, fields })
-}
-
-/// The last line of `output` that is not blank, shortened. The log escapes its control characters.
-fn last_line(output: &[u8]) -> Option<String> {
-    let text = String::from_utf8_lossy(output);
-    let line = text.rsplit(['\n', '\r']).map(str::trim).find(|line| !line.is_empty())?;
-    let mut shown: String = line.chars().take(LAST_LINE_MAX_CHARS).collect();
-    if shown.len() < line.len() {
-        shown.push('…');
-    }
-    Some(shown)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::ident::JobId;
+    use crate::node::run_ends::LAST_LINE_MAX_CHARS;
     use crate::node::testing::{at, every_second, node_after, node_id, records_of, sync};
     use crate::node::{Durable, Input, Node};
     use crate::store::{Claim, FireTrigger, Member, Overlap, Skip};

@@ -79,6 +79,7 @@ fn server(me: u32, now: Now) -> Server {
             ..Settings::default()
         },
         name: format!("n{me}"),
+        user: "agent".into(),
         tags: Vec::new(),
         address: String::new(),
         api_address: None,
@@ -185,6 +186,7 @@ impl Group {
                 | Effect::Watch(..)
                 | Effect::Publish(..)
                 | Effect::Log(_)
+                | Effect::LogRunEnd(_)
                 | Effect::Exit => {}
             }
         }

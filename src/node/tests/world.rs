@@ -368,6 +368,7 @@ impl World {
                 ..Settings::default()
             },
             name: "n1".into(),
+            user: "agent".into(),
             tags: vec![("role".into(), "web".into())],
             address: String::new(),
             api_address: None,
@@ -470,7 +471,7 @@ impl World {
                     self.launcher.kill_all(&mut self.rng, now);
                 }
                 Effect::Watch(run, process) => self.launcher.watch(run, process),
-                Effect::Log(_) | Effect::Publish(..) => {}
+                Effect::Log(_) | Effect::LogRunEnd(_) | Effect::Publish(..) => {}
                 Effect::Exit => self.exiting = true,
             }
             if self.faults.agent && self.rng.chance(1, 2_000) {
@@ -774,7 +775,7 @@ impl World {
             Effect::Watch(_, process) | Effect::Launcher(LauncherCommand::EndOrphan(process)) => {
                 u64::from(process.pid)
             }
-            Effect::Log(note) => stable_hash(note.message.as_bytes()),
+            Effect::Log(note) | Effect::LogRunEnd(note) => stable_hash(note.message.as_bytes()),
             Effect::Publish(_, lines) => lines.len() as u64,
             Effect::Exit => 1,
         };

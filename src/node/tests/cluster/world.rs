@@ -472,6 +472,7 @@ impl World {
                 ..Settings::default()
             },
             name: machine.name.clone(),
+            user: "agent".into(),
             tags: vec![("role".into(), if at == 3 { "db" } else { "web" }.into())],
             address: String::new(),
             api_address: None,
@@ -648,7 +649,7 @@ impl World {
             Effect::ReadBody(id) => return self.send_body(at, id),
             Effect::Publish(..) => return,
             Effect::StreamReady(stream) => return self.read_answer(at, stream),
-            Effect::Log(note) => {
+            Effect::Log(note) | Effect::LogRunEnd(note) => {
                 *self.notes.entry(note.message).or_default() += 1;
                 if self.told {
                     println!("    n{}: {} {:?}", at + 1, note.message, note.fields);
@@ -675,7 +676,7 @@ impl World {
             Effect::Commit(batch) => batch.ticket.0 << 8 | batch.runs.len() as u64,
             Effect::Send(to, _) => u64::from(to.get()) << 40,
             Effect::Launcher(LauncherCommand::Spawn(order)) => order.run.group.0 << 32,
-            Effect::Log(note) => stable_hash(note.message.as_bytes()),
+            Effect::Log(note) | Effect::LogRunEnd(note) => stable_hash(note.message.as_bytes()),
             _ => 7,
         };
         self.trace = mix(self.trace ^ word ^ (at as u64) << 56 ^ self.t.rotate_left(20));

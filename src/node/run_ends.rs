@@ -1,0 +1,347 @@
+//! Logs the end of each run of this node, when the worker records it in the runs log.
+//!
+//! Only servers have the jobs, so the name of the job and its user are taken from the order. The
+//! runs log does not keep them. After a restart, a server looks them up in its state, and other
+//! nodes leave them out. Nor can these tell whether the response to an HTTP job is a success.
+
+use std::collections::BTreeMap;
+
+use super::Core;
+use super::effect::{Effect, Level, LogRecord};
+use crate::api::{Cause, is_failed_start};
+use crate::exec::order::{LauncherCommand, Program, SpawnOrder};
+use crate::exec::policy::PolicyStatus;
+use crate::ident::RunId;
+use crate::job::Spec;
+use crate::job::fields::http;
+use crate::run::launch::{claimed_spec, execution_id};
+use crate::run::runs_log::RunsRecord;
+use crate::run::table::WorkerTask;
+use crate::store::{Ending, FinalState};
+
+/// Most characters of the last line of output in a log line.
+pub(super) const LAST_LINE_MAX_CHARS: usize = 200;
+
+/// What the log needs to know about the runs that the worker holds, which limits their number.
+#[derive(Debug, Default)]
+pub(super) struct RunEnds {
+    runs: BTreeMap<RunId, RunLabels>,
+    /// Ends from before a restart, with their output, until the state can name their jobs.
+    deferred: BTreeMap<RunId, (Ending, Vec<u8>)>,
+}
+
+/// The names in the line about a run; `None` where they are not known.
+#[derive(Clone, Debug, Default)]
+struct RunLabels {
+    job: Option<String>,
+    execution: String,
+    user: Option<String>,
+    /// Whether the launcher has yet to choose the user.
+    awaits_user: bool,
+    /// Whether the run is an HTTP request.
+    is_request: bool,
+    /// The result, once it is logged with the name of the job.
+    logged: Option<FinalState>,
+}
+
+impl RunEnds {
+    /// Whether this node has logged that `run`, which is not settled yet, has ended as `end`.
+    pub(super) fn is_logged(&self, run: RunId, end: FinalState) -> bool {
+        self.runs.get(&run).is_some_and(|labels| labels.logged == Some(end))
+    }
+}
+
+impl RunLabels {
+    fn of_order(order: &SpawnOrder) -> Self {
+        let variable = |name: &str| {
+            order.env.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.clone())
+        };
+        let user = Some(order.extras.user.clone()).filter(|user| !user.is_empty());
+        Self {
+            job: variable("BELLWETHER_JOB_NAME"),
+            execution: variable("BELLWETHER_EXECUTION_ID").unwrap_or_default(),
+            awaits_user: user.is_none(),
+            user,
+            is_request: matches!(&order.program, Program::Words(words) if *words == http::CURL),
+            logged: None,
+        }
+    }
+}
+
+impl Core {
+    /// Follows a run through the tasks of the worker, and logs its end.
+    pub(super) fn track_run(&mut self, task: &WorkerTask) {
+        match task {
+            WorkerTask::Launcher(LauncherCommand::Spawn(order)) => {
+                self.run_ends.runs.insert(order.run, RunLabels::of_order(order));
+            }
+            WorkerTask::Append(RunsRecord::Spawned { run, .. }) => self.note_user(*run),
+            WorkerTask::Append(RunsRecord::Exited { run, ending, tail }) => {
+                // The launcher reports only the end of a short run.
+                self.note_user(*run);
+                if self.run_ends.runs.contains_key(run) || !self.awaits_state() {
+                    self.log_end(*run, ending, tail);
+                } else {
+                    self.run_ends.deferred.insert(*run, (*ending, tail.clone()));
+                }
+            }
+            WorkerTask::Append(RunsRecord::Forgotten { run }) => {
+                if let Some((ending, tail)) = self.run_ends.deferred.remove(run) {
+                    self.log_end(*run, &ending, &tail);
+                }
+                self.run_ends.runs.remove(run);
+            }
+            _ => {}
+        }
+    }
+
+    /// Logs the ends that have waited for the state, if it is up to date now.
+    pub(super) fn log_deferred_ends(&mut self) {
+        if !self.awaits_state() {
+            for (run, (ending, tail)) in std::mem::take(&mut self.run_ends.deferred) {
+                self.log_end(run, &ending, &tail);
+            }
+        }
+    }
+
+    fn awaits_state(&self) -> bool {
+        self.settings.server && !self.has_commit
+    }
+
+    /// Notes the default user when a run starts, because the policy may change while it runs.
+    fn note_user(&mut self, run: RunId) {
+        if let Some(labels) = self.run_ends.runs.get_mut(&run).filter(|labels| labels.awaits_user) {
+            labels.user = default_user(self.host.policy(), &self.settings.user).map(str::to_owned);
+            labels.awaits_user = false;
+        }
+    }
+
+    fn log_end(&mut self, run: RunId, ending: &Ending, tail: &[u8]) {
+        let labels = self.run_ends.runs.remove(&run);
+        let mut labels = labels.unwrap_or_else(|| self.stored_labels(run, tail));
+        let state = &self.state;
+        let job = state.open_run(run).and_then(|job| state.job_or_deleted(job));
+        let fire = job.and_then(|job| state.fire(job.id, run.group));
+        let judged = if fire.map_or(labels.is_request, |fire| http::is_request(&fire.spec)) {
+            judge_request(fire.and_then(claimed_spec).as_ref(), ending, tail)
+        } else {
+            Some((*ending, tail))
+        };
+        let outcome = judged.map(|(ending, tail)| {
+            let cause = job.map(|job| Cause::new(job, run.group, ending));
+            (ending.end, cause.unwrap_or_else(|| Cause::without_job(ending)), tail)
+        });
+        // Without the job, the line of the leader still has something to add.
+        labels.logged = judged.filter(|_| job.is_some()).map(|(ending, _)| ending.end);
+        let line = end_line(&labels, &self.settings.name, ending, outcome);
+        self.effects.push_back(Effect::LogRunEnd(line));
+        self.run_ends.runs.insert(run, labels);
+    }
+
+    /// The labels of a run that started before this node did. The default user of that time is not
+    /// known.
+    fn stored_labels(&self, run: RunId, tail: &[u8]) -> RunLabels {
+        let (state, is_request) = (&self.state, http::has_status(tail));
+        let Some(id) = state.open_run(run).or_else(|| state.lost_run(run)) else {
+            let execution = format!("{}-{}-{}", run.group, self.settings.name, run.attempt);
+            return RunLabels { execution, is_request, ..RunLabels::default() };
+        };
+        let spec = state.fire(id, run.group).and_then(claimed_spec);
+        RunLabels {
+            job: state.job_or_deleted(id).map(|job| job.name.to_string()),
+            execution: execution_id(state, run),
+            user: spec.map(|spec| spec.run_as_user).filter(|user| !user.is_empty()),
+            is_request,
+            ..RunLabels::default()
+        }
+    }
+}
+
+/// The user of jobs that name none. A launcher without a policy has the user of its agent, or else
+/// one of the two would have refused the connection.
+fn default_user<'a>(policy: Option<&'a PolicyStatus>, agent_user: &'a str) -> Option<&'a str> {
+    let policy = policy?;
+    if policy.path.is_some() { policy.default_user.as_deref() } else { Some(agent_user) }
+}
+
+/// The end and the output that the leader will record for an HTTP request. `None` if that depends
+/// on `spec`, which this node lacks, or if the output of curl is incomplete.
+fn judge_request<'t>(
+    spec: Option<&Spec>,
+    ending: &Ending,
+    tail: &'t [u8],
+) -> Option<(Ending, &'t [u8])> {
+    let is_own = matches!(ending.end, FinalState::Succeeded | FinalState::Failed);
+    let Some(code) = ending.exit_code.filter(|_| is_own) else { return Some((*ending, tail)) };
+    let body = http::status(tail).map(|(body, _)| body);
+    let (code, length) = match (spec, code, body) {
+        (None, 0, _) | (_, 0 | http::WRITE_FAILED, None) => return None,
+        (None, ..) => (code, body.unwrap_or(tail).len()),
+        (Some(spec), ..) => http::judge(spec, code, tail),
+    };
+    let end = if code == 0 { FinalState::Succeeded } else { FinalState::Failed };
+    Some((Ending { end, exit_code: Some(code), ..*ending }, tail.get(..length)?))
+}
+
+/// The line about a process that has ended on `node`. `outcome` is the result of the run, its cause
+/// and the end of its output, if the result is known.
+fn end_line(
+    labels: &RunLabels,
+    node: &str,
+    ending: &Ending,
+    outcome: Option<(FinalState, Cause, &[u8])>,
+) -> LogRecord {
+    let end = outcome.as_ref().map(|(end, ..)| *end);
+    let has_run = !is_failed_start(ending);
+    let has_duration = has_run && ending.end != FinalState::Lost;
+    let known = [
+        ("job", labels.job.clone()),
+        ("run", Some(labels.execution.clone())),
+        ("user", labels.user.clone().filter(|_| has_run)),
+        ("node", Some(node.to_owned())),
+        ("result", end.map(|end| end.name().to_owned())),
+        ("duration_ms", has_duration.then(|| ending.duration_ms.to_string())),
+    ];
+    let mut fields: Vec<_> =
+        known.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    if let Some((_, cause, tail)) = outcome.filter(|_| end != Some(FinalState::Succeeded)) {
+        fields.extend(cause_fields(&cause, tail));
+    }
+    let (level, message) = end.map_or((Level::Info, "run ended"), headline);
+    LogRecord { level, message, fields }
+}
+
+/// The level and the message of a line about a run that has ended in this state.
+pub(super) fn headline(end: FinalState) -> (Level, &'static str) {
+    match end {
+        FinalState::Succeeded => (Level::Info, "run succeeded"),
+        FinalState::Failed => (Level::Warn, "run failed"),
+        FinalState::Killed => (Level::Warn, "run killed"),
+        FinalState::TimedOut => (Level::Warn, "run timed out"),
+        FinalState::Lost => (Level::Warn, "run lost"),
+        FinalState::Missed => (Level::Warn, "run missed"),
+        FinalState::Skipped => (Level::Info, "run skipped"),
+    }
+}
+
+/// The fields that say why a run did not succeed. `tail` is the end of its output.
+pub(super) fn cause_fields(cause: &Cause, tail: &[u8]) -> Vec<(&'static str, String)> {
+    let reason = cause.describe(Some(tail));
+    let last = last_line(tail).filter(|line| !reason.contains(line.trim_end_matches('…')));
+    let mut fields = vec![("reason", reason)];
+    fields.extend(last.map(|line| ("output", line)));
+    fields
+}
+
+/// The last line of `output` that is not blank, shortened. The log escapes its control characters.
+fn last_line(output: &[u8]) -> Option<String> {
+    let text = String::from_utf8_lossy(output);
+    let line = text.rsplit(['\n', '\r']).map(str::trim).find(|line| !line.is_empty())?;
+    let mut shown: String = line.chars().take(LAST_LINE_MAX_CHARS).collect();
+    if shown.len() < line.len() {
+        shown.push('…');
+    }
+    Some(shown)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Reason;
+    use crate::time::Wall;
+
+    fn decided(end: FinalState, reason: Reason) -> Ending {
+        Ending::decided(end, reason, Wall(0))
+    }
+
+    fn exit(end: FinalState, code: i32) -> Ending {
+        let exit_code = Some(code);
+        Ending { reason: None, exit_code, duration_ms: 12, ..decided(end, Reason::Overlap) }
+    }
+
+    #[test]
+    fn a_response_is_a_success_only_if_the_job_is_known_to_expect_it() {
+        use FinalState::{Failed, Succeeded, TimedOut};
+        let spec = Spec::default();
+        for (spec, ending, status, wanted) in [
+            (Some(&spec), exit(Succeeded, 0), Some(200), Some(Succeeded)),
+            (Some(&spec), exit(Succeeded, 0), Some(500), Some(Failed)),
+            (Some(&spec), exit(Succeeded, 0), None, None),
+            (Some(&spec), exit(Failed, http::WRITE_FAILED), None, None),
+            (None, exit(Succeeded, 0), Some(200), None),
+            (None, exit(Failed, 7), Some(0), Some(Failed)),
+            (None, exit(TimedOut, 0), None, Some(TimedOut)),
+        ] {
+            let tail =
+                status.map_or(String::new(), |status| format!("\nHTTP status {status:03}\n"));
+            let judged = judge_request(spec, &ending, tail.as_bytes());
+            assert_eq!(judged.map(|(ending, _)| ending.end), wanted, "{ending:?} {status:?}");
+        }
+        let line = end_line(&RunLabels::default(), "n", &exit(Succeeded, 0), None);
+        assert_eq!(line.message, "run ended");
+        assert!(line.fields.iter().all(|(key, _)| *key != "result"));
+    }
+
+    #[test]
+    fn the_default_user_is_that_of_the_policy_or_else_that_of_the_agent() {
+        let policy = |path: Option<&str>, user: Option<&str>| {
+            let (path, default_user) = (path.map(Into::into), user.map(Into::into));
+            Some(PolicyStatus { path, default_user, ..PolicyStatus::default() })
+        };
+        for (policy, wanted) in [
+            (None, None),
+            (policy(None, None), Some("agent")),
+            (policy(Some("/p"), Some("job")), Some("job")),
+            (policy(Some("/p"), None), None),
+        ] {
+            assert_eq!(default_user(policy.as_ref(), "agent"), wanted, "{policy:?}");
+        }
+    }
+
+    #[test]
+    fn a_line_has_only_what_is_known_about_its_run() {
+        use FinalState::{Failed, Lost, Succeeded};
+        let unnamed = RunLabels { execution: "5-n-1".into(), ..RunLabels::default() };
+        let named = RunLabels { job: Some("a".into()), user: Some("u".into()), ..unnamed.clone() };
+        for (labels, ending, tail, wanted) in [
+            (
+                &named,
+                exit(Succeeded, 0),
+                "done",
+                "INFO run succeeded: job=a run=5-n-1 user=u node=n result=succeeded duration_ms=12",
+            ),
+            (
+                &unnamed,
+                exit(Succeeded, 0),
+                "",
+                "INFO run succeeded: run=5-n-1 node=n result=succeeded duration_ms=12",
+            ),
+            (
+                &named,
+                exit(Failed, 3),
+                "begun\nno space\n",
+                "WARN run failed: job=a run=5-n-1 user=u node=n result=failed duration_ms=12 \
+                 reason=it exited with status 3 output=no space",
+            ),
+            (
+                &named,
+                decided(Failed, Reason::StartFailed(1, 0)),
+                "there is no user u",
+                "WARN run failed: job=a run=5-n-1 node=n result=failed reason=there is no user u",
+            ),
+            (
+                &named,
+                decided(Lost, Reason::Untraceable),
+                "",
+                "WARN run lost: job=a run=5-n-1 user=u node=n result=lost \
+                 reason=its records are inconsistent",
+            ),
+        ] {
+            let outcome = (ending.end, Cause::without_job(ending), tail.as_bytes());
+            let line = end_line(labels, "n", &ending, Some(outcome));
+            let fields: Vec<_> =
+                line.fields.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            assert_eq!(format!("{} {}: {}", line.level, line.message, fields.join(" ")), wanted);
+        }
+    }
+}
