@@ -93,3 +93,17 @@ fn a_run_that_ends_while_the_agent_is_stopped_is_logged_with_its_job() {
     let lines = run_lines(&mut agent);
     assert!(lines.len() == 1 && lines[0].contains(&wanted), "{wanted}: {lines:?}");
 }
+
+#[test]
+fn only_a_backup_is_logged_as_restored() {
+    let mut agent = Agent::start();
+    let job = |name: &str| json!({"name": name, "schedule": "@manually", "command": "true"});
+    agent.unix().post("/v1/restore?set=s", json!([job("a"), job("b")])).expect(200);
+    agent.wait_for_log(r#"msg="job definitions applied" jobs=2 created=2 replaced=0 removed=0"#);
+    let backup = agent.unix().get("/v1/backup").text();
+    agent.unix().post("/v1/restore?set=s&prune", json!([job("a")])).expect(200);
+    agent.wait_for_log(r#"msg="job definitions applied" jobs=1 created=0 replaced=0 removed=1"#);
+    agent.unix().post("/v1/restore", backup.as_str()).expect(200);
+    let line = agent.wait_for_log(r#"msg="restored""#);
+    assert!(line.contains(" created=1 "), "{line}");
+}

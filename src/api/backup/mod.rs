@@ -63,6 +63,8 @@ pub struct Restore {
     reader: ObjectReader,
     /// Whether the first object has been read.
     is_begun: bool,
+    /// Whether that object is the first line of a backup. The body of `job apply` has none.
+    pub is_backup: bool,
     /// The names of the jobs so far, and whether each is staged. Each may occur once.
     names: BTreeMap<String, bool>,
     /// The number of staged jobs.
@@ -123,6 +125,7 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
     Ok(ApiAction::Restore(Box::new(Restore {
         reader: ObjectReader::new(is("multipart/").then_some(kind)),
         is_begun: false,
+        is_backup: false,
         names: BTreeMap::new(),
         staged: 0,
         waiting: BTreeMap::new(),
@@ -306,6 +309,7 @@ impl Restore {
                 let why = format!("the version of a backup must be {VERSION}");
                 return Err(malformed(place, &why));
             }
+            self.is_backup = true;
             return Ok(true);
         }
         if !object.contains_key("end") {

@@ -70,6 +70,19 @@ impl Restoring {
         self.phase = RestorePhase::Committing(core.append(last, actor));
     }
 
+    /// Logs how many jobs have changed, and how.
+    fn log(&self, core: &mut Core, restored: &[(Rc<str>, JobId, Restored)]) {
+        let count = |kind| restored.iter().filter(|(.., result)| *result == kind).count();
+        let counts = [
+            ("jobs", restored.len()),
+            ("created", count(Restored::Created)),
+            ("replaced", count(Restored::Replaced)),
+            ("removed", count(Restored::Removed)),
+        ];
+        let message = if self.restore.is_backup { "restored" } else { "job definitions applied" };
+        core.log(Level::Info, message, counts.map(|(key, count)| (key, count.to_string())).into());
+    }
+
     /// Answers with what was done, or with what a dry run would do.
     fn answer(mut self, core: &mut Core, restored: Vec<(Rc<str>, JobId, Restored)>) {
         let (head, stream) = self.restore.answer(restored);
@@ -215,8 +228,7 @@ impl Leader {
                     return;
                 }
                 let restored = std::mem::take(&mut restoring.restored);
-                let fields = vec![("jobs", restored.len().to_string())];
-                core.log(Level::Info, "restored", fields);
+                restoring.log(core, &restored);
                 restoring.answer(core, restored);
             }
             StateChange::Unlinked(error) => core.reply(request, api::unlinked(&error).into()),
