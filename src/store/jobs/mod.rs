@@ -453,6 +453,15 @@ impl State {
         }
         StateChange::JobDeleted(id)
     }
+
+    /// Removes a deleted job when none of its runs can be alive any more and it is not among the
+    /// newest deletions.
+    pub(super) fn drop_if_over(&mut self, id: JobId) {
+        let is_over = |job: &Job| !job.may_have_runs() && job.deletion().is_none();
+        if self.deleted.get(&id).is_some_and(|job| is_over(job)) {
+            self.deleted.remove(&id);
+        }
+    }
 }
 
 /// Every distinct timing and the number of jobs that share it. Deleted jobs do not count.

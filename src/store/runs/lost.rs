@@ -8,7 +8,6 @@
 use super::fires::{Execution, Killed, Run, RunState};
 use super::summary::Summary;
 use crate::ident::{Index, JobId, NodeId, RunId};
-use crate::store::jobs::Job;
 use crate::store::record::{Ending, FinalState, Finished, Reason};
 use crate::store::{State, StateChange};
 
@@ -106,14 +105,5 @@ impl State {
             job.past_mut().lost.retain(|lost| lost.summary.id() != run);
         }
         self.drop_if_over(id);
-    }
-
-    /// Removes a deleted job when none of its runs can be alive any more and it is not among the
-    /// newest deletions.
-    pub(in crate::store) fn drop_if_over(&mut self, id: JobId) {
-        let is_over = |job: &Job| !job.may_have_runs() && job.deletion().is_none();
-        if self.deleted.get(&id).is_some_and(|job| is_over(job)) {
-            self.deleted.remove(&id);
-        }
     }
 }
