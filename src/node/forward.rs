@@ -11,14 +11,13 @@ use std::collections::BTreeMap;
 
 use super::effect::{Level, PeerMessage};
 use super::leader::Leader;
-use super::replies::overloaded_by;
+use super::unavailable::overloaded_by;
 use super::{ClientRequest, Core, OUTCOME_WAIT};
 use crate::api::{self, Caller};
 use crate::http::{Body, Request, Response};
 use crate::ident::{Epoch, Index, NodeId, RequestId};
 use crate::time::Mono;
 
-pub(super) use restore::PIECE_WAIT;
 use restore::PassedRestores;
 
 /// The oldest schema of records with which nodes know the field `X-Unchanged` of answers.

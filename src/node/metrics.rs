@@ -5,7 +5,7 @@
 
 use super::effect::Produced;
 use super::leader::Leader;
-use super::replies::overloaded_by;
+use super::unavailable::overloaded_by;
 use super::{Core, Node};
 use crate::api;
 use crate::http::{Body, Response};

@@ -27,6 +27,7 @@ mod run_waits;
 mod searches;
 mod sessions;
 mod transfer;
+mod unavailable;
 mod wire;
 
 pub use clock::{CLOCK_TIMEOUT, RELEASE};
@@ -78,6 +79,9 @@ const BY_SCHEDULER: &str = "scheduler";
 /// How long a request waits for its record to be applied. After that, the client gets the answer
 /// that the outcome is unknown.
 const OUTCOME_WAIT: Duration = Duration::from_secs(10);
+/// How long a node waits for the next message about a restore. This is longer than a client may be
+/// silent.
+const PIECE_WAIT: Duration = Duration::from_secs(60);
 
 /// The settings of a node.
 pub struct NodeSettings {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::Core;
 use super::effect::{Effect, PeerMessage, Produced};
-use super::replies::{not_upgraded, overloaded_by};
+use super::unavailable::{not_upgraded, overloaded_by};
 use crate::api::{self, OutputRequest};
 use crate::exec::output::{OutputPart, OutputQuestion, OutputText};
 use crate::http::{Body, Response};

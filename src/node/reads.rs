@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::effect::PeerMessage;
 use super::leader::Leader;
-use super::replies::overloaded_by;
+use super::unavailable::overloaded_by;
 use super::{ClientRequest, Core, OUTCOME_WAIT, rules};
 use crate::api;
 use crate::cluster::READS_MAX;

@@ -2,7 +2,7 @@
 
 use super::effect::Effect;
 use super::leader::Leader;
-use super::replies::{disk_full, handing_over, stopping};
+use super::unavailable::{disk_full, handing_over, stopping};
 use super::{ClientRequest, Core, DiskSpace, Leaving};
 use crate::api::{self, ApiAction, ApiView, LeaderView};
 

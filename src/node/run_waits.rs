@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::leader::Leader;
-use super::replies::overloaded_by;
+use super::unavailable::overloaded_by;
 use super::{ClientRequest, Core, Effect, Leaving};
 use crate::api::{self, RunWait};
 use crate::http::Response;

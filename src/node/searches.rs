@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use super::leader::Leader;
-use super::replies::overloaded_by;
+use super::unavailable::overloaded_by;
 use super::{ClientRequest, Core};
 use crate::api::{Overview, Search};
 use crate::ident::RequestId;

@@ -7,19 +7,13 @@
 //! lost, both nodes give up after [`PIECE_WAIT`]. A leader of version 0.1.0 refuses the request.
 //! The metrics of the leader go the same way.
 
-use std::time::Duration;
-
 use super::ForwardedRequest;
 use crate::api;
 use crate::http::{Body, BodyPiece, Response};
 use crate::ident::{Epoch, Index, NodeId, RequestId, StreamId};
 use crate::node::effect::{Effect, Level, PeerMessage, Produced};
-use crate::node::{ClientRequest, Core, Node, OUTCOME_WAIT};
+use crate::node::{ClientRequest, Core, Node, OUTCOME_WAIT, PIECE_WAIT};
 use crate::time::Mono;
-
-/// How long a node waits for the next message about a restore. This is longer than a client may be
-/// silent.
-pub(in crate::node) const PIECE_WAIT: Duration = Duration::from_secs(60);
 
 /// The restores that pass through another node than the leader.
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@ use super::Leader;
 use crate::api::{self, ChangeLock, ChangeRequest, OnApplied, RunOnce, StoredJobResponse};
 use crate::http::Response;
 use crate::ident::{Index, JobId, RequestId};
-use crate::node::replies::{clock_untrusted, disk_full, not_upgraded, overloaded};
+use crate::node::unavailable::{clock_untrusted, disk_full, not_upgraded, overloaded};
 use crate::node::{BY_SCHEDULER, ClientRequest, Core, OUTCOME_WAIT, rules};
 use crate::store::{Job, Operation, Record, RequestKey, SCHEMA, StateChange};
 use crate::time::Mono;

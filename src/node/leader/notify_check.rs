@@ -7,7 +7,7 @@ use crate::api::{NotificationTest, NotificationTestResult};
 use crate::ident::{NotificationId, RequestId, RunId};
 use crate::job::NotificationKind;
 use crate::node::Core;
-use crate::node::replies::overloaded_by;
+use crate::node::unavailable::overloaded_by;
 use crate::notification;
 use crate::notification::Recipient;
 use crate::store::Notification;

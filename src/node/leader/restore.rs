@@ -13,9 +13,8 @@ use crate::api::{self, ReadStep, Restore};
 use crate::http::{BodyPiece, Response};
 use crate::ident::{Index, JobId, NodeId, RequestId};
 use crate::node::effect::{DiskSpace, Level};
-use crate::node::forward::PIECE_WAIT;
-use crate::node::replies::{clock_untrusted, disk_full, overloaded_by, stopping};
-use crate::node::{Core, Leaving};
+use crate::node::unavailable::{clock_untrusted, disk_full, overloaded_by, stopping};
+use crate::node::{Core, Leaving, PIECE_WAIT};
 use crate::store::{Record, RestoreCommit, Restored, StateChange};
 use crate::time::Mono;
 
