@@ -1,6 +1,7 @@
 //! No circle of files: a reader can take them one after another, each after those that it uses.
 //!
-//! A module and the modules inside it belong together and may use each other.
+//! A module may use the modules that contain it. All other uses count, also those of a module's own
+//! submodules: a circle may lead through them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,23 +51,25 @@ fn uses(files: &[Source]) -> Uses {
             whole.map(|(_, path)| absolute(own, &path)).collect()
         })
         .collect();
-    let given_on: Vec<GivenOn<'_>> = modules
-        .iter()
-        .zip(&named)
-        .map(|(own, paths)| {
-            let others =
-                paths.iter().filter(|path| path.len() > 1 && path[..path.len() - 1] != **own);
-            others.filter_map(|path| Some((*path.last()?, path.clone()))).collect()
-        })
-        .collect();
+    let given_on: Vec<GivenOn<'_>> =
+        files.iter().zip(&modules).map(|(file, own)| imports(file, own)).collect();
     let of_file = |at: usize| {
         let own = &modules[at];
         let targets = named[at].iter().filter_map(|path| definition(path, &by_module, &given_on));
-        let apart =
-            |&other: &usize| !modules[other].starts_with(own) && !own.starts_with(&modules[other]);
-        targets.filter(apart).collect()
+        targets.filter(|&other| !own.starts_with(&modules[other])).collect()
     };
     (0..files.len()).map(of_file).collect()
+}
+
+/// The names in the `use` declarations of `file`, which is the module `own`. Other paths, such as
+/// that of an enum variant, may end in a name that the file itself defines.
+fn imports<'a>(file: &'a Source, own: &[&'a str]) -> GivenOn<'a> {
+    let declarations = file.product.split(';').filter_map(|statement| {
+        let (before, tree) = statement.rsplit_once("use ")?;
+        (!before.ends_with(|c: char| c.is_alphanumeric() || c == '_')).then_some(tree)
+    });
+    let named = declarations.flat_map(paths);
+    named.filter_map(|(_, path)| Some((*path.last()?, absolute(own, &path)))).collect()
 }
 
 /// `path`, named in the module `own`, from the root of the package.
@@ -132,6 +135,33 @@ mod tests {
                     ("src/a.rs", "use crate::b::B;"),
                     ("src/b.rs", "use crate::c::C;"),
                     ("src/c.rs", "fn f() { crate::a::g() }"),
+                ],
+                1,
+            ),
+            (
+                vec![
+                    ("src/a.rs", "use crate::b::Lost; struct Job;"),
+                    (
+                        "src/b.rs",
+                        "use crate::{a::Job, c::End}; struct Lost; const E: End = End::Lost;",
+                    ),
+                    ("src/c.rs", "enum End { Lost }"),
+                ],
+                1,
+            ),
+            (
+                vec![
+                    ("src/a.rs", "fn f() { crate::b::parse() }"),
+                    ("src/b.rs", "use crate::a::f; fn parse() { crate::c::parse() }"),
+                    ("src/c.rs", "fn parse() {}"),
+                ],
+                1,
+            ),
+            (
+                vec![
+                    ("src/a/mod.rs", "mod x; use x::X; struct A;"),
+                    ("src/a/x.rs", "use crate::b::f; struct X;"),
+                    ("src/b.rs", "use crate::a::A; fn f() {}"),
                 ],
                 1,
             ),
