@@ -63,6 +63,14 @@ pub fn read_object(bytes: &[u8]) -> Result<Map<String, Value>, JsonError> {
     }
 }
 
+/// Like [`read_object`], for the body of a request.
+///
+/// # Errors
+/// A message for the client.
+pub fn read_body(body: &[u8]) -> Result<Map<String, Value>, String> {
+    read_object(body).map_err(|error| format!("the body is not a valid JSON object: {error}"))
+}
+
 /// A JSON object and its length in bytes.
 pub type FirstObject = (Map<String, Value>, usize);
 

@@ -152,8 +152,7 @@ fn name_of(view: &ApiView<'_>, node: NodeId) -> String {
 }
 
 fn body(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
-    crate::json::read_object(call.body())
-        .map_err(|error| malformed(&format!("the body is not a valid JSON object: {error}")))
+    crate::json::read_body(call.body()).map_err(|why| malformed(&why))
 }
 
 fn name(

@@ -81,8 +81,7 @@ pub(in crate::api) fn optional_object(call: &Call<'_>) -> Result<Map<String, Val
     if call.body().is_empty() {
         return Ok(Map::new());
     }
-    json::read_object(call.body())
-        .map_err(|error| malformed(format!("the body is not a valid JSON object: {error}")))
+    json::read_body(call.body()).map_err(malformed)
 }
 
 /// A warning if `spec` may run on this node, and its launcher would refuse the user. The policies

@@ -66,10 +66,7 @@ impl Draft {
     /// # Errors
     /// If the body is not a valid JSON object.
     pub fn parse(body: &[u8]) -> Result<Self, String> {
-        match json::read_object(body) {
-            Ok(object) => Ok(Self::of(object)),
-            Err(error) => Err(format!("the body is not a valid JSON object: {error}")),
-        }
+        json::read_body(body).map(Self::of)
     }
 
     /// Creates a draft from a parsed object.
