@@ -3,12 +3,10 @@
 use std::ops::Range;
 
 use super::error::DefinitionError;
+use super::fields::http::{URL, get};
 use super::fields::process::Executor;
 use super::fields::value::{MASK, check_text};
 use super::spec::{FIELDS, Spec, VALUE_MAX_BYTES};
-
-/// The key in `executor_config` with the URL of an HTTP job.
-const URL: &str = "url";
 
 impl Spec {
     /// The definition with [`MASK`] instead of secrets, for clients that may not see them. A client
@@ -38,7 +36,7 @@ fn mask_password(spec: &mut Spec) {
 /// # Errors
 /// If `stored` has no password for the same scheme, user and host.
 pub(super) fn unmask_password(spec: &mut Spec, stored: &Spec) -> Result<(), DefinitionError> {
-    let (url, old_url) = (url_of(spec), url_of(stored));
+    let (url, old_url) = (get(spec, URL), get(stored, URL));
     let Some(mask) = password(spec).filter(|password| url[password.clone()] == *MASK) else {
         return Ok(());
     };
@@ -59,15 +57,11 @@ pub(super) fn unmask_password(spec: &mut Spec, stored: &Spec) -> Result<(), Defi
 
 /// The position of the password in the URL of an HTTP job; `None` if it has none.
 fn password(spec: &Spec) -> Option<Range<usize>> {
-    let url = Some(url_of(spec)).filter(|_| spec.executor == Executor::Http)?;
+    let url = Some(get(spec, URL)).filter(|_| spec.executor == Executor::Http)?;
     let start = url.find("://")? + "://".len();
     let authority = url[start..].split(['/', '?', '#']).next()?;
     let (credentials, _) = authority.rsplit_once('@')?;
     Some(start + credentials.find(':')? + 1..start + credentials.len())
-}
-
-fn url_of(spec: &Spec) -> &str {
-    spec.executor_config.get(URL).map_or("", String::as_str)
 }
 
 fn invalid(detail: impl Into<String>) -> DefinitionError {
@@ -94,7 +88,7 @@ mod tests {
         ] {
             let stored = request(url);
             let mut masked = stored.masked();
-            assert_eq!(url_of(&masked), shown);
+            assert_eq!(get(&masked, URL), shown);
             assert_eq!(unmask_password(&mut masked, &stored), Ok(()));
             assert_eq!(masked, stored);
         }
@@ -111,7 +105,7 @@ mod tests {
             ("http://u:********@h/a", None),
         ] {
             let mut spec = request(url);
-            let result = unmask_password(&mut spec, &stored).ok().map(|()| url_of(&spec));
+            let result = unmask_password(&mut spec, &stored).ok().map(|()| get(&spec, URL));
             assert_eq!(result, wanted, "{url}");
         }
     }

@@ -29,7 +29,8 @@ pub(in crate::job) const KEYS: [&str; 11] = [
     "tlsCertificateKeyFile",
     "tlsRootCAsFile",
 ];
-const URL: &str = "url";
+/// The key in `executor_config` with the URL.
+pub(in crate::job) const URL: &str = "url";
 
 /// The program and its arguments. `-q` ignores the file in which a user has other options.
 pub const CURL: [&str; 4] = ["curl", "-q", "-K", "-"];
@@ -95,7 +96,8 @@ pub fn config(options: impl IntoIterator<Item = CurlOption>) -> String {
     text
 }
 
-fn get<'s>(spec: &'s Spec, key: &str) -> &'s str {
+/// The value of `key` in `executor_config`; empty if there is none.
+pub(in crate::job) fn get<'s>(spec: &'s Spec, key: &str) -> &'s str {
     spec.executor_config.get(key).map_or("", String::as_str)
 }
 
