@@ -9,7 +9,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use super::report::UnchangedJobs;
-use super::settle::{CHECKED_AT_ONCE, Link, LinkCheck, Links, Pruned, SetMembers, check_version};
+use super::settle::{CHECKED_AT_ONCE, Link, LinkCheck, Links, Pruned, SetMembers, check_unchanged};
 use crate::api::change::Editor;
 use crate::api::error::{ApiError, ErrorCode, Remedy};
 use crate::api::jobs::definition::invalid;
@@ -278,7 +278,7 @@ impl RestorePlan {
             let Some((name, version)) = self.dependencies.pop_first() else {
                 return Ok(Step::Unchanged(None));
             };
-            check_version(view, &name, version)?;
+            check_unchanged(view, &name, version)?;
         }
         Ok(Step::Dependencies)
     }
@@ -290,7 +290,7 @@ impl RestorePlan {
     ) -> Result<Step, ApiError> {
         let mut rest = self.unchanged.range((last.take().map_or(Unbounded, Excluded), Unbounded));
         for (name, (_, version)) in rest.by_ref().take(CHECKED_AT_ONCE) {
-            check_version(view, name, Some(*version))?;
+            check_unchanged(view, name, Some(*version))?;
             last = Some(Rc::clone(name));
         }
         Ok(match rest.next() {

@@ -34,7 +34,7 @@ pub(super) type Links = BTreeMap<String, Link>;
 pub(in crate::api) type Pruned = Vec<(Rc<str>, Authorized<JobId>)>;
 
 /// Refuses a restore that has seen `version` of the job `name`, or none, if that has changed.
-pub(in crate::api) fn check_version(
+pub(in crate::api) fn check_unchanged(
     view: &ApiView<'_>,
     name: &str,
     version: Option<u64>,
