@@ -3,7 +3,7 @@
 //! Each format is defined once, as a list of fields. The list generates the encoder, the decoder
 //! and the output of `journal dump`:
 //!
-//! ```ignore
+//! ```text
 //! fields!(Retry { run, node, not_before });          // a struct, in the order of its bytes
 //! variants!(Operation "operation" {                  // an enum; its name in error messages
 //!     Kill = 0 "kill" (run),                         // one byte with the number, then the fields
