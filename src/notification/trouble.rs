@@ -7,7 +7,7 @@ use crate::ident::{JobId, RecipientId};
 use crate::job::fields::recipient::recipients;
 use crate::job::{NotificationKind, NotificationRule};
 use crate::schedule::{JobHealth, RecentRuns, Scheduler};
-use crate::store::{FinalState, Job, Notification, RunState, State, Told};
+use crate::store::{FinalState, Job, Notification, NotifiedAlert, RunState, State};
 use crate::time::{Second, Wall};
 
 /// A job that changes more often between failures and successes within [`DAY`] is unstable.
@@ -25,9 +25,9 @@ pub(super) struct Examination {
     pub(super) again: Option<Second>,
 }
 
-/// The trouble that a job is in.
+/// An active alert of a job.
 #[derive(Clone, Copy)]
-struct Trouble {
+struct Alert {
     kind: NotificationKind,
     since: Wall,
 }
@@ -35,13 +35,13 @@ struct Trouble {
 /// What one recipient wants to know, according to all rules that name it.
 #[derive(Clone, Copy, Default)]
 struct Wish {
-    trouble: Option<Trouble>,
+    trouble: Option<Alert>,
     recovers: bool,
     remind: Option<Duration>,
 }
 
 impl Wish {
-    fn add(&mut self, rule: &NotificationRule, trouble: Option<Trouble>) {
+    fn add(&mut self, rule: &NotificationRule, trouble: Option<Alert>) {
         let worst = [self.trouble, trouble].into_iter().flatten();
         self.trouble = worst.min_by_key(|trouble| trouble.kind);
         self.recovers |= rule.on.contains(&NotificationKind::Recovery);
@@ -67,7 +67,7 @@ pub(super) fn examine(
     rules: &[NotificationRule],
     now: Second,
 ) -> Examination {
-    let mut known: BTreeMap<RecipientId, Told> =
+    let mut known: BTreeMap<RecipientId, NotifiedAlert> =
         state.notifications().told(id).map(|(recipient, told)| (recipient, *told)).collect();
     let job = state.job(id).filter(|_| !rules.is_empty());
     let mut findings = Examination::default();
@@ -96,13 +96,13 @@ pub(super) fn examine(
 
 impl Examined<'_> {
     /// The trouble according to a rule. A failure counts more than the others.
-    fn trouble(&mut self, rule: &NotificationRule) -> Option<Trouble> {
+    fn trouble(&mut self, rule: &NotificationRule) -> Option<Alert> {
         let wants = |kind| rule.on.contains(&kind);
         let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
         let health = JobHealth::of(self.scheduler, self.job, &self.recent, after);
         let health = health.active(self.state.paused().is_some());
         if let Some(since) = health.failing_since.filter(|_| wants(NotificationKind::Failure)) {
-            return Some(Trouble { kind: NotificationKind::Failure, since });
+            return Some(Alert { kind: NotificationKind::Failure, since });
         }
         let times = [
             (NotificationKind::Late, health.late_from),
@@ -112,7 +112,7 @@ impl Examined<'_> {
         for (kind, at) in times {
             match at.filter(|_| wants(kind)) {
                 Some(at) if at > self.now => self.look_again(at),
-                Some(at) => found = found.or(Some(Trouble { kind, since: at.wall() })),
+                Some(at) => found = found.or(Some(Alert { kind, since: at.wall() })),
                 None => {}
             }
         }
@@ -123,7 +123,7 @@ impl Examined<'_> {
         self.findings.again = Some(self.findings.again.map_or(at, |again| again.min(at)));
     }
 
-    fn compare(&mut self, to: RecipientId, wish: Wish, told: Option<Told>) {
+    fn compare(&mut self, to: RecipientId, wish: Wish, told: Option<NotifiedAlert>) {
         let Wish { trouble, recovers, remind } = wish;
         let day_later = |at: Wall| (at + DAY).second();
         match (told, trouble) {
@@ -147,7 +147,7 @@ impl Examined<'_> {
             }
             // Whoever knows of missed due times need not hear that a success is overdue.
             (Some(told), trouble) if told.kind == NotificationKind::Missed => match trouble {
-                Some(Trouble { kind, since }) if kind != NotificationKind::Late => {
+                Some(Alert { kind, since }) if kind != NotificationKind::Late => {
                     self.tell(to, kind, since, None);
                 }
                 _ if self.has_succeeded_since(told) => {
@@ -177,7 +177,7 @@ impl Examined<'_> {
 
     /// Tells that the trouble is over if the job has succeeded since. Otherwise, somebody has
     /// changed the job, cleared its history, paused the cluster or ended the long run.
-    fn end(&mut self, recovers: bool, to: RecipientId, told: Told) {
+    fn end(&mut self, recovers: bool, to: RecipientId, told: NotifiedAlert) {
         let has_succeeded = self.has_succeeded_since(told);
         if has_succeeded && recovers {
             let is_unstable = self.changes() > CHANGES_MAX;
@@ -189,11 +189,17 @@ impl Examined<'_> {
         }
     }
 
-    fn has_succeeded_since(&self, told: Told) -> bool {
+    fn has_succeeded_since(&self, told: NotifiedAlert) -> bool {
         self.recent.last_success.is_some_and(|at| at >= told.since)
     }
 
-    fn tell(&mut self, to: RecipientId, kind: NotificationKind, since: Wall, told: Option<Told>) {
+    fn tell(
+        &mut self,
+        to: RecipientId,
+        kind: NotificationKind,
+        since: Wall,
+        told: Option<NotifiedAlert>,
+    ) {
         let is_newest = |end: FinalState| end.may_have_started();
         let mut ended = self.job.newest_executions().filter(|execution| {
             matches!(execution.run.state, RunState::Ended(ending) if is_newest(ending.end))

@@ -38,8 +38,8 @@ pub use jobs::revisions::DELETED_MAX;
 pub use jobs::{Job, REVISIONS_MAX, Revision};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
-    Notification, NotificationChanges, Notifications, SettledNotifications, TOLD_MAX, Told,
-    WAITING_MAX,
+    Notification, NotificationChanges, Notifications, NotifiedAlert, SettledNotifications,
+    TOLD_MAX, WAITING_MAX,
 };
 pub use record::change::{AuditAction, ChainError, Restored, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, NOTIFICATIONS_SCHEMA, SCHEMA, output_in};

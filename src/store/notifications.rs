@@ -42,7 +42,7 @@ pub struct Notification {
 
 /// The alert of a job that a recipient knows of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Told {
+pub struct NotifiedAlert {
     /// The alert: one of the kinds for which [`NotificationKind::is_trouble`] is true, or `Missed`.
     pub kind: NotificationKind,
     /// Since when the alert has been active.
@@ -86,7 +86,7 @@ pub struct Notifications {
     until: Wall,
     last: NotificationId,
     waiting: BTreeMap<RecipientId, WaitingNotifications>,
-    told: BTreeMap<(JobId, RecipientId), Told>,
+    told: BTreeMap<(JobId, RecipientId), NotifiedAlert>,
 }
 
 /// The pending notifications of one recipient.
@@ -133,7 +133,7 @@ impl Notifications {
     }
 
     /// The alert of `job` that its recipients know of.
-    pub fn told(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &Told)> {
+    pub fn told(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &NotifiedAlert)> {
         let range = (job, RecipientId(0))..=(job, RecipientId(u64::MAX));
         self.told.range(range).map(|((_, recipient), told)| (*recipient, told))
     }
@@ -178,7 +178,7 @@ impl Notifications {
             kind if kind.is_trouble() => {
                 if self.told.len() < TOLD_MAX || self.told.contains_key(&key) {
                     let first = notification.first.unwrap_or(id);
-                    let told = Told { kind, since: notification.since, at: wall, first };
+                    let told = NotifiedAlert { kind, since: notification.since, at: wall, first };
                     self.told.insert(key, told);
                 }
             }
@@ -190,7 +190,7 @@ impl Notifications {
             NotificationKind::Recovery => drop(self.told.remove(&key)),
             NotificationKind::Missed if self.told.len() < TOLD_MAX => {
                 let (kind, since) = (notification.kind, notification.since);
-                self.told.entry(key).or_insert(Told { kind, since, at: wall, first: id });
+                self.told.entry(key).or_insert(NotifiedAlert { kind, since, at: wall, first: id });
             }
             NotificationKind::Missed
             | NotificationKind::Start
@@ -221,8 +221,10 @@ impl Notifications {
                 .map(|(id, notification)| NotificationEntry::Waiting(*id, notification.clone()));
             notifications.chain(dropped)
         });
-        let told =
-            self.told.iter().map(|((job, to), told)| NotificationEntry::Told(*job, *to, *told));
+        let told = self
+            .told
+            .iter()
+            .map(|((job, to), told)| NotificationEntry::NotifiedAlert(*job, *to, *told));
         head.into_iter().chain(waiting).chain(told)
     }
 
@@ -245,7 +247,7 @@ impl Notifications {
                 let waiting = self.waiting.entry(recipient).or_default();
                 std::mem::replace(&mut waiting.dropped, count) == 0 && count > 0
             }
-            NotificationEntry::Told(job, recipient, told) => {
+            NotificationEntry::NotifiedAlert(job, recipient, told) => {
                 let key = (job, recipient);
                 let follows = self.told.last_key_value().is_none_or(|(last, _)| *last < key);
                 self.told.insert(key, told);
@@ -264,14 +266,14 @@ pub(super) enum NotificationEntry {
     /// See [`Notifications::dropped`].
     Dropped(RecipientId, u32),
     /// An alert that a recipient knows of.
-    Told(JobId, RecipientId, Told),
+    NotifiedAlert(JobId, RecipientId, NotifiedAlert),
 }
 
 variants!(NotificationEntry "notification entry" {
     Head = 0 (until, last),
     Waiting = 1 (id, notification as "notice"),
     Dropped = 2 (recipient, count),
-    Told = 3 (job, recipient, told),
+    NotifiedAlert = 3 (job, recipient, told),
 });
 
 variants!(NotificationKind "kind of notification" {
@@ -288,11 +290,11 @@ variants!(NotificationKind "kind of notification" {
 });
 
 fields!(Notification { job as "job_id", recipient, kind, at, since, count, run, first });
-fields!(Told { kind, since, at, first } check Told::check);
+fields!(NotifiedAlert { kind, since, at, first } check NotifiedAlert::check);
 fields!(SettledNotifications { recipient, notifications as "notices", dropped, delivered });
 fields!(NotificationChanges { until, settled, forgotten as _, decided });
 
-impl Told {
+impl NotifiedAlert {
     fn check(&self) -> Result<(), &'static str> {
         if self.kind.is_trouble() || self.kind == NotificationKind::Missed {
             Ok(())

@@ -14,7 +14,7 @@ use crate::store::Job;
 use crate::time::{Second, Wall};
 
 /// What is wrong with a job, or will be from these times on.
-pub(in crate::api) struct JobTrouble {
+pub(in crate::api) struct JobAlerts {
     job_name: Rc<str>,
     /// `None` if the history no longer has all of them.
     failures: Option<u32>,
@@ -23,7 +23,7 @@ pub(in crate::api) struct JobTrouble {
     long_since: Option<Second>,
 }
 
-impl JobTrouble {
+impl JobAlerts {
     pub(super) fn object(&self) -> AttentionItem<'_> {
         AttentionItem {
             job_name: (&*self.job_name).into(),
@@ -68,6 +68,6 @@ pub(in crate::api) fn rank(
     is_paused: bool,
     budget: &mut Budget,
 ) -> Option<Rank> {
-    let first = JobTrouble::of(view, job, Second(i64::MAX), is_paused, budget)?.first()?;
+    let first = JobAlerts::of(view, job, Second(i64::MAX), is_paused, budget)?.first()?;
     Some(Rank { number: first.0, text: job.name.clone() })
 }

@@ -3,7 +3,7 @@
 //! A dashboard asks for this every few seconds. All lists in it are kept from one request to the
 //! next, see [`crate::api::index::job_lists`].
 
-use super::attention::JobTrouble;
+use super::attention::JobAlerts;
 use super::timeline::Troubles;
 use crate::api::cluster::operations::pause_object;
 use crate::api::cluster::{count_members, leader_name};
@@ -49,7 +49,7 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
         let open: Vec<_> = open.collect();
         let summary = Summary {
             jobs: view.state.jobs_by_name().len(),
-            attention: attention.iter().map(JobTrouble::object).collect(),
+            attention: attention.iter().map(JobAlerts::object).collect(),
             unstarted: brief(view, unstarted),
             undelivered: undelivered(view, SHOWN_MAX),
             open_runs,

@@ -1,6 +1,6 @@
 //! Routes that show when runs of all jobs were and will be, and which jobs need attention.
 
-use super::attention::JobTrouble;
+use super::attention::JobAlerts;
 use crate::api::index::due_counter::{DueCounter, TooMuchWork, add};
 use crate::api::index::due_times::Steps;
 use crate::api::index::ended_runs::EndedRuns;
@@ -129,7 +129,7 @@ pub(in crate::api) fn attention(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     Ok(search::start(call.view, move |view, budget| {
         let (found, total) = troubles.step(view, budget)?;
-        let items: Vec<_> = found.iter().map(JobTrouble::object).collect();
+        let items: Vec<_> = found.iter().map(JobAlerts::object).collect();
         Ok(responder.json(items.to_json(), total))
     }))
 }
@@ -139,7 +139,7 @@ pub(super) struct Troubles {
     page: Page,
     /// The jobs that are still to be read.
     jobs: Option<Snapshot>,
-    found: Vec<JobTrouble>,
+    found: Vec<JobAlerts>,
 }
 
 impl Troubles {
@@ -152,7 +152,7 @@ impl Troubles {
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,
-    ) -> Result<Window<JobTrouble>, Pending> {
+    ) -> Result<Window<JobAlerts>, Pending> {
         let (now, is_paused) = (view.now.wall.second(), view.state.paused().is_some());
         let jobs = once(&mut self.jobs, || {
             let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
@@ -162,8 +162,7 @@ impl Troubles {
             let Some((_, id)) = next_within(budget, jobs)? else { break };
             budget.spend(1);
             let job = view.state.job(id);
-            self.found
-                .extend(job.and_then(|job| JobTrouble::of(view, job, now, is_paused, budget)));
+            self.found.extend(job.and_then(|job| JobAlerts::of(view, job, now, is_paused, budget)));
         }
         Ok(self.page.window(self.found.drain(..)))
     }

@@ -137,8 +137,8 @@ fn a_restore_through_a_follower_is_answered_as_by_the_leader() {
 /// Something goes wrong at each moment of a restore through a follower.
 #[test]
 fn an_interrupted_restore_through_a_follower_changes_nothing_or_all() {
-    type Trouble = fn(&mut World, usize, usize);
-    let troubles: [(&str, Trouble, &[u16]); 5] = [
+    type Disruption = fn(&mut World, usize, usize);
+    let disruptions: [(&str, Disruption, &[u16]); 5] = [
         ("the connection breaks", |world, a, b| world.fault(Fault::Break(a, b)), &[200, 503, 504]),
         (
             "the leader dies",
@@ -153,14 +153,14 @@ fn an_interrupted_restore_through_a_follower_changes_nothing_or_all() {
         ("the follower dies", |world, _, other| world.fault(Fault::Agent(other, SECOND)), &[200]),
         ("the client is gone", |world, _, _| world.uploads.pieces_left = 0, &[200, 400]),
     ];
-    for (what, trouble, expected) in troubles {
+    for (what, disruption, expected) in disruptions {
         let mut seen = BTreeSet::new();
         for moment in 0..12 {
             let mut world = calm(3, moment);
             let (leader, other) = pair(&world);
             let who = world.wish(other, (Method::Post, "/v1/restore"), &jobs(20));
             world.pass(moment * 4 * MS);
-            trouble(&mut world, leader, other);
+            disruption(&mut world, leader, other);
             world.pass(62 * SECOND);
             let status = world.wishes.get(&who).copied();
             seen.extend(status);
