@@ -1,4 +1,4 @@
-//! The verbs of daily use against a real agent, as a person and as a script uses them.
+//! The commands of daily use against a real agent, as a person and as a script uses them.
 #![allow(clippy::expect_used, reason = "what fails here fails the test")]
 
 #[path = "../common/mod.rs"]

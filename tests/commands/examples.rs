@@ -146,7 +146,7 @@ fn check(name: &str, reader: Reader) {
     let lines = examples();
     assert!(lines.len() > 35, "{lines:?}");
     let found: String = lines.iter().map(|line| stage.run(line, reader)).collect();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata/verbs").join(name);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata/commands").join(name);
     if std::env::var_os("TRANSCRIPTS_REWRITE").is_some() {
         fs::write(&path, &found).expect("room");
     }
