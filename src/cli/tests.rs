@@ -1,21 +1,13 @@
-//! Command lines, files and environments, and what becomes of them.
+//! Command lines, and what becomes of them.
 
+mod check_config;
 mod commands;
-mod files;
-mod layers;
 mod lines;
-mod notifications;
 mod pages;
-mod pass_env;
-mod peers;
-mod table;
 
 use super::*;
-use crate::agent::{Account, AgentSettings};
-use crate::config::load;
-use crate::settings;
+use crate::config::tests::world;
 use std::cell::RefCell;
-use std::path::Path;
 
 /// Keeps the messages of each thread apart, because tests run in parallel.
 struct Capture;
@@ -55,29 +47,6 @@ pub(crate) fn run_command(
     (code, String::from_utf8(err).unwrap() + &messages)
 }
 
-/// A world without variables and without the default file, but with the files that a test makes.
-fn world(variables: &[(&str, &str)]) -> World {
-    let variables = variables.iter().map(|(name, text)| (name.into(), text.into())).collect();
-    World {
-        variables,
-        hostname: "alpha.example".into(),
-        is_first_process: false,
-        read_file: |path, max_bytes| {
-            if path == Path::new(settings::CONFIG_FILE) {
-                return Err(io::ErrorKind::NotFound.into());
-            }
-            (World::real().read_file)(path, max_bytes)
-        },
-        knows_zone: |name| name == "Europe/Paris",
-        find_account: |account| match account {
-            Account::User(name) if name == "alice" => Ok(Some(1_000)),
-            Account::Group(name) if name == "ops" => Ok(Some(7)),
-            Account::Group(name) if name == "ldap" => Err(io::ErrorKind::TimedOut.into()),
-            Account::User(_) | Account::Group(_) => Ok(None),
-        },
-    }
-}
-
 fn parse(line: &[&str]) -> Result<Invocation, UsageError> {
     try_parse_from(line.iter().map(OsString::from))
 }
@@ -90,19 +59,4 @@ pub(super) fn command_line(line: &str) -> CommandLine {
         panic!("{line} is no command");
     };
     parser::parse(&row.command, &rest).expect(line).expect(line)
-}
-
-/// The settings of `bellwether agent FLAGS` with these variables.
-fn load(flags: &[&str], variables: &[(&str, &str)]) -> Result<AgentSettings, Vec<String>> {
-    load_in(flags, &world(variables))
-}
-
-/// The settings of `bellwether agent FLAGS` in `world`.
-fn load_in(flags: &[&str], world: &World) -> Result<AgentSettings, Vec<String>> {
-    let line: Vec<&str> = ["agent"].iter().chain(flags).copied().collect();
-    match parse(&line) {
-        Ok(Invocation::Agent(given)) => load::load(given, world),
-        Ok(other) => panic!("{line:?} is {other:?}"),
-        Err(refusal) => Err(refusal.errors),
-    }
 }

@@ -18,3 +18,6 @@ pub(crate) mod value;
 mod world;
 
 pub use world::World;
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,7 +1,7 @@
 //! The grammar of the configuration file.
 
-use super::*;
 use crate::config::file::parse;
+use crate::config::given::GivenSetting;
 use crate::key_value::{FILE_MAX_BYTES, LINE_MAX_BYTES, lines};
 use crate::rng::Rng;
 

@@ -190,23 +190,3 @@ fn an_address_for_others_needs_a_key_and_is_told_how() {
     let forwarded = peers("--bind-addr 127.0.0.1 --advertise-addr 192.0.2.1:8946").unwrap_err();
     assert!(forwarded[0].contains(start), "{forwarded:?}");
 }
-
-#[test]
-fn check_config_reads_the_keys_that_the_file_names() {
-    let dir = tempfile::tempdir().unwrap();
-    let [keys, config] = ["keys", "conf"].map(|name| dir.path().join(name));
-    std::fs::write(&config, format!("encrypt-file = {}\n", keys.display())).unwrap();
-    let check = || {
-        let mut out = Vec::new();
-        let action = Invocation::CheckConfig(Some(config.clone()));
-        let (_, messages) = run_command(action, &world(&[]), &mut out);
-        String::from_utf8(out).unwrap() + &messages
-    };
-    assert!(check().contains("keys: cannot be read: No such file"), "{}", check());
-    std::fs::write(&keys, KEY).unwrap();
-    for (mode, said) in [(0o644, "to fix it: chmod 600"), (0o600, "conf: OK")] {
-        std::fs::set_permissions(&keys, std::os::unix::fs::PermissionsExt::from_mode(mode))
-            .unwrap();
-        assert!(check().contains(said), "{}", check());
-    }
-}

@@ -1,5 +1,7 @@
 //! The settings for notices.
 
+use std::io::Write;
+
 use super::*;
 use crate::config::load;
 use crate::job::{NotificationKind, NotificationRule};

@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::config::value::{Address, Value, read};
-use crate::settings;
 use crate::settings::dkron;
 use crate::settings::types::{Fallback, Setting, Support, ValueKind};
+use crate::{launcher, settings};
 use std::collections::BTreeSet;
 
 #[test]

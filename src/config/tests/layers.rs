@@ -11,6 +11,7 @@ use crate::rng::Rng;
 use crate::settings::Settings;
 use crate::settings::types::{Setting, Support};
 use crate::{ident, settings};
+use std::io::Write;
 use std::time::Duration;
 
 /// A file that is gone with the value, and its path.
@@ -562,23 +563,6 @@ fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
     ] {
         let refused = load(&["--socket-role", role], &[]).unwrap_err();
         assert_eq!(refused, [format!("--socket-role: {error}")], "{role}");
-    }
-}
-
-#[test]
-fn an_account_that_is_not_found_fails_the_check_but_not_the_start() {
-    for (role, error) in [
-        ("user:bob write", "there is no user \"bob\" on this host"),
-        ("group:alice write", "there is no group \"alice\" on this host"),
-        ("group:ldap write", "cannot look up the group \"ldap\": timed out"),
-    ] {
-        assert!(load(&["--socket-role", role], &[]).is_ok(), "{role}");
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, format!("socket-role = user:5 read, group:ops run, {role}")).unwrap();
-        let check = Invocation::CheckConfig(Some(file.path().into()));
-        let (code, said) = run_command(check, &world(&[]), &mut Vec::new());
-        assert_eq!((code, said.matches("socket-role").count()), (USAGE.into(), 1), "{said}");
-        assert!(said.contains(error), "{said}");
     }
 }
 

@@ -1,0 +1,43 @@
+//! What `check-config` checks besides the settings.
+
+use super::*;
+use crate::config::tests::load;
+
+const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
+
+#[test]
+fn check_config_reads_the_keys_that_the_file_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let [keys, config] = ["keys", "conf"].map(|name| dir.path().join(name));
+    std::fs::write(&config, format!("encrypt-file = {}\n", keys.display())).unwrap();
+    let check = || {
+        let mut out = Vec::new();
+        let action = Invocation::CheckConfig(Some(config.clone()));
+        let (_, messages) = run_command(action, &world(&[]), &mut out);
+        String::from_utf8(out).unwrap() + &messages
+    };
+    assert!(check().contains("keys: cannot be read: No such file"), "{}", check());
+    std::fs::write(&keys, KEY).unwrap();
+    for (mode, said) in [(0o644, "to fix it: chmod 600"), (0o600, "conf: OK")] {
+        std::fs::set_permissions(&keys, std::os::unix::fs::PermissionsExt::from_mode(mode))
+            .unwrap();
+        assert!(check().contains(said), "{}", check());
+    }
+}
+
+#[test]
+fn an_account_that_is_not_found_fails_the_check_but_not_the_start() {
+    for (role, error) in [
+        ("user:bob write", "there is no user \"bob\" on this host"),
+        ("group:alice write", "there is no group \"alice\" on this host"),
+        ("group:ldap write", "cannot look up the group \"ldap\": timed out"),
+    ] {
+        assert!(load(&["--socket-role", role], &[]).is_ok(), "{role}");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("socket-role = user:5 read, group:ops run, {role}")).unwrap();
+        let check = Invocation::CheckConfig(Some(file.path().into()));
+        let (code, said) = run_command(check, &world(&[]), &mut Vec::new());
+        assert_eq!((code, said.matches("socket-role").count()), (USAGE.into(), 1), "{said}");
+        assert!(said.contains(error), "{said}");
+    }
+}
