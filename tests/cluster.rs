@@ -377,3 +377,20 @@ fn after_a_failover_every_server_says_why_a_run_was_missed() {
         assert!(why["text"].as_str().is_some_and(|text| text.contains("took over at")), "{why}");
     }
 }
+
+#[test]
+fn each_node_logs_its_runs_and_the_leader_their_failures() {
+    let mut cluster = Cluster::found(3);
+    let leader = cluster.wait_for_a_leader();
+    let worker = cluster.builder(&cluster.key()).args(["--server=false"]).launch();
+    cluster.agents.push(worker);
+    cluster.wait_until_ready();
+    let job = json!({"name": "a", "schedule": "@manually", "command": "false"});
+    cluster.agents[leader].post("/v1/jobs?runoncreate", job).expect(201);
+    for (number, agent) in (1..).zip(&mut cluster.agents) {
+        let line = agent.wait_for_log(&format!(" node=n{number} result=failed "));
+        assert!(line.contains(r#"level=warn msg="run failed" job=a "#), "{line}");
+        assert!(line.contains(" user="), "{line}");
+    }
+    cluster.agents[leader].wait_for_log(r#" node=n4 reason="it exited with status 1""#);
+}

@@ -395,3 +395,18 @@ fn a_launcher_without_a_policy_says_what_a_job_of_another_user_needs() {
     assert_eq!(text(&run, "state"), "failed");
     assert!(text(&run, "reason").contains("start it as root with --policy"), "{run}");
 }
+
+#[test]
+fn the_log_names_the_user_that_a_run_has_had() {
+    let Some((home, mut agent)) = start(&[]) else { return };
+    for (default_user, user, wanted) in
+        [("cronjob", "", "cronjob"), ("cronjob", "alice", "alice"), ("bob", "", "bob")]
+    {
+        let policy = format!("agent-user = nobody\ndefault-user = {default_user}\nusers = alice\n");
+        fs::write(home.path().join("policy"), policy).expect("written");
+        let run = run_as(&agent, user, "id -un", &json!({}));
+        assert_eq!(text(&run, "output").trim_end(), wanted);
+        let line = agent.wait_for_log(&format!("run={} ", text(&run, "id")));
+        assert!(line.contains(&format!(" user={wanted} ")), "{line}");
+    }
+}
