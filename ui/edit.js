@@ -213,7 +213,7 @@ const GROUPS = {
   ],
   Limits: [
     "timeout", "warn_after", "expect", "start_deadline", "concurrency", "queue_max", "kill_grace",
-    "limits",
+    "limits", "success_codes",
   ],
   About: [
     "displayname", "owner", "owner_email", "note", "metadata", "disabled", "disabled_reason",

@@ -389,10 +389,18 @@ impl Agent<'_> {
             if let Some(status) = self.link.take_policy() {
                 self.input(Input::Policy(Box::new(status)));
             }
+            if let Some(method) = self.link.take_tracking() {
+                self.input(Input::Tracking(method));
+            }
             for event in events {
                 if let LauncherEvent::Welcome { table, .. } = &event {
                     let runs = table.iter().map(|(run, _)| *run);
                     self.watches.forget(runs, self.poll.registry());
+                }
+                if let LauncherEvent::OrphanEnded(run) = event
+                    && self.watches.forget_stranger(run, self.poll.registry())
+                {
+                    self.process_gone(run, None);
                 }
                 self.input(Input::Launcher(event));
             }

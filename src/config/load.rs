@@ -21,7 +21,7 @@ use crate::{agent, ident, key_value, launcher, settings};
 
 /// Environment variables that have the prefix but are not settings: those that a run gets, the one
 /// that tests use to find their processes, and the address that clients use.
-const NO_SETTINGS: [&str; 8] = [
+const NO_SETTINGS: [&str; 9] = [
     "TEST",
     "ADDR",
     "JOB_NAME",
@@ -30,6 +30,7 @@ const NO_SETTINGS: [&str; 8] = [
     "EXECUTION_ID",
     "ATTEMPT",
     "OUTPUT_FILE",
+    "SUCCESS_CODES",
 ];
 
 /// How long stopping may take.
@@ -83,7 +84,7 @@ pub fn launcher(
 ) -> Result<(launcher::LauncherSettings, Option<PathBuf>), String> {
     let mut dir = None;
     let mut idle_exit = Some(launcher::IDLE_EXIT);
-    let (mut policy, mut resume) = (None, None);
+    let (mut policy, mut resume, mut after_stop) = (None, None, false);
     for given in given {
         match value::read(&given.setting.kind, &given.text) {
             Ok(Value::Text(path)) if given.setting.name == "policy" => policy = Some(path.into()),
@@ -105,13 +106,14 @@ pub fn launcher(
                 dir = Some(path.into());
             }
             Ok(Value::Duration(time)) => idle_exit = time,
+            Ok(Value::Flag(flag)) => after_stop = flag,
             Ok(other) => unreachable!("the launcher's table has no {other:?}"),
             Err(why) => return Err(format!("{given}: {why}")),
         }
     }
     let dir = dir.ok_or("--data-dir: must be given")?;
     let idle_exit = idle_exit.filter(|_| policy.is_none());
-    Ok((launcher::LauncherSettings { dir, idle_exit, resume }, policy))
+    Ok((launcher::LauncherSettings { dir, idle_exit, resume, after_stop }, policy))
 }
 
 /// All given values, with errors and warnings. Flags come first, and the configuration file comes

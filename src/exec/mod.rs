@@ -9,7 +9,7 @@ pub mod order;
 pub mod output;
 pub mod policy;
 
-use crate::codec::fields;
+use crate::codec::{fields, variants};
 use crate::ident::RunId;
 
 /// The lowest priority of a process.
@@ -44,6 +44,43 @@ pub struct ProcessLimits {
 }
 
 fields!(ProcessLimits { memory, cpu_seconds, open_files, processes, nice });
+
+/// Limits of all processes of a run together. `None` means no limit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct RunLimits {
+    /// Memory in use, in bytes.
+    pub memory: Option<u64>,
+    /// Processor time, in percent of one processor.
+    pub cpu_percent: Option<u64>,
+    /// The number of processes and threads.
+    pub tasks: Option<u64>,
+}
+
+fields!(RunLimits { memory, cpu_percent, tasks });
+
+impl RunLimits {
+    /// The key of a limit that only a cgroup can enforce, if one is set.
+    pub fn needs_cgroup(self) -> Option<&'static str> {
+        self.cpu_percent.map(|_| "cpu_percent").or(self.tasks.map(|_| "tasks"))
+    }
+}
+
+/// How a launcher finds the processes of a run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Tracking {
+    /// Each run has a cgroup.
+    Cgroup,
+    /// It searches /proc for the session of the run and for its descendants.
+    Session,
+    /// It knows only the process group: launchers before version 5 of the protocol.
+    ProcessGroup,
+}
+
+variants!(Tracking "method of tracking" {
+    Cgroup = 0 "cgroup",
+    Session = 1 "session",
+    ProcessGroup = 2 "process-group",
+});
 
 /// Whether `run` is the id of a process that delivers notifications.
 pub fn is_delivery(run: RunId) -> bool {

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use super::ProcessLimits;
-use crate::codec::{DecodeError, Decoded, Decoder, Encoder, fields, variants};
+use super::{ProcessLimits, RunLimits};
+use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use crate::ident::{BootId, Instance, RunId};
 use crate::time::{Mono, Wall};
 
@@ -62,7 +62,7 @@ impl SpawnOrder {
     }
 }
 
-/// Properties of a process that version 0.1.0 does not know: see [`SpawnExtras::version`].
+/// Properties of a process that version 0.1.0 does not know: see [`SpawnExtras::schema`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SpawnExtras {
     /// The standard input, at most [`INPUT_MAX_BYTES`].
@@ -74,6 +74,8 @@ pub struct SpawnExtras {
     pub limits: ProcessLimits,
     /// The user of the process; if empty, the launcher chooses it.
     pub user: String,
+    /// Limits of all processes together.
+    pub run_limits: RunLimits,
 }
 
 impl SpawnExtras {
@@ -82,13 +84,21 @@ impl SpawnExtras {
         *self == Self::default()
     }
 
-    /// The oldest nodes and launchers that can read an order with these properties: nodes that read
-    /// this schema of the records, and launchers that speak this version of their protocol.
+    /// The oldest version of the launcher protocol that has these properties.
     pub fn version(&self) -> u16 {
         match self {
+            Self { run_limits, .. } if *run_limits != RunLimits::default() => 5,
             Self { user, .. } if !user.is_empty() => 3,
             extras if !extras.is_empty() => 2,
             _ => 1,
+        }
+    }
+
+    /// The oldest schema of records whose nodes can read an order with these properties.
+    pub fn schema(&self) -> u16 {
+        match self.version() {
+            5 => 7,
+            same => same,
         }
     }
 }
@@ -145,10 +155,11 @@ pub struct Exit {
     pub finished: Wall,
     /// How long it ran, by the monotonic clock, in milliseconds.
     pub duration_ms: u64,
-    /// User and system processor time of the process and of its reaped children, in milliseconds.
+    /// User and system processor time in milliseconds: of the cgroup of the run, or else of the
+    /// process and its reaped children.
     pub cpu_ms: u64,
-    /// The largest resident set of one of its processes, in bytes. It is at least that of the
-    /// launcher.
+    /// The largest resident set in bytes: of one process, or of all together if that was sampled.
+    /// It is at least that of the launcher.
     pub max_rss_bytes: u64,
     /// The total number of bytes of output.
     pub output_bytes: u64,
@@ -192,6 +203,23 @@ pub enum StartStage {
     Signal,
     /// The launcher was stopped, and has therefore ended the run.
     Stop,
+    /// The processes of the run have reached [`RunLimits::memory`], and were killed.
+    MemoryLimit,
+    /// The kernel has killed a process of the run, because the machine or the service had no
+    /// memory.
+    OutOfMemory,
+}
+
+impl StartStage {
+    /// Whether this is about the end of a run whose program has been executed.
+    pub fn is_end(self) -> bool {
+        matches!(self, Self::Signal | Self::Stop) || self.is_memory()
+    }
+
+    /// Whether a process was killed for lack of memory.
+    pub fn is_memory(self) -> bool {
+        matches!(self, Self::MemoryLimit | Self::OutOfMemory)
+    }
 }
 
 /// Why a process could not be started, or not be ended as usual.
@@ -225,13 +253,16 @@ pub enum ListedRun {
 pub enum LauncherCommand {
     /// Start this process.
     Spawn(SpawnOrder),
-    /// Terminate a run: send SIGTERM to its process group, then SIGKILL after the grace period of
-    /// its order.
+    /// Terminate a run: send SIGTERM to its processes, then SIGKILL after the grace period of its
+    /// order.
     Kill(RunId),
     /// Forget this run, because the agent has its end on disk.
     Ack(RunId),
-    /// Terminate this process with its group, which a launcher that is gone has started.
+    /// Terminate this process with its descendants, which a launcher that is gone has started.
+    /// Agents send this to launchers before version 5 of the protocol.
     EndOrphan(Process),
+    /// Like `EndOrphan`, for all processes of the run. [`LauncherEvent::OrphanEnded`] follows.
+    KillOrphan(RunId, Process),
 }
 
 /// A message from a launcher to its agent.
@@ -250,6 +281,8 @@ pub enum LauncherEvent {
     Refused(RunId),
     /// Whoever may change jobs may let them run as these users. Nobody else if this does not come.
     AnyWriter(Vec<String>),
+    /// No process is left of the run of a [`LauncherCommand::KillOrphan`].
+    OrphanEnded(RunId),
     /// The connection has ended.
     Gone,
 }
@@ -266,7 +299,36 @@ fields!(SpawnOrder {
     tail_max_bytes,
     extras: IfAny
 });
-fields!(SpawnExtras { input, output_limit, limits, user: LastText });
+
+/// Each version appends its fields, and an order has only those that its version needs.
+impl Codec for SpawnExtras {
+    fn encode(&self, out: &mut Encoder) {
+        out.put(&self.input).put(&self.output_limit).put(&self.limits);
+        if self.version() >= 3 {
+            out.put(&self.user);
+        }
+        if self.version() >= 5 {
+            out.put(&self.run_limits);
+        }
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (text, output_limit, limits) = input.get()?;
+        let mut extras = Self { input: text, output_limit, limits, ..Self::default() };
+        let mut version = 1;
+        if input.remaining() > 0 {
+            (extras.user, version) = (input.get()?, 3);
+        }
+        if input.remaining() > 0 {
+            (extras.run_limits, version) = (input.get()?, 5);
+        }
+        if extras.version() < version {
+            Err(DecodeError::Invalid("last extra"))
+        } else {
+            Ok(extras)
+        }
+    }
+}
 
 /// Encodes nothing if there are no extras.
 enum IfAny {}
@@ -288,25 +350,6 @@ impl IfAny {
         } else {
             Ok(Box::new(extras))
         }
-    }
-}
-
-/// A text at the end of a message. An empty one has no bytes.
-enum LastText {}
-
-impl LastText {
-    fn encode(text: &String, out: &mut Encoder) {
-        if !text.is_empty() {
-            out.put(text);
-        }
-    }
-
-    fn decode(input: &mut Decoder<'_>) -> Decoded<String> {
-        if input.remaining() == 0 {
-            return Ok(String::new());
-        }
-        let text: String = input.get()?;
-        if text.is_empty() { Err(DecodeError::Invalid("last text")) } else { Ok(text) }
     }
 }
 
@@ -359,6 +402,7 @@ variants!(LauncherCommand "kind" {
     Kill = 3 (run),
     Ack = 4 (run),
     EndOrphan = 8 (process),
+    KillOrphan = 9 (run, process),
 });
 
 fields!(StartFailure { stage, errno, at });
@@ -375,12 +419,13 @@ variants!(StartStage "stage" {
     Refused = 8,
     Signal = 9,
     Stop = 10,
+    MemoryLimit = 11,
+    OutOfMemory = 12,
 });
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::Codec;
 
     #[test]
     fn values_on_disk_are_decoded_as_they_were_encoded() {
@@ -408,8 +453,12 @@ mod tests {
     #[test]
     fn properties_without_a_user_have_the_bytes_of_version_2() {
         let limits = ProcessLimits { nice: Some(7), ..ProcessLimits::default() };
-        let old =
-            SpawnExtras { input: "a".into(), output_limit: Some(5), limits, user: String::new() };
+        let old = SpawnExtras {
+            input: "a".into(),
+            output_limit: Some(5),
+            limits,
+            ..SpawnExtras::default()
+        };
         let bytes = [
             &[1, 0, 0, 0, b'a', 1, 5, 0, 0, 0, 0, 0, 0, 0][..],
             &[0, 0, 0, 0, 1, 7, 0, 0, 0, 0, 0, 0, 0],
@@ -419,7 +468,11 @@ mod tests {
         let new = SpawnExtras { user: "b".into(), ..old.clone() };
         assert_eq!(new.to_bytes(), [&bytes[..], &[1, 0, 0, 0, b'b']].concat());
         let only_user = SpawnExtras { user: "b".into(), ..SpawnExtras::default() };
-        for (extras, version) in [(SpawnExtras::default(), 1), (old, 2), (new, 3), (only_user, 3)] {
+        let run_limits = RunLimits { tasks: Some(9), ..RunLimits::default() };
+        let limited = SpawnExtras { run_limits, ..SpawnExtras::default() };
+        for (extras, version) in
+            [(SpawnExtras::default(), 1), (old, 2), (new, 3), (only_user, 3), (limited, 5)]
+        {
             assert_eq!(SpawnExtras::from_bytes(&extras.to_bytes()).as_ref(), Ok(&extras));
             assert_eq!(extras.version(), version);
         }

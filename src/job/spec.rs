@@ -10,14 +10,15 @@ use serde_json::Value;
 
 use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
+use super::fields::limits::Limits;
 use super::fields::notify::NotificationRule;
 use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
 use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user, secret_headers};
 use super::fields::processors::Processors;
+use super::fields::success_codes::SuccessCodes;
 use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
 use super::shell_words::command_words;
-use crate::exec::ProcessLimits;
 use crate::ident::{JOB_NAME_MAX_CHARS, check_job_name};
 use crate::json::{quoted, shown_name};
 use crate::text::Diagnostic;
@@ -218,7 +219,7 @@ job_fields! {
     executor: Executor = Executor::Shell, (), "\"shell\"",
         schema = |json| if json == b"\"http\"" { 3 } else { 1 }, example = r#""http""#;
     /// Dkron's form of `command`, `shell`, `env`, `payload`, `cwd`, `timeout` and the limit
-    /// `memory`, and with `"executor": "http"` the request; other keys are stored unchanged.
+    /// `total_memory`, and with `"executor": "http"` the request; other keys are stored unchanged.
     executor_config: Texts = Texts::new(), LABELS, "{}", is_secret = true,
         texts = |spec| secret_headers(spec.executor, &mut spec.executor_config),
         example = r#"{"command": "true", "timeout": "60s"}"#;
@@ -263,9 +264,11 @@ job_fields! {
     /// How many due times may wait with `"concurrency": "queue"`; 0 stands for 1.
     queue_max: u64 = 0, 0..=100, "0", schema = |_| 3, example = "5";
     /// Limits of each process: `memory` for its own data, `cpu_seconds` of processor time,
-    /// `open_files`, `processes` of its user, and the niceness `nice`, 0-19.
-    limits: ProcessLimits = ProcessLimits::default(), (), "{}", dkron = Some("mem_limit"),
-        schema = |_| 2, example = r#"{"memory": "256MiB", "cpu_seconds": 60}"#;
+    /// `open_files`, `processes` of its user, and the niceness `nice`, 0-19. Limits of the whole
+    /// run: `total_memory` in use, `cpu_percent` of one processor, and `tasks`, its processes and
+    /// threads. The last two need a node with cgroups.
+    limits: Limits = Limits::default(), (), "{}", dkron = Some("mem_limit"),
+        schema = Limits::schema, example = r#"{"total_memory": "256MiB", "cpu_seconds": 60}"#;
     /// How many bytes of output a run may leave on the disk of its node: the first and the last
     /// part of a longer output.
     output_limit: u64 = 16 << 20, 1 << 20..=1 << 40, "16777216", example = "33554432";
@@ -292,6 +295,9 @@ job_fields! {
     /// Why the job is disabled; it is removed when the job is enabled.
     disabled_reason: String = String::new(), REASON_MAX_BYTES, EMPTY,
         schema = |_| DISABLED_REASON_SCHEMA, example = r#""Until the disk is replaced""#;
+    /// The exit codes with which a run has succeeded. 0 counts only if it is listed.
+    success_codes: SuccessCodes = SuccessCodes::default(), (), "[0]", schema = |_| 7,
+        example = "[0, 24]";
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new
@@ -373,6 +379,10 @@ impl Spec {
             return Err(DefinitionError::new("cwd", format!("{} {why}", quoted(&self.cwd))));
         }
         check_user(&self.run_as_user)?;
+        if self.executor == Executor::Http && self.success_codes != SuccessCodes::default() {
+            let why = "is for commands; an HTTP job has executor_config.expectCode";
+            return Err(DefinitionError::new("success_codes", why));
+        }
         let config = &self.executor_config;
         let is_doubled =
             |field: &&JobField| field.dkron.is_some_and(|key| config.contains_key(key));

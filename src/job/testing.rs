@@ -9,13 +9,15 @@ use crate::rng::Rng;
 use crate::time::{Second, Wall};
 
 use super::dkron::as_sent::SentValues;
+use super::fields::limits::Limits;
 use super::fields::notify::{NotificationKind, NotificationRule};
 use super::fields::process::Executor;
+use super::fields::success_codes::SuccessCodes;
 use super::fields::value::{TIME_MAX, Word};
 use super::{
     Catchup, Concurrency, Context, Counts, Processors, RunOn, RunTotals, Shell, Spec, Status,
 };
-use crate::exec::ProcessLimits;
+use crate::exec::{ProcessLimits, RunLimits};
 
 /// A context with three time zones, which all behave like UTC.
 pub(crate) fn context() -> Context<'static> {
@@ -92,17 +94,13 @@ pub(crate) fn random_spec(rng: &mut Rng) -> Spec {
         },
         ephemeral: rng.chance(1, 2),
         queue_max: 1 + rng.below(100),
-        limits: ProcessLimits {
-            memory: rng.chance(1, 2).then(|| rng.below(1 << 40) + (1 << 20)),
-            cpu_seconds: rng.chance(1, 3).then(|| 1 + rng.below(9_000)),
-            open_files: rng.chance(1, 3).then(|| 3 + rng.below(9_000)),
-            processes: rng.chance(1, 3).then(|| 1 + rng.below(9_000)),
-            nice: rng.chance(1, 3).then(|| rng.below(20)),
-        },
+        limits: random_limits(rng),
         notify: (0..rng.below(3)).map(|_| random_rule(rng)).collect(),
         expect: rng.chance(1, 3).then(|| seconds(rng, 90_000) + Duration::from_secs(60)),
         warn_after: rng.chance(1, 3).then(|| seconds(rng, 90_000)),
         disabled_reason: String::new(),
+        success_codes: SuccessCodes::new((0..rng.below(3)).map(|_| rng.below(256) as u8))
+            .unwrap_or_default(),
         sent: SentValues::default(),
     };
     if spec.disabled {
@@ -113,6 +111,7 @@ pub(crate) fn random_spec(rng: &mut Rng) -> Spec {
     }
     if spec.executor == Executor::Http {
         spec.executor_config.insert("url".into(), "http://localhost/".into());
+        spec.success_codes = SuccessCodes::default();
     }
     if rng.chance(1, 2) {
         spec.tags.insert("dc".into(), "north".into());
@@ -127,6 +126,22 @@ pub(crate) fn random_spec(rng: &mut Rng) -> Spec {
         spec.expires_at = Some(Wall(starts.0 + 1 + rng.below(TIME_MAX.0 as u64 / 2) as i64));
     }
     spec
+}
+
+fn random_limits(rng: &mut Rng) -> Limits {
+    let process = ProcessLimits {
+        memory: rng.chance(1, 2).then(|| rng.below(1 << 40) + (1 << 20)),
+        cpu_seconds: rng.chance(1, 3).then(|| 1 + rng.below(9_000)),
+        open_files: rng.chance(1, 3).then(|| 3 + rng.below(9_000)),
+        processes: rng.chance(1, 3).then(|| 1 + rng.below(9_000)),
+        nice: rng.chance(1, 3).then(|| rng.below(20)),
+    };
+    let run = RunLimits {
+        memory: rng.chance(1, 3).then(|| rng.below(1 << 40) + (1 << 20)),
+        cpu_percent: rng.chance(1, 3).then(|| 1 + rng.below(9_000)),
+        tasks: rng.chance(1, 3).then(|| 1 + rng.below(9_000)),
+    };
+    Limits { process, run }
 }
 
 fn random_rule(rng: &mut Rng) -> NotificationRule {

@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 
 use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
+use super::fields::limits::RUN_LIMITS_SCHEMA;
 use super::fields::processors::Processors;
 use super::format::canonical::peek;
 use super::spec::{DISABLED_REASON_SCHEMA, FIELDS, SPEC_MAX_BYTES, Spec};
@@ -18,6 +19,8 @@ const ANNOTATIONS: [&str; 3] = ["disabled", "note", "disabled_reason"];
 pub struct ValidJob {
     pub(super) spec: Spec,
     pub(super) canonical: Vec<u8>,
+    /// Whether `limits.total_memory` was given as Dkron's `mem_limit`.
+    pub(super) has_mem_limit: bool,
     /// At most [`IGNORED_MAX`](super::format::request::IGNORED_MAX) unknown keys, for a response
     /// header. They have only visible ASCII characters and no commas.
     pub ignored: Vec<String>,
@@ -40,7 +43,9 @@ impl ValidJob {
             canonical = spec.to_bytes();
         }
         match excess_size(&canonical) {
-            None => Ok(Self { spec, canonical, ignored: Vec::new(), warnings }),
+            None => {
+                Ok(Self { spec, canonical, has_mem_limit: false, ignored: Vec::new(), warnings })
+            }
             Some(size) => Err(DefinitionError::of_whole(format!(
                 "the job is {size} bytes long as it is stored, at most {SPEC_MAX_BYTES} are allowed"
             ))),
@@ -61,7 +66,13 @@ impl ValidJob {
             }
         }
         let warnings = clear_reason(&mut spec, Some(stored));
-        Ok(Self { canonical: spec.to_bytes(), spec, ignored: Vec::new(), warnings })
+        Ok(Self {
+            canonical: spec.to_bytes(),
+            spec,
+            has_mem_limit: false,
+            ignored: Vec::new(),
+            warnings,
+        })
     }
 
     /// The definition.
@@ -76,13 +87,22 @@ impl ValidJob {
 
     /// The canonical form to store while the oldest server reads records of `schema`. What is not
     /// essential is left out if that server could not read it: the reason for disabling, the effect
-    /// of processors, and values as the client sent them.
+    /// of processors, and values as the client sent them. `mem_limit` keeps the meaning that it has
+    /// for that server.
     pub fn canonical_for(&self, schema: u16) -> Vec<u8> {
-        let has_reason = !self.spec.disabled_reason.is_empty();
-        if schema >= DISABLED_REASON_SCHEMA || (schema > 2 && !has_reason) {
+        let loses_reason = schema < DISABLED_REASON_SCHEMA && !self.spec.disabled_reason.is_empty();
+        let has_old_limit = schema < RUN_LIMITS_SCHEMA && self.has_mem_limit;
+        if schema > 2 && !loses_reason && !has_old_limit {
             return self.canonical.clone();
         }
-        let mut older = Spec { disabled_reason: String::new(), ..self.spec.clone() };
+        let mut older = self.spec.clone();
+        if loses_reason {
+            older.disabled_reason.clear();
+        }
+        if has_old_limit {
+            older.limits.process.memory = older.limits.mem_limit();
+            older.limits.run.memory = None;
+        }
         if schema < 3 {
             older.processors = Processors::default();
         }

@@ -12,6 +12,7 @@ use super::fields::value::Texts;
 use super::format::canonical;
 use super::shell_words::command_words;
 use super::spec::{FIELDS, NEW_JOB, Spec};
+use crate::exec::RunLimits;
 use crate::exec::SHELL_COMMANDS;
 use crate::json::{quoted, shown_name};
 use crate::text::{character, nearest};
@@ -210,6 +211,11 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
         warnings.extend(unexpanded(value, spec).map(|what| format!("env.{name}: {what}")));
     }
     warnings.extend(unexpanded(&spec.cwd, spec).map(|what| format!("cwd: {what}")));
+    if spec.limits.run != RunLimits::default() && opens_login(&spec.command) {
+        let why = "su and runuser -l may move the command out of the cgroup of the run, and so \
+                   out of total_memory, cpu_percent and tasks; use run_as_user instead";
+        warnings.push(format!("limits: {why}"));
+    }
     if let RunOn::Count(count) = spec.run_on {
         let is_more = nodes > 0 && usize::try_from(count).is_ok_and(|count| count > nodes);
         warnings.extend(is_more.then(|| {
@@ -217,6 +223,15 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
         }));
     }
     warnings
+}
+
+/// Whether `command` may open a login session, to which `pam_systemd` gives a cgroup.
+fn opens_login(command: &str) -> bool {
+    let words: Vec<&str> = command.split([' ', '\t', '\n', ';', '&', '|', '(']).collect();
+    let has = |names: &[&str]| {
+        words.iter().any(|word| names.contains(&word.rsplit('/').next().unwrap_or(word)))
+    };
+    has(&["su"]) || has(&["runuser"]) && has(&["-", "-l", "--login"])
 }
 
 /// Warns of a variable in `text` that only a shell would replace by its value, as in

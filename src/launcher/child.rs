@@ -11,6 +11,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use super::policy::Policy;
+use super::rights::FileRights;
 use super::users::JobUser;
 use crate::codec::fields;
 use crate::exec::order::{Process, Program, SpawnOrder, StartStage};
@@ -18,7 +19,7 @@ use crate::exec::{NICE_MAX, OUTPUT_FILE, ProcessLimits};
 use crate::ident::{BootId, RunId};
 use crate::sys::limits::Resource;
 use crate::sys::process::{self, Pid};
-use crate::sys::spawn::{self, Image, SpawnReport, SpawnStep, Spawned, StartError};
+use crate::sys::spawn::{self, Containment, Image, SpawnReport, SpawnStep, Spawned, StartError};
 use crate::sys::{file, limits, signal};
 
 /// Maximum number of pipes that processes hold after the end of their runs, and never more than a
@@ -98,7 +99,11 @@ impl Surroundings {
     }
 
     /// Starts the process of `order`. Does not wait for its execve(2).
-    pub(super) fn start(&self, order: &SpawnOrder) -> Result<Child, SpawnError> {
+    pub(super) fn start(
+        &self,
+        order: &SpawnOrder,
+        containment: Containment<'_>,
+    ) -> Result<Child, SpawnError> {
         let at = |stage| {
             move |error: io::Error| (stage, error.raw_os_error().unwrap_or(0), String::new())
         };
@@ -124,7 +129,11 @@ impl Surroundings {
             Some((copier, end)) => (Some(copier), end),
             None => (None, writer),
         };
-        let started = spawn::spawn(image, input.as_fd(), writer.as_fd());
+        // Only root may put a process into the cgroups of a launcher with a policy.
+        let rights =
+            if containment.cgroup.is_some() { self.policy.rights() } else { FileRights::OWN };
+        let started = rights
+            .as_root(|| spawn::spawn_contained(image, input.as_fd(), writer.as_fd(), containment));
         let Spawned { pid, report } = started.map_err(refused)?;
         Ok(Child { run: order.run, pid, output: Some(output), report: Some(report), copier })
     }
@@ -203,8 +212,8 @@ pub(super) fn stage_of(error: StartError) -> (StartStage, i32) {
 pub(super) struct Child {
     /// The run.
     pub(super) run: RunId,
-    /// The leader of the run's process group. After the leader was reaped, this is only the number
-    /// of the group.
+    /// The leader of the run's session. After the leader was reaped, this is only the number of the
+    /// session.
     pub(super) pid: Pid,
     /// The pipe with its output, until the end of file.
     pub(super) output: Option<File>,
@@ -330,7 +339,7 @@ impl Children {
     /// same number. `boot` is the id of the current boot of the system.
     pub(super) fn process_of(&self, run: RunId, boot: BootId) -> Option<Process> {
         let (pid, _) = self.pid_of(run)?;
-        // The process is missing only if the leader was reaped before the rest of its group ended.
+        // The process is missing only if the leader was reaped before the rest of its run ended.
         // The start time is then 0, which no running process has.
         let known = process::stat(pid).ok().flatten();
         let start_ticks = known.map_or(0, |stat| stat.start_ticks);

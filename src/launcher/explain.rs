@@ -71,6 +71,7 @@ fn name_of(resource: Resource) -> &'static str {
         Resource::Processor => "cpu_seconds",
         Resource::Descriptors => "open_files",
         Resource::Processes => "processes",
+        Resource::Locks => "locks",
     }
 }
 

@@ -8,6 +8,7 @@
 //!
 //! [`run`] is the launcher; an agent uses [`start`], [`connect`] and [`protocol`].
 
+mod cgroups;
 mod child;
 mod ends;
 mod explain;
@@ -24,6 +25,8 @@ mod spool;
 mod table;
 #[cfg(test)]
 mod testing;
+mod tracker;
+mod tree;
 mod upgrade_state;
 mod users;
 
@@ -73,6 +76,8 @@ pub struct LauncherSettings {
     pub idle_exit: Option<Duration>,
     /// What a launcher that replaces itself asks of the new program.
     pub resume: Option<Resume>,
+    /// Whether to only clean up after the launcher of this service, which has ended.
+    pub after_stop: bool,
 }
 
 /// What a new program does with the state of the launcher that it is to replace.
@@ -88,6 +93,15 @@ pub enum Resume {
 /// launcher has nothing left to do, or if another launcher already serves the directory. The
 /// calling process must have one thread and no children.
 pub fn run(settings: &LauncherSettings, policy: Option<PolicyFile>) -> ExitCode {
+    if settings.after_stop {
+        return match cgroups::clean_up() {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(error) => {
+                log::error!(why:% = error; "cannot disable the controllers of the cgroup");
+                ExitCode::FAILURE
+            }
+        };
+    }
     // The memory contains the environment variables of jobs, which may include passwords.
     if let Err(error) = process::forbid_dumps() {
         log::error!(why:% = error; "cannot forbid core dumps");

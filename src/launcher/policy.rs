@@ -198,6 +198,11 @@ impl Policy {
         })
     }
 
+    /// Whether jobs are started as the user `uid`.
+    pub(super) fn is_job_user(&self, uid: u32) -> bool {
+        self.watched().map_or(uid == user::uid(), |_| self.may_be_job(uid))
+    }
+
     /// The users that everyone may choose who may change jobs.
     pub(super) fn any_writer(&self) -> &[String] {
         self.watched().map_or(&[], |policy| &policy.current.grants.any_writer)

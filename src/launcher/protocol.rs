@@ -11,6 +11,7 @@ use std::fmt;
 use super::spool::SpoolLimits;
 use crate::buffer::Buffer;
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
+use crate::exec::Tracking;
 use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun};
 use crate::exec::policy::PolicyStatus;
 use crate::ident::{Instance, RunId};
@@ -24,8 +25,12 @@ use crate::ident::{Instance, RunId};
 /// [`LauncherRequest::Spool`]. In version 2, a launcher does not say [`LauncherReply::AnyWriter`],
 /// and an agent neither gives an order with a user nor says [`LauncherCommand::EndOrphan`],
 /// [`LauncherRequest::Stop`] or [`LauncherRequest::Program`]. In version 3, a launcher does not say
-/// [`LauncherReply::Policy`].
-pub const VERSION: u32 = 4;
+/// [`LauncherReply::Policy`]. In version 4, a launcher says neither [`LauncherReply::Tracking`] nor
+/// [`LauncherReply::OrphanEnded`], and does not report a lack of memory. An agent neither gives an
+/// order with limits of the whole run nor says [`LauncherCommand::KillOrphan`].
+pub const VERSION: u32 = 5;
+/// The first version whose launchers find all processes of a run.
+pub const TRACKING_VERSION: u32 = 5;
 /// The first version with [`LauncherRequest::Spool`].
 pub const SPOOL_VERSION: u32 = 2;
 /// The first version with [`LauncherRequest::Stop`] and [`LauncherRequest::Program`].
@@ -138,22 +143,31 @@ pub enum LauncherReply {
     AnyWriter(Vec<String>),
     /// The state of the policy. This may come at any time, and replaces the state from before.
     Policy(PolicyStatus),
+    /// No process is left of the run of a [`LauncherCommand::KillOrphan`].
+    OrphanEnded(RunId),
+    /// How the launcher finds the processes of runs. This may come at any time.
+    Tracking(Tracking),
 }
 
 impl LauncherReply {
     /// The same message in the words of protocol `version`; `None` if that has no words for it.
     pub fn in_version(self, version: u32) -> Option<Self> {
         let plain = |entry| match entry {
-            ListedRun::Explained(failure, _) => ListedRun::Failed(failure),
-            ListedRun::Disturbed(exit, _) => ListedRun::Ended(exit),
-            ListedRun::Running(..) | ListedRun::Ended(_) | ListedRun::Failed(_) => entry,
+            ListedRun::Explained(failure, _) if version == 1 => ListedRun::Failed(failure),
+            ListedRun::Disturbed(exit, failure)
+                if version == 1 || version < TRACKING_VERSION && failure.stage.is_memory() =>
+            {
+                ListedRun::Ended(exit)
+            }
+            other => other,
         };
         match self {
             Self::Resists(..) if version == 1 => None,
             Self::AnyWriter(_) if version < 3 => None,
             Self::Policy(_) if version < 4 => None,
-            Self::Listed(run, entry) if version == 1 => Some(Self::Listed(run, plain(entry))),
-            Self::Run(run, entry) if version == 1 => Some(Self::Run(run, plain(entry))),
+            Self::OrphanEnded(_) | Self::Tracking(_) if version < TRACKING_VERSION => None,
+            Self::Listed(run, entry) => Some(Self::Listed(run, plain(entry))),
+            Self::Run(run, entry) => Some(Self::Run(run, plain(entry))),
             other => Some(other),
         }
     }
@@ -171,6 +185,8 @@ variants!(LauncherReply "kind" {
     Resists = 71 (run, errno),
     AnyWriter = 72 (users),
     Policy = 73 (status),
+    OrphanEnded = 74 (run),
+    Tracking = 75 (method),
 });
 
 /// The instance of a launcher, after [`VERSION_MIN`].
@@ -222,6 +238,7 @@ pub fn encode_command(
     let oldest = match command {
         LauncherCommand::Spawn(order) => u32::from(order.extras.version()),
         LauncherCommand::EndOrphan(_) => 3,
+        LauncherCommand::KillOrphan(..) => TRACKING_VERSION,
         LauncherCommand::Kill(_) | LauncherCommand::Ack(_) => 1,
     };
     if version < oldest {
@@ -309,6 +326,7 @@ pub struct EventReader {
     listing: ListingReader,
     resisting: Vec<(RunId, i32)>,
     policy: Option<PolicyStatus>,
+    tracking: Option<Tracking>,
 }
 
 #[derive(Debug, Default)]
@@ -333,6 +351,11 @@ impl EventReader {
     /// The state of the policy, if the launcher has reported one since the last call.
     pub fn take_policy(&mut self) -> Option<PolicyStatus> {
         self.policy.take()
+    }
+
+    /// The method of tracking, if the launcher has reported one since the last call.
+    pub fn take_tracking(&mut self) -> Option<Tracking> {
+        self.tracking.take()
     }
 
     /// The next event. Nothing comes before the only welcome, but for [`LauncherEvent::AnyWriter`].
@@ -374,6 +397,10 @@ impl EventReader {
                 (LauncherReply::Policy(status), _) => self.policy = Some(status),
                 (LauncherReply::AnyWriter(users), _) => {
                     return Ok(Some(LauncherEvent::AnyWriter(users)));
+                }
+                (LauncherReply::Tracking(method), _) => self.tracking = Some(method),
+                (LauncherReply::OrphanEnded(run), ListingReader::Done) => {
+                    return Ok(Some(LauncherEvent::OrphanEnded(run)));
                 }
                 (LauncherReply::Refused(run), ListingReader::Done) => {
                     return Ok(Some(LauncherEvent::Refused(run)));

@@ -8,6 +8,7 @@ mod end;
 mod orphans;
 mod renew;
 mod start;
+mod track;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -21,6 +22,7 @@ use mio::net::{UnixListener, UnixStream};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
+use super::cgroups::Cgroups;
 use super::child::{Children, Surroundings};
 use super::link::AgentLink;
 use super::policy::Policy;
@@ -30,13 +32,14 @@ use super::reload::ReloadReport;
 use super::slot::LeaderExit;
 use super::spool::Spool;
 use super::table::{LauncherEffect, Table};
+use super::tracker::Tracker;
 use super::upgrade_state::UpgradeState;
 use super::{IDLE_EXIT, LauncherSettings, PID, SOCKET, ends, take_lock};
-use crate::exec::order::{Process, SpawnOrder};
+use crate::exec::order::SpawnOrder;
 use crate::ident::{BootId, Instance, RunId};
 use crate::sys::file::{Access, Dir};
-use crate::sys::process::{self, Pid};
-use crate::sys::signal::{self, FatalSignal, Signal, SignalPipe};
+use crate::sys::process;
+use crate::sys::signal::{self, Signal, SignalPipe};
 use crate::sys::{clock, limits, random, unix_socket};
 use crate::time::Mono;
 
@@ -50,6 +53,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 /// during this time.
 const HELLO_WAIT: Duration = Duration::from_secs(10);
 
+use orphans::Orphan;
 use renew::Successor;
 
 const LISTENER: Token = Token(0);
@@ -78,7 +82,8 @@ pub(super) struct Service {
     spool: Spool,
     /// Children whose output the last turn has not read completely.
     chatty: VecDeque<usize>,
-    lingering: Vec<RunId>,
+    cgroups: Cgroups,
+    tracker: Tracker,
     link: Option<AgentLink>,
     surroundings: Surroundings,
     boot: BootId,
@@ -94,8 +99,8 @@ pub(super) struct Service {
     has_earlier_ends: bool,
     /// The lock is held until the process ends.
     lock: File,
-    /// Processes of earlier launchers that are being ended, with their next signal and its time.
-    orphans: Vec<(Process, FatalSignal, Mono)>,
+    /// Runs of earlier launchers that are being ended.
+    orphans: Vec<Orphan>,
     /// The path of this program.
     program: PathBuf,
     successor: Option<Successor>,
@@ -144,7 +149,8 @@ impl Service {
             report_by: None,
             children: Children::new(descriptors.soft),
             chatty: VecDeque::new(),
-            lingering: Vec::new(),
+            cgroups: Cgroups::open(policy.rights()),
+            tracker: Tracker::default(),
             link: None,
             surroundings: Surroundings::new(policy)?,
             boot: clock::boot_id()?,
@@ -165,6 +171,7 @@ impl Service {
             Some(upgrade_state) => service.resume(upgrade_state)?,
             None => service.take_earlier_ends(),
         }
+        service.cgroups.adopt_others(&service.table.open_runs(), clock::mono());
         Ok(Some(service))
     }
 
@@ -194,6 +201,7 @@ impl Service {
         if !ends::is_deleted(&self.lock) {
             ends::write(&self.dir, &mut self.table);
         }
+        self.cgroups.close();
         // This process still holds the lock, so these files belong to this launcher.
         self.dir.unlink(SOCKET)?;
         self.dir.unlink(PID)?;
@@ -234,7 +242,7 @@ impl Service {
         self.admit_waiting();
         self.table.handle_timeout(clock::now());
         self.carry_out();
-        self.signal_orphans();
+        self.track();
         self.answer();
         self.accept();
         if self.has_earlier_ends && !self.table.has_ended() {
@@ -257,11 +265,11 @@ impl Service {
         let hello = self.link.as_ref().filter(|link| !link.greeted);
         let hello = hello.map(|link| link.since + HELLO_WAIT);
         let idle = self.is_idle().then(|| self.idle_since + self.idle_exit.unwrap_or(IDLE_EXIT));
-        let orphans = self.orphans.iter().map(|(.., at)| *at).min();
+        let runs = [self.table.poll_timeout(), self.tracker.poll_timeout()];
+        let (cgroups, stop) = (self.cgroups.poll_timeout(), self.stop_by);
         let policy = self.surroundings.policy.poll_timeout();
-        let deadlines =
-            [self.table.poll_timeout(), hello, idle, self.stop_by, orphans, policy, self.report_by];
-        let deadline = deadlines.into_iter().flatten().min();
+        let deadlines = [hello, idle, stop, cgroups, policy, self.report_by];
+        let deadline = deadlines.into_iter().chain(runs).flatten().min();
         deadline.map(|deadline| deadline.since(now))
     }
 
@@ -291,6 +299,7 @@ impl Service {
                 self.read_output(serial);
             }
             let Some(found) = process::reap(pid)? else { continue };
+            self.tracker.child_reaped();
             let run = serial.and_then(|serial| self.children.get_mut(serial)).map(|it| it.run);
             let Some(run) = run else {
                 self.surroundings.policy.child_ended(pid, clock::mono());
@@ -303,28 +312,9 @@ impl Service {
                 cpu_ms: found.cpu_ms,
                 max_rss_bytes: found.max_rss_bytes,
             };
-            let lives = self.table.wants_group_ended(run) && group_lives(pid);
-            self.table.reaped(run, end, lives, clock::now());
-            if lives {
-                self.lingering.push(run);
-            }
+            self.leader_reaped(run, end);
         }
-        self.look_after_lingering();
         Ok(())
-    }
-
-    fn look_after_lingering(&mut self) {
-        for run in std::mem::take(&mut self.lingering) {
-            if let Some((pid, _)) = self.children.pid_of(run).filter(|(pid, _)| group_lives(*pid)) {
-                debug_assert!(self.children.of_pid(pid).is_none(), "its leader was reaped");
-                self.lingering.push(run);
-                continue;
-            }
-            if let Some(serial) = self.children.serial_of(run) {
-                self.read_output(serial);
-            }
-            self.table.group_gone(run, clock::now());
-        }
     }
 
     fn child_is_ready(&mut self, number: usize) {
@@ -384,6 +374,7 @@ impl Service {
             link.version = version;
             link.greeted = true;
             self.surroundings.policy.refresh();
+            link.push(LauncherReply::Tracking(self.cgroups.method()));
             self.send_policy();
             self.table.agent_came();
             return;
@@ -456,9 +447,10 @@ impl Service {
         while let Some(effect) = self.table.poll_effect() {
             match effect {
                 LauncherEffect::Spawn(order) => self.spawn(&order),
-                LauncherEffect::EndOrphan(process) => self.end_orphan(process),
-                LauncherEffect::Signal(run, signal) => self.signal(run, signal),
+                LauncherEffect::EndOrphan(run, process) => self.end_orphan(run, process),
+                LauncherEffect::Signal(run, signal) => self.tracker.signal(run, signal),
                 LauncherEffect::Release(run) => {
+                    self.release_processes(run);
                     self.spool.end(run, self.table.tells_whole_output(run));
                     if !self.children.release(run) {
                         log::warn!(
@@ -469,22 +461,6 @@ impl Service {
                     }
                 }
             }
-        }
-    }
-
-    fn signal(&mut self, run: RunId, signal: FatalSignal) {
-        let Some((pid, is_child)) = self.children.pid_of(run) else { return };
-        if !is_child && !group_lives(pid) {
-            return self.table.group_gone(run, clock::now());
-        }
-        let Err(error) = process::signal_group(pid, signal) else { return };
-        let errno = error.raw_os_error().unwrap_or(0);
-        if self.table.signal_refused(run, errno, clock::now()) {
-            log::error!(
-                run:%, process_group = pid.get(), why:% = error;
-                "cannot end a run; it stays open until its processes have ended"
-            );
-            self.table.resists(run, errno);
         }
     }
 }
@@ -500,11 +476,6 @@ fn occupy(dir: &Dir) -> io::Result<Option<(File, net::UnixListener)>> {
     // The lock was free, so the launcher that created this socket has ended.
     dir.unlink(SOCKET)?;
     Ok(Some((lock, unix_socket::bind(dir, SOCKET)?)))
-}
-
-/// Whether the process group of `leader`, which was reaped, has other processes.
-fn group_lives(leader: Pid) -> bool {
-    process::group_exists(leader) && process::group_outlives(leader).unwrap_or(false)
 }
 
 #[cfg(test)]
@@ -529,7 +500,12 @@ mod tests {
 
     impl Rig {
         fn new(dir: &std::path::Path) -> Self {
-            let settings = LauncherSettings { dir: dir.into(), idle_exit: None, resume: None };
+            let settings = LauncherSettings {
+                dir: dir.into(),
+                idle_exit: None,
+                resume: None,
+                after_stop: false,
+            };
             let service = Service::open(&settings, None, None).unwrap().unwrap();
             let agent = crate::launcher::connect(&Dir::open(dir).unwrap()).unwrap();
             let (reader, ended) = (EventReader::default(), BTreeMap::new());

@@ -49,8 +49,8 @@ pub(super) enum SlotState {
     Terminating(EndCause),
     /// KILL has been sent.
     Killed(EndCause),
-    /// The leader has been reaped after a TERM, but other processes of its group are still running:
-    /// in their grace period, or because the launcher may not end them.
+    /// The leader has been reaped after a signal, but other processes of the run may still be
+    /// running: in their grace period, or because the launcher may not end them.
     Lingering(EndCause, LeaderExit),
     /// The run has ended at this time, but another process may still print what belongs to it.
     Draining(EndCause, LeaderExit, Now),
@@ -147,7 +147,7 @@ impl RunSlot {
     }
 }
 
-/// The result of wait4(2) for the leader of a process group.
+/// The result of wait4(2) for the first process of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct LeaderExit {
     /// How it ended.
@@ -155,6 +155,23 @@ pub(super) struct LeaderExit {
     /// Processor time in milliseconds.
     pub(super) cpu_ms: u64,
     /// The largest resident set in bytes.
+    pub(super) max_rss_bytes: u64,
+}
+
+impl LeaderExit {
+    /// The same end, with the usage of the whole run where that is higher.
+    pub(super) fn with(self, usage: Usage) -> Self {
+        let cpu_ms = self.cpu_ms.max(usage.cpu_ms);
+        Self { cpu_ms, max_rss_bytes: self.max_rss_bytes.max(usage.max_rss_bytes), ..self }
+    }
+}
+
+/// What all processes of a run have used together; 0 if it is not known.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Usage {
+    /// Processor time in milliseconds.
+    pub(super) cpu_ms: u64,
+    /// The largest sample of their resident memory, in bytes.
     pub(super) max_rss_bytes: u64,
 }
 

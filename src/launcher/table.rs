@@ -13,7 +13,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use super::protocol::LauncherReply;
-use super::slot::{LeaderExit, RunSlot, SlotState, is_allowed};
+use super::slot::{LeaderExit, RunSlot, SlotState, Usage, is_allowed};
 use crate::exec::order::{
     EndCause, Exit, LauncherCommand, ListedRun, Process, SpawnOrder, StartFailure, StartStage,
 };
@@ -38,7 +38,7 @@ pub(super) const START_WAIT: Duration = Duration::from_secs(1);
 
 /// How long after the end of a run its output is still read, for the last lines of its helpers.
 pub(super) const OUTPUT_WAIT: Duration = Duration::from_secs(2);
-/// The time between two attempts to kill the processes that a run has left in its group.
+/// The time between two attempts to kill the processes that have outlived the leader of a run.
 pub(super) const KILL_AGAIN: Duration = Duration::from_secs(2);
 
 pub(super) use stop::STOP_GRACE_MAX;
@@ -48,12 +48,12 @@ pub(super) use stop::STOP_GRACE_MAX;
 pub(super) enum LauncherEffect {
     /// Start this process. Call [`Table::fork_failed`] if that is impossible.
     Spawn(Box<SpawnOrder>),
-    /// Send the signal to the group of this run's process.
+    /// Send the signal to all processes of this run.
     Signal(RunId, FatalSignal),
     /// Forget the process of this run, which was reaped.
     Release(RunId),
-    /// End this process of an earlier launcher.
-    EndOrphan(Process),
+    /// End this process of an earlier launcher, and the others of its run if that is known.
+    EndOrphan(Option<RunId>, Process),
 }
 
 /// The table.
@@ -125,8 +125,12 @@ impl Table {
             LauncherCommand::Kill(run) => self.kill(run, now.mono),
             LauncherCommand::Ack(run) => self.acknowledge(run),
             LauncherCommand::EndOrphan(process) => {
-                self.effects.push_back(LauncherEffect::EndOrphan(process));
+                self.effects.push_back(LauncherEffect::EndOrphan(None, process));
             }
+            LauncherCommand::KillOrphan(run, process) if !self.has(run) => {
+                self.effects.push_back(LauncherEffect::EndOrphan(Some(run), process));
+            }
+            LauncherCommand::KillOrphan(..) => {}
         }
     }
 
@@ -190,6 +194,27 @@ impl Table {
         }
     }
 
+    /// Tells the agent, if one is connected, that no process of an orphaned run is left.
+    pub(super) fn orphan_ended(&mut self, run: RunId) {
+        if !matches!(self.listing, ListingState::NoAgent | ListingState::Welcome) {
+            self.answers.push_back(LauncherReply::OrphanEnded(run));
+        }
+    }
+
+    /// Notes that the run has lacked memory, unless it is being ended anyway. At its own limit, all
+    /// its processes are killed.
+    pub(super) fn lacks_memory(&mut self, run: RunId, stage: StartStage, now: Now) {
+        let Some(slot) = self.slots.get_mut(&run) else { return };
+        if !matches!(slot.state, SlotState::Starting | SlotState::Running) {
+            return;
+        }
+        slot.failure = Some(StartFailure { stage, errno: 0, at: now.wall });
+        if stage == StartStage::MemoryLimit {
+            (slot.state, slot.deadline) = (SlotState::Killed(EndCause::Own), None);
+            self.effects.push_back(LauncherEffect::Signal(run, FatalSignal::Kill));
+        }
+    }
+
     /// Adds output of the run. Returns the number of bytes that it had printed before, and how many
     /// the spool keeps; `None` if this output no longer belongs to the run.
     pub(super) fn output(&mut self, run: RunId, bytes: &[u8]) -> Option<(u64, u64)> {
@@ -219,30 +244,18 @@ impl Table {
         }
     }
 
-    /// Whether the whole process group must end, not only its leader. If so, the caller must check
-    /// whether the group has other processes, and pass the result to [`Table::reaped`].
-    pub(super) fn wants_group_ended(&self, run: RunId) -> bool {
-        let wants =
-            |state: &SlotState| matches!(state, SlotState::Terminating(_) | SlotState::Killed(_));
-        self.slots.get(&run).is_some_and(|slot| wants(&slot.state))
-    }
-
-    /// Notes that the leader of the process group was reaped. Before this call, the caller must
-    /// pass all output that has arrived to [`Table::output`].
-    pub(super) fn reaped(&mut self, run: RunId, end: LeaderExit, group_lives: bool, now: Now) {
+    /// Notes that the leader of the run was reaped. Before this call, the caller must pass all
+    /// output that has arrived to [`Table::output`]. A run that is being ended stays open until
+    /// [`Table::all_gone`].
+    pub(super) fn reaped(&mut self, run: RunId, end: LeaderExit, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         match slot.state {
             SlotState::Starting | SlotState::Running => self.drain(run, EndCause::Own, end, now),
-            SlotState::Terminating(cause) if group_lives => {
-                // The deadline of the grace period stays the same.
-                slot.state = SlotState::Lingering(cause, end);
-            }
-            SlotState::Killed(cause) if group_lives => {
+            // The deadline of the grace period stays the same.
+            SlotState::Terminating(cause) => slot.state = SlotState::Lingering(cause, end),
+            SlotState::Killed(cause) => {
                 slot.state = SlotState::Lingering(cause, end);
                 self.arm(run, now.mono + KILL_AGAIN);
-            }
-            SlotState::Terminating(cause) | SlotState::Killed(cause) => {
-                self.drain(run, cause, end, now);
             }
             SlotState::Lingering(..)
             | SlotState::Draining(..)
@@ -251,11 +264,11 @@ impl Table {
         }
     }
 
-    /// Notes that a process group has ended after its leader was reaped.
-    pub(super) fn group_gone(&mut self, run: RunId, now: Now) {
+    /// Notes that no process of the run is left, and what they have used together.
+    pub(super) fn all_gone(&mut self, run: RunId, usage: Usage, now: Now) {
         let Some(slot) = self.slots.get(&run) else { return };
         if let SlotState::Lingering(cause, end) = slot.state {
-            self.drain(run, cause, end, now);
+            self.drain(run, cause, end.with(usage), now);
         }
     }
 
@@ -374,7 +387,7 @@ impl Table {
                 slot.state = SlotState::Killed(cause);
                 self.effects.push_back(LauncherEffect::Signal(run, FatalSignal::Kill));
             }
-            // The run ends when its group has: some of the processes may resist.
+            // Some of the processes may resist.
             SlotState::Lingering(..) => {
                 self.effects.push_back(LauncherEffect::Signal(run, FatalSignal::Kill));
                 self.arm(run, now.mono + KILL_AGAIN);
@@ -421,8 +434,7 @@ impl Table {
     /// Ends the run, whose processes have ended at `now`.
     fn finish(&mut self, run: RunId, cause: EndCause, end: LeaderExit, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
-        let is_end =
-            |failure: &StartFailure| matches!(failure.stage, StartStage::Signal | StartStage::Stop);
+        let is_end = |failure: &StartFailure| failure.stage.is_end();
         slot.state = match slot.failure {
             Some(failure) if !slot.told && !is_end(&failure) => {
                 SlotState::Failed(failure, slot.tail.take())

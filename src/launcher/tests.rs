@@ -38,7 +38,12 @@ impl Rig {
 
     fn with(idle_exit: Option<Duration>) -> Self {
         let temp = tempfile::tempdir().unwrap();
-        let settings = LauncherSettings { dir: temp.path().join("data"), idle_exit, resume: None };
+        let settings = LauncherSettings {
+            dir: temp.path().join("data"),
+            idle_exit,
+            resume: None,
+            after_stop: false,
+        };
         let pid = spawn::fork_running(|| {
             assert!(is_success(run(&settings, None)));
         });
@@ -619,8 +624,12 @@ fn a_second_connection_waits_for_the_end_of_the_first() {
 fn a_launcher_ends_when_idle_and_a_second_one_at_once() {
     let rig = Rig::with(Some(IDLE_EXIT));
     let mut agent = rig.agent();
-    let settings =
-        LauncherSettings { dir: rig.temp.path().join("data"), idle_exit: None, resume: None };
+    let settings = LauncherSettings {
+        dir: rig.temp.path().join("data"),
+        idle_exit: None,
+        resume: None,
+        after_stop: false,
+    };
     assert_eq!(
         spawn::in_fork(|| assert!(is_success(run(&settings, None)))),
         0,

@@ -11,7 +11,8 @@ use std::os::unix::net::UnixListener;
 use super::child::HeldChild;
 use super::slot::RunSlot;
 use super::spool::SpoolLimits;
-use crate::codec::{Codec, fields};
+use super::tracker::TrackedRun;
+use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields};
 use crate::ident::{Instance, RunId};
 use crate::sys::{file, process};
 
@@ -36,6 +37,8 @@ pub struct UpgradeState {
     pub(super) spool: Option<SpoolLimits>,
     /// Whether the table has runs from the file of an earlier launcher.
     pub(super) has_earlier_ends: bool,
+    /// What is known about the processes of open runs. Format 1 ends before this.
+    pub(super) tracked: Vec<(RunId, TrackedRun)>,
 }
 
 fields!(UpgradeState {
@@ -49,12 +52,32 @@ fields!(UpgradeState {
     agent,
     spool,
     has_earlier_ends,
+    tracked: IfAny,
 } check UpgradeState::check);
+
+/// A list at the end of the state. An empty one has no bytes.
+enum IfAny {}
+
+impl IfAny {
+    fn encode<T: Codec>(list: &[T], out: &mut Encoder) {
+        if !list.is_empty() {
+            out.list(list.iter(), |out, item| item.encode(out));
+        }
+    }
+
+    fn decode<T: Codec>(input: &mut Decoder<'_>) -> Decoded<Vec<T>> {
+        if input.remaining() == 0 {
+            return Ok(Vec::new());
+        }
+        let list: Vec<T> = input.get()?;
+        if list.is_empty() { Err(DecodeError::Invalid("list of runs")) } else { Ok(list) }
+    }
+}
 
 impl UpgradeState {
     /// The number of this format. Raise it with each change of these fields, or of those inside
     /// them: a program that can't read the state does not take over.
-    pub const FORMAT: u32 = 1;
+    pub const FORMAT: u32 = 2;
 
     /// Reads the state, as [`UpgradeState::write`] wrote it.
     ///
@@ -92,6 +115,6 @@ impl UpgradeState {
     }
 
     fn check(&self) -> Result<(), &'static str> {
-        if self.format == Self::FORMAT { Ok(()) } else { Err("number of its format") }
+        if (1..=Self::FORMAT).contains(&self.format) { Ok(()) } else { Err("number of its format") }
     }
 }

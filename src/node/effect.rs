@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::api::Caller;
 use crate::api::host::ProblemKind;
 use crate::cluster::{Envelope, Promise};
+use crate::exec::Tracking;
 use crate::exec::order::{LauncherCommand, LauncherEvent, OrphanEnd, Process};
 use crate::exec::output::{LoggedRun, OutputPart, OutputQuestion};
 use crate::exec::policy::PolicyStatus;
@@ -69,6 +70,8 @@ pub enum Input {
     MailPassword(String),
     /// The launcher has reported the state of its policy.
     Policy(Box<PolicyStatus>),
+    /// The launcher finds the processes of runs by this method.
+    Tracking(Tracking),
     /// These are now all problems of this kind on the host.
     Problems(ProblemKind, Vec<String>),
     /// A message from another node. The shell has verified the identity of the sender.

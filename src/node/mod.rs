@@ -173,6 +173,8 @@ struct Core {
     /// The processes of the launcher that deliver notifications.
     deliveries: BTreeMap<RunId, ListedRun>,
     host: crate::api::HostStatus,
+    /// How the last launcher has found the processes of runs; `None` before the first one.
+    tracking: Option<crate::exec::Tracking>,
     forwards: Forwards,
     reads: Reads,
     searches: Searches,
@@ -288,6 +290,7 @@ impl Node {
             worker,
             deliveries: BTreeMap::new(),
             host: crate::api::HostStatus::default(),
+            tracking: None,
             forwards: Forwards::new(seed),
             reads: Reads::new(seed.rotate_left(21)),
             searches: Searches::default(),
@@ -347,6 +350,7 @@ impl Node {
             Input::Measured(id, measures) => core.begin_scrape(leader.as_deref(), id, &measures),
             Input::Spool(to, number, part) => core.spool_read(to, number, part),
             Input::Launcher(LauncherEvent::AnyWriter(users)) => core.host.any_writer = users,
+            Input::Tracking(method) => core.set_tracking(method),
             Input::Launcher(event) => {
                 if event == LauncherEvent::Gone {
                     core.host.any_writer.clear();

@@ -2,7 +2,8 @@
 //!
 //! Only servers have the jobs, so the name of the job and its user are taken from the order. The
 //! runs log does not keep them. After a restart, a server looks them up in its state, and other
-//! nodes leave them out. Nor can these tell whether the response to an HTTP job is a success.
+//! nodes leave them out. These then cannot tell which exit code is a success. Nor can they ever
+//! judge the response to an HTTP job.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +15,12 @@ use crate::exec::policy::PolicyStatus;
 use crate::ident::RunId;
 use crate::job::Spec;
 use crate::job::fields::http;
-use crate::run::launch::{claimed_spec, execution_id};
+use crate::job::fields::success_codes::SuccessCodes;
+use crate::run::launch::{SUCCESS_CODES, claimed_spec, execution_id, judge_exit};
+use crate::run::memory;
 use crate::run::runs_log::RunsRecord;
 use crate::run::table::WorkerTask;
-use crate::store::{Ending, FinalState};
+use crate::store::{Ending, FinalState, SCHEMA};
 
 /// Most characters of the last line of output in a log line.
 pub(super) const LAST_LINE_MAX_CHARS: usize = 200;
@@ -40,6 +43,7 @@ struct RunLabels {
     awaits_user: bool,
     /// Whether the run is an HTTP request.
     is_request: bool,
+    success_codes: Option<SuccessCodes>,
     /// The result, once it is logged with the name of the job.
     logged: Option<FinalState>,
 }
@@ -63,6 +67,8 @@ impl RunLabels {
             awaits_user: user.is_none(),
             user,
             is_request: matches!(&order.program, Program::Words(words) if *words == http::CURL),
+            success_codes: variable(SUCCESS_CODES)
+                .map_or(Some(SuccessCodes::default()), |it| SuccessCodes::parse(&it)),
             logged: None,
         }
     }
@@ -117,7 +123,7 @@ impl Core {
     }
 
     fn log_end(&mut self, run: RunId, ending: &Ending, tail: &[u8]) {
-        let labels = self.run_ends.runs.remove(&run);
+        let (labels, ending) = (self.run_ends.runs.remove(&run), &memory::unpack(*ending, SCHEMA));
         let mut labels = labels.unwrap_or_else(|| self.stored_labels(run, tail));
         let state = &self.state;
         let job = state.open_run(run).and_then(|job| state.job_or_deleted(job));
@@ -125,7 +131,7 @@ impl Core {
         let judged = if fire.map_or(labels.is_request, |fire| http::is_request(&fire.spec)) {
             judge_request(fire.and_then(claimed_spec).as_ref(), ending, tail)
         } else {
-            Some((*ending, tail))
+            judge_command(labels.success_codes.as_ref(), *ending).map(|ending| (ending, tail))
         };
         let outcome = judged.map(|(ending, tail)| {
             let cause = job.map(|job| Cause::new(job, run.group, ending));
@@ -150,6 +156,7 @@ impl Core {
         RunLabels {
             job: state.job_or_deleted(id).map(|job| job.name.to_string()),
             execution: execution_id(state, run),
+            success_codes: spec.as_ref().map(|spec| spec.success_codes.clone()),
             user: spec.map(|spec| spec.run_as_user).filter(|user| !user.is_empty()),
             is_request,
             ..RunLabels::default()
@@ -162,6 +169,16 @@ impl Core {
 fn default_user<'a>(policy: Option<&'a PolicyStatus>, agent_user: &'a str) -> Option<&'a str> {
     let policy = policy?;
     if policy.path.is_some() { policy.default_user.as_deref() } else { Some(agent_user) }
+}
+
+/// The end that the leader will record for a command. `None` if that depends on `codes`, which this
+/// node lacks.
+fn judge_command(codes: Option<&SuccessCodes>, ending: Ending) -> Option<Ending> {
+    let is_own = matches!(ending.end, FinalState::Succeeded | FinalState::Failed);
+    match codes {
+        Some(codes) => Some(judge_exit(codes, ending)),
+        None => (!is_own || ending.exit_code.is_none()).then_some(ending),
+    }
 }
 
 /// The end and the output that the leader will record for an HTTP request. `None` if that depends

@@ -4,10 +4,12 @@ use super::effect::{Effect, Level, PeerMessage};
 use super::leader::Leader;
 use super::{BY_NODE, Core, Leaving, Node};
 use crate::cluster::Message;
+use crate::exec::Tracking;
 use crate::ident::{Boot, Epoch, NodeId};
 use crate::mesh::{KnownStarts, seal};
 use crate::run::session::{SESSIONS_MAX, SessionBody, SessionMessage};
 use crate::run::table::WorkerTask;
+use crate::run::tracking;
 use crate::store::{Member, MemberState, Record};
 
 impl Node {
@@ -101,7 +103,7 @@ impl Core {
 
     /// What the registry should contain about this node.
     pub(super) fn registration(&self) -> Member {
-        Member {
+        let mut member = Member {
             id: self.identity.node,
             store: self.identity.store,
             boot: self.identity.boot,
@@ -119,6 +121,31 @@ impl Core {
                     MemberState::Registered
                 }
             },
+        };
+        // Until its launcher is connected, the node keeps the jobs that choose it by its method.
+        let earlier = || self.registered(self.identity.node).and_then(tracking::tagged);
+        tracking::register(
+            &mut member,
+            self.tracking.or_else(earlier).unwrap_or(Tracking::Session),
+        );
+        member
+    }
+
+    /// Notes how the launcher finds the processes of runs, and registers that if it has changed.
+    pub(super) fn set_tracking(&mut self, method: Tracking) {
+        if self.tracking == Some(method) {
+            return;
+        }
+        let before = self.registration();
+        self.tracking = Some(method);
+        let member = self.registration();
+        if member == before {
+            return;
+        }
+        if self.consensus.election().leads().is_none() {
+            self.leader_session.greet_again(self.now.mono);
+        } else if self.handover.is_none() {
+            self.append(Record::Node(member), BY_NODE);
         }
     }
 

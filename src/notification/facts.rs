@@ -14,8 +14,8 @@ use crate::job::format::canonical::peek;
 use crate::run::launch::{execution_id, node_name};
 use crate::schedule::{Scheduler, replaced_in_a_row, usual_duration};
 use crate::store::{
-    Ending, Execution, FinalState, InterruptionCause, Job, JobTiming, Notification, RunState, Skip,
-    SkipReason, State,
+    Ending, Execution, FinalState, InterruptionCause, Job, JobTiming, Notification, Reason,
+    RunState, Skip, SkipReason, State,
 };
 use crate::text::{escape_control, shortened};
 use crate::time::{Mono, Now, Wall};
@@ -251,6 +251,7 @@ impl<'a> NotificationFacts<'a> {
             return shortened(&escape_control(&failure), REASON_MAX_BYTES).to_owned();
         }
         match (ending.end, ending.exit_code, ending.signal) {
+            _ if ending.reason.is_some_and(Reason::is_memory) => "out of memory".into(),
             (FinalState::Failed, Some(code), _) => format!("exit {code}"),
             (FinalState::Failed, None, Some(signal)) => format!("signal {signal}"),
             (FinalState::Failed, None, None) => "could not start".into(),

@@ -12,11 +12,12 @@ use crate::exec::order::{
 use crate::ident::{Instance, JobId, NodeId, RunId};
 use crate::job::fields::http;
 use crate::job::fields::process::RUN_VARIABLES;
+use crate::job::fields::success_codes::SuccessCodes;
 use crate::job::spec::RETRY_WAIT_MAX;
 use crate::job::{Concurrency, Executor, Shell, Spec};
 use crate::rng::stable_hash;
 use crate::schedule::{Scheduler, choose_other};
-use crate::store::{Fire, Run, State};
+use crate::store::{Ending, FinalState, Fire, Reason, Run, State};
 use crate::time::Wall;
 
 /// Most bytes of output that the runs of one fire write to the journal together.
@@ -26,6 +27,8 @@ const TAIL_MIN_BYTES: usize = 512;
 const _: () = assert!(http::OPTIONS_MAX_BYTES <= INPUT_MAX_BYTES);
 /// The value of `BELLWETHER_TRIGGER` in a retry.
 const RETRY: &str = "retry";
+/// The variable with the `success_codes` of a job that has others than 0.
+pub const SUCCESS_CODES: &str = "BELLWETHER_SUCCESS_CODES";
 
 /// The definition that `fire` runs; `None` when it cannot be read.
 pub fn claimed_spec(fire: &Fire) -> Option<Spec> {
@@ -115,20 +118,33 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
             input,
             output_limit: Some(spec.output_limit)
                 .filter(|&limit| limit != OUTPUT_KEPT_BYTES && schema_of(state, run.node) > 1),
-            limits: spec.limits,
+            limits: spec.limits.process,
             user: spec.run_as_user.clone(),
+            run_limits: spec.limits.run,
         }),
     })
 }
 
 /// Whether the node of the run can read the order.
 pub(super) fn can_be_read(state: &State, order: &SpawnOrder) -> bool {
-    order.extras.version() <= schema_of(state, order.run.node)
+    order.extras.schema() <= schema_of(state, order.run.node)
 }
 
 /// The newest schema of records that the node reads.
 pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
     state.member(node).map_or(1, |member| member.schema)
+}
+
+/// The end of a run whose job has these `success_codes`.
+pub fn judge_exit(codes: &SuccessCodes, ending: Ending) -> Ending {
+    let is_own = matches!(ending.end, FinalState::Succeeded | FinalState::Failed);
+    match ending.exit_code.filter(|_| is_own && ending.reason != Some(Reason::MemoryLimit)) {
+        None => ending,
+        Some(code) if codes.contains(code) => {
+            Ending { end: FinalState::Succeeded, reason: None, ..ending }
+        }
+        Some(_) => Ending { end: FinalState::Failed, ..ending },
+    }
 }
 
 /// How long the next attempt waits after `run`: `first` after the first attempt, and twice as long
@@ -199,7 +215,8 @@ fn environment(
         node.to_owned(),
         name.to_owned(),
     ];
-    let is_theirs = |key: &str| !RUN_VARIABLES.contains(&key) && key != OUTPUT_FILE;
+    let is_theirs =
+        |key: &str| !RUN_VARIABLES.contains(&key) && ![OUTPUT_FILE, SUCCESS_CODES].contains(&key);
     let theirs = spec.env.iter().filter(|(key, _)| is_theirs(key));
     let mut all: Vec<(String, String)> = Vec::new();
     if let Shell::At(path) = &spec.shell {
@@ -208,6 +225,9 @@ fn environment(
     all.extend(theirs.map(|(key, value)| (key.clone(), value.clone())));
     all.extend(RUN_VARIABLES.into_iter().map(str::to_owned).zip(values));
     all.extend(file);
+    if spec.success_codes != SuccessCodes::default() {
+        all.push((SUCCESS_CODES.to_owned(), spec.success_codes.to_string()));
+    }
     all
 }
 

@@ -8,9 +8,11 @@
 
 pub mod dispatch;
 pub mod launch;
+pub mod memory;
 mod rules;
 pub mod runs_log;
 pub mod session;
 pub mod table;
+pub mod tracking;
 pub mod wire;
 pub mod worker;

@@ -6,9 +6,9 @@
 //! is `lost`; the result is never guessed. There are no catch-all patterns, so each new phase or
 //! event must be handled explicitly.
 
-use super::rules;
 use super::runs_log::RunsRecord;
 use super::session::RunReport;
+use super::{memory, rules};
 use crate::exec::order::{
     EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, OrphanEnd, Process, SpawnOrder,
     StartFailure, TAIL_MAX_BYTES,
@@ -242,7 +242,7 @@ fn orphaned(
 ) -> Transition {
     let stop = |because| {
         let cause = if cause == EndCause::Own { because } else { cause };
-        let end = WorkerTask::Launcher(LauncherCommand::EndOrphan(process));
+        let end = WorkerTask::Launcher(LauncherCommand::KillOrphan(run, process));
         (Some(RunPhase::Orphaned(process, started, cause)), vec![end])
     };
     match event {
@@ -302,8 +302,17 @@ fn end(run: RunId, ending: Ending, tail: Vec<u8>) -> Transition {
 /// Ends a run whose end was not as it should be. The journal holds either the failure or the exit
 /// status.
 fn disturbed(run: RunId, exit: Exit, failure: &StartFailure) -> Transition {
-    let reason = ending_of_failure(failure).reason;
-    let ending = Ending { reason, exit_code: None, signal: None, ..ending_of_exit(&exit) };
+    let ending = ending_of_exit(&exit);
+    let ending = if failure.stage.is_memory() {
+        memory::pack(ending, failure.stage)
+    } else {
+        Ending {
+            reason: ending_of_failure(failure).reason,
+            exit_code: None,
+            signal: None,
+            ..ending
+        }
+    };
     end(run, ending, exit.tail)
 }
 

@@ -16,12 +16,13 @@ use super::rules;
 use super::runs_log::RunsRecord;
 use super::session::{Order, RunReport, SessionBody};
 use super::table::{self, Launcher, RunEvent, RunPhase, WorkerTask};
-use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, OrphanEnd};
+use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun};
 use crate::exec::output::{LoggedRun, logged_lines};
 use crate::ident::{Epoch, Instance, RunId};
 use crate::time::{Mono, Now};
 
 use held::HeldRuns;
+use orphans::Orphan;
 use waiting::WaitingOrders;
 
 /// Most runs that a worker keeps: those that have not ended, and those whose end the leader has not
@@ -56,13 +57,13 @@ struct HeldRun {
     killed: bool,
     /// How long its process may run, if the order has said so since the last restart.
     timeout: Option<Duration>,
-    /// How its process has ended while no launcher was connected.
-    orphan_end: Option<OrphanEnd>,
+    /// What is known about its processes since its launcher is gone.
+    orphan: Orphan,
 }
 
 impl HeldRun {
     fn new(phase: RunPhase, deadline: Mono) -> Self {
-        Self { phase, deadline, killed: false, timeout: None, orphan_end: None }
+        Self { phase, deadline, killed: false, timeout: None, orphan: Orphan::default() }
     }
 }
 
@@ -225,6 +226,7 @@ impl Worker {
             LauncherEvent::Run(run, entry) => self.run_listed(run, entry, now),
             LauncherEvent::Refused(run) => self.step(run, RunEvent::Refused, now),
             LauncherEvent::Gone => self.launcher_gone(),
+            LauncherEvent::OrphanEnded(run) => self.orphan_ended(run, now),
             LauncherEvent::AnyWriter(_) => {}
         }
     }

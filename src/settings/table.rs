@@ -340,6 +340,10 @@ pub const LAUNCHER: &[Setting] = &[
         "Lets jobs run as the users that FILE names. The launcher must run as root. It then never \
          exits when idle.",
     ),
+    Setting::new("after-stop", "BOOL", ValueKind::Flag).help(
+        "Only disables the controllers of the delegated cgroup, so that systemd can start the \
+         launcher again after a crash. Use it in ExecStopPost of a unit with Delegate=yes.",
+    ),
     Setting::new("resume", "STATE", ValueKind::Text)
         .help("Only a launcher that upgrades itself gives this option."),
 ];

@@ -42,7 +42,7 @@ pub use notifications::{
     TOLD_MAX, WAITING_MAX,
 };
 pub use record::change::{AuditAction, ChainError, Restored, StateChange};
-pub use record::codec::{ACTOR_MAX_BYTES, NOTIFICATIONS_SCHEMA, SCHEMA, output_in};
+pub use record::codec::{ACTOR_MAX_BYTES, MEMORY_SCHEMA, NOTIFICATIONS_SCHEMA, SCHEMA, output_in};
 pub use record::{
     Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, Member,
     MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, SET_BACK_MAX,

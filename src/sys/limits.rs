@@ -4,6 +4,7 @@
 use std::io;
 use std::sync::OnceLock;
 
+use super::procfs::ProcessMark;
 use super::{check, direct};
 
 /// The new soft limit, unless the hard limit is lower. A higher one would slow down loops over all
@@ -32,6 +33,8 @@ pub enum Resource {
     Descriptors,
     /// Processes and threads of the user. This limit has no effect on root.
     Processes,
+    /// File locks. This limit has no effect, and holds the [`ProcessMark`].
+    Locks,
 }
 
 /// How long a process may go on after its processor time is used up.
@@ -44,6 +47,7 @@ impl Resource {
             Self::Processor => libc::RLIMIT_CPU,
             Self::Descriptors => libc::RLIMIT_NOFILE,
             Self::Processes => libc::RLIMIT_NPROC,
+            Self::Locks => libc::RLIMIT_LOCKS,
         };
         number as usize
     }
@@ -113,6 +117,12 @@ pub(super) fn lower_directly(resource: Resource, value: u64) -> Result<(), i32> 
     }
     let grace = if resource == Resource::Processor { CPU_GRACE_SECONDS } else { 0 };
     set_directly(resource, Limit { soft: value, hard: value.saturating_add(grace).min(hard) })
+}
+
+/// Marks a child before its execve(2). Fails if its hard limit `RLIMIT_LOCKS` was lowered.
+pub(super) fn mark_directly(mark: ProcessMark) -> Result<(), i32> {
+    let hard = get_directly(Resource::Locks)?.hard;
+    set_directly(Resource::Locks, Limit { soft: mark.0, hard })
 }
 
 /// Sets a limit in a child before its execve(2): allocates no memory and does not use errno(3).

@@ -5,11 +5,13 @@
 //! no argument can make the call unsound. The only state in this module is the descriptor limit
 //! with which the process was started.
 
+pub mod cgroup;
 pub mod clock;
 mod direct;
 pub mod file;
 pub mod limits;
 pub mod process;
+pub mod procfs;
 pub mod service;
 pub mod signal;
 pub mod spawn;

@@ -24,6 +24,11 @@ impl Pid {
         i32::try_from(pid).ok().and_then(calls::Pid::from_raw).map(Pid)
     }
 
+    /// This process.
+    pub fn own() -> Self {
+        Self(calls::getpid())
+    }
+
     /// The number.
     pub fn get(self) -> u32 {
         self.raw().unsigned_abs()
@@ -72,14 +77,18 @@ const STAT_MAX_BYTES: usize = 2_048;
 /// A line of /proc/PID/stat, proc_pid_stat(5).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stat {
-    /// Whether it has ended and was not reaped.
+    /// Whether all its threads have ended, and it was not reaped.
     pub is_zombie: bool,
+    /// Its parent.
+    pub parent: u32,
     /// Its process group.
     pub group: u32,
     /// Its session.
     pub session: u32,
     /// When it started, in clock ticks since the boot.
     pub start_ticks: u64,
+    /// Its resident set, in bytes.
+    pub resident_bytes: u64,
 }
 
 /// A child that has ended and was not reaped; until then no other process gets its number.
@@ -141,6 +150,29 @@ pub fn signal_group(leader: Pid, signal: FatalSignal) -> io::Result<bool> {
         || is_there(calls::kill_process(leader.0, signal.number()))?)
 }
 
+/// Sends the signal to the process `pid` if that has started at `start_ticks`, and so never to a
+/// later process with the same number. Returns whether the process received the signal.
+///
+/// # Errors
+/// Those of pidfd_send_signal(2) and [`stat`].
+pub fn signal_process(pid: Pid, start_ticks: u64, signal: FatalSignal) -> io::Result<bool> {
+    let handle = PidFd::open(pid);
+    if stat(pid)?.is_none_or(|stat| stat.start_ticks != start_ticks) {
+        return Ok(false);
+    }
+    match handle {
+        Ok(handle) => handle.map_or(Ok(false), |handle| handle.signal(signal)),
+        // Some containers forbid pidfd_open(2).
+        Err(_) => is_there(calls::kill_process(pid.0, signal.number())),
+    }
+}
+
+/// The session of this process; 0 if its leader is outside of this PID namespace.
+pub fn own_session() -> u32 {
+    // SAFETY: the argument is a number, and the call never fails for this process.
+    unsafe { libc::getsid(0) }.unsigned_abs()
+}
+
 /// Sends SIGHUP to a process.
 ///
 /// # Errors
@@ -158,11 +190,15 @@ fn is_there(sent: Result<(), Errno>) -> io::Result<bool> {
     }
 }
 
-/// Whether the group of `leader` has a member, including processes that have ended and were not
-/// reaped. Cheap, unlike [`group_outlives`].
+/// Whether the group of `leader` has a process, even one that has ended and was not reaped.
 pub fn group_exists(leader: Pid) -> bool {
-    // kill(2) refuses with `EPERM` only if there is a process.
     matches!(calls::test_kill_process_group(leader.0), Ok(()) | Err(Errno::PERM))
+}
+
+/// Whether the group of `leader` has processes, and this process may signal none of them. /proc may
+/// hide such processes: see `hidepid` in proc(5).
+pub fn is_group_foreign(leader: Pid) -> bool {
+    calls::test_kill_process_group(leader.0) == Err(Errno::PERM)
 }
 
 /// The line of `pid` in /proc; `None` if there is no such process.
@@ -186,7 +222,7 @@ pub fn stat(pid: Pid) -> io::Result<Option<Stat>> {
 }
 
 /// Whether the process with that number, start time and boot is running. If one of the two boots is
-/// unknown, the number and the start time decide.
+/// unknown, the number and the start time decide. If /proc hides the process, the number does.
 ///
 /// # Errors
 /// Those of [`stat`] and [`super::clock::boot_id`].
@@ -212,12 +248,9 @@ fn is_zombie(pid: u32, start_ticks: u64, boot: BootId) -> io::Result<Option<bool
     let Some(pid) = Pid::new(pid) else { return Ok(None) };
     Ok(match stat(pid)? {
         Some(stat) => (stat.start_ticks == start_ticks).then_some(stat.is_zombie),
-        // /proc may hide the processes of other users: see `hidepid` in proc(5). Their start time
-        // is then unknown, which is recorded as 0.
-        None => {
-            let is_hidden = calls::test_kill_process(pid.0) == Err(Errno::PERM);
-            (start_ticks == 0 && is_hidden).then_some(false)
-        }
+        // /proc may hide the processes of other users: see `hidepid` in proc(5). It does so for the
+        // agent of the package.
+        None => (calls::test_kill_process(pid.0) == Err(Errno::PERM)).then_some(false),
     })
 }
 
@@ -247,32 +280,6 @@ pub fn open_files() -> io::Result<u64> {
 /// If there is no such process.
 pub fn owner(pid: Pid) -> io::Result<u32> {
     Ok(std::fs::metadata(format!("/proc/{}", pid.get()))?.uid())
-}
-
-/// Whether the group and session of `leader`, which has ended, still have processes. As long as
-/// they do, the kernel does not reuse the leader's number. Reads all of /proc.
-///
-/// # Errors
-/// When /proc cannot be read.
-pub fn group_outlives(leader: Pid) -> io::Result<bool> {
-    if stat(leader)?.is_some_and(|stat| !stat.is_zombie) {
-        return Ok(false); // The number belongs to another process by now.
-    }
-    if calls::test_kill_process_group(leader.0) == Err(Errno::PERM) {
-        return Ok(true); // All members belong to other users, so /proc may hide them.
-    }
-    for entry in std::fs::read_dir("/proc")? {
-        let name = entry?.file_name();
-        let Some(pid) = name.to_str().and_then(|name| name.parse().ok()).and_then(Pid::new) else {
-            continue;
-        };
-        // A process that ends in the meantime is no error.
-        let Ok(Some(found)) = stat(pid) else { continue };
-        if found.group == leader.get() && found.session == leader.get() && !found.is_zombie {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// The `struct pidfd_info` of linux/pidfd.h, in its first version.
@@ -459,10 +466,16 @@ fn parse_stat(text: &[u8]) -> Option<Stat> {
     let rest = std::str::from_utf8(text.get(end + 1..)?).ok()?;
     let mut fields = rest.split_ascii_whitespace();
     let state = fields.next()?; // Field 3.
-    let group = fields.nth(1)?.parse().ok()?; // Field 5.
+    let parent = fields.next()?.parse().ok()?; // Field 4.
+    let group = fields.next()?.parse().ok()?; // Field 5.
     let session = fields.next()?.parse().ok()?; // Field 6.
-    let start_ticks = fields.nth(15)?.parse().ok()?; // Field 22.
-    Some(Stat { is_zombie: matches!(state, "Z" | "X" | "x"), group, session, start_ticks })
+    let threads: u64 = fields.nth(13)?.parse().ok()?; // Field 20.
+    let start_ticks = fields.nth(1)?.parse().ok()?; // Field 22.
+    let pages: u64 = fields.nth(1)?.parse().ok()?; // Field 24.
+    // The state is that of the first thread, which may end before the others.
+    let is_zombie = matches!(state, "Z" | "X" | "x") && threads <= 1;
+    let resident_bytes = pages.saturating_mul(rustix::param::page_size() as u64);
+    Some(Stat { is_zombie, parent, group, session, start_ticks, resident_bytes })
 }
 
 fn milliseconds(time: libc::timeval) -> u64 {
@@ -481,12 +494,21 @@ mod tests {
 
     #[test]
     fn a_stat_line_is_read_whatever_the_name_of_the_program() {
-        let rest = "Z 1 20 30 0 -1 4 5 6 7 8 9 10 11 12 13 14 15 16 98765 0 0";
+        let rest = "Z 2 20 30 0 -1 4 5 6 7 8 9 10 11 12 13 14 1 16 98765 0 3";
         for name in ["sh", "a b", "a) R 9 9 9", "", "\u{fffd}("] {
             let found = parse_stat(format!("7 ({name}) {rest}\n").as_bytes()).unwrap();
-            let wanted = Stat { is_zombie: true, group: 20, session: 30, start_ticks: 98_765 };
+            let wanted = Stat {
+                is_zombie: true,
+                parent: 2,
+                group: 20,
+                session: 30,
+                start_ticks: 98_765,
+                resident_bytes: 3 * rustix::param::page_size() as u64,
+            };
             assert_eq!(found, wanted, "{name}");
         }
+        let with_thread = format!("7 (sh) {}", rest.replace(" 14 1 ", " 14 2 "));
+        assert!(!parse_stat(with_thread.as_bytes()).unwrap().is_zombie);
         for broken in ["", "7", "7 (sh", "7 (sh) R 1 2", "7 (sh) R 1 x 3"] {
             assert_eq!(parse_stat(broken.as_bytes()), None, "{broken}");
         }

@@ -21,6 +21,7 @@ use std::ptr::NonNull;
 
 use super::limits::Resource;
 use super::process::Pid;
+use super::procfs::ProcessMark;
 use super::user::Identity;
 use super::{check, direct, file, limits, retry, signal};
 
@@ -50,6 +51,15 @@ pub struct Image {
     pub user: Option<Identity>,
     /// The signals whose default actions must be restored.
     pub signals: signal::Changed,
+}
+
+/// How the descendants of a child can be found later.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Containment<'a> {
+    /// The directory of the cgroup in which the child starts, see [`can_start_in_cgroup`].
+    pub cgroup: Option<BorrowedFd<'a>>,
+    /// The label of its [`ProcessMark`].
+    pub label: Option<u32>,
 }
 
 /// The step that failed.
@@ -132,14 +142,27 @@ pub fn spawn(
     input: BorrowedFd<'_>,
     output: BorrowedFd<'_>,
 ) -> Result<Spawned, StartError> {
+    spawn_contained(image, input, output, Containment::default())
+}
+
+/// [`spawn`] with a [`Containment`].
+///
+/// # Errors
+/// Those of [`spawn`].
+pub fn spawn_contained(
+    image: Image,
+    input: BorrowedFd<'_>,
+    output: BorrowedFd<'_>,
+    Containment { cgroup, label }: Containment<'_>,
+) -> Result<Spawned, StartError> {
     // `writer` is closed at the end of this function. Then only the child holds the writing end of
     // the pipe, and no other child inherits it.
     let (pipe, writer) = file::pipe().map_err(|error| failed(SpawnStep::Pipe, &error))?;
     // Another user must not get at the memory of this process, not even for a moment.
     let shares_memory = direct::LEAVES_ERRNO && image.user.is_none();
-    let plan = ChildPlan::new(image, [input, output, writer.as_fd()]);
+    let plan = ChildPlan { label, ..ChildPlan::new(image, [input, output, writer.as_fd()]) };
     let plan = NonNull::from(Box::leak(Box::new(plan)));
-    match start(plan, shares_memory) {
+    match cgroup.map_or_else(|| start(plan, shares_memory), |cgroup| start_in(plan, cgroup)) {
         Ok(pid) => Ok(Spawned {
             pid,
             report: SpawnReport { pipe, said: None, image: None, plan: Some(plan) },
@@ -164,8 +187,50 @@ fn start(plan: NonNull<ChildPlan>, shares_memory: bool) -> io::Result<Pid> {
     // moved nor freed while the child uses this memory. This process reads nothing that the child
     // writes: this stack, and a cell of the plan.
     let pid = unsafe { libc::clone(child, stack.cast(), flags, plan.as_ptr().cast::<c_void>()) };
-    let pid = check(pid)?;
-    let pid = u32::try_from(pid).ok().and_then(Pid::new);
+    child_pid(check(pid)?)
+}
+
+/// The `struct clone_args` of linux/sched.h.
+#[repr(C)]
+#[derive(Default)]
+struct CloneArgs {
+    flags: u64,
+    pidfd_and_thread_ids: [u64; 3],
+    exit_signal: u64,
+    stack_and_further_ids: [u64; 5],
+    cgroup: u64,
+}
+
+const CLONE_INTO_CGROUP: u64 = 1 << 33;
+
+/// Creates the child in a cgroup, with a copy of the memory of this process. Moving it there later
+/// would take a lock that delays every fork(2) on the machine for milliseconds.
+fn start_in(plan: NonNull<ChildPlan>, cgroup: BorrowedFd<'_>) -> io::Result<Pid> {
+    let _blocked = signal::block_all()?;
+    let args = CloneArgs {
+        flags: CLONE_INTO_CGROUP,
+        exit_signal: libc::SIGCHLD as u64,
+        cgroup: cgroup.as_raw_fd().unsigned_abs().into(),
+        ..CloneArgs::default()
+    };
+    let args = [(&raw const args).expose_provenance(), size_of::<CloneArgs>(), 0, 0, 0];
+    // SAFETY: the kernel reads one CloneArgs. As after fork(2), the child continues here with its
+    // own memory, and only runs the function `child`.
+    match unsafe { direct::call(libc::SYS_clone3, args) } {
+        Ok(0) => child_pid(child(plan.as_ptr().cast())),
+        Ok(pid) => child_pid(pid),
+        Err(errno) => Err(io::Error::from_raw_os_error(errno)),
+    }
+}
+
+/// Whether this process may call clone3(2), which some seccomp filters forbid.
+pub fn can_start_in_cgroup() -> bool {
+    // SAFETY: the kernel refuses the size 0 before it reads anything.
+    unsafe { direct::call(libc::SYS_clone3, [0; 5]) == Err(libc::EINVAL) }
+}
+
+fn child_pid(number: impl TryInto<u32>) -> io::Result<Pid> {
+    let pid = number.try_into().ok().and_then(Pid::new);
     pid.ok_or_else(|| io::Error::from_raw_os_error(libc::EIO))
 }
 
@@ -240,6 +305,7 @@ struct ChildPlan {
     input: RawFd,
     output: RawFd,
     report: RawFd,
+    label: Option<u32>,
     stack: Box<[MaybeUninit<StackLine>]>,
 }
 
@@ -262,6 +328,7 @@ impl ChildPlan {
             input,
             output,
             report,
+            label: None,
             stack: Box::new_uninit_slice(STACK_BYTES / size_of::<StackLine>()),
         }
     }
@@ -326,7 +393,12 @@ fn arrange(plan: &ChildPlan, report: &mut RawFd) -> Result<(), StartError> {
     let at = |step| move |errno| StartError { step, errno };
     let image = &plan.image;
     // SAFETY: the call has no arguments.
-    unsafe { direct::call(libc::SYS_setsid, [0; 5]) }.map_err(at(SpawnStep::Session))?;
+    let session = unsafe { direct::call(libc::SYS_setsid, [0; 5]) };
+    let pid = session.map_err(at(SpawnStep::Session))?;
+    if let Some(label) = plan.label {
+        // Best effort: most descendants can be found without the mark.
+        let _ = limits::mark_directly(ProcessMark::new(label, pid as u32));
+    }
     for (from, to) in [(plan.input, 0), (plan.output, 1), (plan.output, 2)] {
         // SAFETY: all arguments are numbers; this process owns all its descriptors now.
         unsafe { number_call(libc::SYS_dup3, from, to, 0) }.map_err(at(SpawnStep::Descriptors))?;

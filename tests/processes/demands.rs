@@ -82,8 +82,10 @@ fn a_process_has_the_limits_of_its_job_and_no_other_ones() {
         text(&run_with(&agent, &keys), "output").to_owned()
     };
     let (with, without) = (shown(&limits), shown(&json!({})));
+    // The kernel ignores this limit, which holds the mark of the run.
     let changed: Vec<String> = with
         .lines()
+        .filter(|line| !line.starts_with("Max file locks"))
         .filter(|line| !without.lines().any(|other| other == *line))
         .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
         .collect();

@@ -6,9 +6,11 @@
 mod common;
 mod crashes;
 mod demands;
+mod descendants;
 mod faults;
 mod leftovers;
 mod requests;
+mod success_codes;
 mod surroundings;
 mod upgrades;
 mod users;

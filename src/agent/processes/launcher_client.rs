@@ -10,6 +10,7 @@ use mio::net::UnixStream;
 use mio::{Interest, Registry, Token};
 
 use crate::buffer::Buffer;
+use crate::exec::Tracking;
 use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage};
 use crate::exec::policy::PolicyStatus;
 use crate::launcher::protocol::{self, EventReader};
@@ -146,7 +147,7 @@ impl LauncherLink {
         self.connection.is_none().then_some(self.connecting.next_at)
     }
 
-    /// Queues a command; without a connection it is dropped. Returns the end of a run whose order
+    /// Queues a command; without a connection it is dropped. Returns the reply to a command that
     /// the launcher could not read.
     pub(in crate::agent) fn send(
         &mut self,
@@ -154,6 +155,14 @@ impl LauncherLink {
         now: Now,
     ) -> Option<LauncherEvent> {
         let LauncherStream { out, version, .. } = self.connection.as_mut()?;
+        if let LauncherCommand::KillOrphan(run, process) = command
+            && *version < protocol::TRACKING_VERSION
+        {
+            // This launcher ends only the process group, and does not say when that is gone.
+            let _ =
+                protocol::encode_command(&LauncherCommand::EndOrphan(process), *version, out.end());
+            return Some(LauncherEvent::OrphanEnded(run));
+        }
         if let LauncherCommand::Spawn(order) = &mut command {
             // The launcher uses the last value of a variable.
             order.env.splice(..0, self.job_env.iter().cloned());
@@ -242,6 +251,14 @@ impl LauncherLink {
     /// The state of the policy, if [`LauncherLink::read`] has read one since the last call.
     pub(in crate::agent) fn take_policy(&mut self) -> Option<PolicyStatus> {
         self.connection.as_mut()?.reader.take_policy()
+    }
+
+    /// How the connected launcher finds the processes of runs, if it has just said so or is too old
+    /// to say it.
+    pub(in crate::agent) fn take_tracking(&mut self) -> Option<Tracking> {
+        let LauncherStream { reader, version, .. } = self.connection.as_mut()?;
+        let is_older = *version < protocol::TRACKING_VERSION;
+        reader.take_tracking().or(is_older.then_some(Tracking::ProcessGroup))
     }
 
     /// Reaps the child `pid` if it is a launcher that was started here and has ended. If it has

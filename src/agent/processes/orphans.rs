@@ -14,8 +14,8 @@ use mio::{Interest, Registry, Token};
 
 use crate::exec::order::Process;
 use crate::ident::RunId;
-use crate::sys::clock;
 use crate::sys::process::{self, Pid, PidFd, ProcessEnd};
+use crate::sys::{clock, file};
 use crate::time::Mono;
 
 /// The first token of a watched process.
@@ -101,6 +101,17 @@ impl Watches {
                 self.remove(token, registry);
             }
         }
+    }
+
+    /// Stops watching `run` if its process is still running although a launcher has seen it end.
+    /// /proc has then hidden that the number belongs to another process. Returns whether this is
+    /// so.
+    pub(in crate::agent) fn forget_stranger(&mut self, run: RunId, registry: &Registry) -> bool {
+        let Some(token) = self.tokens.get(&run).copied() else { return false };
+        let is_running = |watched: &Watched| {
+            matches!(file::wait_readable(watched.held.as_fd(), Duration::ZERO), Ok(false))
+        };
+        self.watched.get(&token).is_some_and(is_running) && self.remove(token, registry).is_some()
     }
 
     /// Handles an event of the process behind `token`: it has ended, or was reaped. Returns its run

@@ -22,7 +22,7 @@ use serde_json::{Map, Value};
 
 use super::change::Times;
 use super::error::{ApiError, ErrorCode, Remedy};
-use super::jobs::definition::{OldZones, context, invalid, user_warning};
+use super::jobs::definition::{OldZones, context, invalid, launcher_warning};
 use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::router::idempotency;
 use super::router::params::{PARTIAL, REPLACE};
@@ -472,7 +472,7 @@ impl Restore {
                 return Err(invalid(format!("\"{}\" appears twice", put.name)).in_field("name"));
             }
         };
-        let more = repaired.into_iter().chain(user_warning(view, job.spec()));
+        let more = repaired.into_iter().chain(launcher_warning(view, job.spec()));
         self.warn(&put, more.chain(job.warnings).collect());
         let (created, updated) = (kept.created_at, kept.updated_at);
         Ok(RestorePart { restore: id, put, counts: kept.counts, created, updated })

@@ -24,6 +24,7 @@ use crate::http::Response;
 use crate::ident::NodeId;
 use crate::job::fields::value::Word;
 use crate::json::object::ToJson;
+use crate::run::tracking;
 use crate::schedule::tags_of;
 use crate::store::{Member, MemberState};
 use crate::time::Wall;
@@ -240,6 +241,7 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         status: status.into(),
         tzdata: view.zones.version().filter(|_| member.id == view.me).map(Into::into),
         version: member.version.as_str().into(),
+        tracking: tracking::method_of(member).map(|method| method.name().into()),
     }
 }
 

@@ -7,13 +7,16 @@ use crate::api::error::{ApiError, ErrorCode};
 use crate::api::response::fields::Fields;
 use crate::api::{ApiView, Call, Handled};
 use crate::cron::{Zone, Zones};
+use crate::exec::Tracking;
 use crate::http::Response;
 use crate::job::NamedKeys;
 use crate::job::format::file;
 use crate::job::format::file::FileJob;
 use crate::job::{Context, Draft, Mode, Spec};
 use crate::json;
+use crate::run::tracking;
 use crate::schedule::fits;
+use crate::store::Member;
 
 /// The key with the job as a job file. Only those get it who name it. A request can have it instead
 /// of all others.
@@ -84,12 +87,19 @@ pub(in crate::api) fn optional_object(call: &Call<'_>) -> Result<Map<String, Val
     json::read_body(call.body()).map_err(malformed)
 }
 
-/// A warning if `spec` may run on this node, and its launcher would refuse the user. The policies
-/// of other nodes are not known.
-pub(in crate::api) fn user_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
-    let refusal = view.host.refusal_of(&spec.run_as_user)?;
-    let is_target = view.state.member(view.me).is_some_and(|me| fits(me, &spec.tags));
-    is_target.then(|| format!("the job would fail on {}: {refusal}", view.node_name))
+/// A warning if `spec` may run on a node whose launcher would refuse it. The policies of other
+/// nodes are not known.
+pub(in crate::api) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
+    let is_target = || view.state.member(view.me).is_some_and(|me| fits(me, &spec.tags));
+    if let Some(refusal) = view.host.refusal_of(&spec.run_as_user).filter(|_| is_target()) {
+        return Some(format!("the job would fail on {}: {refusal}", view.node_name));
+    }
+    let key = spec.limits.run.needs_cgroup()?;
+    let targets = view.state.members().filter(|node| fits(node, &spec.tags));
+    let has_none =
+        |node: &&Member| tracking::method_of(node).is_some_and(|it| it != Tracking::Cgroup);
+    let node = &targets.filter(has_none).min_by_key(|node| &node.name)?.name;
+    Some(format!("the job would fail on {node}: limits.{key} needs a node with cgroups"))
 }
 
 /// Says that no job can run after `parent`.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::definition::{
-    FILE, OldZones, context, ephemeral_parent, invalid, optional_object, user_warning,
+    FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
 };
 use super::trigger::{claim_manually, unreadable};
 use super::{definition, render};
@@ -105,7 +105,7 @@ fn put(call: &Call<'_>, mode: Mode, draft: Draft, mut warnings: Vec<String>) -> 
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
     let job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
     check_parent(view, job.spec()).map_err(|error| error.of_job(&name))?;
-    warnings.extend(user_warning(view, job.spec()));
+    warnings.extend(launcher_warning(view, job.spec()));
     let run_once = if call.has(&RUN_ON_CREATE) { RunOnce::Wanted } else { RunOnce::No };
     let then = StoredJobResponse {
         status: 201,

@@ -132,7 +132,7 @@ impl Cause {
             number => Some(format!("limits.{key} ({number})")),
         };
         let named: Vec<_> =
-            ["memory", "open_files", "processes"].into_iter().filter_map(named).collect();
+            ["memory", "open_files", "processes", "tasks"].into_iter().filter_map(named).collect();
         (!named.is_empty()).then(|| format!("it may have reached {}", named.join(" or ")))
     }
 }
@@ -145,8 +145,7 @@ pub fn of_run(job: &Job, group: Index, ending: &Ending, output: Option<&[u8]>) -
 /// Whether the program of the run was never executed.
 pub fn is_failed_start(ending: &Ending) -> bool {
     let Some(Reason::StartFailed(stage, _)) = ending.reason else { return false };
-    // These stages are about the end of a process, whose output is its own.
-    let has_run = [StartStage::Signal.kind(), StartStage::Stop.kind()].contains(&stage);
+    let has_run = StartStage::from_bytes(&[stage]).is_ok_and(StartStage::is_end);
     ending.end == FinalState::Failed && !has_run
 }
 
@@ -210,6 +209,8 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
             "its node could not be asked, and somebody had it forgotten".into()
         }
         Some(Reason::Replaced) => "it was replaced by a later run of the job".into(),
+        Some(Reason::MemoryLimit) => of_start(StartStage::MemoryLimit, 0),
+        Some(Reason::OutOfMemory) => of_start(StartStage::OutOfMemory, 0),
         Some(Reason::NodeRemoved) if ending.end == FinalState::Missed => {
             "its node was removed before it could start".into()
         }
@@ -228,6 +229,9 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
 fn outcome(ending: &Ending) -> Cow<'static, str> {
     match (ending.end, ending.exit_code, ending.signal) {
         (FinalState::Succeeded, ..) => "".into(),
+        (FinalState::Failed, Some(0), _) => {
+            "it exited with status 0, which is not among its success_codes".into()
+        }
         (FinalState::Failed, Some(code), _) => format!("it exited with status {code}").into(),
         (FinalState::Failed, None, Some(signal)) => {
             format!("it was ended by signal {signal}").into()
@@ -260,6 +264,12 @@ pub fn of_start(stage: StartStage, errno: i32) -> Cow<'static, str> {
              until they had ended"
         }
         StartStage::Stop => return "the launcher was stopped, and ended it".into(),
+        StartStage::MemoryLimit => {
+            return "out of memory: it reached its limits.total_memory, and was killed".into();
+        }
+        StartStage::OutOfMemory => {
+            return "out of memory: the kernel killed one of its processes".into();
+        }
     };
     if errno == 0 { what.into() } else { format!("{what}: {}", errno_text(errno)).into() }
 }

@@ -145,6 +145,8 @@ json_struct! {
         pub tzdata: Option<JsonStr<'a>>,
         /// The version of the program.
         pub version: JsonStr<'a>,
+        /// How the node finds the processes of a run: `cgroup`, `session` or `process-group`.
+        pub tracking: Option<JsonStr<'a>>,
     }
 
     /// The current and the wanted voters.

@@ -288,6 +288,8 @@ fn exit_code(run: &Execution) -> u8 {
         Some(Ended(TimedOut)) => TIMED_OUT,
         Some(Ended(end @ (Failed | Killed))) => match (own, signal) {
             (Some(0) | None, None) if end == Killed => NOBODY_KNOWS,
+            // 0 is not among the `success_codes` of the job.
+            (Some(0), _) => 1,
             // The command could not be started, as a shell says it.
             (None, None) if error.is_some_and(|error| error.kind() == ErrorKind::NotFound) => 127,
             (None, None) => 126,

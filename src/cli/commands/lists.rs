@@ -269,7 +269,7 @@ pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Format::Name => names(cx, answer, |node: Member<'static>| node.name)?,
         Format::Columns | Format::Wide => {
             let is_wide = format == Format::Wide;
-            let more = if is_wide { &["VERSION", "TAGS"][..] } else { &[] };
+            let more = if is_wide { &["VERSION", "TRACKING", "TAGS"][..] } else { &[] };
             let head = [&["NAME", "ROLE", "STATUS", "ADDRESS"], more].concat();
             let mut rows = Rows::new(cx, &head, "there is no node");
             each(answer, &mut |node: Member<'_>| {
@@ -281,8 +281,9 @@ pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                 let drained = if node.drained { ", drained" } else { "" };
                 let status = format!("{}{drained}", node.status);
                 let tags = node.tags.iter().map(|(key, value)| format!("{key}={value}"));
-                let more =
-                    is_wide.then(|| [node.version.to_string(), tags.collect::<Vec<_>>().join(",")]);
+                let tags = tags.collect::<Vec<_>>().join(",");
+                let tracking = node.tracking.map(|method| method.to_string()).unwrap_or_default();
+                let more = is_wide.then(|| [node.version.to_string(), tracking, tags]);
                 let row = [node.name.to_string(), node.role.to_string(), status, address];
                 rows.push(row.into_iter().chain(more.into_iter().flatten()))
             })?;

@@ -6,7 +6,12 @@ use crate::api::{self, Role};
 #[test]
 fn each_verb_has_its_action() {
     let launcher = |dir: &str, idle_exit| {
-        let settings = launcher::LauncherSettings { dir: dir.into(), idle_exit, resume: None };
+        let settings = launcher::LauncherSettings {
+            dir: dir.into(),
+            idle_exit,
+            resume: None,
+            after_stop: false,
+        };
         Invocation::Launcher(settings, None)
     };
     let seconds = |seconds| Some(std::time::Duration::from_secs(seconds));

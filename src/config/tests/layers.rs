@@ -206,6 +206,7 @@ fn unknown_variables_are_warned_of() {
         ("BELLWETHER_TEST", None),
         ("BELLWETHER_JOB_NAME", None),
         ("BELLWETHER_OUTPUT_FILE", None),
+        ("BELLWETHER_SUCCESS_CODES", None),
         ("BELLWETHER_TRIGGER", None),
         ("bellwether_node_name", None),
         (

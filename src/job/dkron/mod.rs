@@ -10,6 +10,7 @@ pub(super) mod spelling;
 use serde_json::{Map, Value};
 
 use super::error::DefinitionError;
+use super::fields::limits::TOTAL_MEMORY;
 use super::fields::value::Texts;
 use super::spec::SPEC_MAX_BYTES;
 use crate::json::{kind, quoted};
@@ -148,11 +149,11 @@ pub(super) fn payload(key: &str, value: &Value) -> Result<Value, DefinitionError
     })
 }
 
-/// Converts Dkron's `mem_limit`, such as `1GB`, to the limits of a process. `0` means no limit.
+/// Converts Dkron's `mem_limit`, such as `1GB`, to the limits of a run. `0` means no limit.
 pub(super) fn memory_limit(value: &Value) -> Value {
     let is_none = value == 0 || value == "0" || value == "";
     let memory = if is_none { Value::Null } else { value.clone() };
-    Map::from_iter([("memory".to_owned(), memory)]).into()
+    Map::from_iter([(TOTAL_MEMORY.to_owned(), memory)]).into()
 }
 
 /// Whether `timezone` leaves the choice of the time zone to the agent.

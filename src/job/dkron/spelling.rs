@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use super::as_sent::{CONFIG, SentValues, push_json};
 use super::{env_text, is_default_zone, memory_limit, payload, variables};
 use crate::cron::civil;
-use crate::job::fields::process::show_size;
+use crate::job::fields::limits::{Limits, TOTAL_MEMORY, show_size};
 use crate::job::fields::processors::STORED_FILES;
 use crate::job::fields::value::MASK;
 use crate::job::spec::{FIELDS, FIELDS_COUNT, JobField, STORED_DEFAULTS, Spec};
@@ -32,6 +32,15 @@ pub(in crate::job) struct GivenValues {
     pub(in crate::job) own: FieldValues,
     /// The values under Dkron's keys, if the request has an `executor_config`.
     pub(in crate::job) in_config: Option<FieldValues>,
+}
+
+impl GivenValues {
+    /// Whether the request has Dkron's `mem_limit`, and not the limit that this stands for.
+    pub(in crate::job) fn has_only_mem_limit(&self) -> bool {
+        let Some(at) = FIELDS.iter().position(|field| field.key == "limits") else { return false };
+        let has_own = self.own[at].as_ref().is_some_and(|it| it.get(TOTAL_MEMORY).is_some());
+        !has_own && self.in_config.as_ref().is_some_and(|config| config[at].is_some())
+    }
 }
 
 /// The values in a request that are not in canonical form and have the meaning that `spec` has.
@@ -179,9 +188,9 @@ fn is_read_in_config(field: &JobField, text: &str, spec: &Spec) -> bool {
         "env" => variables("", &text, [&spec.env; 2], &mut Vec::new())
             .is_ok_and(|env| is_read_as(field, &env, spec)),
         "limits" => {
-            let mut other = spec.clone();
+            let mut other = Spec { limits: Limits::default(), ..spec.clone() };
             (field.read)(&mut other, "", &memory_limit(&text)).is_ok()
-                && other.limits == spec.limits
+                && other.limits.mem_limit() == spec.limits.mem_limit()
         }
         "payload" => payload("", &text).is_ok_and(|text| is_read_as(field, &text, spec)),
         _ => is_read_as(field, &text, spec),
@@ -192,7 +201,7 @@ fn is_read_in_config(field: &JobField, text: &str, spec: &Spec) -> bool {
 pub(in crate::job) fn is_config_text(field: &JobField, spec: &Spec, text: &str) -> bool {
     match field.key {
         "env" => text == env_text(&spec.env),
-        "limits" => text == spec.limits.memory.map_or_else(String::new, show_size),
+        "limits" => text == spec.limits.mem_limit().map_or_else(String::new, show_size),
         "payload" => text == to_base64(spec.payload.as_bytes()),
         _ => {
             let mut json = field.json(spec);
@@ -211,7 +220,7 @@ pub(in crate::job) fn is_config_text(field: &JobField, spec: &Spec, text: &str) 
 /// default.
 fn is_shown(field: &JobField, spec: &Spec) -> bool {
     match field.key {
-        "limits" => spec.limits.memory.is_some(),
+        "limits" => spec.limits.mem_limit().is_some(),
         "shell" => true,
         _ => !(field.is_same)(spec, &STORED_DEFAULTS),
     }

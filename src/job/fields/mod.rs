@@ -4,9 +4,11 @@
 //! of one field or of a few related ones.
 
 pub mod http;
+pub mod limits;
 pub mod notify;
 pub mod policy;
 pub mod process;
 pub mod processors;
 pub mod recipient;
+pub mod success_codes;
 pub mod value;

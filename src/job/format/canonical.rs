@@ -13,6 +13,7 @@ use serde_json::{Map, Value};
 
 use crate::job::dkron::as_sent::{CONFIG, SentValues};
 use crate::job::error::DefinitionError;
+use crate::job::fields::limits::{MEMORY, TOTAL_MEMORY};
 use crate::job::spec::{FIELDS, FIELDS_COUNT, JobField, STORED_DEFAULTS, Spec};
 use crate::json;
 use crate::json::quoted;
@@ -347,7 +348,10 @@ fn show_config(values: &[Option<&[u8]>], sent: StoredObject<'_>, rest: &[u8], ou
         let Some(key) = field.dkron else { continue };
         let value = match value.unwrap_or(field.stored_default.as_bytes()) {
             // Dkron has only one of the limits.
-            limits if field.key == "limits" => StoredObject(limits).get("memory").unwrap_or(b"{}"),
+            limits if field.key == "limits" => {
+                let get = |key| StoredObject(limits).get(key);
+                get(TOTAL_MEMORY).or_else(|| get(MEMORY)).unwrap_or(b"{}")
+            }
             other => other,
         };
         let is_flag = matches!(value, b"true" | b"false");
@@ -484,7 +488,7 @@ mod tests {
         r#""catchup_max":100,"#,
         r#""retry_backoff":"1s","run_on":"all","queue_max":0,"limits":{},"output_limit":16777216,"#,
         r#""keep":100,"idempotent":false,"notify":[],"expect":"","warn_after":"","note":"","#,
-        r#""disabled_reason":"""#,
+        r#""disabled_reason":"","success_codes":[0]"#,
     );
 
     #[test]

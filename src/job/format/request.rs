@@ -13,7 +13,6 @@ use super::canonical::repair_note;
 use super::schema::read_only_keys;
 use super::times::LocalTimes;
 use crate::cron::{Expression, JobTraits, Zone, Zones, civil};
-use crate::exec::ProcessLimits;
 use crate::ident::check_job_name;
 use crate::job::dkron::spelling::{FieldValues, GivenValues, Mode, is_config_text, sent_values};
 use crate::job::dkron::{is_default_zone, match_keys, memory_limit, payload, variables};
@@ -193,8 +192,9 @@ impl Draft {
             warnings.extend(warnings::about_nodes(spec.run_on, nodes));
         }
         let changed = stored.filter(|_| mode == Mode::Merge);
+        let has_mem_limit = given.has_only_mem_limit();
         spec.sent = sent_values(given, changed, &spec);
-        let mut job = ValidJob::new(spec, stored)?;
+        let mut job = ValidJob { has_mem_limit, ..ValidJob::new(spec, stored)? };
         job.ignored = object.keys().take(IGNORED_MAX).map(|key| header_text(key)).collect();
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
         Ok(job)
@@ -328,14 +328,17 @@ fn read_field(
     let base_limits;
     if field.key == "limits" {
         // The others don't matter here.
-        let with = |memory| ProcessLimits { memory, ..own_limits };
-        default.to_mut().limits = with(None);
-        base_limits = Spec { limits: with(base.limits.memory), ..Spec::default() };
+        default.to_mut().limits = own_limits.with_mem_limit(None);
+        let limits = own_limits.with_mem_limit(base.limits.mem_limit());
+        base_limits = Spec { limits, ..Spec::default() };
         base = &base_limits;
     }
     let mut other = Spec::clone(&default);
     (field.read)(&mut other, &key, &value)?;
     field.unmask(&mut other, base)?;
+    if field.key == "limits" {
+        other.limits = own_limits.with_mem_limit(other.limits.run.memory);
+    }
     let is_unused = |spec: &Spec| !is_copy && (field.is_same)(spec, &default);
     if given.is_none() || is_unused(spec) || (field.is_same)(spec, base) && !is_unused(&other) {
         (field.swap)(spec, &mut other);

@@ -30,6 +30,7 @@ fn commands() -> Vec<LauncherCommand> {
             output_limit: Some(5),
             user: "www-data".into(),
             limits: ProcessLimits { nice: Some(1), ..ProcessLimits::default() },
+            run_limits: crate::exec::RunLimits { tasks: Some(2), ..Default::default() },
         }),
         ..order(2, Program::Shell("exit 1".into()))
     };

@@ -1,61 +1,101 @@
-//! How a launcher ends processes that an earlier one has started and left behind when it crashed.
+//! How a launcher ends runs that an earlier one has started and left behind when it crashed.
 //!
-//! They are not its children, so the kernel may have given their numbers to other processes. The
-//! agent may also be wrong, so the launcher checks what it is told.
+//! Their processes are not its children, so the kernel may have given their numbers to other
+//! processes. The agent may also be wrong, so the launcher checks what it is told.
 
 use std::io;
 use std::time::Duration;
 
+use super::super::tracker::TrackedRun;
+use super::super::tree::ProcessList;
 use super::super::users::LOOKUP_TIMEOUT;
 use super::Service;
 use crate::exec::order::Process;
-use crate::sys::clock;
+use crate::ident::RunId;
+use crate::sys::clock::{self, UNKNOWN_BOOT};
 use crate::sys::process::{self, Pid};
 use crate::sys::signal::FatalSignal;
+use crate::time::Mono;
 
 /// The time between SIGTERM and SIGKILL.
 const ORPHAN_GRACE: Duration = Duration::from_secs(10);
-/// Most processes that are ended at the same time. The agent repeats further requests.
+/// Most runs that are ended at the same time: as many as an agent has.
 const ORPHANS_MAX: usize = 10_000;
 
+/// A run of an earlier launcher that is being ended.
+#[derive(Debug)]
+pub(super) struct Orphan {
+    /// Older agents do not name the run.
+    run: Option<RunId>,
+    leader: Process,
+    tracked: TrackedRun,
+    /// When the next signal is due: SIGTERM, and then SIGKILL.
+    signal_at: Mono,
+    has_resisted: bool,
+}
+
 impl Service {
-    /// Terminates the process with its group, and later kills it.
-    pub(super) fn end_orphan(&mut self, process: Process) {
-        let is_known = self.orphans.iter().any(|(known, ..)| *known == process);
-        if !is_known && self.orphans.len() < ORPHANS_MAX {
-            // Whether the process belongs to a user of jobs is known only after the lookups.
-            let is_complete = self.surroundings.policy.is_complete();
-            let delay = if is_complete { Duration::ZERO } else { LOOKUP_TIMEOUT };
-            self.orphans.push((process, FatalSignal::Terminate, clock::mono() + delay));
+    /// Terminates the processes of the run that `leader` has begun, and later kills them.
+    pub(super) fn end_orphan(&mut self, run: Option<RunId>, leader: Process) {
+        if leader.boot != self.boot && ![leader.boot, self.boot].contains(&UNKNOWN_BOOT) {
+            return run.into_iter().for_each(|run| self.table.orphan_ended(run));
         }
+        let is_known = self.orphans.iter().any(|known| (known.run, known.leader) == (run, leader));
+        if is_known || self.orphans.len() >= ORPHANS_MAX {
+            return;
+        }
+        // Whether a process belongs to a user of jobs is known only after the lookups.
+        let is_complete = self.surroundings.policy.is_complete();
+        let signal_at = clock::mono() + if is_complete { Duration::ZERO } else { LOOKUP_TIMEOUT };
+        let has_cgroup =
+            run.and_then(|run| self.cgroups.of(run)).is_some_and(|it| it.is_populated());
+        let tracked = TrackedRun::orphan(run, leader.pid, has_cgroup);
+        self.orphans.push(Orphan { run, leader, tracked, signal_at, has_resisted: false });
+        self.tracker.request_sweep();
     }
 
-    /// Sends the signals that are due.
-    pub(super) fn signal_orphans(&mut self) {
+    /// Sends the signals that are due. Returns whether a process is left.
+    pub(super) fn sweep_orphans(&mut self, list: Option<&ProcessList>) -> bool {
+        let mut orphans = std::mem::take(&mut self.orphans);
+        orphans.retain_mut(|orphan| self.sweep_orphan(orphan, list));
+        self.orphans = orphans;
+        !self.orphans.is_empty()
+    }
+
+    fn sweep_orphan(&mut self, orphan: &mut Orphan, list: Option<&ProcessList>) -> bool {
+        let Orphan { run, leader, tracked, signal_at, has_resisted } = orphan;
         let now = clock::mono();
-        let due: Vec<_> = self.orphans.extract_if(.., |(.., at)| *at <= now).collect();
-        for (process, signal, _) in due {
-            self.signal_orphan(process, signal);
-            if signal == FatalSignal::Terminate {
-                self.orphans.push((process, FatalSignal::Kill, now + ORPHAN_GRACE));
+        match (*signal_at <= now, tracked.is_ending()) {
+            (false, false) => return true,
+            (false, true) => {}
+            (true, false) => {
+                if let Ok(Some(pid)) = self.find_leader(*leader) {
+                    tracked.confirm_leader(pid, Some(leader.start_ticks));
+                }
+                tracked.signal(FatalSignal::Terminate);
+                *signal_at = now + ORPHAN_GRACE;
             }
+            (true, true) => tracked.signal(FatalSignal::Kill),
         }
-    }
-
-    fn signal_orphan(&self, process: Process, signal: FatalSignal) {
-        let sent = self.find_orphan(process).and_then(|found| match found {
-            Some(pid) => process::signal_group(pid, signal),
-            None => Ok(false),
-        });
-        if let Err(why) = sent {
-            log::error!(pid = process.pid, why:%; "cannot end a process of an earlier launcher");
+        let swept = tracked.sweep(*run, list, false, &self.cgroups);
+        if let Some(errno) = swept.refusal.filter(|_| !*has_resisted) {
+            *has_resisted = true;
+            let why = io::Error::from_raw_os_error(errno);
+            log::error!(pid = leader.pid, why:%; "cannot end a process of an earlier launcher");
         }
+        // The leader may be one that this launcher does not end.
+        let is_alive = swept.is_alive
+            || process::is_alive(leader.pid, leader.start_ticks, leader.boot).unwrap_or(true);
+        if let Some(run) = run.filter(|_| !is_alive) {
+            self.table.orphan_ended(run);
+        }
+        is_alive
     }
 
     /// The number of the process, if it still belongs to it and to the leader of a job's session.
-    fn find_orphan(&self, process: Process) -> io::Result<Option<Pid>> {
+    fn find_leader(&self, process: Process) -> io::Result<Option<Pid>> {
         let Some(pid) = Pid::new(process.pid).filter(|pid| pid.get() > 1) else { return Ok(None) };
-        if !process::is_alive(process.pid, process.start_ticks, process.boot)? {
+        if !process::exists(process.pid, process.start_ticks, process.boot)? {
             return Ok(None);
         }
         let leads = |stat: process::Stat| (stat.session, stat.group) == (pid.get(), pid.get());

@@ -53,12 +53,12 @@ impl Service {
         let delay = if is_complete { Duration::ZERO } else { 2 * LOOKUP_TIMEOUT };
         self.report_by = Some(clock::mono() + delay);
         self.table = Table::resumed(upgrade_state.instance, upgrade_state.slots);
-        self.lingering = self.table.lingering();
         self.spool.resume(upgrade_state.spool, &self.table.open_runs());
         for held in upgrade_state.children {
             let serial = self.children.resume(&held)?;
             self.watch(serial);
         }
+        self.resume_tracking(upgrade_state.tracked);
         // The signals of children that have ended in the meantime were dropped.
         self.reap()
     }
@@ -177,6 +177,7 @@ impl Service {
             agent: self.surroundings.policy.rights().agent(),
             spool: self.spool.limits(),
             has_earlier_ends: self.has_earlier_ends,
+            tracked: self.tracker.runs(),
         }
     }
 }

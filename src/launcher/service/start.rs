@@ -5,23 +5,41 @@ use std::os::fd::{AsFd, AsRawFd};
 use mio::unix::SourceFd;
 use mio::{Interest, Token};
 
-use super::super::child::{Child, stage_of};
+use super::super::child::{Child, SpawnError, stage_of};
 use super::super::explain::explain;
+use super::super::tracker::{TrackedRun, label_of};
 use super::{CHILDREN, Service};
-use crate::exec::order::SpawnOrder;
+use crate::exec::order::{SpawnOrder, StartStage};
 use crate::sys::clock;
-use crate::sys::spawn::SpawnProgress;
+use crate::sys::spawn::{Containment, SpawnProgress};
 
 impl Service {
     /// Starts the process of `order`.
     pub(super) fn spawn(&mut self, order: &SpawnOrder) {
-        match self.surroundings.start(order) {
+        match self.start(order) {
             Ok(child) => self.take_in(child),
             Err((stage, errno, why)) => {
                 let _ = self.table.output(order.run, why.as_bytes());
                 self.table.fork_failed(order.run, stage, errno, clock::now());
             }
         }
+    }
+
+    fn start(&mut self, order: &SpawnOrder) -> Result<Child, SpawnError> {
+        let (run, limits) = (order.run, order.extras.run_limits);
+        let cgroup =
+            self.cgroups.create(run, limits).map_err(|why| (StartStage::Limits, 0, why))?;
+        let containment =
+            Containment { cgroup: cgroup.as_ref().map(AsFd::as_fd), label: Some(label_of(run)) };
+        let started = self.surroundings.start(order, containment);
+        match &started {
+            Ok(child) => {
+                let tracked = TrackedRun::new(run, child.pid, cgroup.is_some(), limits.memory);
+                self.tracker.insert(run, tracked, clock::mono());
+            }
+            Err(_) => self.cgroups.release(run, clock::mono()),
+        }
+        started
     }
 
     fn take_in(&mut self, child: Child) {

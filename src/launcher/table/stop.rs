@@ -43,10 +43,14 @@ impl Table {
         self.slots.iter().filter(|(_, slot)| !slot.is_over()).map(|(run, _)| *run).collect()
     }
 
-    /// The runs that have processes left in their group although its leader was reaped.
-    pub(in crate::launcher) fn lingering(&self) -> Vec<RunId> {
-        let is_lingering = |slot: &RunSlot| matches!(slot.state, SlotState::Lingering(..));
-        self.slots.iter().filter(|(_, slot)| is_lingering(slot)).map(|(run, _)| *run).collect()
+    /// The runs whose processes are being ended, and whether their grace period has passed.
+    pub(in crate::launcher) fn ending(&self) -> Vec<(RunId, bool)> {
+        let ending = self.slots.iter().filter_map(|(run, slot)| match slot.state {
+            SlotState::Terminating(_) | SlotState::Lingering(..) => Some((*run, false)),
+            SlotState::Killed(_) => Some((*run, true)),
+            _ => None,
+        });
+        ending.collect()
     }
 
     /// Adds a run that has ended under an earlier launcher, and no agent has acknowledged. Ignores
@@ -77,7 +81,9 @@ impl Table {
                     slot.failure.get_or_insert(stopped);
                     self.terminate(run, EndCause::Killed, now.mono);
                 }
-                SlotState::Terminating(_) if slot.deadline.is_some_and(|at| at > latest) => {
+                SlotState::Terminating(_) | SlotState::Lingering(..)
+                    if slot.deadline.is_some_and(|at| at > latest) =>
+                {
                     self.arm(run, latest);
                 }
                 SlotState::Terminating(_)
@@ -92,11 +98,8 @@ impl Table {
 
     /// Ends the grace period of all runs that [`Table::stop`] has terminated.
     pub(in crate::launcher) fn kill_at_once(&mut self, now: Mono) {
-        for run in self.slots.keys().copied().collect::<Vec<_>>() {
-            let slot = self.slots.get(&run);
-            if slot.is_some_and(|slot| matches!(slot.state, SlotState::Terminating(_))) {
-                self.arm(run, now);
-            }
+        for (run, _) in self.ending().into_iter().filter(|(_, is_killed)| !is_killed) {
+            self.arm(run, now);
         }
     }
 

@@ -63,7 +63,10 @@ impl Bench {
     /// Reaps the leader of a run, whose output has ended.
     fn reap(&mut self, number: u64, group_lives: bool) {
         self.table.output_ended(run(number));
-        self.table.reaped(run(number), end(0), group_lives, at(self.now));
+        self.table.reaped(run(number), end(0), at(self.now));
+        if !group_lives {
+            self.table.all_gone(run(number), Usage::default(), at(self.now));
+        }
     }
 
     fn advance(&mut self, ms: u64) {
@@ -77,7 +80,7 @@ impl Bench {
                 LauncherEffect::Spawn(order) => format!("spawn {}", order.run.group),
                 LauncherEffect::Signal(run, signal) => format!("{signal:?} {}", run.group),
                 LauncherEffect::Release(run) => format!("release {}", run.group),
-                LauncherEffect::EndOrphan(process) => format!("end {}", process.pid),
+                LauncherEffect::EndOrphan(_, process) => format!("end {}", process.pid),
             })
             .collect()
     }
@@ -115,6 +118,8 @@ fn show(answer: &LauncherReply) -> String {
         LauncherReply::Mismatch { .. } => "mismatch".into(),
         LauncherReply::Resists(run, errno) => format!("{} resists {errno}", run.group),
         LauncherReply::Policy(status) => format!("{status:?}"),
+        LauncherReply::OrphanEnded(run) => format!("orphan {} ended", run.group),
+        LauncherReply::Tracking(method) => method.name().into(),
         LauncherReply::AnyWriter(users) => format!("any writer: {users:?}"),
     }
 }
@@ -198,25 +203,64 @@ fn a_terminated_group_lingers_in_its_grace_and_no_longer() {
     for goes_by_itself in [true, false] {
         let mut bench = Bench::new();
         bench.running(1, 0, 500);
-        assert!(!bench.table.wants_group_ended(run(1)));
+        assert_eq!(bench.table.ending(), []);
         bench.kill(1);
-        assert!(bench.table.wants_group_ended(run(1)));
+        assert_eq!(bench.table.ending(), [(run(1), false)]);
         bench.reap(1, true);
         assert_eq!(bench.effects(), ["Terminate 1"]);
         assert_eq!(bench.answers(), NONE, "not over while others live");
         bench.table.output(run(1), b"late");
         bench.now = 300;
         if goes_by_itself {
-            bench.table.group_gone(run(1), at(300));
+            bench.table.all_gone(run(1), Usage::default(), at(300));
             assert_eq!(bench.effects(), ["release 1"]);
         } else {
             bench.advance(500);
             assert_eq!(bench.effects(), ["Kill 1"]);
             assert_eq!(bench.answers(), NONE, "a process may resist");
-            bench.table.group_gone(run(1), at(500));
+            bench.table.all_gone(run(1), Usage::default(), at(500));
             assert_eq!(bench.effects(), ["release 1"]);
         }
         assert_eq!(bench.answers(), ["run 1 ended Code(0) Killed"]);
+    }
+}
+
+/// Its leader has ended at once, and the other processes use their grace period.
+#[test]
+fn a_stop_shortens_the_grace_of_processes_that_have_outlived_their_leader() {
+    for (is_repeated, kill_at) in [(false, STOP_GRACE_MAX.as_millis() as u64), (true, 0)] {
+        let mut bench = Bench::new();
+        bench.running(1, 0, 3_600_000);
+        bench.kill(1);
+        bench.reap(1, true);
+        bench.table.stop(at(0));
+        if is_repeated {
+            bench.table.kill_at_once(at(0).mono);
+        }
+        bench.advance(kill_at);
+        assert_eq!(bench.effects(), ["Terminate 1", "Kill 1"]);
+    }
+}
+
+#[test]
+fn a_run_at_its_memory_limit_is_killed_whole_and_one_that_is_being_ended_keeps_its_cause() {
+    use StartStage::{MemoryLimit, OutOfMemory};
+    for (stage, is_killed, effects, wanted) in [
+        (MemoryLimit, false, &["Kill 1", "release 1"][..], "Own, MemoryLimit"),
+        (OutOfMemory, false, &["release 1"], "Own, OutOfMemory"),
+        (MemoryLimit, true, &["Terminate 1", "release 1"], "Killed"),
+    ] {
+        let mut bench = Bench::new();
+        bench.running(1, 1_000, 500);
+        if is_killed {
+            bench.kill(1);
+        }
+        bench.table.lacks_memory(run(1), stage, at(0));
+        bench.reap(1, false);
+        assert_eq!(bench.effects(), effects);
+        let answer = bench.answer().unwrap();
+        assert_eq!(show(&answer), format!("run 1 ended Code(0) {wanted}"));
+        assert!(!show(&answer.in_version(4).unwrap()).contains("Memory"));
     }
 }
 
@@ -230,7 +274,7 @@ fn a_run_ends_with_its_leader_and_its_output_is_read_a_little_longer() {
         bench.running(1, 100, 0);
         bench.table.output(run(1), b"own ");
         bench.now = 50;
-        bench.table.reaped(run(1), end(0), false, at(50));
+        bench.table.reaped(run(1), end(0), at(50));
         bench.kill(1);
         bench.table.output(run(1), b"helper");
         bench.advance(200);
@@ -281,7 +325,7 @@ fn a_run_that_resists_stays_open_until_its_processes_have_ended() {
             bench.reap(1, false);
         } else {
             assert_eq!(bench.effects(), ["Kill 1"], "as others may have joined the group");
-            bench.table.group_gone(run(1), at(60_000));
+            bench.table.all_gone(run(1), Usage::default(), at(60_000));
         }
         assert_eq!(bench.answers(), ["run 1 ended Code(0) TimedOut, Signal"]);
         bench.table.agent_came();
@@ -421,7 +465,8 @@ fn a_start_that_hangs_counts_as_running_and_can_then_only_end() {
         }
         bench.table.exec_failed(run(1), StartStage::Exec, 2, at(bench.now));
         bench.table.output_ended(run(1));
-        bench.table.reaped(run(1), end(127), false, at(bench.now));
+        bench.table.reaped(run(1), end(127), at(bench.now));
+        bench.table.all_gone(run(1), Usage::default(), at(bench.now));
         let cause = if by_time { "TimedOut" } else { "Own" };
         assert_eq!(bench.answers(), [format!("run 1 ended Code(127) {cause}")]);
     }
@@ -583,16 +628,18 @@ fn shuffle(seed: u64) {
                 bench.table.exec_failed(run(number), StartStage::Exec, 2, at(bench.now));
             }
             8 if alive.remove(&number) => {
-                let lives = bench.table.wants_group_ended(run(number)) && rng.chance(1, 2);
+                let lives = bench.table.ending().iter().any(|(ending, _)| *ending == run(number));
                 if rng.chance(1, 2) {
                     bench.table.output_ended(run(number));
                 }
-                bench.table.reaped(run(number), end(0), lives, at(bench.now));
+                bench.table.reaped(run(number), end(0), at(bench.now));
                 if lives {
                     lingering.insert(number);
                 }
             }
-            9 if lingering.remove(&number) => bench.table.group_gone(run(number), at(bench.now)),
+            9 if lingering.remove(&number) => {
+                bench.table.all_gone(run(number), Usage::default(), at(bench.now));
+            }
             10 => drop(bench.answer()),
             _ => bench.advance(bench.now + rng.below(400)),
         }
@@ -605,7 +652,7 @@ fn shuffle(seed: u64) {
                     assert!(alive.insert(order.run.group.0), "started twice");
                 }
                 LauncherEffect::Release(run) => assert!(!alive.contains(&run.group.0)),
-                LauncherEffect::Signal(..) | LauncherEffect::EndOrphan(_) => {}
+                LauncherEffect::Signal(..) | LauncherEffect::EndOrphan(..) => {}
             }
         }
         let (runs, count) = bench.table.counts();

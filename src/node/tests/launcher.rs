@@ -22,6 +22,8 @@ pub(super) struct Launcher {
     events: VecDeque<LauncherEvent>,
     processes: BTreeMap<u32, Running>,
     watched: BTreeSet<u32>,
+    /// The runs of earlier launchers that the running one is ending.
+    ending_orphans: BTreeSet<RunId>,
     gone: VecDeque<(RunId, Option<OrphanEnd>)>,
     next_pid: u32,
     boot: BootId,
@@ -85,6 +87,7 @@ impl Launcher {
             events: VecDeque::new(),
             processes: BTreeMap::new(),
             watched: BTreeSet::new(),
+            ending_orphans: BTreeSet::new(),
             gone: VecDeque::new(),
             next_pid: 1,
             boot: BootId(1),
@@ -190,6 +193,7 @@ impl Launcher {
     pub(super) fn die(&mut self, rng: &mut Rng, now: Now) {
         self.cut(rng, now);
         self.alive = None;
+        self.ending_orphans.clear();
     }
 
     /// Reboots the whole machine.
@@ -221,11 +225,17 @@ impl Launcher {
         match command {
             LauncherCommand::Spawn(order) => self.spawn(order, rng, now),
             LauncherCommand::Kill(run) => self.kill(run, rng, now),
-            LauncherCommand::EndOrphan(process) => {
+            LauncherCommand::EndOrphan(_) => {
+                unreachable!("only the link to an old launcher says so")
+            }
+            LauncherCommand::KillOrphan(run, process) => {
                 let running = self.processes.get_mut(&process.pid);
                 if let Some(running) = running.filter(|running| running.process == process) {
                     running.killed = true;
                     running.ends = running.ends.min(now.mono + Duration::from_secs(10));
+                    self.ending_orphans.insert(run);
+                } else {
+                    self.events.push_back(LauncherEvent::OrphanEnded(run));
                 }
             }
             LauncherCommand::Ack(run) => {
@@ -265,6 +275,9 @@ impl Launcher {
             };
             if self.watched.remove(&pid) {
                 self.orphan_ended(run, killed, rng);
+            }
+            if self.ending_orphans.remove(&run) && self.connected {
+                self.events.push_back(LauncherEvent::OrphanEnded(run));
             }
             let Some(alive) = &mut self.alive else { continue };
             let Some(slot) = alive.table.get_mut(&run).filter(|slot| slot.process == process)

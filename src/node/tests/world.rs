@@ -772,9 +772,10 @@ impl World {
             Effect::StopLauncher => 11,
             Effect::Launcher(LauncherCommand::Spawn(order)) => order.run.group.0 << 32,
             Effect::Launcher(LauncherCommand::Kill(run) | LauncherCommand::Ack(run)) => run.group.0,
-            Effect::Watch(_, process) | Effect::Launcher(LauncherCommand::EndOrphan(process)) => {
-                u64::from(process.pid)
-            }
+            Effect::Watch(_, process)
+            | Effect::Launcher(
+                LauncherCommand::EndOrphan(process) | LauncherCommand::KillOrphan(_, process),
+            ) => u64::from(process.pid),
             Effect::Log(note) | Effect::LogRunEnd(note) => stable_hash(note.message.as_bytes()),
             Effect::Publish(_, lines) => lines.len() as u64,
             Effect::Exit => 1,

@@ -1,5 +1,5 @@
-//! What the definition of a job says about the end of its process: which response to an HTTP
-//! request is a success, and where the output goes.
+//! What the definition of a job says about the end of its process: which exit code or response to
+//! an HTTP request is a success, and where the output goes.
 
 use super::{Dispatch, DispatchTask};
 use crate::exec::output::LoggedRun;
@@ -7,7 +7,8 @@ use crate::ident::{JobId, RunId};
 use crate::job::fields::http;
 use crate::job::format::canonical::peek;
 use crate::job::{Executor, Processors, Spec};
-use crate::run::launch::{claimed_spec, execution_id, schema_of};
+use crate::run::launch::{claimed_spec, execution_id, judge_exit, schema_of};
+use crate::run::memory;
 use crate::run::session::SessionBody;
 use crate::store::{Ending, FinalState, Fire, Reason, State};
 
@@ -21,17 +22,23 @@ impl Dispatch {
         state: &State,
         job: JobId,
         run: RunId,
-        mut ending: Ending,
+        ending: Ending,
         mut tail: Vec<u8>,
     ) {
+        let mut ending = memory::unpack(ending, state.schema());
         // Reading the whole definition takes longer than everything else here.
         let is_special = |fire: &&Fire| {
-            peek(&fire.spec, ["processors", "executor"]) != [&b"{}"[..], b"\"shell\""]
+            let usual = [&b"{}"[..], b"\"shell\"", b"[0]"];
+            peek(&fire.spec, ["processors", "executor", "success_codes"]) != usual
         };
         let fire = state.fire(job, run.group).filter(is_special);
-        // With a reason, there is no output of a process.
-        if let Some(spec) = fire.and_then(claimed_spec).filter(|_| ending.reason.is_none()) {
-            judge(&spec, &mut ending, &mut tail);
+        // With another reason, there is no output of a process.
+        let has_run = ending.reason.is_none_or(Reason::is_memory);
+        if let Some(spec) = fire.and_then(claimed_spec).filter(|_| has_run) {
+            match spec.executor {
+                Executor::Shell => ending = judge_exit(&spec.success_codes, ending),
+                Executor::Http => judge_response(&spec, &mut ending, &mut tail),
+            }
             if !tail.is_empty() {
                 self.publish(state, job, run, &spec);
             }
@@ -58,11 +65,9 @@ impl Dispatch {
 }
 
 /// Changes the end of a run with an HTTP request if the response is not as expected.
-fn judge(spec: &Spec, ending: &mut Ending, tail: &mut Vec<u8>) {
+fn judge_response(spec: &Spec, ending: &mut Ending, tail: &mut Vec<u8>) {
     let is_own = matches!(ending.end, FinalState::Succeeded | FinalState::Failed);
-    let Some(code) = ending.exit_code.filter(|_| is_own && spec.executor == Executor::Http) else {
-        return;
-    };
+    let Some(code) = ending.exit_code.filter(|_| is_own && ending.reason.is_none()) else { return };
     if matches!(code, 0 | http::WRITE_FAILED) && !http::has_status(tail) {
         // Nobody has read the whole response, because the launcher was killed.
         let lost = Ending::decided(FinalState::Lost, Reason::LauncherGone, ending.finished);

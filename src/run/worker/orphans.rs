@@ -2,25 +2,60 @@
 //!
 //! Their processes go on, but nobody reads their output or enforces their timeout, and the launcher
 //! can't tell how they end. So the worker has each process watched from the moment the connection
-//! to the launcher ends, and has the next launcher end those that take too long.
+//! to the launcher ends, and has the next launcher end those that take too long. A run that is
+//! being ended stays open until that launcher has found no further process of it.
 
 use std::time::Duration;
 
 use super::{HeldRun, RunEvent, RunPhase, Worker, WorkerTask};
-use crate::exec::order::OrphanEnd;
+use crate::exec::order::{EndCause, OrphanEnd};
 use crate::ident::RunId;
 use crate::time::{Mono, Now};
+
+/// What is known about the processes of a run whose launcher may be gone.
+#[derive(Debug, Default)]
+pub(super) struct Orphan {
+    /// Whether its first process has ended, and how if that is known.
+    end: Option<Option<OrphanEnd>>,
+    /// What the launcher that is gone had to do about the run when that process ended.
+    owed: Option<RunEvent>,
+    /// Whether a launcher has ended all processes that it could find.
+    is_cleared: bool,
+}
 
 impl Worker {
     /// Handles the end of the process of `run`, which [`Worker::poll`] has returned to be watched.
     /// `end` is `None` if nobody knows how it has ended.
     pub fn process_gone(&mut self, run: RunId, end: Option<OrphanEnd>, now: Now) {
         let Some(held) = self.runs.get_mut(run) else { return };
-        if let RunPhase::Running(..) = held.phase {
+        if let RunPhase::Running(_, process, _) = held.phase {
             // If its launcher is alive, it knows more, and says so when it is connected again.
-            held.orphan_end = end;
-            return;
+            let deadline = process.started().zip(held.timeout).map(|(at, timeout)| at + timeout);
+            let is_late = deadline.is_some_and(|at| at <= now.mono);
+            if held.orphan.end.is_none() {
+                let killed = held.killed.then_some(RunEvent::Killed);
+                held.orphan.owed = killed.or(is_late.then_some(RunEvent::TimedOut));
+            }
         }
+        if end.is_some() || held.orphan.end.is_none() {
+            held.orphan.end = Some(end);
+        }
+        self.conclude_orphan(run, now);
+    }
+
+    /// Handles the report of a launcher that it has ended the processes of an orphaned run.
+    pub(super) fn orphan_ended(&mut self, run: RunId, now: Now) {
+        let Some(held) = self.runs.get_mut(run) else { return };
+        held.orphan.is_cleared = true;
+        self.conclude_orphan(run, now);
+    }
+
+    /// Ends an orphaned run if none of its processes is waited for.
+    fn conclude_orphan(&mut self, run: RunId, now: Now) {
+        let Some(held) = self.runs.get_mut(run) else { return };
+        let RunPhase::Orphaned(.., cause) = held.phase else { return };
+        let is_over = cause == EndCause::Own || held.orphan.is_cleared;
+        let Some(end) = held.orphan.end.take_if(|_| is_over) else { return };
         if let Some(at) = times_out_at(held) {
             self.timeouts.remove(&(at, run));
         }
@@ -40,8 +75,12 @@ impl Worker {
     /// Continues with `run`, which the connected launcher does not know.
     pub(super) fn look_after_orphan(&mut self, run: RunId, now: Now) {
         let Some(held) = self.runs.get_mut(run) else { return };
-        let Some(end) = held.orphan_end.take() else { return self.limit_orphan(run) };
-        self.step(run, RunEvent::ProcessGone(Some(end)), now);
+        if let Some(event) = held.orphan.owed.take() {
+            self.runs.kill(run);
+            self.step(run, event, now);
+        }
+        self.limit_orphan(run);
+        self.conclude_orphan(run, now);
     }
 
     /// Notes how long the process of `run` may take. The runs log does not have this, so the leader

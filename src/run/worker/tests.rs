@@ -113,7 +113,8 @@ impl Told {
                 }
                 WorkerTask::Launcher(LauncherCommand::Ack(run)) => format!("ack {}", run.group),
                 WorkerTask::Launcher(LauncherCommand::Kill(run)) => format!("kill {}", run.group),
-                WorkerTask::Launcher(LauncherCommand::EndOrphan(process)) => {
+                WorkerTask::Launcher(LauncherCommand::EndOrphan(_)) => "end group".into(),
+                WorkerTask::Launcher(LauncherCommand::KillOrphan(_, process)) => {
                     format!("end {}", process.pid)
                 }
                 WorkerTask::Watch(run, process) => {
@@ -341,7 +342,8 @@ fn an_orphaned_process_is_ended_after_its_timeout_by_each_launcher_that_comes() 
     assert_eq!(node.welcome(Instance(3)), "end 5");
     let end = OrphanEnd { status: ExitStatus::Signal(15), output_bytes: 0, tail: Vec::new() };
     node.worker.process_gone(run(7), Some(end), node.now);
-    assert_eq!(node.said(), "+exited 7");
+    assert_eq!(node.said(), "", "other processes may be left");
+    assert_eq!(node.launcher(LauncherEvent::OrphanEnded(run(7))), "+exited 7");
     assert_eq!(node.ending(), (FinalState::TimedOut, None));
 
     let mut node = running(timeout_ms);
@@ -349,6 +351,31 @@ fn an_orphaned_process_is_ended_after_its_timeout_by_each_launcher_that_comes() 
     node.welcome(B);
     node.worker.process_gone(run(7), None, node.now);
     assert_eq!(node.worker.poll_timeout(), None, "nothing is left to end");
+}
+
+/// The launcher has died in the grace period, or before it could send a signal.
+#[test]
+fn the_next_launcher_ends_the_other_processes_of_a_run_that_was_to_end() {
+    let end = OrphanEnd { status: ExitStatus::Signal(15), output_bytes: 0, tail: Vec::new() };
+    for (is_killed, now_ms, end, wanted) in [
+        (true, 20, Some(end.clone()), FinalState::Killed),
+        (false, 60, Some(end.clone()), FinalState::TimedOut),
+        (false, 60, None, FinalState::Lost),
+        (false, 59, Some(end), FinalState::Failed),
+    ] {
+        let mut node = running(50);
+        if is_killed {
+            node.worker.receive(SessionBody::Kill(run(7)), node.now);
+        }
+        node.launcher(LauncherEvent::Gone);
+        node.now = Now { mono: Mono(now_ms * 1_000_000), ..node.now };
+        node.worker.process_gone(run(7), end, node.now);
+        let said = node.welcome(B);
+        let must_end = wanted != FinalState::Failed;
+        assert_eq!((said.contains("end 5"), said.contains("+exited")), (must_end, !must_end));
+        node.launcher(LauncherEvent::OrphanEnded(run(7)));
+        assert_eq!((node.ending().0, node.worker.poll_timeout()), (wanted, None));
+    }
 }
 
 #[test]

@@ -36,8 +36,11 @@ use crate::time::Wall;
 /// replace their runs, and [`Record::HistoryCleared`]. Schema 4 has [`Record::Interruption`]; the
 /// state then keeps its past: former schedules, deleted jobs, interruptions and the audit trail.
 /// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
-/// jobs with `disabled_reason`.
-pub const SCHEMA: u16 = 6;
+/// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes` and limits of a whole run,
+/// and runs that have lacked memory.
+pub const SCHEMA: u16 = 7;
+/// The oldest schema with [`Reason::MemoryLimit`] and [`Reason::OutOfMemory`].
+pub const MEMORY_SCHEMA: u16 = 7;
 /// The oldest schema with which servers can read notifications.
 pub const NOTIFICATIONS_SCHEMA: u16 = 5;
 /// Maximum length of an actor's name, in bytes.
@@ -95,6 +98,9 @@ impl Record {
             Self::Skip(skip) if skip.reason == SkipReason::DeadlinePassed => 2,
             // Older servers would end the run even if its turn has come.
             Self::Finished(finished) if finished.ending.reason == Some(Reason::Overlap) => 3,
+            Self::Finished(finished) if finished.ending.reason.is_some_and(Reason::is_memory) => {
+                MEMORY_SCHEMA
+            }
             Self::EpochStart { .. }
             | Self::Config(_)
             | Self::Node(_)
@@ -287,6 +293,8 @@ variants!(Reason "reason" {
     Forgotten = 10 "forgotten",
     NodeRemoved = 11 "node_removed",
     Replaced = 12 "replaced",
+    MemoryLimit = 13 "memory_limit",
+    OutOfMemory = 14 "out_of_memory",
 });
 
 fields!(Skip {

@@ -323,7 +323,7 @@ pub struct Ending {
 /// The final state of a run.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum FinalState {
-    /// The process exited with code 0.
+    /// The process exited with one of the `success_codes` of its job.
     Succeeded,
     /// The process exited with another code, was ended by a signal, or could not be started.
     Failed,
@@ -367,6 +367,18 @@ pub enum Reason {
     NodeRemoved,
     /// A later run of the job has replaced it. Only the state has this reason, not the journal.
     Replaced,
+    /// The processes of the run have reached its `limits.total_memory`, and were killed.
+    MemoryLimit,
+    /// The kernel has killed a process of the run, because the machine or the service had no
+    /// memory.
+    OutOfMemory,
+}
+
+impl Reason {
+    /// Whether a process was killed for lack of memory.
+    pub fn is_memory(self) -> bool {
+        matches!(self, Self::MemoryLimit | Self::OutOfMemory)
+    }
 }
 
 /// A range of due times that are skipped.

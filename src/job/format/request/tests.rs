@@ -311,7 +311,7 @@ fn values_that_ask_for_nothing_are_accepted() {
         ),
         (
             r#""executor_config":{"mem_limit":"1 sack"}"#,
-            "executor_config.mem_limit.memory: must be a size of 1MiB to 1PiB, such as \
+            "executor_config.mem_limit.total_memory: must be a size of 1MiB to 1PiB, such as \
              \"512MiB\", not \"1 sack\"",
         ),
         (
@@ -321,13 +321,13 @@ fn values_that_ask_for_nothing_are_accepted() {
         (r#""limits":{"nice":-5}"#, "limits.nice: must be an integer 0-19, not -5"),
         (
             r#""limits":{"cores":1}"#,
-            "limits.cores: is not a limit; the limits are cpu_seconds, memory, nice, open_files, \
-             processes",
+            "limits.cores: is not a limit; the limits are cpu_percent, cpu_seconds, memory, nice, \
+             open_files, processes, tasks, total_memory",
         ),
         (
             r#""limits":"small""#,
-            "limits: must be an object with some of the limits cpu_seconds, memory, nice, \
-             open_files, processes, not \"small\"",
+            "limits: must be an object with some of the limits cpu_percent, cpu_seconds, \
+             memory, nice, open_files, processes, tasks, total_memory, not \"small\"",
         ),
         (
             r#""limits":{"memory":"2GB"},"executor_config":{"mem_limit":"1GB"}"#,
@@ -420,7 +420,7 @@ fn accepted_values_are_shown_in_canonical_form() {
             r#""limits":{"nice":5},"executor_config":{"mem_limit":"1GB"}"#,
             concat!(
                 r#"{"executor_config":{"command":"run","mem_limit":"1GiB","shell":"false"},"#,
-                r#""limits":{"memory":"1GiB","nice":5}}"#,
+                r#""limits":{"nice":5,"total_memory":"1GiB"}}"#,
             ),
         ),
         (r#""limits":0,"executor_config":{"mem_limit":"0"}"#, "{}"),
@@ -511,6 +511,19 @@ fn replace_resets_missing_keys_and_merge_keeps_them() {
     assert_eq!(parsed(&job(""), None, Mode::Merge), parsed(&job(""), None, Mode::Replace));
 }
 
+#[test]
+fn only_the_limit_of_dkron_is_stored_in_its_old_meaning_for_older_servers() {
+    for (keys, wanted) in [
+        (r#""executor_config":{"mem_limit":"1GB"}"#, r#""limits":{"memory":"1GiB"}"#),
+        (r#""limits":{"total_memory":"1GB"}"#, r#""limits":{"total_memory":"1GiB"}"#),
+    ] {
+        let job = parsed(&job(keys), None, Mode::Replace);
+        let stored = |schema| String::from_utf8(job.canonical_for(schema)).unwrap();
+        assert!(stored(6).contains(wanted), "{}", stored(6));
+        assert!(stored(7).contains(r#""limits":{"total_memory":"1GiB"}"#), "{}", stored(7));
+    }
+}
+
 /// Dkron's form has one of the limits, and the others stay as they are.
 #[test]
 fn the_memory_of_a_received_job_can_be_changed_in_both_forms() {
@@ -519,7 +532,7 @@ fn the_memory_of_a_received_job_can_be_changed_in_both_forms() {
     let body = Value::Object(received(&stored)).to_string();
     for (old, new, wanted) in [
         ("", "", r#"{"memory":"1GiB","nice":5}"#),
-        (r#""mem_limit":"1GB""#, r#""mem_limit":"2GB""#, r#"{"memory":"2GiB","nice":5}"#),
+        (r#""mem_limit":"1GB""#, r#""mem_limit":"2GB""#, r#"{"nice":5,"total_memory":"2GiB"}"#),
         (r#""memory":"1GiB""#, r#""memory":"2GiB""#, r#"{"memory":"2GiB","nice":5}"#),
         (r#""nice":5"#, r#""nice":6"#, r#"{"memory":"1GiB","nice":6}"#),
         (r#""1GiB","nice":5"#, r#""2GiB","nice":6"#, r#"{"memory":"2GiB","nice":6}"#),
@@ -755,7 +768,7 @@ fn a_job_comes_back_as_it_was_sent() {
         (r#""executor_config":{"shell":"1","mem_limit":"0"}"#, r#""shell":true"#),
         (r#""executor_config":{"env":"OPTS=a,b"}"#, r#""env":{"OPTS":"a"}"#),
         (r#""executor_config":{"su":"www-data"}"#, r#""run_as_user":"www-data""#),
-        (r#""executor_config":{"mem_limit":"1 GB"}"#, r#""limits":{"memory":"1GiB"}"#),
+        (r#""executor_config":{"mem_limit":"1 GB"}"#, r#""limits":{"total_memory":"1GiB"}"#),
         (r#""limits":{"nice":"5","memory":1048576}"#, ""),
         (r#""executor_config":{"payload":"YQo="}"#, r#""payload":"a\n""#),
         (r#""executor_config":{"payload":"YQ\r\no="}"#, r#""payload":"a\n""#),
@@ -977,11 +990,20 @@ fn new_jobs_get_warnings_about_probable_mistakes() {
         (r#""env":{"PASSWORD":"a$b$$PATHS~/"}"#, ""),
         (r#""cwd":"/home/$USER""#, "cwd: \"$USER\" is not expanded; write the whole value"),
         (r#""run_on":3"#, ""),
+        (r#""limits":{"tasks":5}"#, ""),
+        (r#""command":"su - db -c x","limits":{"memory":"1G"}"#, ""),
+        (r#""command":"runuser -u db x","limits":{"tasks":5}"#, ""),
+        (
+            r#""command":"/bin/su - db -c x","limits":{"tasks":5}"#,
+            "limits: su and runuser -l may move the command out of the cgroup of the run, and so \
+             out of total_memory, cpu_percent and tasks; use run_as_user instead",
+        ),
         (r#""run_on":"ANY""#, ""),
         (r#""run_on":4"#, "run_on: each run waits 10 seconds for 4 nodes, and there are 3"),
     ] {
         let usual = if keys.contains("run_on") { "" } else { r#","run_on":"any""# };
-        let found = warnings(&format!(r#""command":"x",{keys}{usual}"#), None);
+        let command = if keys.starts_with(r#""command""#) { "" } else { r#""command":"x","# };
+        let found = warnings(&format!("{command}{keys}{usual}"), None);
         assert_eq!(found.join("|"), wanted, "{keys}");
     }
     for (keys, is_never) in [

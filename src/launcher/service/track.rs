@@ -1,0 +1,153 @@
+//! Connects the table with the processes of its runs: their signals, their end and their memory.
+
+use std::io;
+
+use super::super::slot::{LeaderExit, Usage};
+use super::super::tracker::{TrackedRun, list_processes};
+use super::super::tree::ProcessList;
+use super::Service;
+use crate::exec::order::{ExitStatus, StartStage};
+use crate::ident::RunId;
+use crate::sys::cgroup::Cgroup;
+use crate::sys::clock;
+use crate::sys::process::{self, Pid};
+
+impl Service {
+    /// Does what is due for the processes of runs.
+    pub(super) fn track(&mut self) {
+        let began = clock::mono();
+        self.cgroups.handle_timeout(began);
+        if self.tracker.is_sample_due(began) {
+            self.sample();
+            self.tracker.sampled(began, clock::mono());
+            self.carry_out();
+        }
+        let began = clock::mono();
+        if self.tracker.is_sweep_due(began) {
+            let has_survivors = match self.list_processes() {
+                Ok(list) => self.sweep(list.as_ref(), true) | self.sweep_orphans(list.as_ref()),
+                // Probably the descriptors are used up. Ending the groups of runs frees some.
+                Err(why) => {
+                    log::error!(why:%; "cannot list the processes of runs");
+                    self.sweep(None, false) | true
+                }
+            };
+            self.tracker.swept(began, clock::mono(), has_survivors);
+            self.carry_out();
+        }
+    }
+
+    /// Passes the end of the first process of `run` to the table.
+    pub(super) fn leader_reaped(&mut self, run: RunId, end: LeaderExit) {
+        let is_limited = self.tracker.get(run).is_some_and(|it| it.memory_limit.is_some());
+        let may_lack_memory = is_limited || end.status != ExitStatus::Code(0);
+        let cgroup = self.cgroup_of(run).filter(|_| may_lack_memory);
+        let stage = match cgroup.map(|it| it.counters("memory.events", ["oom", "oom_kill"])) {
+            None | Some([_, 0]) => None,
+            Some([hits, _]) if is_limited && hits > 0 => Some(StartStage::MemoryLimit),
+            Some(_) => Some(StartStage::OutOfMemory),
+        };
+        if let Some(stage) = stage {
+            self.table.lacks_memory(run, stage, clock::now());
+        }
+        self.table.reaped(run, end.with(self.usage_of(run)), clock::now());
+    }
+
+    /// Forgets the processes of a run that has ended.
+    pub(super) fn release_processes(&mut self, run: RunId) {
+        if self.tracker.remove(run).is_some_and(|tracked| tracked.has_cgroup) {
+            self.cgroups.release(run, clock::mono());
+        }
+    }
+
+    /// Tracks the open runs after an upgrade. The program before may have known only their leaders.
+    pub(super) fn resume_tracking(&mut self, known: Vec<(RunId, TrackedRun)>) {
+        let now = clock::mono();
+        known.into_iter().for_each(|(run, tracked)| self.tracker.insert(run, tracked, now));
+        let ending = self.table.ending();
+        for run in self.table.open_runs() {
+            let (None, Some((leader, _))) = (self.tracker.get(run), self.children.pid_of(run))
+            else {
+                continue;
+            };
+            let mut tracked = TrackedRun::new(run, leader, false, None);
+            if let Some((_, is_killed)) = ending.iter().find(|(other, _)| *other == run) {
+                tracked.was_signalled(*is_killed);
+            }
+            self.tracker.insert(run, tracked, now);
+        }
+    }
+
+    fn list_processes(&self) -> io::Result<Option<ProcessList>> {
+        let policy = &self.surroundings.policy;
+        let may_be_orphan = |pid: Pid| {
+            !self.orphans.is_empty() && process::owner(pid).is_ok_and(|uid| policy.is_job_user(uid))
+        };
+        list_processes(&self.cgroups, &may_be_orphan)
+    }
+
+    /// Signals the runs that must end, and ends those without a process if the sweep `may_end`
+    /// runs. Returns whether one of them has a process left.
+    fn sweep(&mut self, list: Option<&ProcessList>, may_end: bool) -> bool {
+        let (children, cgroups) = (&self.children, &self.cgroups);
+        let ending = self.tracker.iter_mut().filter(|(_, tracked)| tracked.is_ending());
+        let swept = ending.map(|(run, tracked)| {
+            let has_child = children.pid_of(run).is_some_and(|(_, is_child)| is_child);
+            (run, tracked.sweep(Some(run), list, has_child, cgroups))
+        });
+        let swept: Vec<_> = swept.collect();
+        for &(run, swept) in &swept {
+            if let Some(errno) = swept.refusal
+                && self.table.signal_refused(run, errno, clock::now())
+            {
+                let why = io::Error::from_raw_os_error(errno);
+                log::error!(
+                    run:%, why:%;
+                    "cannot end a run; it stays open until its processes have ended"
+                );
+                self.table.resists(run, errno);
+            }
+            if may_end && !swept.is_alive {
+                if let Some(serial) = self.children.serial_of(run) {
+                    self.read_output(serial);
+                }
+                self.table.all_gone(run, self.usage_of(run), clock::now());
+            }
+        }
+        swept.iter().any(|(_, swept)| swept.is_alive)
+    }
+
+    /// Measures the resident memory of the runs, and enforces the limits that no cgroup does.
+    fn sample(&mut self) {
+        let is_polled = self.tracker.iter_mut().any(|(_, tracked)| tracked.is_polled());
+        let list = is_polled.then(|| self.list_processes().ok().flatten()).flatten();
+        for (run, tracked) in self.tracker.iter_mut() {
+            let has_child = self.children.pid_of(run).is_some_and(|(_, is_child)| is_child);
+            let bytes = match (&list, self.cgroups.of(run).filter(|_| tracked.has_cgroup)) {
+                // `memory.peak` would include every file that the run has read or written.
+                (_, Some(cgroup)) => {
+                    cgroup.counters("memory.stat", ["anon", "file_mapped"]).iter().sum()
+                }
+                (Some(list), None) if tracked.is_polled() && has_child => {
+                    tracked.find(list, true).iter().map(|it| it.stat.resident_bytes).sum()
+                }
+                (_, None) => continue,
+            };
+            tracked.max_rss_bytes = tracked.max_rss_bytes.max(bytes);
+            if tracked.is_polled() && tracked.memory_limit < Some(bytes) {
+                self.table.lacks_memory(run, StartStage::MemoryLimit, clock::now());
+            }
+        }
+    }
+
+    fn usage_of(&self, run: RunId) -> Usage {
+        let [cpu_us] =
+            self.cgroup_of(run).map_or([0], |it| it.counters("cpu.stat", ["usage_usec"]));
+        let max_rss_bytes = self.tracker.get(run).map_or(0, |tracked| tracked.max_rss_bytes);
+        Usage { cpu_ms: cpu_us / 1_000, max_rss_bytes }
+    }
+
+    fn cgroup_of(&self, run: RunId) -> Option<Cgroup> {
+        self.cgroups.of(run).filter(|_| self.tracker.get(run).is_some_and(|it| it.has_cgroup))
+    }
+}

@@ -1,0 +1,349 @@
+//! Sends signals to all processes of a run, and measures them together.
+//!
+//! Both need a *sweep*: a list of all processes of the machine. One sweep serves all runs, and the
+//! pauses between sweeps grow with their cost. A run that ends by itself needs none.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use super::cgroups::{Cgroups, name_of};
+use super::tree::{ListedProcess, ProcessList, ProcessTree, Tie};
+use crate::codec::{fields, variants};
+use crate::ident::RunId;
+use crate::sys::process::{self, Pid};
+use crate::sys::procfs::{self, ProcessMark};
+use crate::sys::signal::FatalSignal;
+use crate::time::Mono;
+
+/// The shortest pause between two sweeps.
+const SWEEP_PAUSE: Duration = Duration::from_millis(10);
+/// The time between two sweeps while a run is being ended. Not every end raises a SIGCHLD.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
+/// The time between two samples of the memory of runs, as in Dkron.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// Each of these pauses is at least this many times as long as the work before it.
+const PAUSE_FACTOR: u32 = 9;
+
+/// The open runs, and when they are looked at next.
+#[derive(Debug, Default)]
+pub(super) struct Tracker {
+    runs: BTreeMap<RunId, TrackedRun>,
+    /// The next sweep; `None` while no run is being ended.
+    sweep_at: Option<Mono>,
+    /// The earliest time for the next sweep.
+    rested_at: Mono,
+    sample_at: Option<Mono>,
+}
+
+/// The processes of one run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct TrackedRun {
+    /// The first process, and the number of its group; 0 if that may be another group by now.
+    leader: u32,
+    tree: ProcessTree,
+    phase: Phase,
+    pub(super) has_cgroup: bool,
+    /// The limit on the memory of all processes, in bytes.
+    pub(super) memory_limit: Option<u64>,
+    /// The largest sample of their resident memory, in bytes.
+    pub(super) max_rss_bytes: u64,
+}
+
+/// What the next sweep does with the processes of a run.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Phase {
+    Running,
+    /// It sends SIGTERM.
+    Terminating,
+    /// It sends nothing, so that the processes can start others to clean up.
+    Grace,
+    /// It sends SIGKILL, as do all later sweeps.
+    Killing,
+}
+
+/// The result of a sweep for one run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Swept {
+    /// Whether a process is left.
+    pub(super) is_alive: bool,
+    /// The errno(3), if the launcher may not end a process.
+    pub(super) refusal: Option<i32>,
+}
+
+impl Tracker {
+    /// Begins to track a run.
+    pub(super) fn insert(&mut self, run: RunId, tracked: TrackedRun, now: Mono) {
+        if tracked.is_sampled() {
+            self.sample_at.get_or_insert(now + SAMPLE_INTERVAL);
+        }
+        if tracked.is_ending() {
+            self.request_sweep();
+        }
+        self.runs.insert(run, tracked);
+    }
+
+    /// Forgets a run, and returns what was known about it.
+    pub(super) fn remove(&mut self, run: RunId) -> Option<TrackedRun> {
+        self.runs.remove(&run)
+    }
+
+    /// What is known about a run.
+    pub(super) fn get(&self, run: RunId) -> Option<&TrackedRun> {
+        self.runs.get(&run)
+    }
+
+    /// All runs.
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (RunId, &mut TrackedRun)> {
+        self.runs.iter_mut().map(|(run, tracked)| (*run, tracked))
+    }
+
+    /// A copy of all runs, for the next program in this process.
+    pub(super) fn runs(&self) -> Vec<(RunId, TrackedRun)> {
+        self.runs.iter().map(|(run, tracked)| (*run, tracked.clone())).collect()
+    }
+
+    /// Has the next sweep send the signal to the processes of `run`.
+    pub(super) fn signal(&mut self, run: RunId, signal: FatalSignal) {
+        if let Some(tracked) = self.runs.get_mut(&run) {
+            tracked.signal(signal);
+            self.request_sweep();
+        }
+    }
+
+    /// Notes that a child was reaped. It may have been the last process of a run that is ending.
+    pub(super) fn child_reaped(&mut self) {
+        if self.sweep_at.is_some() {
+            self.request_sweep();
+        }
+    }
+
+    /// Makes a sweep due as soon as the pause after the last one has passed.
+    pub(super) fn request_sweep(&mut self) {
+        self.sweep_at = Some(self.rested_at);
+    }
+
+    /// When the next sweep or sample is due.
+    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+        self.sweep_at.into_iter().chain(self.sample_at).min()
+    }
+
+    /// Whether a sweep is due.
+    pub(super) fn is_sweep_due(&self, now: Mono) -> bool {
+        self.sweep_at.is_some_and(|at| at <= now)
+    }
+
+    /// Whether a sample is due.
+    pub(super) fn is_sample_due(&self, now: Mono) -> bool {
+        self.sample_at.is_some_and(|at| at <= now)
+    }
+
+    /// Notes a sweep from `began` to `now`, and whether processes are left that must end.
+    pub(super) fn swept(&mut self, began: Mono, now: Mono, has_survivors: bool) {
+        let pause = now.since(began) * PAUSE_FACTOR;
+        self.rested_at = now + pause.max(SWEEP_PAUSE);
+        self.sweep_at = has_survivors.then(|| now + pause.max(SWEEP_INTERVAL));
+    }
+
+    /// Notes a sample from `began` to `now`.
+    pub(super) fn sampled(&mut self, began: Mono, now: Mono) {
+        let pause = (now.since(began) * PAUSE_FACTOR).max(SAMPLE_INTERVAL);
+        self.sample_at = self.runs.values().any(TrackedRun::is_sampled).then(|| now + pause);
+    }
+}
+
+impl TrackedRun {
+    /// A run whose first process is the child `leader`.
+    pub(super) fn new(
+        run: RunId,
+        leader: Pid,
+        has_cgroup: bool,
+        memory_limit: Option<u64>,
+    ) -> Self {
+        let mut tracked = Self::orphan(Some(run), leader.get(), has_cgroup);
+        tracked.confirm_leader(leader, None);
+        Self { memory_limit, ..tracked }
+    }
+
+    /// A run of an earlier launcher, whose first process had the id `leader`.
+    pub(super) fn orphan(run: Option<RunId>, leader: u32, has_cgroup: bool) -> Self {
+        let mark = run.map(|run| Tie::Mark(ProcessMark::new(label_of(run), leader)));
+        let cgroup = run.filter(|_| has_cgroup).map(|run| Tie::Cgroup(name_of(run)));
+        let tree = ProcessTree::new(mark.into_iter().chain(cgroup).collect());
+        let phase = Phase::Running;
+        Self { leader: 0, tree, phase, has_cgroup, memory_limit: None, max_rss_bytes: 0 }
+    }
+
+    /// Notes that the session and the group of `leader` belong to the run. Its start time is needed
+    /// unless it is a child of this process.
+    pub(super) fn confirm_leader(&mut self, leader: Pid, start_ticks: Option<u64>) {
+        self.leader = leader.get();
+        self.tree.add(Tie::Session(self.leader));
+        start_ticks.into_iter().for_each(|ticks| self.tree.add(Tie::Process(leader.get(), ticks)));
+    }
+
+    /// Has the next sweep send the signal, unless an earlier one has sent it or a stronger one.
+    pub(super) fn signal(&mut self, signal: FatalSignal) {
+        self.phase = self.phase.max(match signal {
+            FatalSignal::Terminate => Phase::Terminating,
+            FatalSignal::Kill => Phase::Killing,
+        });
+    }
+
+    /// Notes that the program before this one has sent SIGTERM, or also SIGKILL.
+    pub(super) fn was_signalled(&mut self, is_killed: bool) {
+        self.phase = if is_killed { Phase::Killing } else { Phase::Grace };
+    }
+
+    /// Whether the processes must end.
+    pub(super) fn is_ending(&self) -> bool {
+        self.phase != Phase::Running
+    }
+
+    /// Whether the launcher enforces the limit on memory, because no cgroup does.
+    pub(super) fn is_polled(&self) -> bool {
+        !self.has_cgroup && self.memory_limit.is_some()
+    }
+
+    fn is_sampled(&self) -> bool {
+        self.has_cgroup || self.memory_limit.is_some()
+    }
+
+    /// The processes of the run in `list`. `has_child` says that its leader has not been reaped.
+    pub(super) fn find<'l>(
+        &mut self,
+        list: &'l ProcessList,
+        has_child: bool,
+    ) -> Vec<&'l ListedProcess> {
+        if let Some(leader) = list.get(self.leader).filter(|_| has_child) {
+            self.tree.add(leader.identity());
+        }
+        self.tree.find(list)
+    }
+
+    /// Sends the signal that is due to the processes of `run`. Without a list, only its process
+    /// group and its cgroup are reached.
+    pub(super) fn sweep(
+        &mut self,
+        run: Option<RunId>,
+        list: Option<&ProcessList>,
+        has_child: bool,
+        cgroups: &Cgroups,
+    ) -> Swept {
+        let own = Pid::own().get();
+        let mut members = list.map(|list| self.find(list, has_child)).unwrap_or_default();
+        // A zombie counts until this process has reaped it: it may have forked after the list of
+        // process ids was read.
+        members.retain(|member| !member.stat.is_zombie || member.stat.parent == own);
+        let group = self.group(list, &members, has_child);
+        let run = run.filter(|_| self.has_cgroup);
+        let sent = match self.phase {
+            Phase::Running | Phase::Grace => Ok(()),
+            Phase::Terminating => {
+                self.phase = Phase::Grace;
+                // SIGKILL through the cgroup needs no permission for each process.
+                terminate(group, &members).or_else(|error| run.map(drop).ok_or(error))
+            }
+            Phase::Killing => {
+                let has_killed = run.is_some_and(|run| cgroups.kill(run));
+                kill(group, &members).or_else(|error| has_killed.then_some(()).ok_or(error))
+            }
+        };
+        let is_populated =
+            || run.and_then(|run| cgroups.of(run)).is_some_and(|it| it.is_populated());
+        Swept {
+            is_alive: group.is_some() || !members.is_empty() || is_populated(),
+            refusal: sent.err().map(|error| error.raw_os_error().unwrap_or(0)),
+        }
+    }
+
+    /// The process group of the leader, while it has processes of the run.
+    fn group(
+        &mut self,
+        list: Option<&ProcessList>,
+        members: &[&ListedProcess],
+        has_child: bool,
+    ) -> Option<Pid> {
+        let leader = Pid::new(self.leader)?;
+        let is_hidden = || match list {
+            Some(list) => list.get(self.leader).is_none() && process::is_group_foreign(leader),
+            None => process::group_exists(leader),
+        };
+        if has_child || members.iter().any(|it| it.stat.group == self.leader) || is_hidden() {
+            return Some(leader);
+        }
+        self.leader = 0;
+        None
+    }
+}
+
+/// The label in the mark of the processes of `run`.
+pub(super) fn label_of(run: RunId) -> u32 {
+    (run.group.0 as u32) << 4 ^ run.attempt ^ run.node.get()
+}
+
+/// Lists all processes. Everyone can set any mark, so a mark counts only for the children of this
+/// process, and for the processes for which `trusts` returns true. Returns `None` if /proc is not
+/// mounted for this PID namespace.
+///
+/// # Errors
+/// If /proc cannot be read now.
+pub(super) fn list_processes(
+    cgroups: &Cgroups,
+    trusts: &dyn Fn(Pid) -> bool,
+) -> io::Result<Option<ProcessList>> {
+    let own = Pid::own();
+    if !procfs::is_own() {
+        return Ok(None);
+    }
+    let own_cgroup = procfs::cgroup(own);
+    let login = |path: String| {
+        let name = path.rsplit('/').next()?;
+        let is_login = name.starts_with("session-") && name.ends_with(".scope");
+        (is_login && own_cgroup.as_ref() != Some(&path)).then_some(Tie::Login(path))
+    };
+    let mut processes = Vec::new();
+    for pid in procfs::pids()?.into_iter().filter(|pid| *pid != own && pid.get() > 1) {
+        let stat = match process::stat(pid) {
+            Ok(Some(stat)) => stat,
+            Ok(None) => continue,
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => continue,
+            Err(error) => return Err(error),
+        };
+        let cgroup = procfs::cgroup(pid).and_then(|it| cgroups.tie_of(&it).or_else(|| login(it)));
+        let mark = (stat.parent == own.get() || trusts(pid)).then(|| procfs::mark(pid)).flatten();
+        let ties = cgroup.into_iter().chain(mark.map(Tie::Mark)).collect();
+        processes.push(ListedProcess { pid, stat, ties });
+    }
+    Ok(Some(ProcessList::new(process::own_session(), processes)))
+}
+
+/// Sends one SIGTERM to each process. Only the refusal of the whole group is an error: sudo(8), for
+/// instance, passes the signal on to a process that this one may not signal.
+fn terminate(group: Option<Pid>, members: &[&ListedProcess]) -> io::Result<()> {
+    let sent = group.map(|group| process::signal_group(group, FatalSignal::Terminate));
+    for member in members.iter().filter(|member| Pid::new(member.stat.group) != group) {
+        let _ =
+            process::signal_process(member.pid, member.stat.start_ticks, FatalSignal::Terminate);
+    }
+    sent.transpose().map(drop)
+}
+
+/// Sends SIGKILL to each process, and returns the first error.
+fn kill(group: Option<Pid>, members: &[&ListedProcess]) -> io::Result<()> {
+    // A signal to a group also reaches the processes that are newer than the list. The number of a
+    // group cannot be reused while it has a child of this process.
+    let (own, own_session) = (Pid::own().get(), process::own_session());
+    let children =
+        members.iter().filter(|it| it.stat.parent == own && it.stat.session != own_session);
+    let groups = children.filter_map(|child| Pid::new(child.stat.group)).filter(|it| it.get() > 1);
+    let groups = groups.chain(group).map(|group| process::signal_group(group, FatalSignal::Kill));
+    let each = members.iter().filter(|member| !member.stat.is_zombie).map(|member| {
+        process::signal_process(member.pid, member.stat.start_ticks, FatalSignal::Kill)
+    });
+    groups.chain(each).map(|sent| sent.map(drop)).fold(Ok(()), Result::and)
+}
+
+// The next program after an upgrade reads these.
+fields!(TrackedRun { leader, tree, phase, has_cgroup, memory_limit, max_rss_bytes });
+variants!(Phase "phase of a run" { Running = 0, Terminating = 1, Grace = 2, Killing = 3 });

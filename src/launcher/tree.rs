@@ -1,0 +1,211 @@
+//! Decides which processes belong to a run, given a list of all processes.
+//!
+//! A process leaves its group with setpgid(2), its session with setsid(2), its parent with a double
+//! fork, and its cgroup through `pam_systemd`. It belongs to the run as long as one [`Tie`] is left
+//! that leads to the run or to another of its processes.
+
+use std::collections::{HashMap, HashSet};
+
+use crate::codec::{fields, newtype, variants};
+use crate::sys::process::{Pid, Stat};
+use crate::sys::procfs::ProcessMark;
+
+/// Something that a process has, and that may show to which run it belongs.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) enum Tie {
+    /// Its id and its start time, which no other process has.
+    Process(u32, u64),
+    /// Its parent.
+    Parent(u32),
+    /// Its session.
+    Session(u32),
+    /// Its mark.
+    Mark(ProcessMark),
+    /// The name of the cgroup of a run in which it is.
+    Cgroup(String),
+    /// The path of the login session in which it is, such as the one that `su -` opens.
+    Login(String),
+}
+
+/// A process in a [`ProcessList`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct ListedProcess {
+    pub(super) pid: Pid,
+    pub(super) stat: Stat,
+    /// The ties that `stat` does not show.
+    pub(super) ties: Vec<Tie>,
+}
+
+/// All processes but the launcher.
+#[derive(Debug)]
+pub(super) struct ProcessList {
+    /// The session of the launcher. A new child is in it for a moment.
+    own_session: u32,
+    by_pid: HashMap<u32, ListedProcess>,
+    by_tie: HashMap<Tie, Vec<u32>>,
+}
+
+impl ProcessList {
+    /// A list of `processes`, as a launcher in `own_session` sees them.
+    pub(super) fn new(own_session: u32, processes: Vec<ListedProcess>) -> Self {
+        let mut by_tie: HashMap<Tie, Vec<u32>> = HashMap::new();
+        for process in &processes {
+            let Stat { parent, session, .. } = process.stat;
+            let usual = [process.identity(), Tie::Parent(parent), Tie::Session(session)];
+            for tie in usual.into_iter().chain(process.ties.iter().cloned()) {
+                by_tie.entry(tie).or_default().push(process.pid.get());
+            }
+        }
+        let by_pid = processes.into_iter().map(|process| (process.pid.get(), process)).collect();
+        Self { own_session, by_pid, by_tie }
+    }
+
+    /// The process with this id.
+    pub(super) fn get(&self, pid: u32) -> Option<&ListedProcess> {
+        self.by_pid.get(&pid)
+    }
+}
+
+impl ListedProcess {
+    /// The tie that only this process has.
+    pub(super) fn identity(&self) -> Tie {
+        Tie::Process(self.pid.get(), self.stat.start_ticks)
+    }
+}
+
+/// What is known about the processes of one run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct ProcessTree {
+    /// The ties that always lead to the run.
+    roots: Vec<Tie>,
+    /// The ties that its processes had in the last list. A session that was empty there is
+    /// forgotten, because the kernel may reuse its number.
+    found: Vec<Tie>,
+}
+
+impl ProcessTree {
+    /// The processes that have one of `roots`, and their relatives.
+    pub(super) fn new(roots: Vec<Tie>) -> Self {
+        Self { roots, found: Vec::new() }
+    }
+
+    /// Adds a tie that is known to lead to the run now.
+    pub(super) fn add(&mut self, tie: Tie) {
+        self.found.push(tie);
+    }
+
+    /// Returns the processes of the run in `list`, and remembers them for the next list.
+    pub(super) fn find<'l>(&mut self, list: &'l ProcessList) -> Vec<&'l ListedProcess> {
+        let mut waiting: Vec<Tie> = self.found.drain(..).chain(self.roots.clone()).collect();
+        let (mut followed, mut pids, mut members) = (HashSet::new(), HashSet::new(), Vec::new());
+        while let Some(tie) = waiting.pop() {
+            // The session of a foreign leader is foreign. If the leader turns out to be a member,
+            // it brings this tie again.
+            let is_foreign = matches!(tie, Tie::Session(id)
+                if id == list.own_session || list.get(id).is_some() && !pids.contains(&id));
+            let Some(tied) = list.by_tie.get(&tie).filter(|_| !is_foreign) else { continue };
+            if !followed.insert(tie.clone()) {
+                continue;
+            }
+            for member in
+                tied.iter().filter(|pid| pids.insert(**pid)).filter_map(|&pid| list.get(pid))
+            {
+                waiting.extend([Tie::Parent(member.pid.get()), Tie::Session(member.stat.session)]);
+                let logins = member.ties.iter().filter(|tie| matches!(tie, Tie::Login(_)));
+                waiting.extend(logins.cloned());
+                self.found.push(member.identity());
+                members.push(member);
+            }
+            if matches!(tie, Tie::Session(_) | Tie::Login(_)) {
+                self.found.push(tie);
+            }
+        }
+        members
+    }
+}
+
+// The next program after an upgrade reads these.
+fields!(ProcessTree { roots, found });
+newtype!(ProcessMark);
+variants!(Tie "tie" {
+    Process = 0 (pid, start_ticks),
+    Parent = 1 (pid),
+    Session = 2 (id),
+    Mark = 3 (mark),
+    Cgroup = 4 (name),
+    Login = 5 (path),
+});
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The launcher is process 5 in session 4.
+    fn list(rows: &str) -> ProcessList {
+        let process = |row: &str| {
+            let words: Vec<&str> = row.split_whitespace().collect();
+            let number = |at: usize| words[at].parse::<u32>().unwrap();
+            let has = |word| words.contains(&word);
+            let ties = [
+                has("mark").then_some(Tie::Mark(ProcessMark(1))),
+                has("other-mark").then_some(Tie::Mark(ProcessMark(2))),
+                has("cgroup").then(|| Tie::Cgroup("run".into())),
+                has("login").then(|| Tie::Login("/session-1.scope".into())),
+            ];
+            let stat = Stat {
+                is_zombie: false,
+                parent: number(1),
+                group: number(2),
+                session: number(2),
+                start_ticks: if has("later") { 2 } else { 1 },
+                resident_bytes: 0,
+            };
+            let ties = ties.into_iter().flatten().collect();
+            ListedProcess { pid: Pid::new(number(0)).unwrap(), stat, ties }
+        };
+        ProcessList::new(4, rows.split_terminator(',').map(process).collect())
+    }
+
+    /// A process is "pid parent session ties". The leader of the run is process 10.
+    #[test]
+    fn a_run_has_all_processes_that_a_tie_leads_to_and_no_other() {
+        type Sweep = (&'static str, &'static [u32]);
+        let rows: &[(&str, &[Sweep])] = &[
+            ("its session", &[("10 5 10, 11 5 10, 20 5 20, 21 20 20", &[10, 11])]),
+            ("a child in a new session", &[("10 5 10, 11 10 11, 12 5 11", &[10, 11, 12])]),
+            ("a daemon", &[("10 5 10, 12 5 11 mark, 13 5 11, 20 5 20 other-mark", &[10, 12, 13])]),
+            ("a daemon in its cgroup", &[("12 5 12 cgroup, 13 12 13", &[12, 13])]),
+            ("a daemon of su -", &[("10 5 10, 11 10 10 login, 13 5 13 login", &[10, 11, 13])]),
+            ("another login", &[("10 5 10, 13 1 13 login", &[10])]),
+            ("a leader before its setsid", &[("10 5 4, 20 5 4, 3 1 4", &[10])]),
+            ("a guest in its cgroup", &[("30 1 30, 31 30 30 cgroup", &[31])]),
+            ("a session whose leader was reaped", &[("11 5 10", &[11])]),
+            ("the number of the leader is reused", &[("10 1 10 later, 11 10 10 later", &[])]),
+            (
+                "the parent of a process has ended",
+                &[("10 5 10, 11 10 11", &[10, 11]), ("11 5 11", &[11]), ("12 5 11", &[12])],
+            ),
+            (
+                "the number of a member is reused",
+                &[("10 5 10, 11 10 11", &[10, 11]), ("11 1 11 later, 12 11 11", &[])],
+            ),
+            (
+                "the number of an empty session is reused",
+                &[("10 5 10, 11 10 11", &[10, 11]), ("10 5 10", &[10]), ("12 1 11", &[])],
+            ),
+            ("su has ended", &[("10 5 10 login", &[10]), ("13 5 13 login", &[13])]),
+        ];
+        for (case, lists) in rows {
+            let mut tree =
+                ProcessTree::new(vec![Tie::Mark(ProcessMark(1)), Tie::Cgroup("run".into())]);
+            tree.add(Tie::Process(10, 1));
+            tree.add(Tie::Session(10));
+            for (processes, wanted) in *lists {
+                let list = list(processes);
+                let mut found: Vec<u32> = tree.find(&list).iter().map(|it| it.pid.get()).collect();
+                found.sort_unstable();
+                assert_eq!(found, *wanted, "{case}: {processes}");
+            }
+        }
+    }
+}

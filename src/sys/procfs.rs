@@ -1,0 +1,60 @@
+//! Lists processes, and reads what ties them to each other. See proc(5).
+//!
+//! None of these files needs the memory of the process, so no process can block the reader.
+
+use std::fs;
+use std::io;
+
+use super::process::Pid;
+
+/// The line of [`ProcessMark`] in /proc/PID/limits.
+const MARK_LINE: &str = "Max file locks";
+/// How many bits a process id has at most: `PID_MAX_LIMIT` of Linux.
+const PID_BITS: u32 = 22;
+
+/// A number that a process passes on to all its descendants, and that others can read.
+///
+/// It is the soft limit `RLIMIT_LOCKS`, which Linux has not enforced since version 2.4.25. Unlike a
+/// variable, it survives `env -i` and programs that overwrite their environment.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct ProcessMark(pub u64);
+
+impl ProcessMark {
+    /// The mark of the process `pid` that was started with `label`. It is at least 2^62, which a
+    /// program that reads the limit takes for no limit.
+    pub fn new(label: u32, pid: u32) -> Self {
+        Self(1 << 62 | (label as u64) << PID_BITS | pid as u64)
+    }
+}
+
+/// Whether /proc is mounted, and shows the PID namespace of this process.
+pub fn is_own() -> bool {
+    let own = Pid::own().get().to_string();
+    fs::read_link("/proc/self").is_ok_and(|link| link.as_os_str() == own.as_str())
+}
+
+/// The ids of all visible processes.
+///
+/// # Errors
+/// If /proc cannot be read.
+pub fn pids() -> io::Result<Vec<Pid>> {
+    let mut pids = Vec::new();
+    for entry in fs::read_dir("/proc")? {
+        pids.extend(entry?.file_name().to_str().and_then(|name| Pid::new(name.parse().ok()?)));
+    }
+    Ok(pids)
+}
+
+/// The mark of a process; `None` if it has none or is gone.
+pub fn mark(pid: Pid) -> Option<ProcessMark> {
+    let limits = fs::read_to_string(format!("/proc/{}/limits", pid.get())).ok()?;
+    let values = limits.lines().find_map(|line| line.strip_prefix(MARK_LINE))?;
+    values.split_ascii_whitespace().next()?.parse().ok().map(ProcessMark)
+}
+
+/// The path of the cgroup v2 of a process; `None` if there is none or the process is gone.
+pub fn cgroup(pid: Pid) -> Option<String> {
+    let lines = fs::read(format!("/proc/{}/cgroup", pid.get())).ok()?;
+    let lines = String::from_utf8_lossy(&lines);
+    lines.lines().find_map(|line| line.strip_prefix("0::")).map(str::to_owned)
+}
