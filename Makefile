@@ -8,7 +8,7 @@ INSTALL ?= install
 CARGO_TARGET_DIR ?= target
 
 .PHONY: all build release test compat check lint run bench fuzz fuzz-api sim soak install install-files \
-        install-service deb rpm dist package-test vm-test static image image-test setup clean
+        install-service deb rpm dist package-test vm-test vm-bench static image image-test setup clean
 
 all: build
 
@@ -32,7 +32,7 @@ check: lint
 	$(CARGO) fmt --check
 	$(CARGO) clippy --all-targets --locked -- -D warnings
 
-SCRIPTS = .ci/run $(wildcard fuzz/*.sh tests/*.sh packaging/*.sh packaging/*/*.sh \
+SCRIPTS = .ci/run $(wildcard fuzz/*.sh tests/*.sh tests/*/*.sh packaging/*.sh packaging/*/*.sh \
           packaging/deb/post* packaging/deb/pre* packaging/notify/*)
 
 # Only Debian's own node finds the modules of Debian's eslint without NODE_PATH.
@@ -154,6 +154,10 @@ package-test:
 # reboot. Needs root, Debian's packages mmdebstrap and user-mode-linux, and a mirror of Debian.
 vm-test:
 	sh packaging/vm-test.sh
+
+# Starts per second in the same machine: with cgroups, without them, and with systemd-run.
+vm-bench:
+	sh packaging/vm-test.sh vm-bench.sh
 
 # A program that needs no library of the system. Its encryption needs a C compiler for musl.
 static_target ?= $(shell uname -m)-unknown-linux-musl

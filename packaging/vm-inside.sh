@@ -7,30 +7,8 @@ conf=/etc/bellwether/bellwether.conf
 policy=/etc/bellwether/launcher.conf
 tokens=/etc/bellwether/tokens
 
-step() { echo "vm-test: $*"; }
-
-fail() {
-    echo "vm-test: FAILED: $*"
-    journalctl -b --no-pager -n 60 -u bellwether -u bellwether-launcher
-    exit 1
-}
-
-# check WHAT COMMAND...
-check() { "${@:2}" >/tmp/out 2>&1 || { cat /tmp/out; fail "$1: ${*:2}"; }; }
-
-# until_true SECONDS WHAT COMMAND...
-until_true() {
-    local by=$((SECONDS + $1))
-    until "${@:3}" >/tmp/out 2>&1; do
-        ((SECONDS < by)) || { cat /tmp/out; fail "$2, after $1 s"; }
-        sleep 0.5
-    done
-}
-
-runs() { bellwether api "/v1/jobs/$1/executions?state=all&_order=ASC"; }
-has() { runs "$1" | grep -q "$2"; }
-job() { check "the job $1" bellwether api /v1/jobs -d "{\"name\": \"$1\", \"shell\": true, $2}"; }
-property() { systemctl show -P "$2" "$1"; }
+# shellcheck source=packaging/vm-common.sh
+. ./vm-common.sh
 
 # refused WHAT TEXT: the agent does not start, does not try again, and its status has the text.
 refused() {
@@ -42,11 +20,6 @@ refused() {
     check "$1: the status says why" bash -c 'systemctl status bellwether | grep -F "$0"' "$2"
     systemctl reset-failed bellwether
 }
-
-fails() { ! "$@"; }
-
-# prints TEXT COMMAND...: whatever its exit code is.
-prints() { { "${@:2}" 2>&1 || :; } | tee /dev/stderr | grep -F -- "$1"; }
 
 ready() { curl -s --unix-socket /run/bellwether/api.sock localhost/ready; }
 run_as() { timeout 30 bellwether run -f "as-$1"; }

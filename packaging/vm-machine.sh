@@ -14,8 +14,8 @@ set -euo pipefail
 
 cache=${MACHINE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/bellwether}
 suite=${MACHINE_SUITE:-bookworm}
-limit_s=${MACHINE_LIMIT:-600}
-packages=systemd-sysv,dbus,tzdata,curl,man-db
+limit_s=${MACHINE_LIMIT:-1200}
+packages=systemd-sysv,dbus,libpam-systemd,tzdata,curl,man-db
 
 # What process 1 starts at the end of each boot. The console ttyS0 leads to this host.
 write_service() {
