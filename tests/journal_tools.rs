@@ -334,7 +334,7 @@ fn other_directories_are_refused_with_their_name() {
 }
 
 #[test]
-fn other_users_get_an_error_and_change_nothing() {
+fn other_users_get_an_error_and_root_acts_as_the_owner() {
     if !has_root_for("what another user gets") {
         return;
     }
@@ -350,10 +350,19 @@ fn other_users_get_an_error_and_change_nothing() {
     let err = String::from_utf8_lossy(&got.stderr).into_owned();
     assert!(err.contains("ermission denied"), "{err}");
 
-    std::os::unix::fs::chown(&stopped.dir, Some(NOBODY), None).expect("root may");
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", "exec \"$0\" \"$@\" < /dev/null"]).arg(env!("CARGO_BIN_EXE_bellwether"));
+    let got = command.args(["reset", "--yes"]).arg(&stopped.dir).uid(NOBODY).output();
+    let err = String::from_utf8_lossy(&got.expect("a shell").stderr).into_owned();
+    assert!(err.contains("belongs to the user root") || err.contains("exec: "), "{err}");
+
     stopped.flip("runs", 20);
+    let given = Command::new("chown").args(["-R", "65534"]).arg(&stopped.dir).status();
+    assert!(given.expect("chown(1) is installed").success());
     for verb in [&["journal", "recover", "--accept-loss"][..], &["reset", "--yes"]] {
-        check(verb, &stopped.dir, 1, &["belongs to the user with the id 65534"]);
+        check(verb, &stopped.dir, 0, &[]);
+        let others = Command::new("find").arg(&stopped.dir).args(["!", "-uid", "65534"]).output();
+        assert_eq!(String::from_utf8_lossy(&others.expect("find(1) is installed").stdout), "");
     }
 }
 

@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 
+use super::inspect::{is_in_use, open};
 use crate::agent::LOCK;
 use crate::cli::USAGE;
 use crate::cli::command::CommandLine;
@@ -39,55 +40,72 @@ impl Consent {
 
     /// Unless the change may be made, prints its `plan`, and returns the exit code of the command.
     /// `option` confirms the change.
-    ///
-    /// # Errors
-    /// In a dry run, when the change would fail because `path` belongs to another user.
-    pub(super) fn withheld(
-        self,
-        path: &Path,
-        plan: &str,
-        option: &str,
-    ) -> Result<Option<ExitCode>, String> {
+    pub(super) fn withheld(self, plan: &str, option: &str) -> Option<ExitCode> {
         match self {
-            Self::Given => Ok(None),
+            Self::Given => None,
             Self::Missing => {
                 log::warn!("{plan}; nothing was changed; add {option} to do it");
-                Ok(Some(ExitCode::from(USAGE)))
+                Some(ExitCode::from(USAGE))
             }
             Self::DryRun => {
-                check_owner(path)?;
                 log::info!("{plan}; nothing was changed");
-                Ok(Some(ExitCode::SUCCESS))
+                Some(ExitCode::SUCCESS)
             }
         }
     }
 }
 
+/// While this value exists, root accesses files as the owner of a data directory. The agent can
+/// then use the new files, and a link in the directory cannot redirect a write by root.
+pub(in crate::cli) struct AsOwner {
+    is_other_user: bool,
+}
+
+impl Drop for AsOwner {
+    fn drop(&mut self) {
+        if self.is_other_user {
+            // Root can always do this.
+            let _ = user::access_files_as(user::uid(), user::gid());
+        }
+    }
+}
+
+/// Opens the directory of a stopped agent in order to change it.
+///
+/// # Errors
+/// When an agent uses it, or when it belongs to another user and this process is not root.
+pub(in crate::cli) fn open_to_change(path: &Path) -> Result<(Dir, AsOwner), String> {
+    let found = std::fs::metadata(path).map_err(|error| format!("cannot open it: {error}"))?;
+    let (uid, is_other_user) = (found.uid(), found.uid() != user::uid());
+    let owner = is_other_user.then(|| user::look_up(uid).ok().flatten()).flatten();
+    if is_other_user && user::uid() != 0 {
+        let name = owner.map_or(uid.to_string(), |owner| owner.name.to_string_lossy().into());
+        return Err(format!(
+            "it belongs to the user {name}; run this command as that user or root"
+        ));
+    }
+    let dir = open(path)?;
+    let rights = AsOwner { is_other_user };
+    if is_other_user {
+        let gid = owner.map_or(found.gid(), |owner| owner.gid);
+        let taken = user::drop_groups().and_then(|()| user::access_files_as(uid, gid));
+        taken.map_err(|error| format!("cannot act as its owner: {error}"))?;
+    }
+    if is_in_use(&dir) { Err(IN_USE.to_owned()) } else { Ok((dir, rights)) }
+}
+
 /// Locks the directory as an agent does, for as long as the returned file is open.
 ///
 /// # Errors
-/// When an agent has the lock, or when the directory belongs to another user, whose agent could not
-/// use the files that this process would create there.
-pub(in crate::cli) fn lock(path: &Path, dir: &Dir) -> Result<File, String> {
+/// When an agent has the lock.
+pub(in crate::cli) fn lock(dir: &Dir) -> Result<File, String> {
     let failed = |error: io::Error| format!("cannot lock it: {error}");
-    check_owner(path)?;
     let lock = dir.file(LOCK, Access::Create).map_err(failed)?;
     if file::lock_exclusive(&lock).map_err(failed)? { Ok(lock) } else { Err(IN_USE.to_owned()) }
 }
 
-fn check_owner(path: &Path) -> Result<(), String> {
-    let owner = std::fs::metadata(path).map_err(|error| error.to_string())?.uid();
-    if owner != user::uid() {
-        return Err(format!(
-            "it belongs to the user with the id {owner}; do this as that user, as in: sudo -u \
-             '#{owner}' bellwether …"
-        ));
-    }
-    Ok(())
-}
-
 /// The error while an agent uses the directory.
-pub(super) const IN_USE: &str = "an agent is using it; stop that first";
+const IN_USE: &str = "an agent is using it; stop that first";
 
 /// The names of the agent's files and directories. The order matters if moving them is interrupted:
 /// the identity comes early, because an agent refuses to start without it.

@@ -13,7 +13,7 @@ use std::process::ExitCode;
 
 use log::{info, warn};
 
-use super::inspect::{Survey, clause, is_in_use, open, shown, survey};
+use super::inspect::{Survey, clause, shown, survey};
 use super::quarantine;
 use super::quarantine::Consent;
 use crate::agent::{FileStorage, FileZones, UNFINISHED, journal_settings};
@@ -38,17 +38,14 @@ const ACTOR: &str = "recovery";
 /// Logs what would be lost, and with `consent` recovers the directory. The exit code is 0, or 2
 /// if the consent is missing.
 pub(in crate::cli) fn run(path: &Path, consent: Consent) -> Result<ExitCode, String> {
-    let dir = open(path)?;
-    if is_in_use(&dir) {
-        return Err(quarantine::IN_USE.to_owned());
-    }
+    let (dir, _rights) = quarantine::open_to_change(path)?;
     let name = shown(path);
     if dir.metadata(UNFINISHED).map_err(|error| error.to_string())?.is_some() {
         let plan = format!("{name}: a recovery was interrupted; this would finish it");
-        if let Some(code) = consent.withheld(path, &plan, "--accept-loss")? {
+        if let Some(code) = consent.withheld(&plan, "--accept-loss") {
             return Ok(code);
         }
-        let _lock = quarantine::lock(path, &dir)?;
+        let _lock = quarantine::lock(&dir)?;
         let folder = put_in_place(&dir)?;
         info!("{name}: the recovery is finished; the damaged files are in {folder}");
         return Ok(ExitCode::SUCCESS);
@@ -63,10 +60,10 @@ pub(in crate::cli) fn run(path: &Path, consent: Consent) -> Result<ExitCode, Str
         warn!("{name}: {sentence}");
     }
     let plan = format!("{name}: this would keep what is left, and lose the rest");
-    if let Some(code) = consent.withheld(path, &plan, "--accept-loss")? {
+    if let Some(code) = consent.withheld(&plan, "--accept-loss") {
         return Ok(code);
     }
-    let _lock = quarantine::lock(path, &dir)?;
+    let _lock = quarantine::lock(&dir)?;
     // Inspect the directory again now that it is locked, because the files may have changed in the
     // meantime.
     let found = survey(&dir)?;

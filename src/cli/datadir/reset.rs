@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use log::info;
 
-use super::inspect::{is_in_use, open, shown, survey};
+use super::inspect::{shown, survey};
 use super::quarantine::Consent;
 use super::{quarantine, recover};
 use crate::agent::{AGREED, GENESIS, UNFINISHED};
@@ -62,21 +62,18 @@ pub(in crate::cli) fn run(command: &ResetCommand) -> Result<ExitCode, String> {
 }
 
 fn reset(path: &Path, consent: Consent, next: &str) -> Result<ExitCode, String> {
-    let dir = open(path)?;
+    let (dir, _rights) = quarantine::open_to_change(path)?;
     let names = to_move(&dir)?;
     if names.is_empty() {
         return Err("it holds no data of an agent".to_owned());
     }
     let shown = shown(path);
-    if is_in_use(&dir) {
-        return Err(quarantine::IN_USE.to_owned());
-    }
     let list = names.join(", ");
     let plan = format!("{shown}: this would move aside {list}, with all jobs and their history");
-    if let Some(code) = consent.withheld(path, &plan, "--yes")? {
+    if let Some(code) = consent.withheld(&plan, "--yes") {
         return Ok(code);
     }
-    let _lock = quarantine::lock(path, &dir)?;
+    let _lock = quarantine::lock(&dir)?;
     // List the files again now that the directory is locked, because an agent may have changed them
     // in the meantime.
     let names = to_move(&dir)?;
@@ -88,12 +85,9 @@ fn reset(path: &Path, consent: Consent, next: &str) -> Result<ExitCode, String> 
 
 /// Moves only the agreement into another directory. The node must not belong to a cluster yet.
 fn disagree(path: &Path, consent: Consent) -> Result<ExitCode, String> {
-    let dir = open(path)?;
-    if is_in_use(&dir) {
-        return Err(quarantine::IN_USE.to_owned());
-    }
+    let (dir, _rights) = quarantine::open_to_change(path)?;
     // Locking may create a file.
-    let _lock = (consent == Consent::Given).then(|| quarantine::lock(path, &dir)).transpose()?;
+    let _lock = (consent == Consent::Given).then(|| quarantine::lock(&dir)).transpose()?;
     let found = survey(&dir)?;
     let is_member = found.hard.is_none_or(|hard| hard.cluster != ClusterId(0));
     if is_member || found.kept.index > Index(0) {
@@ -104,7 +98,7 @@ fn disagree(path: &Path, consent: Consent) -> Result<ExitCode, String> {
     }
     let shown = shown(path);
     let plan = format!("{shown}: this would move its agreement aside");
-    if let Some(code) = consent.withheld(path, &plan, "--yes")? {
+    if let Some(code) = consent.withheld(&plan, "--yes") {
         return Ok(code);
     }
     let folder = quarantine::folder_name(&dir, "reset").map_err(|error| error.to_string())?;
