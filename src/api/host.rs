@@ -32,6 +32,7 @@ pub enum ProblemKind {
     ConfigInvalid,
     RestartRequired,
     SocketRoleUnresolved,
+    Rejected,
 }
 
 impl HostStatus {
@@ -66,6 +67,11 @@ impl HostStatus {
         }
     }
 
+    /// Why the cluster does not accept this node, if it has said so.
+    pub fn rejection(&self) -> Option<&str> {
+        self.problems.get(&ProblemKind::Rejected)?.first().map(String::as_str)
+    }
+
     /// The messages of each kind that has some.
     pub fn problems(&self) -> &BTreeMap<ProblemKind, Vec<String>> {
         &self.problems
@@ -86,6 +92,7 @@ impl ProblemKind {
             Self::ConfigInvalid => "config_invalid",
             Self::RestartRequired => "restart_required",
             Self::SocketRoleUnresolved => "socket_role_unresolved",
+            Self::Rejected => "not_registered",
         }
     }
 
@@ -102,6 +109,7 @@ impl ProblemKind {
             Self::ConfigInvalid => "the configuration has an error; see bellwether check-config",
             Self::RestartRequired => "a changed setting needs a restart",
             Self::SocketRoleUnresolved => "an account in socket-role was not found",
+            Self::Rejected => "the leader rejects this node; see its log",
         }
     }
 }

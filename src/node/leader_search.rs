@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::Core;
 use super::effect::PeerMessage;
 use super::leader::Leader;
+use crate::api::host::ProblemKind;
 use crate::ident::{Epoch, NodeId};
 use crate::rng::Rng;
 use crate::time::{Mono, Now};
@@ -48,14 +49,16 @@ impl LeaderSearch {
     pub(super) fn postpone(&mut self, now: Mono) {
         (self.named_at, self.ask_at) = (now, now + SEARCH_INTERVAL);
     }
-
-    /// The leader and its epoch, if a server or the session has confirmed them recently.
-    pub(super) fn named(&self, now: Mono) -> Option<(NodeId, Epoch)> {
-        self.named.filter(|_| now.since(self.named_at) < BELIEVED)
-    }
 }
 
 impl Core {
+    /// The leader and its epoch, if a server or the session has confirmed them recently. A node
+    /// that the leader rejects hears from it less often.
+    pub(super) fn named_leader(&self) -> Option<(NodeId, Epoch)> {
+        let is_recent = self.now.mono.since(self.search.named_at) < BELIEVED;
+        self.search.named.filter(|_| is_recent || self.host.rejection().is_some())
+    }
+
     /// Handles the timeouts of the consensus. If the consensus gives up a silent leader, earlier
     /// answers about the leader are forgotten. `now` is the time of the node's own clock.
     pub(super) fn tick_consensus(&mut self, now: Now) {
@@ -108,6 +111,7 @@ impl Core {
         if self.leader_session.is_answered() {
             return self.search.postpone(now);
         }
+        self.host.set_problems(ProblemKind::Rejected, Vec::new());
         let search = &mut self.search;
         if search.ask_at > now || search.servers.is_empty() {
             return;

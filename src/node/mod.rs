@@ -165,8 +165,6 @@ struct Core {
     /// its epoch was committed.
     early_messages: Vec<(NodeId, session::SessionMessage)>,
     leader_session: LeaderSession,
-    /// The reason that the leader gave when it last refused this node.
-    refused: Option<String>,
     starts: Starts,
     search: LeaderSearch,
     worker: Worker,
@@ -284,7 +282,6 @@ impl Node {
             is_scheduled: false,
             early_messages: Vec::new(),
             leader_session: LeaderSession::new(seed),
-            refused: None,
             starts: Starts::default(),
             search: LeaderSearch::new(seed.rotate_left(7), now.mono),
             worker,

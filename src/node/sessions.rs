@@ -3,6 +3,7 @@
 use super::effect::{Effect, Level, PeerMessage};
 use super::leader::Leader;
 use super::{BY_NODE, Core, Leaving, Node};
+use crate::api::host::ProblemKind;
 use crate::cluster::Message;
 use crate::exec::Tracking;
 use crate::ident::{Boot, Epoch, NodeId};
@@ -154,7 +155,7 @@ impl Core {
     pub(super) fn known_leader(&self, own: Option<&Leader>) -> Option<(NodeId, Epoch)> {
         let me = self.identity.node;
         let known = self.consensus.election().leader().filter(|&(node, _)| node != me);
-        let others = known.into_iter().chain(self.search.named(self.now.mono));
+        let others = known.into_iter().chain(self.named_leader());
         own.map(|own| (me, own.epoch)).or_else(|| others.max_by_key(|&(_, epoch)| epoch))
     }
 
@@ -204,16 +205,20 @@ impl Core {
             return;
         }
         match self.leader_session.receive(from, message, self.now.mono) {
-            // The leader repeats this for each greeting.
-            Some(SessionBody::Over(Some(why))) if self.refused.as_ref() != Some(&why) => {
-                self.refused = Some(why.clone());
-                self.log(Level::Warn, "the leader rejects this node", vec![("why", why)]);
+            Some(SessionBody::Over(Some(why))) => {
+                const REJECTS: &str = "the leader rejects this node";
+                let message = format!("{REJECTS}: {why}");
+                // The leader repeats this for each greeting.
+                if self.host.rejection() != Some(&message) {
+                    self.host.set_problems(ProblemKind::Rejected, vec![message]);
+                    self.log(Level::Warn, REJECTS, vec![("why", why)]);
+                }
             }
             Some(message) => {
                 let is_welcome = matches!(message, SessionBody::Welcome(..));
                 self.worker.receive(message, self.now);
                 if is_welcome {
-                    self.refused = None;
+                    self.host.set_problems(ProblemKind::Rejected, Vec::new());
                     // The leader has registered this node. A server finds in its own state that it
                     // has left.
                     if !self.settings.server {

@@ -19,7 +19,7 @@ use super::types::{
     self, AgentStatus, Health, JsonStr, MemberCounts, MemberRole, MemberStatus, NodeStatus,
     Problem, Readiness,
 };
-use super::{ApiAction, ApiView, Call, Handled, Role};
+use super::{ApiAction, ApiView, Call, Handled, Role, STARTING, conflict};
 use crate::http::Response;
 use crate::ident::NodeId;
 use crate::job::fields::value::Word;
@@ -34,6 +34,9 @@ const PROTOCOL_MIN: u16 = 1;
 
 /// How long a node needs after its start to receive messages from all nodes that are alive.
 const HEARD_WITHIN: Duration = Duration::from_secs(10);
+
+/// Most nodes that the error about an ambiguous name lists.
+const NAMESAKES_SHOWN_MAX: usize = 16;
 
 pub(super) fn status(call: &Call<'_>) -> Handled {
     let (view, state) = (call.view, call.view.state);
@@ -136,11 +139,13 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
     // `Host` is not checked here, so without a token the caller may be a foreign web page.
     let role = call.peer.role.filter(|_| call.peer.origin != CallerOrigin::Network);
     let view = call.view;
+    // A server that the leader rejects gets no journal, so waiting does not end its start.
+    let is_cause = |code: &&str| *code != STARTING || view.host.rejection().is_none();
     let readiness = Readiness {
         behind: view.behind.as_secs(),
         problems: problems(view, role),
         ready: view.not_ready.is_empty(),
-        reasons: JsonStr::all(view.not_ready.iter().copied()),
+        reasons: JsonStr::all(view.not_ready.iter().copied().filter(is_cause)),
         warnings: warnings(view),
     };
     let body = readiness.to_json();
@@ -264,12 +269,23 @@ fn last_seen(view: &ApiView<'_>, member: &Member) -> Option<Wall> {
 
 /// The node with this name or number. If several nodes have had the name, this is the current one.
 pub(super) fn member_named<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
-    let is_meant = |member: &&Member| member.name == name || member.id.to_string() == name;
-    let found = view.state.members().filter(is_meant);
-    found.min_by_key(|member| member.state == MemberState::Left).ok_or_else(|| {
+    namesakes(view, name).min_by_key(|member| member.state == MemberState::Left).ok_or_else(|| {
         let shown: String = crate::text::escape_control(name).chars().take(128).collect();
         ApiError::new(ErrorCode::NotFound, format!("there is no node named \"{shown}\""))
     })
+}
+
+/// All nodes with this name or number. A node whose name another one has taken over keeps it, as a
+/// node that has left.
+fn namesakes<'a>(view: &ApiView<'a>, name: &str) -> impl Iterator<Item = &'a Member> {
+    view.state.members().filter(move |member| member.name == name || member.id.to_string() == name)
+}
+
+/// The error about a `name` that several nodes have.
+fn ambiguous(view: &ApiView<'_>, name: &str) -> ApiError {
+    let shown = |member: &Member| format!("{} ({})", member.id, status_of(view, member).as_str());
+    let ids: Vec<String> = namesakes(view, name).take(NAMESAKES_SHOWN_MAX).map(shown).collect();
+    conflict(&format!("several nodes are named {name}; give an id instead: {}", ids.join(", ")))
 }
 
 /// A node that sends no messages is shown as failed, but not before this node has been up for

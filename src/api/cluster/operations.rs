@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{member_named, member_object};
+use super::{ambiguous, member_named, member_object, namesakes};
 use crate::api::change::Change;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::jobs::definition::{malformed, optional_object};
@@ -22,8 +22,8 @@ use crate::ident::{JobId, NodeId, RunId};
 use crate::json::object::ToJson;
 use crate::run::launch::{execution_id, node_name};
 use crate::store::{
-    Ending, Execution, FinalState, Finished, Job, Killed, Operation, PAUSE_NOTE_MAX_BYTES, Reason,
-    RunState,
+    Ending, Execution, FinalState, Finished, Job, Killed, MemberState, Operation,
+    PAUSE_NOTE_MAX_BYTES, Reason, RunState,
 };
 
 /// How long a node must be unreachable before an operator may forget its runs or remove it. Until
@@ -94,9 +94,16 @@ fn end(
     }
 }
 
-/// Removes a node from the members of the cluster.
+/// Removes a node from the members of the cluster. Of two with one name, that is the one that has
+/// left.
 pub(in crate::api) fn remove_member(call: &Call<'_>) -> Handled {
-    let member = member_named(call.view, call.segment(0))?;
+    let name = call.segment(0);
+    let mut left = namesakes(call.view, name).filter(|member| member.state == MemberState::Left);
+    let member = match (left.next(), left.next()) {
+        (None, _) => member_named(call.view, name)?,
+        (Some(member), None) => member,
+        (Some(_), Some(_)) => return Err(ambiguous(call.view, name)),
+    };
     let servers = call.view.state.servers();
     if servers.voters.contains(&member.id) || servers.wanted.contains(&member.id) {
         let sentence = format!("{} votes; remove it under /v1/voters first", member.name);

@@ -6,7 +6,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{member_named, member_object};
+use super::{ambiguous, member_named, member_object, namesakes};
 use crate::api::change::Change;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
@@ -31,21 +31,40 @@ pub(in crate::api) fn change(call: &Call<'_>) -> Handled {
     if add.is_empty() && remove.is_empty() {
         return Err(malformed("name nodes in \"add\" or \"remove\""));
     }
-    want(call, &add, &remove)
+    let add = add.iter().map(|name| incoming(call.view, name)).collect::<Result<Vec<_>, _>>()?;
+    let remove = remove.iter().map(|name| outgoing(call.view, name, &add));
+    want(call, &add, &remove.collect::<Result<Vec<_>, _>>()?)
 }
 
 pub(in crate::api) fn remove(call: &Call<'_>) -> Handled {
-    want(call, &[], &[call.segment(0).to_owned()])
+    want(call, &[], &[outgoing(call.view, call.segment(0), &[])?])
 }
 
-/// Replaces the voter `old` by the server `new`.
+/// Replaces the voter `old` by the server `new`, which may have taken over its name.
 pub(in crate::api) fn replace(call: &Call<'_>) -> Handled {
-    let mut body = body(call)?;
-    let (old, new) = (name(&mut body, OLD)?, name(&mut body, NEW)?);
-    match (old, new) {
-        (Some(old), Some(new)) => want(call, &[new], &[old]),
-        _ => Err(malformed("name the voter to replace in \"old\" and its replacement in \"new\"")),
+    let (view, mut body) = (call.view, body(call)?);
+    let (Some(name), Some(new)) = (name(&mut body, OLD)?, name(&mut body, NEW)?) else {
+        return Err(malformed(
+            "name the voter to replace in \"old\" and its replacement in \"new\"",
+        ));
+    };
+    let new = incoming(view, &new)?;
+    let old = outgoing(view, &name, &[new])?;
+    let wanted = &view.state.servers().wanted;
+    if !wanted.contains(&old) && !wanted.contains(&new) {
+        return Err(conflict(&format!("{name} does not vote, so there is nothing to replace")));
     }
+    if old != new {
+        return want(call, &[new], &[old]);
+    }
+    // A voter that responds under this name is the result of an earlier request.
+    if view.leads.is_some_and(|leads| leads.sessions.is_responsive(new, view.now.mono)) {
+        return list(call);
+    }
+    Err(conflict(&format!(
+        "{name} still means the old server, {old}; its replacement must be running, and gets the \
+         name when the old server has not responded for a minute"
+    )))
 }
 
 /// Transfers leadership to the voter in `to`, or by default to the voter with the most complete
@@ -78,13 +97,21 @@ pub(in crate::api) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8>
         Some(member) => Voter::Registered(Box::new(member_object(view, member))),
         None => Voter::Unregistered { id: node.to_string().into() },
     };
+    let members = servers.wanted.iter().filter_map(|&node| view.state.member(node));
+    let left = members.filter(|member| member.state == MemberState::Left).map(|member| {
+        format!(
+            "{} ({}) has left but is still a voter; replace or remove it",
+            member.name, member.id
+        )
+    });
     let list = VoterList {
         learners: servers.learners.iter().map(voter).collect(),
         tolerates: servers.wanted.len().saturating_sub(1) / 2,
         under_way: servers.wanted != servers.voters,
         voters: servers.voters.iter().map(voter).collect(),
         wanted: JsonStr::all(servers.wanted.iter().map(|&node| name_of(view, node))),
-        warnings: JsonStr::all(warning(servers.wanted.len())),
+        wanted_ids: JsonStr::all(servers.wanted.iter().map(NodeId::to_string)),
+        warnings: JsonStr::all(warning(servers.wanted.len()).into_iter().chain(left)),
     };
     list.to_json()
 }
@@ -104,23 +131,42 @@ fn warning(count: usize) -> Option<String> {
     }
 }
 
-fn want(call: &Call<'_>, add: &[String], remove: &[String]) -> Handled {
-    let servers = call.view.state.servers();
-    let mut wanted = servers.wanted.clone();
-    for name in add {
-        let member = server(call.view, name)?;
-        if member.state != MemberState::Registered {
-            return Err(conflict(&format!("{name} has left; it can vote when it is back")));
+/// The server that `name` means as a new voter.
+fn incoming(view: &ApiView<'_>, name: &str) -> Result<NodeId, ApiError> {
+    let member = server(view, name)?;
+    if member.state != MemberState::Registered {
+        return Err(conflict(&format!("{name} has left; it can vote when it is back")));
+    }
+    Ok(member.id)
+}
+
+/// The server that `name` means as a voter to remove, in a request that adds those in `add`. Of
+/// several with one name, that is the voter that has left. The current one is never guessed: a
+/// repeated request would remove it, too.
+fn outgoing(view: &ApiView<'_>, name: &str, add: &[NodeId]) -> Result<NodeId, ApiError> {
+    let wanted = &view.state.servers().wanted;
+    // A voter that founded the cluster but failed before it registered has a number and no name.
+    if let Some(&node) = wanted.iter().find(|node| node.to_string() == name) {
+        return Ok(node);
+    }
+    let has_left = |member: &&Member| member.state == MemberState::Left;
+    let mut left = namesakes(view, name).filter(has_left).filter(|old| wanted.contains(&old.id));
+    match (left.next(), left.next()) {
+        (Some(old), None) => Ok(old.id),
+        (Some(_), Some(_)) => Err(ambiguous(view, name)),
+        (None, _) => {
+            let node = server(view, name)?.id;
+            let loses_vote = wanted.contains(&node) && !add.contains(&node);
+            let is_shared = namesakes(view, name).nth(1).is_some();
+            if loses_vote && is_shared { Err(ambiguous(view, name)) } else { Ok(node) }
         }
-        wanted.push(member.id);
     }
-    for name in remove {
-        // A voter that founded the cluster but failed before it registered has a number and no
-        // name.
-        let voter = wanted.iter().copied().find(|node| node.to_string() == *name);
-        let node = voter.map_or_else(|| server(call.view, name).map(|member| member.id), Ok)?;
-        wanted.retain(|&other| other != node);
-    }
+}
+
+fn want(call: &Call<'_>, add: &[NodeId], remove: &[NodeId]) -> Handled {
+    let servers = call.view.state.servers();
+    let mut wanted = [&servers.wanted[..], add].concat();
+    wanted.retain(|node| !remove.contains(node));
     wanted.sort_unstable();
     wanted.dedup();
     if wanted.is_empty() {

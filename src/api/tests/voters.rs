@@ -48,6 +48,45 @@ fn a_voter_that_never_registered_can_be_replaced_by_its_number() {
     assert_eq!(names(&world.body(replace, 200)["wanted"]), ["n1", "n2"]);
 }
 
+/// `n1` has the ids 1, which responds, and 8 and 9, which have left. `n2` does not respond.
+#[test]
+fn of_several_nodes_with_one_name_only_one_that_has_left_is_chosen() {
+    let replace = |old: &str, new: &str| {
+        format!("POST /v1/voters/replace\n\n{{\"old\":\"{old}\",\"new\":\"{new}\"}}")
+    };
+    let remove = || "DELETE /v1/voters/n1".to_owned();
+    let forget = || "DELETE /v1/members/n1".to_owned();
+    let both = "409 | ~ several nodes are named n1 | ~ 00000001 (alive), 00000009 (left)";
+    for (left, before, request, response, after) in [
+        (&[9][..], &[2, 3, 9][..], replace("n1", "n1"), "200 | ! has left", &[1, 2, 3][..]),
+        (&[9], &[1, 2, 3], replace("n1", "n1"), "200", &[1, 2, 3]),
+        (&[9], &[1, 2, 9], replace("n1", "n1"), "200", &[1, 2]),
+        (&[8, 9], &[2, 3, 9], replace("n1", "n1"), "200", &[1, 2, 3]),
+        (&[8, 9], &[2, 8, 9], replace("n1", "n1"), "409 | ~ 00000008 (left)", &[2, 8, 9]),
+        (&[9], &[1, 2, 9], replace("n1", "n3"), "200", &[1, 2, 3]),
+        (&[9], &[1, 2], replace("n1", "n3"), both, &[1, 2]),
+        (&[9], &[1, 2], replace("00000001", "n3"), "200", &[2, 3]),
+        (&[], &[1, 2, 3], replace("n2", "n2"), "409 | ~ the old server, 00000002", &[1, 2, 3]),
+        (&[], &[1], replace("n2", "n3"), "409 | ~ n2 does not vote", &[1]),
+        (&[9], &[1, 2, 9], remove(), "200", &[1, 2]),
+        (&[9], &[1, 2], remove(), both, &[1, 2]),
+        (&[9], &[1, 9], "GET /v1/voters".into(), "200 | ~ n1 (00000009) has left", &[1, 9]),
+        (&[9], &[1], forget(), "200 | ~ \"id\":\"00000009\"", &[1]),
+        (&[9], &[2, 9], forget(), "409 | ~ n1 votes", &[2, 9]),
+        (&[8, 9], &[1], forget(), "409 | ~ 00000008 (left), 00000009 (left)", &[1]),
+    ] {
+        let nodes = |ids: &[u32]| ids.iter().map(|&id| node(id)).collect::<Vec<_>>();
+        let mut world = world();
+        for &id in left {
+            world.apply(Record::Node(Member { state: MemberState::Left, ..member(id, "n1") }));
+        }
+        world.apply(Record::Config(Servers::of(ClusterId(5), nodes(before))));
+        world.now.mono = world.now.mono + Duration::from_secs(60);
+        world.talk(&[(&request, response)]);
+        assert_eq!(world.state.servers().wanted, nodes(after), "{request} with {before:?}");
+    }
+}
+
 #[test]
 fn impossible_requests_are_refused_with_the_reason() {
     let mut world = world();

@@ -161,6 +161,8 @@ json_struct! {
         pub voters: Vec<Voter<'a>>,
         /// The names of the nodes that are to vote.
         pub wanted: Vec<JsonStr<'a>>,
+        /// Their numbers, in the same order. Two nodes can have one name.
+        pub wanted_ids: Vec<JsonStr<'a>>,
         /// What to know about this number of voters.
         pub warnings: Vec<JsonStr<'a>>,
     }

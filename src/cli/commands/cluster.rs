@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde_json::json;
 
 use crate::api::ErrorCode;
-use crate::api::types::VoterList;
+use crate::api::types::{Member, MemberStatus, VoterList};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, in_path};
 use crate::cli::context::Context;
@@ -61,8 +61,19 @@ pub(in crate::cli) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 pub(in crate::cli) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     let is_voter = || {
-        let voters = cx.client.get::<VoterList<'_>>("/v1/voters");
-        voters.is_ok_and(|voters| voters.wanted.iter().any(|voter| *voter == name))
+        let members = cx.client.get::<Vec<Member<'_>>>("/v1/members").unwrap_or_default();
+        let mut meant: Vec<_> = members.iter().filter(|member| member.name == name).collect();
+        if meant.len() > 1 {
+            meant.retain(|member| member.status.is(MemberStatus::Left));
+        }
+        let voters = cx.client.get::<VoterList<'_>>("/v1/voters").unwrap_or_default();
+        // An older server sends no ids.
+        let has_ids = !voters.wanted_ids.is_empty();
+        match meant[..] {
+            [member] if has_ids => voters.wanted_ids.contains(&member.id),
+            [member] => voters.wanted.contains(&member.name),
+            _ => false,
+        }
     };
     match change_node(cx, Request::change("DELETE", &node_path(cx)), "was removed", "remove") {
         Err(failure) if failure.is(ErrorCode::Conflict) && is_voter() => Err(Failure::refused(

@@ -42,7 +42,7 @@ const NOBODY_KNOWS: u8 = 125;
 const TIMED_OUT: u8 = 124;
 
 /// Waits a moment before the next question.
-fn pause() {
+pub(super) fn pause() {
     sleep(ASK_AGAIN_AFTER);
 }
 

@@ -27,7 +27,7 @@ const LINE_MAX: usize = 60;
 
 /// What the codes of `/ready` mean that come without a message.
 const REASONS: [(&str, &str); 11] = [
-    ("starting", "it is still reading its journal"),
+    ("starting", "it does not have the current journal yet"),
     ("no_leader", "the cluster has no leader"),
     ("not_registered", "the leader does not know it yet"),
     ("no_launcher", "the process that starts the jobs is missing"),

@@ -1,14 +1,22 @@
 //! `bellwether voters`: which servers elect the leader.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::follow::pause;
 use crate::api::types::{JsonStr, Member, VoterList};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, read_json};
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, Rows, copy};
+use crate::sys::clock;
+
+/// How long a command waits until its change of the voters is complete.
+const CHANGE_WAIT: Duration = Duration::from_secs(60);
+/// After this time, it says what it waits for.
+const PROGRESS_AFTER: Duration = Duration::from_secs(3);
 
 pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     change(cx, "/v1/voters", &json!({ "add": cx.line.args }))
@@ -32,14 +40,63 @@ pub(in crate::cli) fn transfer(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Requests a change of the voters, and waits until it is complete.
 fn change(cx: &Context<'_>, path: &str, body: &Value) -> Result<ExitCode, Failure> {
-    let voters: VoterList<'_> = cx.client.fetch(Request::post(path).json(body))?;
-    warn(&voters.warnings);
-    let wanted = sorted(&voters.wanted).join(", ");
-    let is_done = !voters.under_way;
-    let end = if is_done { "" } else { "; this takes a moment, see: bellwether voters" };
-    cx.report(&format!("The voters are {wanted}{end}"), &format!("let {wanted} vote"))?;
+    let mut list: VoterList<'_> = cx.client.fetch(Request::post(path).json(body))?;
+    warn(&list.warnings);
+    let wanted = sorted(&list.wanted).join(", ");
+    if !list.under_way {
+        cx.report(&format!("The voters are already {wanted}"), &format!("let {wanted} vote"))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let start = clock::now().mono;
+    let mut is_told = false;
+    while list.under_way && !cx.line.is_dry_run() {
+        let waited = clock::now().mono.since(start);
+        if waited >= CHANGE_WAIT {
+            return Err(Failure::refused(format!(
+                "the change is recorded but not complete: {}\nthe leader continues it; see: \
+                 bellwether voters",
+                unfinished(&list)
+            )));
+        }
+        if waited >= PROGRESS_AFTER && !std::mem::replace(&mut is_told, true) {
+            log::info!("waiting: {}", unfinished(&list));
+        }
+        pause();
+        list = cx.client.get("/v1/voters")?;
+    }
+    let found = sorted(&list.wanted).join(", ");
+    if found != wanted {
+        return Err(Failure::refused(format!("another request has changed the voters to {found}")));
+    }
+    cx.report(&format!("The voters are {wanted}"), &format!("let {wanted} vote"))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// What a change of the voters waits for.
+fn unfinished(list: &VoterList<'_>) -> String {
+    let voters: Vec<Member<'_>> = list.voters.iter().cloned().map(Member::from).collect();
+    let votes = |at: usize, name: &JsonStr<'_>| match list.wanted_ids.get(at) {
+        Some(id) => voters.iter().any(|voter| voter.id == *id),
+        None => voters.iter().any(|voter| voter.name == *name),
+    };
+    let missing = list.wanted.iter().enumerate().filter(|(at, name)| !votes(*at, name));
+    let missing: Vec<String> = missing.map(|(_, name)| name.to_string()).collect();
+    if missing.is_empty() {
+        return "a majority of the remaining voters must respond".to_owned();
+    }
+    format!("{} must respond and receive the journal", missing.join(", "))
+}
+
+/// The name of `node`, with its id if one of `all` has the same name.
+fn label(node: &Member<'_>, all: &[(Member<'_>, bool)]) -> String {
+    let is_shared = all.iter().any(|(other, _)| other.name == node.name && other.id != node.id);
+    match (node.name.is_empty(), is_shared) {
+        (true, _) => node.id.to_string(),
+        (false, true) => format!("{} ({})", node.name, node.id),
+        (false, false) => node.name.to_string(),
+    }
 }
 
 /// Lists the voters, and the servers that will vote.
@@ -57,13 +114,20 @@ pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let learners = list.learners.into_iter().map(|node| (Member::from(node), false));
     let mut nodes: Vec<_> = voters.chain(learners).collect();
     nodes.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name));
-    for (node, votes) in nodes {
-        let name = if node.name.is_empty() { node.id } else { node.name }.to_string();
+    for (node, votes) in &nodes {
+        let name = label(node, &nodes);
         if format == Format::Name {
-            cx.print(format!("{name}\n").as_bytes())?;
+            let unique = if node.name == name.as_str() { &node.name } else { &node.id };
+            cx.print(format!("{unique}\n").as_bytes())?;
             continue;
         }
-        let votes = match (votes, wanted.contains(&name)) {
+        // An older server sends no ids.
+        let is_wanted = if list.wanted_ids.is_empty() {
+            wanted.contains(&name)
+        } else {
+            list.wanted_ids.contains(&node.id)
+        };
+        let votes = match (votes, is_wanted) {
             (true, true) => "yes",
             (true, false) => "until it is removed",
             (false, _) => "when it has the journal",
@@ -90,4 +154,37 @@ fn sorted(strings: &[JsonStr<'_>]) -> Vec<String> {
 
 fn warn(warnings: &[JsonStr<'_>]) {
     sorted(warnings).iter().for_each(|warning| log::warn!("{warning}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nodes from words such as `n2:b`, the name and the id.
+    fn nodes(words: &str) -> Vec<Value> {
+        let pairs = words.split(' ').filter_map(|word| word.split_once(':'));
+        pairs.map(|(name, id)| json!({"Name": name, "id": id})).collect()
+    }
+
+    #[test]
+    fn an_unfinished_change_names_the_servers_that_do_not_vote_yet() {
+        for (voters, wanted, text) in [
+            ("n1:a n2:b", "n1:a n2:c", "n2 must respond and receive the journal"),
+            ("n1:a", "n1:a n2:b n3:c", "n2, n3 must respond and receive the journal"),
+            ("n1:a n2:b", "n1:a", "a majority of the remaining voters must respond"),
+        ] {
+            let of = |key| nodes(wanted).iter().map(|node| node[key].clone()).collect::<Value>();
+            let list =
+                json!({"voters": nodes(voters), "wanted": of("Name"), "wanted_ids": of("id")});
+            assert_eq!(unfinished(&serde_json::from_str(&list.to_string()).unwrap()), text);
+        }
+    }
+
+    #[test]
+    fn a_name_that_is_missing_or_ambiguous_is_shown_with_the_id() {
+        let member = |node: Value| (serde_json::from_str(&node.to_string()).unwrap(), true);
+        let all: Vec<_> = nodes("n1:a n2:b n2:c :d").into_iter().map(member).collect();
+        let labels: Vec<String> = all.iter().map(|(node, _)| label(node, &all)).collect();
+        assert_eq!(labels, ["n1", "n2 (b)", "n2 (c)", "d"]);
+    }
 }

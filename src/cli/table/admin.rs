@@ -43,7 +43,9 @@ pub(super) const CLUSTER: &[Row] = &[
         .guesses(&["node rm", "node delete"])
         .help(
             "Removes a node from the cluster. It must be unreachable, and must not be a voter:
-  bellwether node remove web1",
+  bellwether node remove web1
+
+If another node has taken over the name, this removes the one that has left. NODE may be an id.",
         )
         .remote(cluster::remove),
     reads("voters", "list the servers that elect the leader")
@@ -59,7 +61,10 @@ pub(super) const CLUSTER: &[Row] = &[
         .args(&[NODE.repeated()])
         .help(
             "Makes servers voters as soon as they have the journal:
-  bellwether voters add n4",
+  bellwether voters add n4
+
+Each change of the voters waits up to a minute until it is complete. After that, the exit code is
+1, and the leader continues the change. The commands are safe to repeat.",
         )
         .remote(voters::add),
     changes("voters remove", "take the vote from servers")
@@ -74,7 +79,10 @@ pub(super) const CLUSTER: &[Row] = &[
         .args(&[Arg::new("OLD", Kind::Name), Arg::new("NEW", Kind::Name)])
         .help(
             "Replaces the voter OLD with the server NEW:
-  bellwether voters replace n2 n4",
+  bellwether voters replace n2 n4
+
+If the new server has taken over the name of the old one, give that name twice. OLD then means the
+server that has left. Both may be ids.",
         )
         .remote(voters::replace),
     changes("voters transfer", "let another voter lead")
@@ -179,7 +187,8 @@ deleted.",
         .help(
             "Moves the jobs, their history and the identity of the agent in DIR into the directory
 reset-TIME in DIR, so that the next start there begins afresh. The agent must be stopped. Processes
-of running jobs continue, but the new agent does not know them.",
+of running jobs continue, but the new agent does not know them. Root does this as the owner
+of DIR.",
         )
         .local(|line| Ok(Invocation::Reset(reset::parse(line)))),
 ];

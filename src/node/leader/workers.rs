@@ -151,8 +151,8 @@ impl Leader {
             let Member { name, id, address, .. } = holder;
             // Without the exact time: the node logs this text whenever it changes.
             format!(
-                "the name {name:?} belongs to node {id} at {address:?}; it is released when that \
-                 node has not responded for {} s",
+                "the name {name:?} belongs to node {id} at {address:?}; this node gets it when \
+                 that one has not responded for {} s",
                 TAKE_OVER_AFTER.as_secs(),
             )
         })

@@ -14,6 +14,7 @@ use crate::http::Method;
 use crate::ident::RunId;
 use crate::job::NotificationRule;
 use crate::journal::RawRecord;
+use crate::node::testing::get;
 use crate::node::{DiskSpace, Input};
 use crate::rng::Rng;
 use crate::store::{FinalState, MemberState, Reason, Record, RunState, SCHEMA};
@@ -73,6 +74,30 @@ fn a_server_that_reaches_no_other_is_not_ready() {
     let job = r#"{"name":"a","schedule":"@manually","command":"true"}"#;
     assert_eq!(ask(&mut world, last, (Method::Post, "/v1/jobs"), job), 503);
     world.heal();
+}
+
+#[test]
+fn a_server_says_that_it_waits_for_its_name_and_then_replaces_its_namesake() {
+    let mut world = calm(3, 1);
+    let (leader, old) = (world.leader().unwrap(), follower(&world));
+    let replace = || (Method::Post, "/v1/voters/replace");
+    let body = format!(r#"{{"old":"n{0}","new":"n{0}"}}"#, old + 1);
+    world.fault(Fault::Replace(old));
+    for _ in 0..5 {
+        world.pass(9 * SECOND);
+        assert_eq!(ask(&mut world, leader, replace(), &body), 409);
+        let ready = get(world.machines[3].node.as_mut().unwrap(), "/ready").1;
+        assert!(ready.contains(r#""reasons":["not_registered"]"#), "{ready}");
+        assert!(ready.contains("has not responded for 60 s"), "{ready}");
+    }
+    world.pass(30 * SECOND);
+    for _ in 0..2 {
+        assert_eq!(ask(&mut world, leader, replace(), &body), 200);
+        let others = world.machines.iter().filter(|machine| !machine.is_gone);
+        let voters: Vec<_> = others.map(|machine| machine.id).collect();
+        assert_eq!(world.watch.oracle.state.servers().voters, voters);
+    }
+    assert_eq!(ask(&mut world, 3, (Method::Get, "/ready"), ""), 200);
 }
 
 /// Runs a job manually on all nodes, and returns its run on `at`.
