@@ -84,6 +84,8 @@ pub enum InjectedFault {
     WipedSameId,
     /// A server whose disk was restored from an older copy is taken for the current one.
     RolledBackDisk,
+    /// A recovered cluster catches up the due times that the lost majority may have run.
+    RecoveryCatchesUp,
 }
 
 #[cfg(not(test))]

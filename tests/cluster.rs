@@ -394,3 +394,84 @@ fn each_node_logs_its_runs_and_the_leader_their_failures() {
     }
     cluster.agents[leader].wait_for_log(r#" node=n4 reason="it exited with status 1""#);
 }
+
+/// Runs `bellwether WORDS` for the node of `agent`. Returns the exit code and all that it prints.
+fn command(agent: &Agent, words: &str) -> (Option<i32>, String) {
+    let words = words.replace("DIR", &agent.data_dir().to_string_lossy());
+    let mut command = std::process::Command::new(PROGRAM);
+    command.args(words.split(' ')).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+    let done = command.output().expect("the program runs");
+    (done.status.code(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into())
+}
+
+#[track_caller]
+fn check(agent: &Agent, words: &str, code: i32, parts: &[&str]) {
+    let (found, text) = command(agent, words);
+    assert!(found == Some(code) && parts.iter().all(|part| text.contains(part)), "{words}: {text}");
+}
+
+#[test]
+fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
+    let mut cluster = Cluster::found(3);
+    let witness = cluster.home.path().join("due");
+    let job = json!({
+        "name": "a", "schedule": "* * * * * *", "shell": true, "run_on": "any", "catchup": "all",
+        "command": format!("echo $BELLWETHER_SCHEDULED_FOR >> {}", witness.display()),
+    });
+    let agents = &mut cluster.agents;
+    agents[0].post("/v1/jobs", job).expect(201);
+    let starts = || -> Vec<String> {
+        fs::read_to_string(&witness).unwrap_or_default().lines().map(str::to_owned).collect()
+    };
+    let wait_for_starts = |more: usize| {
+        let least = starts().len() + more;
+        wait_until(AGAIN_WITHIN, "the job runs", || (starts().len() >= least).then_some(()));
+    };
+    wait_for_starts(3);
+    let succeeded = "/v1/jobs/a/executions?state=succeeded";
+    let known = agents[0].get(succeeded).json()[0]["id"].clone();
+    check(&agents[0], "cluster recover DIR --yes", 1, &["an agent is using it"]);
+    // The survivor misses the last runs of the majority.
+    agents[0].kill9();
+    wait_for_starts(3);
+    agents[1..].iter_mut().for_each(Agent::kill9);
+    agents[0].relaunch();
+    wait_until(AGAIN_WITHIN, "the survivor names the remedy", || {
+        command(&agents[0], "voters remove n2").1.contains("help cluster recover").then_some(())
+    });
+    agents[0].kill9();
+    check(&agents[0], "journal recover DIR", 0, &["help cluster recover"]);
+    check(&agents[0], "cluster recover DIR", 2, &["the last record", "1 job", "n2, n3", "--yes"]);
+    // A recovery that fails leaves the old files in force.
+    let in_the_way = agents[0].data_dir().join("recovery.tmp");
+    fs::write(&in_the_way, "").expect("room");
+    check(&agents[0], "cluster recover DIR --yes", 1, &["cannot build the new files"]);
+    fs::remove_file(&in_the_way).expect("it is there");
+    check(&agents[0], "cluster recover DIR --yes", 0, &["is the only voter now"]);
+    check(&agents[0], "cluster recover DIR --yes", 0, &["nothing to recover"]);
+    agents[0].relaunch();
+    agents[0].wait_until_ready_again();
+    wait_for_starts(2);
+    agents[0].get(&format!("/v1/jobs/a/executions/{}", text(&known))).expect(200);
+    check(&agents[0], "runs a", 0, &["lost"]);
+
+    agents[1..].iter_mut().for_each(Agent::relaunch);
+    for old in &mut agents[1..] {
+        old.wait_for_log("this node is superseded");
+        check(old, "status", 1, &["was recovered without it", "reset --rejoin"]);
+    }
+    wait_for_starts(4);
+    for old in &mut agents[1..] {
+        old.kill9();
+        check(old, "reset --rejoin DIR --yes", 0, &[]);
+        old.relaunch();
+        old.wait_until_ready_again();
+    }
+    check(&agents[1], "voters add n2 n3", 0, &["The voters are n1, n2, n3\n"]);
+    check(&agents[1], "voters add n2 n3", 0, &["The voters are already n1, n2, n3\n"]);
+    agents[0].kill9();
+    wait_for_starts(2);
+    let mut all = starts();
+    all.sort_unstable();
+    assert!(all.windows(2).all(|pair| pair[0] != pair[1] && !pair[0].is_empty()), "{all:?}");
+}

@@ -33,6 +33,8 @@ pub enum ProblemKind {
     RestartRequired,
     SocketRoleUnresolved,
     Rejected,
+    NoMajority,
+    Superseded,
 }
 
 impl HostStatus {
@@ -72,6 +74,12 @@ impl HostStatus {
         self.problems.get(&ProblemKind::Rejected)?.first().map(String::as_str)
     }
 
+    /// Why this node cannot serve the cluster, if trying again soon will not help.
+    pub fn obstacle(&self) -> Option<&str> {
+        let kinds = [ProblemKind::Superseded, ProblemKind::Rejected, ProblemKind::NoMajority];
+        kinds.iter().find_map(|kind| self.problems.get(kind)?.first()).map(String::as_str)
+    }
+
     /// The messages of each kind that has some.
     pub fn problems(&self) -> &BTreeMap<ProblemKind, Vec<String>> {
         &self.problems
@@ -93,6 +101,8 @@ impl ProblemKind {
             Self::RestartRequired => "restart_required",
             Self::SocketRoleUnresolved => "socket_role_unresolved",
             Self::Rejected => "not_registered",
+            Self::NoMajority => "no_leader",
+            Self::Superseded => "superseded",
         }
     }
 
@@ -110,6 +120,8 @@ impl ProblemKind {
             Self::RestartRequired => "a changed setting needs a restart",
             Self::SocketRoleUnresolved => "an account in socket-role was not found",
             Self::Rejected => "the leader rejects this node; see its log",
+            Self::NoMajority => "no majority of the voters responds",
+            Self::Superseded => "the cluster was recovered without this node; see its log",
         }
     }
 }

@@ -373,7 +373,7 @@ fn answer(
     let shows_jobs = found.route.role.is_some() && !matches!(found.route.reply, ReplyBody::Metrics);
     if shows_jobs && view.not_ready.contains(&STARTING) {
         let sentence = "this node does not yet know all of its journal; try again";
-        return Err(ApiError::new(ErrorCode::Starting, view.host.rejection().unwrap_or(sentence)));
+        return Err(ApiError::new(ErrorCode::Starting, view.host.obstacle().unwrap_or(sentence)));
     }
     let is_dry = found.route.changes && authorize::is_dry_run(request);
     let key = if found.route.changes && !is_dry {

@@ -85,8 +85,7 @@ impl Context<'_> {
 
     /// Whether a deletion needs confirmation, which only a person at a terminal can give.
     pub(super) fn must_confirm(&self) -> bool {
-        let is_interactive = io::stdin().is_terminal() && io::stderr().is_terminal();
-        is_interactive && !self.line.has("yes") && !self.line.is_dry_run()
+        is_interactive() && !self.line.has("yes") && !self.line.is_dry_run()
     }
 
     /// Asks whether `what` may be deleted.
@@ -94,15 +93,30 @@ impl Context<'_> {
     /// # Errors
     /// Unless the reply is yes.
     pub(super) fn confirm_deletion(&self, what: &str) -> Result<(), Failure> {
-        let mut reply = String::new();
-        let read = write!(io::stderr(), "bellwether: delete {what}? [y/N] ")
-            .and_then(|()| io::stdin().lock().take(REPLY_MAX_BYTES).read_line(&mut reply));
-        if read.is_ok() && ["y", "yes"].contains(&&*reply.trim().to_lowercase()) {
-            return Ok(());
-        }
-        self.is_mid_line.set(!reply.ends_with('\n'));
-        Err(Failure::refused("not confirmed; nothing was changed"))
+        confirm(&format!("delete {what}")).map_err(Failure::refused)
     }
+}
+
+/// Whether a person at a terminal can answer a question.
+pub(super) fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Asks whether to do `action`.
+///
+/// # Errors
+/// Unless the reply is yes.
+pub(super) fn confirm(action: &str) -> Result<(), &'static str> {
+    let mut reply = String::new();
+    let read = write!(io::stderr(), "bellwether: {action}? [y/N] ")
+        .and_then(|()| io::stdin().lock().take(REPLY_MAX_BYTES).read_line(&mut reply));
+    if read.is_ok() && ["y", "yes"].contains(&&*reply.trim().to_lowercase()) {
+        return Ok(());
+    }
+    if !reply.ends_with('\n') {
+        let _ = io::stderr().write_all(b"\n");
+    }
+    Err("not confirmed; nothing was changed")
 }
 
 /// `1 job` or `2 jobs`.

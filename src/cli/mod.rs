@@ -38,7 +38,7 @@ use crate::{launcher, logger, settings};
 pub use client::http::ClientResponse;
 use command::{Command, CommandLine};
 use commands::{check_config, crontab, keygen, next, reload};
-use datadir::{journal, reset};
+use datadir::{journal, reset, survivor};
 pub use help::completion::InteractiveShell;
 use help::{completion, usage};
 use parser::Named;
@@ -70,6 +70,8 @@ pub enum Invocation {
     Reload(reload::ReloadCommand),
     /// Inspect or recover a data directory.
     Journal(journal::JournalCommand),
+    /// Continue a cluster from one server.
+    RecoverCluster(survivor::RecoverCommand),
     /// Move the data of an agent into another directory.
     Reset(reset::ResetCommand),
     /// Print a new key. If a worker is named, print the key that is derived from the server key for
@@ -190,6 +192,7 @@ pub fn run(
         Invocation::CheckConfig(file) => Ok(check_config::run(file.as_deref(), world, out, err)),
         Invocation::Reload(command) => reload::run(&command, out),
         Invocation::Journal(command) => journal::run(&command, out),
+        Invocation::RecoverCluster(command) => survivor::run(&command),
         Invocation::Reset(command) => reset::run(&command),
         Invocation::Keygen(worker) => {
             keygen::line(worker.as_ref()).map(|line| print(&format!("{line}\n"), out))

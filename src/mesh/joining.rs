@@ -43,12 +43,15 @@ impl Mesh {
         if !is_new || *role != ProvenRole::Server || self.has_begun {
             return;
         }
+        // Without a server key, a worker has that role, too. Its cluster may have no servers left.
+        let described = self.gossip.member(peer.node).and_then(|member| member.meta);
+        let is_server = described.is_some_and(|meta| meta.server);
         match self.founding.as_ref().and_then(Founding::agreed).cloned() {
             Some(genesis) if genesis.cluster == peer.cluster => {
                 self.begin(Beginning::Founded(genesis));
             }
-            Some(_) => {}
-            None => self.begin(Beginning::Joined(peer.cluster)),
+            None if is_server => self.begin(Beginning::Joined(peer.cluster)),
+            Some(_) | None => {}
         }
     }
 

@@ -15,6 +15,7 @@
 //! | `link` | one stream |
 //! | `genesis` | how several empty servers found a cluster together |
 //! | `joining` | how a new node founds or joins a cluster |
+//! | `succession` | how a cluster recognises the one that was recovered from it |
 //! | `rules` | which nodes and datagrams are accepted |
 #![forbid(unsafe_code)]
 
@@ -25,9 +26,11 @@ mod link;
 mod rules;
 pub mod seal;
 mod streams;
+mod succession;
 
 pub use link::UNSENT_MAX_BYTES;
 pub use rules::{KnownStarts, MET_MAX, Starts};
+pub use succession::successor;
 
 use core::net::{IpAddr, SocketAddr};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -145,6 +148,9 @@ pub enum MeshAction {
     Keep(Genesis),
     /// This node belongs to a cluster now. Start it again as a member. This is the last action.
     Begin(Beginning),
+    /// The server at this address belongs to a cluster that was recovered from this one. This node
+    /// communicates no more.
+    Superseded(SocketAddr),
     /// Write to the log.
     Log(MeshLogEvent),
     /// This node has announced that it leaves, and may stop.
@@ -211,6 +217,7 @@ pub struct Mesh {
     /// The last [`MeshLogEvent::Waits`].
     waits: Option<MeshLogEvent>,
     has_begun: bool,
+    is_superseded: bool,
     /// Nodes that have closed a stream during its handshake, to be reported.
     hung_up: Vec<SocketAddr>,
     /// The refusals that were reported recently.
@@ -260,6 +267,7 @@ impl Mesh {
             founding,
             waits: None,
             has_begun: false,
+            is_superseded: false,
             hung_up: Vec::new(),
             refusals: BTreeMap::new(),
             actions: actions.into_iter().collect(),
@@ -294,9 +302,12 @@ impl Mesh {
 
     /// Handles a datagram. Its bytes are overwritten.
     pub fn datagram(&mut self, from: SocketAddr, bytes: &mut [u8], now: Now) {
+        if self.is_superseded {
+            return;
+        }
         let opened = match self.opener.open(bytes, now.mono) {
             Ok(opened) => opened,
-            Err(error) => return self.refused(from, format!("a datagram is {error}"), now.mono),
+            Err(error) => return self.unsealable((from, "a datagram"), &error, false, now.mono),
         };
         let (sender, cookies) = (opened.sender, opened.answer);
         // Ignore the content of an unverified datagram, because it may be a replay. A live sender
@@ -382,7 +393,7 @@ impl Mesh {
         let mut datagram = Vec::new();
         // This never fails: the gossip protocol creates no payload above the limit, and no node
         // sends 2^64 datagrams.
-        if self.sealer.seal(node, cookies, payload, &mut datagram).is_ok() {
+        if !self.is_superseded && self.sealer.seal(node, cookies, payload, &mut datagram).is_ok() {
             self.actions.push_back(MeshAction::Datagram(to, datagram));
         }
     }

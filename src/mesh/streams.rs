@@ -74,14 +74,14 @@ impl Mesh {
     }
 
     /// Handles a stream that another node has opened. `random` must never have been used before.
-    /// Returns `None` if there are too many streams.
+    /// Returns `None` if there are too many streams, or this node is superseded.
     pub fn accepted(
         &mut self,
         from: SocketAddr,
         random: [u8; RANDOM_BYTES],
         now: Mono,
     ) -> Option<LinkId> {
-        if self.links.len() >= LINKS_MAX {
+        if self.links.len() >= LINKS_MAX || self.is_superseded {
             return None;
         }
         let id = self.add(from, StreamPurpose::Accepted);
@@ -132,7 +132,10 @@ impl Mesh {
                 Ok(Taken::Proved) => self.proved(id, now.mono),
                 Ok(Taken::Frame(frame)) => self.frame(id, frame, now),
                 Err(error) => {
-                    self.refused(address, format!("a stream is {error}"), now.mono);
+                    // This node opens a stream for frames with its best key.
+                    let is_of_server = matches!(link.purpose, StreamPurpose::Frames(..))
+                        || self.ring.server.is_none() && self.ring.worker.is_none();
+                    self.unsealable((address, "a stream"), &error, is_of_server, now.mono);
                     return self.close(id);
                 }
             }
@@ -253,6 +256,9 @@ impl Mesh {
 
     /// Exchanges member lists with the node at `address`.
     pub(super) fn exchange(&mut self, address: SocketAddr, list: Vec<u8>, now: Mono) {
+        if self.is_superseded {
+            return;
+        }
         let frame = self.own_frame(LIST, &list);
         let id = self.connect(address, StreamPurpose::List, now + LIST_WITHIN);
         self.send_over(id, frame);
@@ -292,7 +298,8 @@ impl Mesh {
         now: Mono,
     ) -> Option<LinkId> {
         self.tried.retain(|_, at| now.since(*at) < TRY_EVERY);
-        if self.tried.contains_key(&(node, lane)) || self.links.len() >= LINKS_MAX {
+        let is_full = self.links.len() >= LINKS_MAX;
+        if self.tried.contains_key(&(node, lane)) || is_full || self.is_superseded {
             return None;
         }
         let described = self.gossip.member(node).and_then(|member| member.meta);

@@ -28,6 +28,7 @@ struct Machine {
     gone: Vec<NodeId>,
     /// Until then, its socket accepts streams although the agent has ended.
     dies_until: u64,
+    superseded_by: Option<SocketAddr>,
 }
 
 #[derive(Debug)]
@@ -124,6 +125,7 @@ impl World {
             news,
             gone: Vec::new(),
             dies_until: 0,
+            superseded_by: None,
         });
         self.start(at);
         at
@@ -199,6 +201,7 @@ impl World {
                     self.machines[at].received.push((from, standing, count));
                 }
                 MeshAction::Gone(node) => self.machines[at].gone.push(node),
+                MeshAction::Superseded(by) => self.machines[at].superseded_by = Some(by),
                 MeshAction::Live(_) | MeshAction::Servers(_) | MeshAction::Left => {}
                 MeshAction::Keep(genesis) => {
                     self.machines[at].agreed = Some(genesis);
@@ -531,6 +534,50 @@ fn nodes_of_two_clusters_exchange_no_frames() {
     world.pass(5 * SECOND);
     assert!(world.machines.iter().all(|machine| machine.received.is_empty()));
     assert_eq!(world.clusters(), [ClusterId(5), ClusterId(6)]);
+}
+
+#[test]
+fn an_old_server_is_superseded_only_by_a_server_of_the_recovered_cluster() {
+    let recovered = successor(ClusterId(5), 9).0;
+    let server_key = || Keyring { server: keys(2, KeyPurpose::Server), ..gossip_key() };
+    for (cluster, own, other, is_superseded) in [
+        (recovered, gossip_key(), gossip_key(), true),
+        (recovered, server_key(), server_key(), true),
+        (recovered, server_key(), gossip_key(), false),
+        (6, gossip_key(), gossip_key(), false),
+    ] {
+        let mut world = World::new(4);
+        world.add(0, true, cluster, other);
+        world.add(0, true, 5, own.clone());
+        // The old server calls the voter that had this address.
+        let (voter, now) = (NodeId::new(77).unwrap(), world.now().mono);
+        let old = world.machines[1].mesh.as_mut().unwrap();
+        old.send(voter, Lane::Talk, numbered_frame(1, 1), (None, Some(address(0))), now);
+        world.act(1);
+        world.pass(5 * SECOND);
+        let found: Vec<_> = world.machines.iter().map(|machine| machine.superseded_by).collect();
+        assert_eq!(found, [None, is_superseded.then(|| address(0))], "{cluster}");
+        if is_superseded {
+            let new = world.add(0, true, 0, own);
+            world.pass(10 * SECOND);
+            assert_eq!(world.clusters()[new], ClusterId(recovered));
+        }
+    }
+}
+
+#[test]
+fn empty_servers_do_not_join_a_cluster_of_which_only_a_worker_is_left() {
+    for seed in 0..10 {
+        let mut world = World::new(seed);
+        world.add(0, false, 5, gossip_key());
+        for _ in 0..3 {
+            world.add(3, true, 0, gossip_key());
+        }
+        world.pass(90 * SECOND);
+        let founded = world.clusters()[1];
+        assert!(founded != ClusterId(0) && founded != ClusterId(5), "seed {seed}: {founded}");
+        assert_eq!(world.clusters(), [ClusterId(5), founded, founded, founded], "seed {seed}");
+    }
 }
 
 #[test]

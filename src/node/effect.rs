@@ -79,6 +79,8 @@ pub enum Input {
     /// The machine of this node has refused a connection, so its agent does not run. A firewall may
     /// do the same.
     PeerGone(NodeId),
+    /// The server at this address belongs to a cluster that was recovered from this one.
+    Superseded(core::net::SocketAddr),
     /// The part of a snapshot that [`Effect::ReadSnapshot`] has requested for this node.
     SnapshotPart(NodeId, SnapshotPart),
     /// The servers according to gossip. The node uses them only to choose which nodes to ask for

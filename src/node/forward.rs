@@ -91,6 +91,7 @@ impl Core {
         let ClientRequest { id, peer, request } = asked;
         let Some(leader) = self.known_leader(None).filter(|_| !Self::is_forwarded(id)) else {
             let sentence = "there is no leader at the moment; try again in a moment";
+            let sentence = &self.host.obstacle().unwrap_or(sentence).to_owned();
             self.reply(id, api::unavailable(api::ErrorCode::NoLeader, sentence));
             return None;
         };

@@ -32,7 +32,7 @@ impl Core {
     }
 
     /// All codes of [`Self::not_ready`], each with whether it holds.
-    pub(super) fn readiness(&self, leader: Option<&Leader>) -> [(bool, &'static str); 12] {
+    pub(super) fn readiness(&self, leader: Option<&Leader>) -> [(bool, &'static str); 13] {
         let problem = |kind: ProblemKind| (self.host.problems().contains_key(&kind), kind.code());
         let knows_leader = self.known_leader(leader).is_some();
         [
@@ -48,6 +48,7 @@ impl Core {
             (self.undecided_for(leader) > OVERDUE, "overdue"),
             (self.space != DiskSpace::Enough, api::DISK_FULL),
             (self.leaving != Leaving::No, "leaving"),
+            problem(ProblemKind::Superseded),
         ]
     }
 

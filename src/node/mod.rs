@@ -18,7 +18,9 @@ mod leader;
 mod leader_search;
 mod metrics;
 mod outputs;
+mod quorum;
 mod reads;
+mod recovery;
 mod replies;
 mod requests;
 mod rules;
@@ -35,6 +37,7 @@ pub use effect::{
     Batch, DirectoryIdentity, DiskSpace, Durable, Effect, Input, Level, LogRecord, PeerMessage,
     Produced, RecoveredData, SnapshotNews, SnapshotPart, SnapshotWork,
 };
+pub use recovery::Recovery;
 pub use wire::{CHUNK_BYTES, FrameContent, PART_BYTES};
 
 use core::net::SocketAddr;
@@ -373,6 +376,7 @@ impl Node {
             Input::Problems(kind, messages) => core.host.set_problems(kind, messages),
             Input::Peer(from, message) => self.receive(from, message),
             Input::PeerGone(node) => core.peer_gone(node),
+            Input::Superseded(by) => core.superseded(by),
             Input::Servers(servers) => core.servers_seen(servers),
             Input::Live(live) => core.live = live,
             Input::SnapshotPart(to, part) => core.send(to, PeerMessage::SnapshotPart(part)),
@@ -432,6 +436,7 @@ impl Node {
             self.apply_up_to(Index(u64::MAX));
         }
         self.core.tell_lateness(self.leader.as_ref());
+        self.core.note_lost_majority(self.leader.as_ref());
         // All decisions of this turn go to the disk as one batch.
         self.end_turn();
     }

@@ -19,6 +19,7 @@ impl Core {
             && self.space != DiskSpace::Full
             && self.leaving == Leaving::No
             && self.handover.is_none()
+            && !self.is_superseded()
             && !self.log.affects_all_jobs(&self.state)
     }
 

@@ -284,8 +284,8 @@ impl State {
         change
     }
 
-    /// Index of the record that is being applied.
-    fn applying(&self) -> Index {
+    /// Index of the record that is being applied, or is applied next.
+    pub fn applying(&self) -> Index {
         Index(self.applied.0 + 1)
     }
 

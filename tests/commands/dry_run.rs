@@ -28,6 +28,8 @@ enum Needs {
     Voter,
     /// The server `n2`, which has been unreachable for long enough to be removed.
     DeadServer,
+    /// Both of two voters have stopped.
+    Survivor,
     /// The agent has stopped, and its runs log is lost.
     Damage,
     /// No jobs: the agent has stopped after it agreed to create a cluster.
@@ -64,6 +66,7 @@ const EXAMPLES: &[(&str, Needs)] = &[
     ("backup new.conf", Needs::Nothing),
     ("restore new.json --replace", Needs::Nothing),
     ("journal recover DIR --accept-loss", Needs::Damage),
+    ("cluster recover DIR --yes", Needs::Survivor),
     ("reset DIR --yes", Needs::Damage),
     ("reset DIR --rejoin --yes", Needs::Damage),
     ("reset DIR --genesis", Needs::Agreement),
@@ -83,7 +86,9 @@ impl Stage {
     fn new(needs: Needs) -> Self {
         let files = tempfile::tempdir().expect("a directory can be made");
         let agents = match needs {
-            Needs::Server | Needs::Voter | Needs::DeadServer => two_servers(files.path()),
+            Needs::Server | Needs::Voter | Needs::DeadServer | Needs::Survivor => {
+                two_servers(files.path())
+            }
             Needs::Agreement => return Self { agents: vec![newcomer(files.path())], files },
             Needs::NewSetting => {
                 let config = files.path().join("config");
@@ -130,6 +135,7 @@ impl Stage {
                 wait("n1 is told", &|| client.delete("/v1/voters/n2", "").status == 200);
                 wait("n1 votes alone", &|| client.get("/v1/voters").json()["under_way"] == false);
             }
+            Needs::Survivor => self.agents.iter_mut().for_each(Agent::kill9),
             Needs::Damage => {
                 self.agents[0].stop();
                 fs::remove_file(self.agents[0].data_dir().join("runs")).expect("it is there");

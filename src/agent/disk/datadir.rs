@@ -31,7 +31,7 @@ pub(crate) use init::{AGREED, GENESIS};
 
 /// The file that an agent keeps locked while it uses the directory.
 pub(crate) const LOCK: &str = "agent.lock";
-/// Exists while a recovery replaces damaged files with new ones; see `cli::recover`.
+/// Exists while a recovery replaces damaged files with new ones; see `cli::rebuild`.
 pub(crate) const UNFINISHED: &str = "recovery";
 
 /// Why a data directory cannot be used.

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use log::{error, info, warn};
 
 use crate::agent::{GENESIS, LOCK, ReadStorage, UNFINISHED};
+use crate::cluster::Voters;
 use crate::journal::{
     DirectoryOwner, FileSummary, Hard, HardFile, Inspection, LogPosition, OpenError, RunsLog,
     Storage, owner_in,
@@ -39,9 +40,18 @@ pub(in crate::cli) struct Survey {
     pub(in crate::cli) kept: LogPosition,
     /// The number of records of each kind.
     pub(in crate::cli) kinds: BTreeMap<&'static str, u64>,
+    /// The ends of runs in the runs log.
+    pub(super) ends: Vec<RunsRecord>,
 }
 
 impl Survey {
+    /// Whether the journal has voters, of which this node is not a majority.
+    pub(super) fn needs_others(&self) -> bool {
+        let voters = Voters::new(self.replay.state().servers().voters.clone());
+        let me = self.hard.map(|hard| hard.node);
+        voters.is_some_and(|voters| !voters.carried(|node| Some(node) == me))
+    }
+
     pub(super) fn is_sound(&self) -> bool {
         self.first_wrong().is_none()
     }
@@ -154,12 +164,15 @@ fn survey_once(storage: &dyn Storage) -> Result<Survey, String> {
         replay: Replay::new(),
         kept: LogPosition::default(),
         kinds: BTreeMap::new(),
+        ends: Vec::new(),
     };
     if let Some(owner) = owner {
         survey_journal(storage, owner, &mut found)?;
         let part = RunsLog::inspect(storage, owner.store, &mut |raw| {
             let read = RunsRecord::decode(raw.kind, raw.schema, raw.payload);
-            read.map(drop).map_err(|error| error.to_string())
+            let record = read.map_err(|error| error.to_string())?;
+            found.ends.extend(matches!(record, RunsRecord::Exited { .. }).then_some(record));
+            Ok(())
         });
         found.parts.push(part);
     }

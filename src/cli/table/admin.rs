@@ -16,7 +16,7 @@ pub(super) const CLUSTER: &[Row] = &[
     reads("nodes", "list the nodes of the cluster")
         .takes(&[OUTPUT, NO_HEADER])
         .aliases(&["members", "node list", "node ls"])
-        .guesses(&["cluster", "node show", "node status"])
+        .guesses(&["cluster status", "node show", "node status"])
         .help(
             "Lists the nodes of the cluster, and whether they respond:
   bellwether nodes",

@@ -5,6 +5,7 @@
 //! bellwether(1).
 
 mod admin;
+mod cluster;
 mod jobs;
 
 use super::Invocation;
@@ -29,11 +30,12 @@ pub(super) enum Action {
 }
 
 /// The headings of the help and the manual, each with its commands.
-pub(super) static GROUPS: [(&str, &[Row]); 7] = [
+pub(super) static GROUPS: [(&str, &[Row]); 8] = [
     ("Inspect jobs and runs", jobs::INSPECT),
     ("Start and stop runs", jobs::CONTROL),
     ("Define jobs", jobs::DEFINE),
     ("Manage the cluster", admin::CLUSTER),
+    ("Recover a cluster", cluster::RECOVER),
     ("Back up and recover", admin::DATA),
     ("Run and configure an agent", admin::AGENT),
     ("Other commands", admin::OTHER),

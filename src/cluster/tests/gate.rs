@@ -66,6 +66,7 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::MissedWrittenForStarted
         | InjectedFault::SnapshotWithoutOpenRuns
         | InjectedFault::ReadWithoutRound
+        | InjectedFault::RecoveryCatchesUp
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }

@@ -8,6 +8,7 @@ use super::update::{MemberStatus, UPDATE_BYTES, Update};
 use super::{Gossip, GossipAction, MembershipEvent, PAYLOAD_BYTES_MAX};
 use crate::codec::Codec;
 use crate::ident::{ClusterId, NodeId};
+use crate::mesh::succession::succeeds;
 use crate::time::Mono;
 use core::net::SocketAddr;
 
@@ -82,12 +83,14 @@ impl Gossip {
     }
 
     /// Whether messages of `cluster` are accepted. A member accepts its own cluster and nodes that
-    /// have not joined any. A node that has not joined accepts the first cluster that it meets.
+    /// have not joined any. A node that has not joined accepts the first cluster that it meets, or
+    /// one that was recovered from it.
     fn accepts_cluster(&mut self, cluster: ClusterId) -> bool {
         let none = ClusterId(0);
         if cluster == none || cluster == self.cluster() {
             return true;
         }
+        self.first_cluster.take_if(|first| succeeds(cluster, *first));
         self.cluster() == none && *self.first_cluster.get_or_insert(cluster) == cluster
     }
 

@@ -240,11 +240,11 @@ impl Handshake {
         if peer.node == self.me.node {
             return Err(SealError::Own);
         }
-        if self.expected.is_some_and(|expected| expected != peer.node) {
-            return Err(SealError::WrongPeer(peer.node));
-        }
         if !may_talk(peer.cluster, self.me.cluster) {
             return Err(SealError::Foreign(peer.cluster));
+        }
+        if self.expected.is_some_and(|expected| expected != peer.node) {
+            return Err(SealError::WrongPeer(peer.node));
         }
         Ok(())
     }

@@ -12,6 +12,7 @@ mod injected_faults;
 mod machine;
 mod network;
 mod plan;
+mod recoveries;
 mod restores;
 mod scenarios;
 mod tell;

@@ -11,8 +11,8 @@ use std::collections::VecDeque;
 
 use crate::cluster::{EntryId, Promise};
 use crate::ident::{Boot, Digest, Epoch, Index, Lineage, NodeId, StoreId, StreamId};
-use crate::journal::LogPosition;
 use crate::journal::RawRecord;
+use crate::journal::{Hard, LogPosition};
 use crate::node::{
     Batch, DirectoryIdentity, DiskSpace, Durable, Input, RecoveredData, SnapshotNews, SnapshotPart,
     SnapshotWork,
@@ -112,6 +112,16 @@ impl Disk {
             told_space: DiskSpace::Enough,
             stuck: None,
         }
+    }
+
+    /// The disk of the node `hard` after a recovery that has led to `state`.
+    pub(super) fn recovered(hard: &Hard, state: &State) -> Self {
+        let mut disk = Self::new(hard.node, hard.store, None);
+        disk.identity.promise = Promise { epoch: hard.promised_epoch, to: hard.promised_to };
+        let (index, epoch) = (state.applied(), state.epoch());
+        let position = Some(LogPosition { index, epoch, chain: 5 });
+        disk.install(Snapshot { index, position, chunks: state.snapshot(), whole: true });
+        disk
     }
 
     /// The identity of the node and of the data directory.

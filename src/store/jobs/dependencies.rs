@@ -212,7 +212,11 @@ impl State {
         self.save_before(id);
         let Some(job) = self.jobs.get_mut(&id) else { return StateChange::Void(Some(id)) };
         let past = job.past_mut();
-        past.count_missed(1);
+        if skip.reason == SkipReason::Lost {
+            past.count_lost(1);
+        } else {
+            past.count_missed(1);
+        }
         past.push_skip(index, wall, skip);
         StateChange::Skipped(id)
     }

@@ -59,6 +59,8 @@ pub(super) struct Watch {
     pub(super) corrects: bool,
     pub(super) trace: u64,
     pub(super) told: bool,
+    /// The runs that have got a process.
+    pub(super) started: BTreeSet<RunId>,
     pub(super) spawns: u64,
     pub(super) leaderships: u64,
 }
@@ -77,9 +79,16 @@ impl Watch {
             corrects: false,
             trace: 0,
             told: false,
+            started: BTreeSet::new(),
             spawns: 0,
             leaderships: 0,
         }
+    }
+
+    /// Continues after a recovery, which has led from the records `committed` to `state`.
+    pub(super) fn adopt(&mut self, committed: Vec<RawRecord>, state: State) {
+        self.voters.clone_from(&state.servers().voters);
+        (self.committed, self.oracle.state) = (committed, state);
     }
 
     /// Checks the records that machine `at` has applied.
@@ -328,6 +337,7 @@ impl Watch {
     /// earlier one, unless it was lost.
     pub(super) fn started(&mut self, machines: &[Machine], run: RunId, t: u64) {
         self.spawns += 1;
+        self.started.insert(run);
         self.is_alone(machines, run);
         if let Some(&(_, not_before)) = self.retries.get(&run).filter(|_| !self.steps) {
             let machine = machines.iter().find(|machine| machine.id == run.node).unwrap();

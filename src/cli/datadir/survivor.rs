@@ -1,0 +1,153 @@
+//! `bellwether cluster recover`: continues a cluster from one server, after the majority of its
+//! voters is lost for good.
+//!
+//! The server becomes the one voter of a new cluster, whose id shows the old nodes that it has
+//! replaced theirs. [`Recovery`] decides what is lost.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use log::{info, warn};
+
+use super::inspect::{Survey, clause, shown, survey};
+use super::quarantine::Consent;
+use super::{quarantine, rebuild, recover};
+use crate::agent::FileZones;
+use crate::cli::command::CommandLine;
+use crate::cli::context::{confirm, count_of_jobs, is_interactive};
+use crate::cron::civil::format_utc;
+use crate::ident::{Index, NodeId};
+use crate::journal::{Hard, LogPosition};
+use crate::mesh::successor;
+use crate::node::Recovery;
+use crate::store::{MemberState, Reason, State};
+use crate::sys::clock;
+
+/// The data directory of the package.
+const DIR_DEFAULT: &str = "/var/lib/bellwether";
+/// Most nodes that a message names.
+const NAMED_MAX: usize = 10;
+
+/// Which directory to continue from.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RecoverCommand {
+    dir: PathBuf,
+    consent: Consent,
+}
+
+/// A recovery that is not written yet.
+struct Plan {
+    hard: Hard,
+    kept: LogPosition,
+    recovery: Recovery,
+    /// What the user must know before agreeing.
+    warnings: Vec<String>,
+}
+
+/// Interprets the command line.
+pub(in crate::cli) fn parse(line: &CommandLine) -> RecoverCommand {
+    let dir = line.args.first().map_or(DIR_DEFAULT, String::as_str).into();
+    RecoverCommand { dir, consent: Consent::of(line, line.has("yes")) }
+}
+
+/// Carries out the command. The exit code is 0, or 2 if nobody can confirm it.
+///
+/// # Errors
+/// Why the cluster is not recovered.
+pub(in crate::cli) fn run(command: &RecoverCommand) -> Result<ExitCode, String> {
+    let name = shown(&command.dir);
+    recover(command, &name).map_err(|why| format!("{name}: {why}"))
+}
+
+fn recover(command: &RecoverCommand, name: &str) -> Result<ExitCode, String> {
+    let (dir, _rights) = quarantine::open_to_change(&command.dir)?;
+    let is_asked = command.consent == Consent::Missing && is_interactive();
+    // No agent may change the journal between the question and the answer.
+    let may_change = is_asked || command.consent == Consent::Given;
+    let _lock = may_change.then(|| quarantine::lock(&dir)).transpose()?;
+    let (plan, action) = if rebuild::is_unfinished(&dir)? {
+        (None, "finish the interrupted recovery")
+    } else {
+        let found = survey(&dir)?;
+        if found.is_sound() && found.kept.index > Index(0) && !found.needs_others() {
+            info!("{name}: this server needs no other voter, so there is nothing to recover");
+            return Ok(ExitCode::SUCCESS);
+        }
+        let plan = Plan::of(found)?;
+        plan.warnings.iter().for_each(|warning| warn!("{warning}"));
+        (Some(plan), "make this server the only voter")
+    };
+    if is_asked {
+        confirm(action)?;
+    } else if let Some(code) =
+        command.consent.withheld(&format!("{name}: this would {action}"), "--yes")
+    {
+        return Ok(code);
+    }
+    let folder = match plan {
+        Some(Plan { hard, kept, recovery, .. }) => {
+            rebuild::replace(&dir, rebuild::SUPERSEDED, &hard, kept, &recovery)?
+        }
+        None => rebuild::put_in_place(&dir)?,
+    };
+    info!("{name}: this server is the only voter now; the old files are in {folder}");
+    info!("start its agent; then reset each other node, workers too, and let it join this one");
+    Ok(ExitCode::SUCCESS)
+}
+
+impl Plan {
+    fn of(found: Survey) -> Result<Self, String> {
+        if found.is_sound() && found.kept.index == Index(0) {
+            return Err("it has no journal; run this command on a server of the cluster".into());
+        }
+        recover::check_possible(&found)?;
+        let Some(before) = found.hard.filter(|_| found.needs_others()) else {
+            return Err("it is damaged; see: bellwether help journal recover".into());
+        };
+        let drawn = rebuild::identity(&found)?;
+        let hard = Hard { cluster: successor(before.cluster, drawn.cluster.0), ..drawn };
+        let Survey { parts, replay, kept, ends, .. } = found;
+        let damage = parts.iter().filter_map(|part| Some(clause(part, part.wrong.as_ref()?)));
+        let mut warnings: Vec<String> = damage.collect();
+        let state = replay.into_state();
+        let others = other_nodes(&state, before.node);
+        warnings.push(format!(
+            "the last record here is from {} (epoch {}, index {}); later changes are lost, even \
+             confirmed ones",
+            format_utc(state.newest_wall()),
+            kept.epoch,
+            kept.index
+        ));
+        let mut recovery = Recovery::new(state, clock::now());
+        recovery.give_up(Reason::NodeRemoved, &ends, &FileZones::system());
+        recovery.remove_others(before.node, &hard);
+        let Recovery { state, lost_runs, lost_due_times, .. } = &recovery;
+        warnings.extend([
+            format!(
+                "kept: {}, with the history of runs but not their output",
+                count_of_jobs(state.jobs().len())
+            ),
+            format!(
+                "recorded as lost and not started again: open or pending runs ({lost_runs}), and \
+                 due times until {} ({lost_due_times})",
+                format_utc(state.newest_wall())
+            ),
+            "processes of runs are not ended, and new runs may overlap with them".to_owned(),
+            format!("all other nodes are removed, and must stay stopped until reset: {others}"),
+        ]);
+        Ok(Self { hard, kept, recovery, warnings })
+    }
+}
+
+/// The names of the nodes other than `me`, the servers first.
+fn other_nodes(state: &State, me: NodeId) -> String {
+    let others = state.members().filter(|member| member.id != me);
+    let mut others: Vec<_> = others.filter(|other| other.state != MemberState::Left).collect();
+    others.sort_by_key(|member| (!member.server, &member.name));
+    let names: Vec<&str> = others.iter().take(NAMED_MAX).map(|member| &*member.name).collect();
+    match others.len() - names.len() {
+        0 if names.is_empty() => "none is registered".to_owned(),
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names.join(", ")),
+    }
+}

@@ -1,0 +1,239 @@
+//! Decides the records with which a new cluster continues a journal whose end may be missing.
+//!
+//! The missing records may have started anything that the state still owes: open and queued runs,
+//! retries, fires after a parent job, and due times. None of it may start again. The commands
+//! `cluster recover` and `journal recover` call this module, and write its records.
+
+use std::collections::BTreeMap;
+
+use crate::cron::Zones;
+use crate::fault::{InjectedFault, is_injected};
+use crate::ident::{NodeId, RunId};
+use crate::journal::Hard;
+use crate::run::runs_log::RunsRecord;
+use crate::schedule::Scheduler;
+use crate::store::{
+    Ending, Entry, FinalState, Finished, Member, MemberState, Operation, Reason, Record, Retry,
+    RunState, SCHEMA, Servers, Skip, SkipReason, State,
+};
+use crate::time::Now;
+
+/// A recovery in progress.
+#[derive(Debug)]
+pub struct Recovery {
+    /// The state after `entries`.
+    pub state: State,
+    /// The records that continue the journal.
+    pub entries: Vec<Entry>,
+    /// How many runs and fires after a parent job have ended as lost.
+    pub lost_runs: u64,
+    /// How many due times are recorded as lost, at least.
+    pub lost_due_times: u64,
+    now: Now,
+}
+
+impl Recovery {
+    /// Begins after the last record that is left, which has led to `state`.
+    pub fn new(state: State, now: Now) -> Self {
+        let now = Now { wall: now.wall.max(state.newest_wall()), ..now };
+        Self { state, entries: Vec::new(), lost_runs: 0, lost_due_times: 0, now }
+    }
+
+    /// Records everything as lost that the missing records may have started, runs with the reason
+    /// `why`. A run whose end is in `runs_log` gets that end.
+    pub fn give_up(&mut self, why: Reason, runs_log: &[RunsRecord], zones: &dyn Zones) {
+        self.end_runs(why, runs_log);
+        // The ends above may have added such fires.
+        let (now, clock_era) = (self.now.wall.second(), self.state.clock_era());
+        for (job, end) in self.state.chained().collect::<Vec<_>>() {
+            self.lost_runs += 1;
+            self.add(Record::Skip(Skip {
+                job,
+                clock_era,
+                after: now,
+                until: now,
+                first: now,
+                count: 1,
+                more: false,
+                reason: SkipReason::Lost,
+                parent: Some(end),
+            }));
+        }
+        if is_injected(InjectedFault::RecoveryCatchesUp) {
+            return;
+        }
+        let mut scheduler = Scheduler::default();
+        scheduler.become_leader(&self.state, zones, self.now);
+        // Due times in a pause never run, and a skip that includes one has no effect.
+        let until = self.state.owed_until(now);
+        for record in scheduler.give_up(&self.state, until, SkipReason::Lost) {
+            if let Record::Skip(skip) = &record {
+                self.lost_due_times += u64::from(skip.count);
+            }
+            self.add(record);
+        }
+    }
+
+    /// Makes the node `before`, with the identity `after`, the one member of a new cluster.
+    ///
+    /// Its number changes, because its runs log, launcher and spool may know runs of the missing
+    /// records. The new cluster uses their indexes again.
+    pub fn remove_others(&mut self, before: NodeId, after: &Hard) {
+        let old: Vec<Member> = self.state.members().cloned().collect();
+        // Without a registered voter, the state would not keep the names of removed nodes.
+        if let Some(member) = self.state.member(before).cloned() {
+            self.add(Record::Node(Member {
+                id: after.node,
+                store: after.store,
+                boot: after.starts.newest(),
+                refused: None,
+                schema: SCHEMA,
+                ..member
+            }));
+        }
+        if self.state.is_drained(before) {
+            self.add(Record::Operation(Operation::Drain(after.node, true)));
+        }
+        self.leave(&old, after);
+        old.iter().for_each(|old| self.add(Record::Operation(Operation::Remove(old.id))));
+    }
+
+    /// Makes `after` the one voter of a new cluster, and records that the nodes `old` have left.
+    /// Their new store number ends their open runs, and all waiting for late reports.
+    pub fn leave(&mut self, old: &[Member], after: &Hard) {
+        self.add(Record::Config(Servers::of(after.cluster, vec![after.node])));
+        for member in old.iter().cloned() {
+            let (store, state) = (after.store, MemberState::Left);
+            self.add(Record::Node(Member { store, state, ..member }));
+        }
+    }
+
+    /// Ends all open runs. Each end may need a retry, or take a run from a queue.
+    fn end_runs(&mut self, why: Reason, runs_log: &[RunsRecord]) {
+        let ends = runs_log.iter().filter_map(|record| match record {
+            RunsRecord::Exited { run, ending, .. } => Some((*run, *ending)),
+            _ => None,
+        });
+        let ends: BTreeMap<RunId, Ending> = ends.collect();
+        let lost = Ending::decided(FinalState::Lost, why, self.now.wall);
+        loop {
+            let owed = self.state.owed_retries().next();
+            if let Some((run, _)) = owed {
+                self.end_retry(run);
+                continue;
+            }
+            let open = self.state.open_runs().find(|&(run, _)| !self.state.is_queued(run));
+            let Some((run, _)) = open else { return };
+            self.lost_runs += u64::from(!ends.contains_key(&run));
+            let ending = ends.get(&run).copied().unwrap_or(lost);
+            self.add(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        }
+    }
+
+    /// Opens the next attempt after the failed `run`, so that the history shows that it may have
+    /// run. After a lost attempt, the history shows that already.
+    fn end_retry(&mut self, run: RunId) {
+        let fire = self.state.owed_retry(run).and_then(|job| self.state.fire(job, run.group));
+        let is_lost = fire.and_then(|fire| fire.run(run)).is_some_and(
+            |run| matches!(run.state, RunState::Ended(ending) if ending.end == FinalState::Lost),
+        );
+        if !is_lost && self.state.member(run.node).is_some() {
+            self.add(Record::Retry(Retry { run, node: run.node, not_before: self.now.wall }));
+        }
+        if self.state.owed_retry(run).is_some() {
+            self.add(Record::Operation(Operation::Kill(run)));
+        }
+    }
+
+    fn add(&mut self, record: Record) {
+        let (index, epoch) = (self.state.applying(), self.state.epoch());
+        let entry = Entry { index, epoch, wall: self.now.wall, actor: "recovery".into(), record };
+        self.state.apply(entry.clone());
+        self.entries.push(entry);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cron::Zone;
+    use crate::ident::{ClusterId, Epoch, Index, JobId, Lineage, StoreId};
+    use crate::job::Spec;
+    use crate::node::testing::{at, every_second, node_id, records_of};
+    use crate::store::{Claim, FireTrigger, Overlap};
+
+    /// The first run of the job `a`, which has the child `b`.
+    fn run() -> RunId {
+        RunId { group: Index(6), node: node_id(), attempt: 1 }
+    }
+
+    fn ending(end: FinalState) -> Ending {
+        Ending { reason: None, ..Ending::decided(end, Reason::Killed, at(0).wall) }
+    }
+
+    fn claim() -> Record {
+        let (job, version, targets) = (JobId(4), 4, vec![node_id()]);
+        let (due, clock_era, trigger, parent) = (None, 0, FireTrigger::Manual, None);
+        Record::Claim(Claim { job, version, due, clock_era, trigger, targets, parent })
+    }
+
+    /// The state after a recovery ten seconds after the claim of [`run`] and the records `more`.
+    fn recovered(more: Vec<Record>, runs_log: &[RunsRecord]) -> State {
+        let mut records = records_of(&every_second());
+        if let Some(Record::JobPut(put)) = records.last_mut() {
+            (put.facts.retries, put.facts.overlap) = (2, Overlap::Queue(5));
+        }
+        let child = Spec { name: "b".into(), parent_job: "a".into(), ..every_second() };
+        records.extend(records_of(&child).pop().into_iter().chain([claim()]).chain(more));
+        let mut before = Recovery::new(State::new(), at(0));
+        records.into_iter().for_each(|record| before.add(record));
+        let mut recovery = Recovery::new(before.state, at(10));
+        let zones = BTreeMap::from([("UTC".to_owned(), Zone::utc())]);
+        recovery.give_up(Reason::NodeRemoved, runs_log, &zones);
+        let node = NodeId::new(8).unwrap();
+        let after = Hard {
+            cluster: ClusterId(2),
+            store: StoreId(2),
+            node,
+            starts: Lineage::default(),
+            promised_epoch: Epoch(1),
+            promised_to: None,
+        };
+        recovery.remove_others(node_id(), &after);
+        let state = recovery.state;
+        state.check();
+        assert_eq!(*state.servers(), Servers::of(ClusterId(2), vec![node]));
+        assert!(state.members().map(|member| (member.id, &*member.name)).eq([(node, "n")]));
+        assert_eq!(state.name_at(node_id(), run().group), Some("n"));
+        state
+    }
+
+    #[test]
+    fn nothing_that_the_missing_records_may_have_started_is_left_to_start() {
+        use FinalState::{Failed, Lost, Succeeded};
+        let ended =
+            |end| Record::Finished(Finished { run: run(), ending: ending(end), tail: vec![] });
+        let exited = |end| RunsRecord::Exited { run: run(), ending: ending(end), tail: vec![] };
+        let pause = Record::Operation(Operation::Pause(String::new()));
+        for (what, more, runs_log, ends, children, due_times) in [
+            ("an open run", vec![], vec![], &[Lost][..], 0, 10),
+            ("a queued run", vec![claim()], vec![], &[Lost, Lost], 0, 10),
+            ("a retry", vec![ended(Failed)], vec![], &[Failed, Lost], 0, 10),
+            ("a child", vec![ended(Succeeded)], vec![], &[Succeeded], 1, 10),
+            ("a failure in the runs log", vec![], vec![exited(Failed)], &[Failed, Lost], 0, 10),
+            ("a success in the runs log", vec![], vec![exited(Succeeded)], &[Succeeded], 1, 10),
+            ("a pause", vec![pause], vec![], &[Lost], 0, 0),
+        ] {
+            let state = recovered(more, &runs_log);
+            let owed = state.open_runs().chain(state.owed_retries()).chain(state.lost_runs());
+            assert_eq!((owed.count(), state.chained().count()), (0, 0), "{what}");
+            let [a, b] = ["a", "b"].map(|name| state.job_named(name).unwrap());
+            let found = a.executions().filter_map(|execution| execution.run.outcome());
+            let mut found: Vec<FinalState> = found.map(|ending| ending.end).collect();
+            found.sort_unstable();
+            assert_eq!(found, ends, "{what}");
+            assert_eq!((b.counts().error_count, b.counts().missed_count), (children, 0), "{what}");
+            assert_eq!(a.decided_until, at(due_times).wall.second(), "{what}");
+        }
+    }
+}
