@@ -29,14 +29,19 @@ export const nowView = () => ({
   ],
 });
 
-function needs({ jobs, attention, unstarted, next, leader }) {
+function needs({ jobs, attention, blocked = [], unstarted, next, leader }) {
   if (!jobs) return noJobs();
-  if (attention.length || unstarted.length) {
-    return section("Needs attention", table(null, attention.map(trouble)), runTable(unstarted));
+  const others = attention.filter((job) => !blocked.some((one) => one.job_name === job.job_name));
+  const rows = [...blocked.map(blockage), ...others.map(trouble)];
+  if (rows.length || unstarted.length) {
+    return section("Needs attention", table(null, rows), runTable(unstarted));
   }
   return leader && h("p", mark("succeeded", "All jobs are healthy."),
     next && [" Next: ", jobLink(next.job_name), ` ${away(next.next)}.`]);
 }
+
+const blockage = ({ job_name, reason, advice }) =>
+  [job_name, mark("missed", "blocked"), jobLink(job_name), `${reason}. ${advice}`];
 
 function trouble(job) {
   const row = (state, word, ...words) =>
@@ -50,7 +55,7 @@ function trouble(job) {
 /** Lists the notifications that could not be delivered. */
 export const undelivered = ({ undelivered: notices }) => notices?.map(({ to, since, job_name }) =>
   h("p", mark("missed",
-    `Notification to ${to} about ${job_name} failed; undelivered since ${short(since)}.`)));
+    `Notification to ${to} about ${job_name || "a node"} failed; undelivered since ${short(since)}.`)));
 
 export const noJobs = () => h("p", "There are no jobs yet. ",
   h("a", { href: "#/new" }, "Create one"), ", or import a crontab: ",

@@ -56,3 +56,38 @@ tests:
     alertname: BellwetherJobRunningLong
     exp_alerts: [{exp_labels: {severity: warning, job_name: sync}, exp_annotations: {summary: "sync runs much longer than it usually does"}}]
   - {eval_time: 8m, alertname: BellwetherJobRunningLong}
+# Of five voters, one restarts in minute 1, one fails in minute 3, and another in minute 6. Both are
+# back in minute 9.
+- interval: 15s
+  input_series:
+  - {series: 'bellwether_members{instance="a",status="failed"}', values: '0x3 1x1 0x5 1x11 2x11 0x8'}
+  - {series: 'bellwether_members{instance="a",status="left"}', values: '1x44'}
+  - {series: 'bellwether_voters{instance="a",status="failed"}', values: '0x3 1x1 0x5 1x11 2x11 0x8'}
+  - {series: 'bellwether_failure_tolerance{instance="a"}', values: '2x3 1x1 2x5 1x11 0x11 2x8'}
+  alert_rule_test:
+  - {eval_time: 1m15s, alertname: BellwetherNodeFailed}
+  - eval_time: 5m
+    alertname: BellwetherNodeFailed
+    exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "No response from 1 of the nodes; see: bellwether nodes"}}]
+  - {eval_time: 5m, alertname: BellwetherRedundancyLost}
+  - eval_time: 8m
+    alertname: BellwetherRedundancyLost
+    exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "If another voter fails, nothing is started; see: bellwether voters"}}]
+  - {eval_time: 10m, alertname: BellwetherNodeFailed}
+  - {eval_time: 10m, alertname: BellwetherRedundancyLost}
+# A single server has no redundancy to lose. A notification of minute 1 is delivered in minute 8,
+# and another is given up in minute 12.
+- interval: 15s
+  input_series:
+  - {series: 'bellwether_voters{instance="a",status="failed"}', values: '0x60'}
+  - {series: 'bellwether_failure_tolerance{instance="a"}', values: '0x60'}
+  - {series: 'bellwether_oldest_notice_timestamp_seconds{instance="a"}', values: '_x4 60x27 stale'}
+  - {series: 'bellwether_notices_total{instance="a",result="failed"}', values: '0x47 1x12'}
+  alert_rule_test:
+  - {eval_time: 5m, alertname: BellwetherRedundancyLost}
+  - {eval_time: 5m, alertname: BellwetherNotificationsUndelivered}
+  - eval_time: 7m
+    alertname: BellwetherNotificationsUndelivered
+    exp_alerts: &undelivered [{exp_labels: {severity: warning}, exp_annotations: {summary: "A notification could not be delivered; see the log of the leader"}}]
+  - {eval_time: 10m, alertname: BellwetherNotificationsUndelivered}
+  - {eval_time: 14m, alertname: BellwetherNotificationsUndelivered, exp_alerts: *undelivered}

@@ -27,3 +27,20 @@ groups:
     for: 2m
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.instance }}: {{ $labels.reason }}"}
+  # A dead node has no metrics, so these come from the leader.
+  - alert: BellwetherNodeFailed
+    expr: max(bellwether_members{status="failed"}) > 0
+    for: 1m
+    labels: {severity: warning}
+    annotations: {summary: "No response from {{ $value }} of the nodes; see: bellwether nodes"}
+  - alert: BellwetherRedundancyLost
+    expr: max(bellwether_voters{status="failed"}) > 0 and max(bellwether_failure_tolerance) == 0
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: "If another voter fails, nothing is started; see: bellwether voters"}
+  - alert: BellwetherNotificationsUndelivered
+    expr: >-
+      max(time() - bellwether_oldest_notice_timestamp_seconds) > 300
+      or sum(increase(bellwether_notices_total{result="failed"}[1h])) > 0
+    labels: {severity: warning}
+    annotations: {summary: "A notification could not be delivered; see the log of the leader"}

@@ -34,6 +34,7 @@ pub use auth::tokens::{ApiToken, TokenCheck, TokenFileError, read_tokens, token_
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, streamed};
+pub use cluster::health::{NODE_FAILED, Quorum, REDUNDANCY_LOST, listed};
 pub use cluster::members_by_status;
 pub use dashboard::dashboard_page;
 pub use error::{ApiError, ErrorCode, Remedy};
@@ -54,7 +55,7 @@ pub use runs::reason::{
 pub use runs::render::execution_object;
 
 use core::net::SocketAddr;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use router::route::ReplyBody;
@@ -68,7 +69,7 @@ use crate::run::session::Sessions;
 use crate::schedule::Scheduler;
 use crate::settings::Settings;
 use crate::store::{Job, KeyedRecord, Record, RequestKey, State};
-use crate::time::Now;
+use crate::time::{Mono, Now};
 
 use auth::authorize;
 use cluster::voters;
@@ -130,6 +131,12 @@ pub struct ApiView<'a> {
     pub leader: Option<(NodeId, Epoch)>,
     /// The other nodes that this node believes to be alive.
     pub live: &'a BTreeSet<NodeId>,
+    /// Until when servers count as responding, because they have taken part in the consensus.
+    pub heard_until: &'a BTreeMap<NodeId, Mono>,
+    /// The other servers that this node believes to be alive, with their names.
+    pub live_servers: &'a [(NodeId, String)],
+    /// How many runs have a process on this node.
+    pub processes: usize,
     /// Whether the nodes encrypt their messages to each other.
     pub encrypted: bool,
     /// The reasons why this node is not ready, as codes. Empty if it is ready.

@@ -14,6 +14,7 @@ mod dashboard;
 mod definition;
 mod dry_run;
 mod guard;
+mod health;
 mod jobs;
 mod keys;
 mod lists;
@@ -60,6 +61,8 @@ struct World {
     notification_rules: Vec<NotificationRule>,
     is_server: bool,
     live: BTreeSet<NodeId>,
+    heard_until: BTreeMap<NodeId, Mono>,
+    live_servers: Vec<(NodeId, String)>,
     api_address: Option<SocketAddr>,
     established: bool,
     not_ready: Vec<&'static str>,
@@ -88,6 +91,8 @@ impl World {
             notification_rules: Vec::new(),
             is_server: true,
             live: BTreeSet::new(),
+            heard_until: BTreeMap::new(),
+            live_servers: Vec::new(),
             api_address: None,
             established: true,
             not_ready: Vec::new(),
@@ -149,6 +154,9 @@ impl World {
             is_server: self.is_server,
             leader: self.established.then_some((node(1), Epoch(1))),
             live: &self.live,
+            heard_until: &self.heard_until,
+            live_servers: &self.live_servers,
+            processes: 0,
             encrypted: true,
             not_ready: self.not_ready.clone(),
             behind: Duration::from_millis(1_900),

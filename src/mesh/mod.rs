@@ -140,10 +140,12 @@ pub enum MeshAction {
     Frame(NodeIdentity, ProvenRole, Vec<u8>),
     /// The machine of this node refuses connections to it, so its agent does not run.
     Gone(NodeId),
+    /// This node has closed the last stream for [`Lane::Talk`]. Frames may have been lost.
+    Disconnected(NodeId),
     /// The set of other nodes that are alive, as far as this node knows.
     Live(BTreeSet<NodeId>),
-    /// The live nodes that claim to be servers of this cluster.
-    Servers(Vec<NodeId>),
+    /// The live nodes that claim to be servers of this cluster, with their names.
+    Servers(Vec<(NodeId, String)>),
     /// Save this agreement, then call [`Mesh::kept`].
     Keep(Genesis),
     /// This node belongs to a cluster now. Start it again as a member. This is the last action.
@@ -430,7 +432,8 @@ impl Mesh {
         let servers = self.live_nodes(is_server);
         if servers != self.servers {
             self.servers.clone_from(&servers);
-            self.actions.push_back(MeshAction::Servers(servers));
+            let named = servers.into_iter().map(|node| (node, self.name_of(node))).collect();
+            self.actions.push_back(MeshAction::Servers(named));
         }
         self.connect_at = Some(Mono(0));
     }

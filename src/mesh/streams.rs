@@ -158,7 +158,10 @@ impl Mesh {
         if !link.is_accepted() && !is_reopened && matches!(link.stage, LinkStage::Proving(_)) {
             self.hung_up.push(link.address);
         }
+        let peer = lost.filter(|_| link.session().is_some());
         self.remove(id);
+        let last = peer.filter(|&node| !self.current.contains_key(&(node, Lane::Talk)));
+        self.actions.extend(last.map(MeshAction::Disconnected));
     }
 
     /// Notes that the machine of the peer has refused a stream: no process listens at its address.

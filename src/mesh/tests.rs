@@ -26,6 +26,7 @@ struct Machine {
     news: Vec<MeshLogEvent>,
     /// The nodes whose machines have refused a stream.
     gone: Vec<NodeId>,
+    disconnected: Vec<NodeId>,
     /// Until then, its socket accepts streams although the agent has ended.
     dies_until: u64,
     superseded_by: Option<SocketAddr>,
@@ -124,6 +125,7 @@ impl World {
             received,
             news,
             gone: Vec::new(),
+            disconnected: Vec::new(),
             dies_until: 0,
             superseded_by: None,
         });
@@ -202,6 +204,7 @@ impl World {
                 }
                 MeshAction::Gone(node) => self.machines[at].gone.push(node),
                 MeshAction::Superseded(by) => self.machines[at].superseded_by = Some(by),
+                MeshAction::Disconnected(node) => self.machines[at].disconnected.push(node),
                 MeshAction::Live(_) | MeshAction::Servers(_) | MeshAction::Left => {}
                 MeshAction::Keep(genesis) => {
                     self.machines[at].agreed = Some(genesis);
@@ -382,6 +385,7 @@ fn servers_notice_at_once_that_the_process_of_another_has_ended() {
     world.pass(100 * MS);
     for at in 1..3 {
         assert_eq!(world.machines[at].gone, [ended], "{at}");
+        assert_eq!(world.machines[at].disconnected, [ended], "{at}");
         let is_refusal = |notice: &&MeshLogEvent| match notice {
             MeshLogEvent::Refused(_, why) => why.contains("stream"),
             _ => false,

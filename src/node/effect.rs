@@ -81,11 +81,14 @@ pub enum Input {
     PeerGone(NodeId),
     /// The server at this address belongs to a cluster that was recovered from this one.
     Superseded(core::net::SocketAddr),
+    /// The connection to this node has closed. Its agent may still run, and connect again.
+    PeerDisconnected(NodeId),
     /// The part of a snapshot that [`Effect::ReadSnapshot`] has requested for this node.
     SnapshotPart(NodeId, SnapshotPart),
-    /// The servers according to gossip. The node uses them only to choose which nodes to ask for
-    /// the leader. The shell sends these questions only to nodes that have proved to be servers.
-    Servers(Vec<NodeId>),
+    /// The servers and their names according to gossip. The node shows them, and chooses among them
+    /// whom to ask for the leader. The shell sends these questions only to nodes that have proved
+    /// to be servers.
+    Servers(Vec<(NodeId, String)>),
     /// The other nodes that are alive according to gossip. This is only shown to users.
     Live(BTreeSet<NodeId>),
     /// The records that [`Effect::ReadRecords`] has requested, in order.

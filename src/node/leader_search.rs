@@ -28,7 +28,7 @@ const BELIEVED: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct LeaderSearch {
     rng: Rng,
-    servers: Vec<NodeId>,
+    pub(super) servers: Vec<(NodeId, String)>,
     turn: usize,
     ask_at: Mono,
     /// The leader and its epoch according to a server. The next field says when this was last
@@ -82,8 +82,8 @@ impl Core {
     }
 
     /// Notes which nodes are servers, according to gossip.
-    pub(super) fn servers_seen(&mut self, mut servers: Vec<NodeId>) {
-        servers.retain(|&node| node != self.identity.node);
+    pub(super) fn servers_seen(&mut self, mut servers: Vec<(NodeId, String)>) {
+        servers.retain(|(node, _)| *node != self.identity.node);
         servers.truncate(SERVERS_MAX);
         self.search.servers = servers;
     }
@@ -119,7 +119,7 @@ impl Core {
         let spread = u64::try_from(ASK_EVERY.as_nanos() / 2).unwrap_or(u64::MAX);
         search.ask_at = now + ASK_EVERY + Duration::from_nanos(search.rng.below(spread));
         search.turn = (search.turn + 1) % search.servers.len();
-        let to = search.servers[search.turn];
+        let (to, _) = search.servers[search.turn];
         self.send(to, PeerMessage::WhoLeads);
     }
 

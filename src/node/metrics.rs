@@ -36,9 +36,18 @@ const JOURNAL: Metric = Metric::gauge(
 const BUILD: Metric = Metric::gauge("bellwether_build_info", "The versions that this node uses.");
 const OPEN_RUNS: Metric = Metric::gauge("bellwether_open_runs", "Runs that have not ended.");
 const MEMBERS: Metric = Metric::gauge("bellwether_members", "Nodes of the cluster by status.");
+const VOTERS: Metric = Metric::gauge("bellwether_voters", "Voters by whether they respond.");
+const TOLERANCE: Metric = Metric::gauge(
+    "bellwether_failure_tolerance",
+    "How many more voters may fail before the cluster stops.",
+);
+const UNDELIVERED: Metric = Metric::gauge(
+    "bellwether_oldest_notice_timestamp_seconds",
+    "The time of the oldest notification that is not delivered yet. Missing if there is none.",
+);
 const NOTIFICATIONS: Metric = Metric::counter(
     "bellwether_notices_total",
-    "Notifications about jobs by result since this node became the leader.",
+    "Notifications by result since this node became the leader.",
 );
 
 /// A response that is being produced.
@@ -108,8 +117,18 @@ impl Core {
     fn write_cluster_metrics(&self, leader: &Leader, scrape: &Scrape, out: &mut Vec<u8>) {
         leader.metrics.write(&self.state, &self.scheduler, scrape.jobs.len(), out);
         OPEN_RUNS.by(out, "state", scrape.open_runs.by_state(&self.state));
-        let members = api::members_by_status(&self.view(Some(leader)));
+        let view = self.view(Some(leader));
+        let (members, quorum) = (api::members_by_status(&view), view.quorum());
         MEMBERS.by(out, "status", members.map(|(status, count)| (status, count as f64)));
+        let voters = [("alive", quorum.responding), ("failed", quorum.voters - quorum.responding)];
+        VOTERS.by(out, "status", voters.map(|(status, count)| (status, count as f64)));
+        TOLERANCE.single(out, quorum.tolerates() as f64);
+        UNDELIVERED.describe(out);
+        let notifications = self.state.notifications();
+        let first = notifications.recipients().filter_map(|to| notifications.waiting(to).next());
+        if let Some(oldest) = first.map(|(_, notification)| notification.at).min() {
+            UNDELIVERED.sample(out, &[], oldest.second().0 as f64);
+        }
         let counts = leader.notifier.outbox.counts;
         let results = [
             ("delivered", counts.delivered),

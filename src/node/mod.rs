@@ -200,6 +200,9 @@ struct Core {
     transfers: Transfers,
     /// The other nodes that are alive according to gossip.
     live: BTreeSet<NodeId>,
+    /// The servers that have sent a message of the consensus, and until when they count as
+    /// responding for that reason.
+    heard_until: BTreeMap<NodeId, Mono>,
     /// It ends when another node leads, which is after this node has stopped leading.
     handover: Option<Handover>,
     /// When this node last handed over because it lacks a time zone.
@@ -309,6 +312,7 @@ impl Node {
             checkpoints: Checkpoints::new(checkpoint),
             transfers: Transfers::default(),
             live: BTreeSet::new(),
+            heard_until: BTreeMap::new(),
             handover: None,
             zones_tried: None,
             leaving: Leaving::No,
@@ -351,15 +355,7 @@ impl Node {
             Input::Spool(to, number, part) => core.spool_read(to, number, part),
             Input::Launcher(LauncherEvent::AnyWriter(users)) => core.host.any_writer = users,
             Input::Tracking(method) => core.set_tracking(method),
-            Input::Launcher(event) => {
-                if event == LauncherEvent::Gone {
-                    core.host.any_writer.clear();
-                    core.host.set_policy(None);
-                }
-                if let Some(event) = core.take_deliveries(event) {
-                    core.worker.launcher(event, now);
-                }
-            }
+            Input::Launcher(event) => core.launcher_event(event, now),
             Input::Space(space) => core.space_changed(leader, space),
             Input::ProcessGone(run, end) => core.worker.process_gone(run, end, now),
             Input::ZonesChanged => {
@@ -375,8 +371,15 @@ impl Node {
             Input::Policy(status) => core.host.set_policy(Some(*status)),
             Input::Problems(kind, messages) => core.host.set_problems(kind, messages),
             Input::Peer(from, message) => self.receive(from, message),
-            Input::PeerGone(node) => core.peer_gone(node),
             Input::Superseded(by) => core.superseded(by),
+            Input::PeerGone(node) => {
+                core.disconnected(leader, node);
+                core.peer_gone(node);
+            }
+            Input::PeerDisconnected(node) => {
+                core.disconnected(leader, node);
+                core.leader_session.disconnected(node, now.mono);
+            }
             Input::Servers(servers) => core.servers_seen(servers),
             Input::Live(live) => core.live = live,
             Input::SnapshotPart(to, part) => core.send(to, PeerMessage::SnapshotPart(part)),
@@ -506,6 +509,16 @@ impl Node {
 }
 
 impl Core {
+    fn launcher_event(&mut self, event: LauncherEvent, now: Now) {
+        if event == LauncherEvent::Gone {
+            self.host.any_writer.clear();
+            self.host.set_policy(None);
+        }
+        if let Some(event) = self.take_deliveries(event) {
+            self.worker.launcher(event, now);
+        }
+    }
+
     fn log(&mut self, level: Level, message: &'static str, fields: Vec<(&'static str, String)>) {
         self.effects.push_back(Effect::Log(LogRecord { level, message, fields }));
     }

@@ -1,5 +1,7 @@
 //! Messages of other nodes, and this node's session with its leader.
 
+use std::time::Duration;
+
 use super::effect::{Effect, Level, PeerMessage};
 use super::leader::Leader;
 use super::{BY_NODE, Core, Leaving, Node};
@@ -12,6 +14,11 @@ use crate::run::session::{SESSIONS_MAX, SessionBody, SessionMessage};
 use crate::run::table::WorkerTask;
 use crate::run::tracking;
 use crate::store::{Member, MemberState, Record};
+
+/// How long a server counts as responding after a message of the consensus. A leader and its
+/// followers exchange several each second. Without a leader, elections pause for up to 8 seconds.
+const HEARD_FOR: Duration = Duration::from_secs(2);
+const HEARD_WITHOUT_LEADER_FOR: Duration = Duration::from_secs(12);
 
 impl Node {
     /// Checks whether a message from `peer` may be accepted. The peer has proved its identity on a
@@ -51,6 +58,7 @@ impl Node {
                     }
                 }
                 core.consensus.handle(from, envelope, core.now);
+                core.server_heard(from);
                 self.do_consensus_actions();
             }
             PeerMessage::Session(message) => match leader {
@@ -91,6 +99,22 @@ impl Node {
 }
 
 impl Core {
+    fn server_heard(&mut self, node: NodeId) {
+        let (now, election) = (self.now.mono, self.consensus.election());
+        let has_leader = election.leader().is_some() || election.leads().is_some();
+        let span = if has_leader { HEARD_FOR } else { HEARD_WITHOUT_LEADER_FOR };
+        self.heard_until.retain(|_, until| now < *until);
+        self.heard_until.insert(node, now + span);
+    }
+
+    /// Notes that there is no connection to `node`, so that it gets no new runs.
+    pub(super) fn disconnected(&mut self, leader: Option<&mut Leader>, node: NodeId) {
+        self.heard_until.remove(&node);
+        if let Some(leader) = leader {
+            leader.disconnected(self, node);
+        }
+    }
+
     /// The newest registration of `node`, applied or not.
     fn registered(&self, node: NodeId) -> Option<&Member> {
         self.log.member(node).or_else(|| self.state.member(node))

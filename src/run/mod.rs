@@ -6,6 +6,7 @@
 //! parts and delivers their messages.
 #![forbid(unsafe_code)]
 
+pub mod blocked;
 pub mod dispatch;
 pub mod launch;
 pub mod memory;

@@ -441,7 +441,7 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
         agents[0].post("/v1/jobs", json!(job)).expect(201);
         check(&agents[1], &["run", name, "-f"], code, &[], err);
     }
-    check(&agents[2], &["voters"], 0, &["n3    yes    "], &["one of them may fail"]);
+    check(&agents[2], &["voters"], 0, &["n3    yes    "], &["one of the voters may fail"]);
     check(&agents[2], &["voters", "remove", "n3"], 0, &["The voters are n1, n2"], &["two voters"]);
     check(&agents[2], &["status"], 0, &["need attention:\n", "Cluster: 3 servers, n"], &[]);
     // One server alone has no leader.
@@ -453,6 +453,63 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
     check(&agents[2], &["status", "--quiet"], 1, &[why], &[]);
     check(&agents[2], &["status"], 1, &[why, "need attention:\n", "no leader"], &[]);
     check(&agents[2], &["run", "ok"], 3, &[], &["leader"]);
+}
+
+/// Waits until the output of `status` has `part`, and returns it.
+fn status_with(agent: &Agent, part: &str) -> String {
+    wait_until(DEADLINE, &format!("status says {part:?}"), || {
+        let got = command(agent, &["status"]).output().expect("the program can be started");
+        Some(String::from_utf8_lossy(&got.stdout).into_owned()).filter(|text| text.contains(part))
+    })
+}
+
+#[test]
+fn status_and_voters_count_the_nodes_that_respond() {
+    let (home, net) = (tempfile::tempdir().expect("a directory can be made"), Net::draw());
+    let key = home.path().join("key");
+    make_key(env!("CARGO_BIN_EXE_bellwether").as_ref(), &key);
+    let node = |number| {
+        let (flag, value) =
+            if number <= 3 { ("--bootstrap-expect", "3") } else { ("--tag", "role=web") };
+        net.node(Agent::builder().flag(flag, value), number, &key).launch()
+    };
+    let mut agents = [1, 2, 3, 4].map(node);
+    for agent in &mut agents {
+        agent.wait_until_listening();
+        agent.wait_until_ready();
+    }
+    status_with(&agents[0], "Cluster: 3 servers, n");
+    check(&agents[0], &["voters", "remove", "n2", "n3"], 0, &[], &[]);
+    let leads = || (agents[0].get("/v1/voters").json()["under_way"] == false).then_some(());
+    wait_until(DEADLINE, "only n1 votes", leads);
+    status_with(&agents[0], "1 of 3 servers votes; to add more: bellwether voters add n2 n3\n");
+    check(&agents[0], &["voters"], 0, &["n2    no  "], &["bellwether voters add n2 n3"]);
+    check(&agents[0], &["voters", "add", "n2", "n3"], 0, &[], &[]);
+    let is_done = || (agents[0].get("/v1/voters").json()["tolerates"] == 1).then_some(());
+    wait_until(DEADLINE, "all servers vote", is_done);
+    let gate = home.path().join("gate");
+    let job = json!({
+        "name": "a", "schedule": "@manually", "shell": true, "concurrency": "forbid",
+        "run_on": "any", "tags": {"role": "web"},
+        "command": format!("while [ ! -e {} ]; do sleep 0.05; done", gate.display()),
+    });
+    agents[0].post("/v1/jobs?runoncreate", job).expect(201);
+    status_with(&agents[3], "Running: 1 run on this node\nServers: n1, n2, n3; n");
+    check(&agents[3], &["status"], 0, &["n4 is a worker."], &[]);
+    check(&agents[3], &["status", "-o", "json"], 0, &["n1,n2,n3"], &[]);
+    let leader = agents[0].get("/v1/leader").json()["Name"].clone();
+    let leader = (0..3).find(|at| leader == format!("n{}", at + 1)).expect("a server leads");
+    agents[3].kill9();
+    agents[(leader + 1) % 3].kill9();
+    let text = status_with(&agents[leader], "n4 do not respond\n");
+    for part in ["a  blocked: run ", " --forget, or bellwether node remove n4\n", "2 of 3 voters"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    check(&agents[leader], &["why", "a"], 0, &["The job is blocked", " --forget"], &[]);
+    check(&agents[leader], &["voters"], 0, &["failed\n"], &["if another fails, nothing is"]);
+    agents[(leader + 2) % 3].kill9();
+    status_with(&agents[leader], "1 of 3 voters responds; there is no leader");
+    std::fs::write(&gate, "").expect("the gate opens");
 }
 
 /// The first rows of a list decide how wide its columns are. Later ones are printed in blocks.

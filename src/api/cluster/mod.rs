@@ -1,13 +1,14 @@
 //! Routes for the status, health, members and leader of the cluster, and for leaving it.
 //!
-//! `voters`, `operations` and `audit` have the other routes for operators.
+//! `voters`, `operations` and `audit` have the other routes for operators. `health` knows which
+//! nodes respond.
 
 pub(super) mod audit;
+pub(super) mod health;
 pub(super) mod operations;
 pub(super) mod voters;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::auth::authorize::CallerOrigin;
 use super::error::{ApiError, ErrorCode};
@@ -32,9 +33,6 @@ use crate::time::Wall;
 /// The oldest schema of the messages between nodes that any version supports.
 const PROTOCOL_MIN: u16 = 1;
 
-/// How long a node needs after its start to receive messages from all nodes that are alive.
-const HEARD_WITHIN: Duration = Duration::from_secs(10);
-
 /// Most nodes that the error about an ambiguous name lists.
 const NAMESAKES_SHOWN_MAX: usize = 16;
 
@@ -49,7 +47,9 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
         name: view.node_name.into(),
         open_runs: state.open_runs().len().to_string().into(),
         paused: state.paused().is_some().to_string().into(),
+        processes: view.processes.to_string().into(),
         role: call.peer.role.map_or("", Role::name).into(),
+        servers: server_names(view).join(",").into(),
         tzdata: view.zones.version().unwrap_or_default().into(),
         uptime_seconds: view.uptime.as_secs().to_string().into(),
         version: env!("CARGO_PKG_VERSION").into(),
@@ -67,7 +67,24 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
 /// The name of the leader; empty if there is none.
 pub(super) fn leader_name<'a>(view: &ApiView<'a>) -> &'a str {
     let leader = view.leader.and_then(|(id, _)| view.state.member(id));
-    leader.map_or("", |member| &member.name)
+    let is_leader = |node| view.leader.is_some_and(|(id, _)| id == node);
+    // A worker has no registry.
+    let gossiped = || view.live_servers.iter().find(|(node, _)| is_leader(*node));
+    let name = leader.map(|member| &member.name).or_else(|| gossiped().map(|(_, name)| name));
+    name.map_or("", String::as_str)
+}
+
+/// The sorted names of the servers that respond.
+fn server_names<'a>(view: &ApiView<'a>) -> Vec<&'a str> {
+    let mut names: Vec<&str> = if view.is_server {
+        let servers = view.state.members().filter(|member| member.server);
+        let alive = servers.filter(|member| status_of(view, member) == MemberStatus::Alive);
+        alive.map(|member| &*member.name).collect()
+    } else {
+        view.live_servers.iter().map(|(_, name)| &**name).collect()
+    };
+    names.sort_unstable();
+    names
 }
 
 /// Lists the nodes. With `?cluster`, any server answers like the leader.
@@ -141,13 +158,20 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
     let view = call.view;
     // A server that the leader rejects gets no journal, so waiting does not end its start.
     let is_cause = |code: &&str| *code != STARTING || view.host.rejection().is_none();
-    let readiness = Readiness {
+    let mut readiness = Readiness {
         behind: view.behind.as_secs(),
         problems: problems(view, role),
         ready: view.not_ready.is_empty(),
         reasons: JsonStr::all(view.not_ready.iter().copied().filter(is_cause)),
         warnings: warnings(view),
     };
+    // Until then, the registry may be that of an earlier time.
+    if !view.not_ready.contains(&STARTING) {
+        for (code, message) in health::warnings(view, role.is_some()) {
+            readiness.warnings.push(code.into());
+            readiness.problems.push(Problem { code: code.into(), message: message.into() });
+        }
+    }
     let body = readiness.to_json();
     Ok(ApiAction::Now(if readiness.ready {
         call.json(200, body)
@@ -288,13 +312,10 @@ fn ambiguous(view: &ApiView<'_>, name: &str) -> ApiError {
     conflict(&format!("several nodes are named {name}; give an id instead: {}", ids.join(", ")))
 }
 
-/// A node that sends no messages is shown as failed, but not before this node has been up for
-/// [`HEARD_WITHIN`]. No decision depends on this status.
 fn status_of(view: &ApiView<'_>, member: &Member) -> MemberStatus {
-    let is_heard = member.id == view.me || view.live.contains(&member.id);
     match member.state {
-        MemberState::Registered if !is_heard && view.uptime >= HEARD_WITHIN => MemberStatus::Failed,
-        MemberState::Registered => MemberStatus::Alive,
+        MemberState::Registered if view.responds(member.id) => MemberStatus::Alive,
+        MemberState::Registered => MemberStatus::Failed,
         MemberState::Left => MemberStatus::Left,
     }
 }

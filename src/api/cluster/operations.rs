@@ -237,8 +237,10 @@ fn check_gone(
         return Ok(());
     }
     let (silent, least) = (silent.as_secs(), GONE_AFTER.as_secs());
-    let sentence = format!(
-        "{name} has been unreachable for only {silent} s and may return; try again after {least} s"
-    );
-    Err(conflict(&sentence))
+    let why = if leads.sessions.age(view.now.mono).as_secs() == silent {
+        format!("the leader took over only {silent} s ago, and {name} may still connect to it")
+    } else {
+        format!("{name} has been unreachable for only {silent} s and may return")
+    };
+    Err(conflict(&format!("{why}; try again in {} s", least - silent)))
 }

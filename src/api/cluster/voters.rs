@@ -10,7 +10,7 @@ use super::{ambiguous, member_named, member_object, namesakes};
 use crate::api::change::Change;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
-use crate::api::types::{JsonStr, Voter, VoterList};
+use crate::api::types::{JsonStr, MemberStatus, Voter, VoterList};
 use crate::api::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, cluster, conflict};
 use crate::cluster::VOTERS_MAX;
 use crate::ident::NodeId;
@@ -95,7 +95,11 @@ pub(in crate::api) fn shown(view: &ApiView<'_>) -> Vec<u8> {
 pub(in crate::api) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8> {
     let voter = |&node: &NodeId| match view.state.member(node) {
         Some(member) => Voter::Registered(Box::new(member_object(view, member))),
-        None => Voter::Unregistered { id: node.to_string().into() },
+        None => {
+            let status =
+                if view.responds(node) { MemberStatus::Alive } else { MemberStatus::Failed };
+            Voter::Unregistered { id: node.to_string().into(), status: status.into() }
+        }
     };
     let members = servers.wanted.iter().filter_map(|&node| view.state.member(node));
     let left = members.filter(|member| member.state == MemberState::Left).map(|member| {
@@ -106,7 +110,7 @@ pub(in crate::api) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8>
     });
     let list = VoterList {
         learners: servers.learners.iter().map(voter).collect(),
-        tolerates: servers.wanted.len().saturating_sub(1) / 2,
+        tolerates: view.quorum().tolerates(),
         under_way: servers.wanted != servers.voters,
         voters: servers.voters.iter().map(voter).collect(),
         wanted: JsonStr::all(servers.wanted.iter().map(|&node| name_of(view, node))),

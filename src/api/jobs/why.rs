@@ -15,6 +15,7 @@ use crate::cron::{JobTraits, Schedule, Zone};
 use crate::http::{Body, Response};
 use crate::job::format::canonical::disabled_reason;
 use crate::json::object::ToJson;
+use crate::run::blocked::Blockage;
 use crate::schedule::replaced_in_a_row;
 use crate::store::{InterruptionCause, Job, JobTiming, Revision};
 use crate::time::Second;
@@ -52,6 +53,7 @@ pub(in crate::api) fn explain(call: &Call<'_>) -> Handled {
     let from = view.now.wall.second().plus(1);
     let zone = moment::zone_of(view, &job.timing);
     let current = WhyQuestion { view, job, zone, from, until: from.plus(1) };
+    let is_latest = matches!(subject, Subject::Latest);
     let (question, mut explained) = match subject {
         Subject::Latest => current.latest(),
         Subject::Time(at) => {
@@ -62,6 +64,7 @@ pub(in crate::api) fn explain(call: &Call<'_>) -> Handled {
         Subject::Execution(shown) => current.execution(&shown),
     };
     question.add_context(&mut explained);
+    question.add_blockage(&mut explained, is_latest);
     // Only the leader knows what an open run waits for.
     if matches!(explained.slug, "waiting" | "running") && view.leads.is_none() {
         return Ok(ApiAction::Forward);
@@ -144,6 +147,19 @@ impl WhyQuestion<'_> {
                 explained.text
             );
             explained.advice = "Run it less often, or set concurrency to forbid or queue.".into();
+        }
+    }
+
+    /// Says that a failed node blocks the job, if the question is about the present or about a time
+    /// that the blockage explains.
+    fn add_blockage(&self, explained: &mut Explained, is_latest: bool) {
+        let (view, job) = (self.view, self.view.state.job(self.job.id));
+        let blockage = job.and_then(|job| Blockage::of(view.state, job, &|id| view.has_failed(id)));
+        let Some(Blockage { since, reason, advice, .. }) = blockage else { return };
+        let is_effect = matches!(explained.slug, "overlap" | "parent" | "waiting" | "running");
+        if is_latest || is_effect && since.second() < self.until {
+            explained.text = format!("The job is blocked: {reason}. {}", explained.text);
+            explained.advice = advice;
         }
     }
 

@@ -281,9 +281,9 @@ fn kill_at(view: &ApiView<'_>, job: &Job, execution: &Execution) -> Option<Wall>
 impl LeaderView<'_> {
     /// Whether `node` can be reached, and how long it has been silent. A session stays open for
     /// some time after the last message.
-    pub(in crate::api) fn contact(&self, node: NodeId, now: Now) -> (bool, Duration) {
+    pub fn contact(&self, node: NodeId, now: Now) -> (bool, Duration) {
         let is_open = self.dispatch.is_reachable(node);
-        let heard = self.sessions.last_received(node).filter(|_| is_open);
+        let heard = self.sessions.last_received(node);
         let silent =
             heard.map_or_else(|| self.dispatch.silent_for(node, now), |at| now.mono.since(at));
         (is_open && (heard.is_none() || self.sessions.is_responsive(node, now.mono)), silent)

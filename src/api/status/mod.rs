@@ -2,5 +2,6 @@
 //! `attention`.
 
 pub(super) mod attention;
+mod blocked;
 pub(super) mod summary;
 pub(super) mod timeline;

@@ -4,6 +4,7 @@
 //! next, see [`crate::api::index::job_lists`].
 
 use super::attention::JobAlerts;
+use super::blocked::BlockedJobs;
 use super::timeline::Troubles;
 use crate::api::cluster::operations::pause_object;
 use crate::api::cluster::{count_members, leader_name};
@@ -36,10 +37,12 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
     let mut runs = NewestRuns::new(RunQuery::unstarted(since), page);
     let mut troubles = Troubles::new(page);
     let (mut attention, mut unstarted) = (None, None);
+    let mut blocked = BlockedJobs::new();
     // The result of each list is kept, so the lists need not be in the cache at the same time.
     Ok(search::start(call.view, move |view, budget| {
         let attention = once(&mut attention, || Ok(Vec::from(troubles.step(view, budget)?.0)))?;
         let unstarted = once(&mut unstarted, || Ok(Vec::from(runs.step(view, budget)?.0)))?;
+        blocked.step(view, budget, SHOWN_MAX)?;
         let by_next = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
         let next = by_next.first().filter(|&(at, _)| at < Rank::LAST).and_then(|(at, id)| {
             Some(NextJob { job_name: (&*view.state.job(id)?.name).into(), next: Second(at).wall() })
@@ -50,6 +53,8 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
         let summary = Summary {
             jobs: view.state.jobs_by_name().len(),
             attention: attention.iter().map(JobAlerts::object).collect(),
+            blocked: blocked.found.clone(),
+            blocked_jobs: blocked.count,
             unstarted: brief(view, unstarted),
             undelivered: undelivered(view, SHOWN_MAX),
             open_runs,

@@ -35,7 +35,7 @@ fn the_wanted_voters_are_recorded_and_shown() {
         assert_eq!(names(&shown["voters"]), ["n1"], "only the leader changes the actual voters");
         assert_eq!(shown["under_way"], wanted != "n1", "{request}");
         assert_eq!(shown["warnings"] != serde_json::json!([]), warns, "{request}");
-        assert_eq!(shown["tolerates"], (wanted.split(',').count() - 1) / 2, "{request}");
+        assert_eq!(shown["tolerates"], 0, "a server that is to vote does not count yet");
     }
 }
 

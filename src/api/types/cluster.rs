@@ -39,8 +39,12 @@ json_struct! {
         pub open_runs: JsonStr<'a>,
         /// Whether the cluster is paused.
         pub paused: JsonStr<'a>,
+        /// How many runs have a process on this node.
+        pub processes: JsonStr<'a>,
         /// What the caller may do: read, run, write or admin.
         pub role: JsonStr<'a>,
+        /// The names of the servers that respond, separated by commas.
+        pub servers: JsonStr<'a>,
         /// The version of the time zones.
         pub tzdata: JsonStr<'a>,
         /// How long the agent has been running.
@@ -72,7 +76,7 @@ json_struct! {
         /// For how many seconds the oldest run has been waiting that this node is to start.
         #[serde(skip_serializing_if = "is_default")]
         pub behind: u64,
-        /// What is wrong with the files, users and jobs of this node.
+        /// What is wrong with the files, users and jobs of this node, and with other nodes.
         pub problems: Vec<Problem<'a>>,
         /// Whether the node does all that it should.
         pub ready: bool,
@@ -153,7 +157,7 @@ json_struct! {
     pub struct VoterList<'a> {
         /// The nodes that get the journal, and will vote.
         pub learners: Vec<Voter<'a>>,
-        /// How many of the voters may fail at the same time.
+        /// How many more of the voters that respond may fail; 0 without a leader.
         pub tolerates: usize,
         /// Whether other nodes are to vote than those that do.
         pub under_way: bool,
@@ -241,6 +245,9 @@ pub enum Voter<'a> {
     Unregistered {
         /// The number of the node.
         id: JsonStr<'a>,
+        /// Whether it responds.
+        #[serde(rename = "statusText")]
+        status: Keyword<MemberStatus>,
     },
 }
 
@@ -248,7 +255,7 @@ impl<'a> From<Voter<'a>> for Member<'a> {
     fn from(voter: Voter<'a>) -> Self {
         match voter {
             Voter::Registered(member) => *member,
-            Voter::Unregistered { id } => Self { id, ..Self::default() },
+            Voter::Unregistered { id, status } => Self { id, status, ..Self::default() },
         }
     }
 }

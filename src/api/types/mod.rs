@@ -22,7 +22,9 @@ pub use error::{AllowedMethods, ErrorBody, NestedErrors};
 pub use jobs::{DeletedJob, Explanation, Job, NotifyResult, SchedulePreview};
 pub use keyword::Keyword;
 pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};
-pub use status::{AttentionItem, NextJob, Summary, Timeline, TimelineStep, UpcomingJob};
+pub use status::{
+    AttentionItem, BlockedJob, NextJob, Summary, Timeline, TimelineStep, UpcomingJob,
+};
 
 pub use crate::json::string::JsonStr;
 

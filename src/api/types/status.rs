@@ -12,6 +12,10 @@ json_struct! {
         pub jobs: usize,
         /// The jobs that need attention, the newest problem first.
         pub attention: Vec<AttentionItem<'a>>,
+        /// The jobs that cannot run because a node does not respond.
+        pub blocked: Vec<BlockedJob<'a>>,
+        /// The number of these jobs, including those that are not listed.
+        pub blocked_jobs: usize,
         /// The newest missed and lost runs of the last 24 hours.
         pub unstarted: BriefExecutions<'a>,
         /// The notifications that could not be delivered yet, the oldest for each recipient.
@@ -48,6 +52,20 @@ json_struct! {
         /// Since when an open run has been taking much longer than usual.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub long_since: Option<Wall>,
+    }
+
+    /// A job that cannot run because a node does not respond.
+    pub struct BlockedJob<'a> {
+        /// The name of the job.
+        pub job_name: JsonStr<'a>,
+        /// The name of the node.
+        pub node_name: JsonStr<'a>,
+        /// When the run on this node was claimed.
+        pub since: Wall,
+        /// What the job waits for.
+        pub reason: JsonStr<'a>,
+        /// What an operator can do.
+        pub advice: JsonStr<'a>,
     }
 
     /// The job that is due next.

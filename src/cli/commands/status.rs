@@ -5,10 +5,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use super::lists::last_failure;
+use super::voters;
 use crate::api::types::{
-    AttentionItem, Execution, ExecutionState, JsonStr, Member, MemberRole, MemberStatus,
-    PauseState, Readiness, SkippedCount, UpcomingJob,
+    AgentStatus, AttentionItem, Execution, ExecutionState, JsonStr, Member, MemberRole,
+    MemberStatus, NodeStatus, PauseState, Readiness, SkippedCount, Summary, UpcomingJob, VoterList,
 };
+use crate::api::{ErrorCode, NODE_FAILED, REDUNDANCY_LOST, listed};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, read_json};
@@ -53,7 +55,11 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(code);
     }
     if Format::of(cx) == Format::Json {
-        copy(cx, cx.client.open("/v1/summary")?)?;
+        let answer = match cx.client.open("/v1/summary") {
+            Err(failure) if failure.is(ErrorCode::NotAServer) => cx.client.open("/v1"),
+            answer => answer,
+        };
+        copy(cx, answer?)?;
         return Ok(code);
     }
     if !is_ready {
@@ -69,6 +75,10 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     for part in [needs, running, next, cluster] {
         match part(cx) {
             Ok(text) => cx.print(text.as_bytes())?,
+            Err(failure) if failure.is(ErrorCode::NotAServer) => {
+                cx.print(worker(cx)?.as_bytes())?;
+                break;
+            }
             // The rest would fail for the same reason.
             Err(failure) if failure.code == REFUSED || !is_ready => {
                 log::warn!("{}", failure.message);
@@ -80,10 +90,11 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(code)
 }
 
-/// The messages for some of the `codes` in the response of `/ready`. A pause has its own line.
+/// The messages for some of the `codes` in the response of `/ready`. A pause and the other nodes
+/// have their own lines.
 fn problems(ready: &Readiness<'_>, codes: &[JsonStr<'_>]) -> Vec<String> {
-    let mut messages = Vec::new();
-    for code in codes.iter().map(JsonStr::raw).filter(|code| *code != "paused") {
+    let (mut messages, own_lines) = (Vec::new(), ["paused", NODE_FAILED, REDUNDANCY_LOST]);
+    for code in codes.iter().map(JsonStr::raw).filter(|code| !own_lines.contains(code)) {
         let before = messages.len();
         let sent = ready.problems.iter().filter(|problem| problem.code == code);
         messages.extend(sent.map(|problem| problem.message.to_string()));
@@ -100,7 +111,15 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
     let mut names = Vec::new();
     // Clauses that begin with a state, the worst first.
     let mut jobs = BTreeMap::<String, Vec<String>>::new();
-    for job in cx.client.get::<Vec<AttentionItem<'_>>>("/v1/attention")? {
+    let attention: Vec<AttentionItem<'_>> = cx.client.get("/v1/attention")?;
+    let Summary { blocked, blocked_jobs, .. } = cx.client.get("/v1/summary")?;
+    for job in &blocked {
+        let about = format!("blocked: {}. {}", job.reason, job.advice);
+        jobs.insert(job.job_name.to_string(), vec![about]);
+        names.push(job.job_name.to_string());
+    }
+    let is_blocked = |name: &str| blocked.iter().any(|job| job.job_name == name);
+    for job in attention.iter().filter(|job| !is_blocked(job.job_name.raw())) {
         let name = job.job_name.to_string();
         let needs = jobs.entry(name.clone()).or_default();
         if let Some(since) = job.failing_since {
@@ -123,7 +142,7 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
         }
         names.push(name);
     }
-    for (name, about) in unaccounted(cx)? {
+    for (name, about) in unaccounted(cx)?.into_iter().filter(|(name, _)| !is_blocked(name)) {
         let needs = jobs.entry(name.clone()).or_insert_with(|| {
             names.push(name);
             Vec::new()
@@ -131,11 +150,22 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
         needs.retain(|known| !known.starts_with("late"));
         needs.push(about);
     }
+    // The blocked jobs that are not listed may be among the others.
+    Ok(attention_lines(cx, &names, &jobs, names.len().max(blocked_jobs)))
+}
+
+/// The first of `names` with their clauses. `count` jobs need someone.
+fn attention_lines(
+    cx: &Context<'_>,
+    names: &[String],
+    jobs: &BTreeMap<String, Vec<String>>,
+    count: usize,
+) -> String {
     if names.is_empty() {
-        return Ok("No job needs attention.\n".into());
+        return "No job needs attention.\n".into();
     }
     let width = names.iter().take(JOBS_SHOWN).map(|name| name.chars().count()).max().unwrap_or(0);
-    let mut lines = match names.len() {
+    let mut lines = match count {
         1 => "1 job needs attention:\n".to_owned(),
         count => format!("{count} jobs need attention:\n"),
     };
@@ -144,10 +174,10 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
         let line = cx.wrap(format!("  {name:width$}  {}", cx.marked(&about)));
         lines += &cx.painted(line, width + 4);
     }
-    if let Some(more) = names.len().checked_sub(JOBS_SHOWN).filter(|more| *more > 0) {
+    if let Some(more) = count.checked_sub(JOBS_SHOWN).filter(|more| *more > 0) {
         lines += &format!("  and {more} more\n");
     }
-    Ok(lines + "  See: bellwether why JOB, bellwether output JOB\n")
+    lines + "  See: bellwether why JOB, bellwether output JOB\n"
 }
 
 /// The runs of the last 24 hours that were missed or lost, by job, in one clause each.
@@ -247,9 +277,11 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     Ok(cx.cut(format!("Next:    {name} {at}; {more} in the next 24 hours")) + "\n")
 }
 
-/// The servers and workers, and which of them do not answer.
+/// The servers and workers, which of them do not respond, and how many voters may fail.
 fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
+    let voters: VoterList<'_> = cx.client.get("/v1/voters")?;
+    let quorum = voters::quorum(&voters, &members);
     let leader = match members.iter().find(|node| node.role.is(MemberRole::Leader)) {
         Some(node) => format!("{} leads", node.name),
         None => "no leader".into(),
@@ -268,14 +300,49 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
             (all, format!("{alive} of {all} {kind}{plural}"))
         }
     };
-    let ((_, servers), (workers, worker_text)) = (count(false), count(true));
+    let ((servers, server_text), (workers, worker_text)) = (count(false), count(true));
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
-    let silent = members.iter().filter(|node| node.status.is(MemberStatus::Failed));
-    let silent: Vec<String> = silent.map(|node| node.name.to_string()).collect();
-    let silent = match silent.as_slice() {
-        [] => String::new(),
-        [name] => format!("; {name} does not respond"),
-        names => format!("; {} do not respond", names.join(", ")),
+    let mut notes = Vec::new();
+    let failed = members.iter().filter(|node| node.status.is(MemberStatus::Failed));
+    let mut failed: Vec<&str> = failed.map(|node| node.name.raw()).collect();
+    failed.sort_unstable();
+    if !failed.is_empty() {
+        let verb = if failed.len() == 1 { "does" } else { "do" };
+        notes.push(format!("{} {verb} not respond", escape_control(&listed(&failed))));
+    }
+    if quorum.responding < quorum.voters {
+        notes.push(quorum.describe());
+    }
+    if quorum.voters < servers {
+        let verb = if quorum.voters == 1 { "votes" } else { "vote" };
+        let command = voters::command_to_add(&voters, &members);
+        let command = command.map_or(String::new(), |command| format!("; to add more: {command}"));
+        notes.push(format!("{} of {servers} servers {verb}{command}", quorum.voters));
+    }
+    let notes: String = notes.iter().map(|note| cx.wrap(format!("         {note}"))).collect();
+    Ok(cx.cut(format!("Cluster: {server_text}, {leader}{workers}")) + "\n" + &notes)
+}
+
+/// The state of a worker, which knows neither the jobs nor the other workers.
+fn worker(cx: &Context<'_>) -> Result<String, Failure> {
+    let AgentStatus { name, leader, processes, servers, .. } =
+        cx.client.get::<NodeStatus<'_>>("/v1")?.agent;
+    let mut text =
+        format!("{name} is a worker. For the jobs, run bellwether status on a server.\n");
+    // An agent of an older version does not tell more.
+    if processes.is_empty() {
+        return Ok(text);
+    }
+    text += &match processes.raw() {
+        "0" => "Running: nothing on this node\n".to_owned(),
+        "1" => "Running: 1 run on this node\n".to_owned(),
+        _ => format!("Running: {processes} runs on this node\n"),
     };
-    Ok(cx.cut(format!("Cluster: {servers}, {leader}{workers}{silent}")) + "\n")
+    let servers = if servers.is_empty() {
+        "none responds".into()
+    } else {
+        servers.to_string().replace(',', ", ")
+    };
+    let leader = if leader.is_empty() { "no leader".into() } else { format!("{leader} leads") };
+    Ok(text + &cx.wrap(format!("Servers: {servers}; {leader}")))
 }

@@ -6,11 +6,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::follow::pause;
-use crate::api::types::{JsonStr, Member, VoterList};
+use crate::api::Quorum;
+use crate::api::types::{JsonStr, Member, MemberRole, MemberStatus, VoterList};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, read_json};
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, Rows, copy};
+use crate::cluster::VOTERS_MAX;
 use crate::sys::clock;
 
 /// How long a command waits until its change of the voters is complete.
@@ -110,8 +112,8 @@ pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let list: VoterList<'_> = read_json(answer)?;
     let wanted = sorted(&list.wanted);
     let mut rows = Rows::new(cx, &["NAME", "VOTES", "ROLE", "STATUS"], "no voters");
-    let voters = list.voters.into_iter().map(|node| (Member::from(node), true));
-    let learners = list.learners.into_iter().map(|node| (Member::from(node), false));
+    let voters = list.voters.iter().map(|node| (Member::from(node.clone()), true));
+    let learners = list.learners.iter().map(|node| (Member::from(node.clone()), false));
     let mut nodes: Vec<_> = voters.chain(learners).collect();
     nodes.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name));
     for (node, votes) in &nodes {
@@ -130,20 +132,46 @@ pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let votes = match (votes, is_wanted) {
             (true, true) => "yes",
             (true, false) => "until it is removed",
-            (false, _) => "when it has the journal",
+            (false, true) => "when it has the journal",
+            (false, false) => "no",
         };
         rows.push([name, votes.into(), node.role.to_string(), node.status.to_string()])?;
     }
     if format != Format::Name {
         rows.finish()?;
         warn(&list.warnings);
-        match list.tolerates {
-            0 => log::info!("if one of them fails, nothing is started"),
-            1 => log::info!("one of them may fail"),
-            count => log::info!("{count} of them may fail at the same time"),
+        let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
+        log::info!("{}", quorum(&list, &members).describe());
+        if let Some(command) = command_to_add(&list, &members) {
+            log::info!("to let more servers vote: {command}");
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// How many of the voters respond.
+pub(super) fn quorum(list: &VoterList<'_>, members: &[Member<'_>]) -> Quorum {
+    let voters = list.voters.iter().cloned().map(Member::from);
+    Quorum {
+        voters: list.voters.len(),
+        responding: voters.filter(|voter| voter.status.is(MemberStatus::Alive)).count(),
+        has_leader: members.iter().any(|node| node.role.is(MemberRole::Leader)),
+    }
+}
+
+/// The command that adds servers to the voters; `None` if that would tolerate no more failures.
+pub(super) fn command_to_add(list: &VoterList<'_>, members: &[Member<'_>]) -> Option<String> {
+    let is_spare = |node: &&Member<'_>| {
+        node.role.is(MemberRole::Server)
+            && node.status.is(MemberStatus::Alive)
+            && !list.wanted.contains(&node.name)
+    };
+    let spare: Vec<JsonStr<'_>> =
+        members.iter().filter(is_spare).map(|node| node.name.clone()).collect();
+    let most = (list.wanted.len() + spare.len()).min(VOTERS_MAX);
+    let odd = most.saturating_sub(1) / 2 * 2 + 1;
+    let count = odd.checked_sub(list.wanted.len()).filter(|count| *count > 0)?;
+    Some(format!("bellwether voters add {}", sorted(&spare).get(..count)?.join(" ")))
 }
 
 fn sorted(strings: &[JsonStr<'_>]) -> Vec<String> {
@@ -186,5 +214,33 @@ mod tests {
         let all: Vec<_> = nodes("n1:a n2:b n2:c :d").into_iter().map(member).collect();
         let labels: Vec<String> = all.iter().map(|(node, _)| label(node, &all)).collect();
         assert_eq!(labels, ["n1", "n2 (b)", "n2 (c)", "d"]);
+    }
+
+    #[test]
+    fn servers_are_proposed_as_voters_only_if_more_may_fail_then() {
+        for (voters, servers, failed, added) in [
+            (1, 1, 0, ""),
+            (1, 2, 0, ""),
+            (1, 3, 0, "n2 n3"),
+            (1, 3, 3, ""),
+            (1, 4, 2, "n3 n4"),
+            (2, 3, 0, "n3"),
+            (3, 4, 0, ""),
+            (4, 4, 0, ""),
+            (5, 9, 0, "n6 n7"),
+            (7, 9, 0, ""),
+        ] {
+            let name = |number: usize| JsonStr::from(format!("n{number}"));
+            let server = |number| {
+                let status =
+                    if number == failed { MemberStatus::Failed } else { MemberStatus::Alive };
+                let (role, status) = (MemberRole::Server.into(), status.into());
+                Member { name: name(number), role, status, ..Member::default() }
+            };
+            let list = VoterList { wanted: (1..=voters).map(name).collect(), ..Default::default() };
+            let members: Vec<_> = (1..=servers).map(server).collect();
+            let wanted = (!added.is_empty()).then(|| format!("bellwether voters add {added}"));
+            assert_eq!(command_to_add(&list, &members), wanted, "{voters} of {servers}");
+        }
     }
 }

@@ -17,7 +17,7 @@ const NONE: &str = "";
 const MARKS: [(char, &str, &[&str]); 5] = [
     ('●', GREEN, &[Succeeded.name()]),
     ('✕', RED, &[Failed.name(), TimedOut.name(), Lost.name()]),
-    ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late"]),
+    ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late", "blocked"]),
     ('▶', BLUE, &[Starting.name(), Running.name(), Terminating.name()]),
     ('◔', NONE, &[]),
 ];

@@ -53,7 +53,7 @@ If another node has taken over the name, this removes the one that has left. NOD
         .aliases(&["voters list", "voters ls"])
         .guesses(&["raft", "leader"])
         .help(
-            "Lists the voters, and says how many of them may fail:
+            "Lists the voters, whether each responds, and how many more may fail:
   bellwether voters",
         )
         .remote(voters::list),

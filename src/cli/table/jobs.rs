@@ -34,15 +34,18 @@ pub(super) const INSPECT: &[Row] = &[
             Opt::flag("quiet")
                 .short('q')
                 .help("Prints nothing if the exit code is 0. For health checks."),
-            OUTPUT_JSON.help("json for the response to GET /v1/summary."),
+            OUTPUT_JSON.help("json for the response to GET /v1/summary; on a worker, to GET /v1."),
         ])
         .guesses(&["ps", "top", "health", "info"])
         .for_one_job("job show")
         .help(
-            "Shows the problems of this node; the jobs that fail, are late, hang, or have missed
-a run within 24 hours; what runs; what is due next; and the nodes of the cluster:
+            "Shows the problems of this node; the jobs that fail, are late, hang, are blocked by
+a node that does not respond, or have missed a run within 24 hours; what runs; what is due next; and
+the nodes of the cluster:
   bellwether status
   watch -n 5 bellwether status
+
+A worker shows its own state and the names of the servers.
 
 The exit code is 1 if this node is not ready, or if it has found an error in its configuration,
 policy, token or key file.",

@@ -40,6 +40,14 @@ impl Leader {
         self.dispatch.tick(&core.state, core.now);
     }
 
+    /// Ends the session of a node whose connection has closed. An order that is sent to a dead node
+    /// stays open for hours, because the node may have received it.
+    pub(in crate::node) fn disconnected(&mut self, core: &mut Core, node: NodeId) {
+        if self.sessions.is_open(node) {
+            self.end_session(core, node, None);
+        }
+    }
+
     /// Acts on a change of the registry: opens the sessions of nodes that are registered now, and
     /// ends those of removed nodes.
     pub(in crate::node) fn members_changed(&mut self, core: &mut Core) {
@@ -48,6 +56,7 @@ impl Leader {
         let is_gone = |node: &NodeId| core.state.member(*node).is_none();
         let gone: Vec<NodeId> = self.sessions.open().filter(is_gone).collect();
         gone.into_iter().for_each(|node| self.end_session(core, node, None));
+        self.sessions.forget_ended(|node| core.state.member(node).is_none());
         let me = core.identity.node;
         if core.is_registered() && !self.dispatch.is_reachable(me) {
             self.sessions.own_node_registered(me);
@@ -71,6 +80,9 @@ impl Leader {
         if let SessionBody::Greeting(member) = &mut message.body {
             // Ignore what the node claims about itself here; only peers can report a refused start.
             member.refused = core.refused_start(from);
+        }
+        if let Some(over) = self.sessions.reject(from, &message) {
+            return core.send_session(from, over);
         }
         let was_responsive = self.sessions.is_responsive(from, now.mono);
         let message = self.sessions.receive(from, message, now.mono);

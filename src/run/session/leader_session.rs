@@ -82,6 +82,13 @@ impl LeaderSession {
         self.phase = SessionPhase::Away(now);
     }
 
+    /// Ends the session if `node`, whose connection has closed, is the leader.
+    pub fn disconnected(&mut self, node: NodeId, now: Mono) {
+        if self.is_open() && self.leader.is_some_and(|(leader, _)| leader == node) {
+            self.close(now);
+        }
+    }
+
     /// Whether the session is open.
     pub fn is_open(&self) -> bool {
         self.leader.is_some() && matches!(self.phase, SessionPhase::Open(_))

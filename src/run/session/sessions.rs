@@ -27,6 +27,8 @@ pub struct Sessions {
     /// No beat is due before this time.
     beat_at: Option<Mono>,
     by_node: BTreeMap<NodeId, WorkerSession>,
+    /// The registered nodes whose session has ended, with the time of their last message.
+    ended: BTreeMap<NodeId, Mono>,
 }
 
 #[derive(Debug)]
@@ -71,9 +73,23 @@ impl Sessions {
         self.by_node.values().filter_map(|session| session.wants.as_deref())
     }
 
-    /// When the last message of `node` came, if it has a session.
+    /// When the last message of `node` came, if it has or has had a session.
     pub fn last_received(&self, node: NodeId) -> Option<Mono> {
-        self.by_node.get(&node).map(|session| session.received)
+        let current = self.by_node.get(&node).map(|session| session.received);
+        current.or_else(|| self.ended.get(&node).copied())
+    }
+
+    /// Forgets the ended sessions of the nodes for which `is_removed` returns true.
+    pub fn forget_ended(&mut self, is_removed: impl Fn(NodeId) -> bool) {
+        self.ended.retain(|&node, _| !is_removed(node));
+    }
+
+    /// The answer to a message of a node that does not know that its session has ended.
+    pub fn reject(&self, from: NodeId, message: &SessionMessage) -> Option<SessionMessage> {
+        let SessionMessage { epoch, session, .. } = *message;
+        let is_greeting = matches!(message.body, SessionBody::Greeting(_));
+        let over = SessionMessage { epoch, session, number: 0, body: SessionBody::Over(None) };
+        (epoch == self.epoch && !is_greeting && self.ended.contains_key(&from)).then_some(over)
     }
 
     /// Whether `node` has an open session and was not silent for long, so that it may get new work.
@@ -111,6 +127,7 @@ impl Sessions {
                 beat_at,
             };
             self.by_node.insert(from, session);
+            self.ended.remove(&from);
             self.beat_at = Some(self.beat_at.map_or(beat_at, |at| at.min(beat_at)));
             return Some(SessionBody::Greeting(member));
         }
@@ -143,6 +160,9 @@ impl Sessions {
     /// reason if the node is refused.
     pub fn end(&mut self, node: NodeId, why: Option<String>) -> Option<SessionMessage> {
         let mut session = self.by_node.remove(&node)?;
+        if session.wants.is_none() {
+            self.ended.insert(node, session.received);
+        }
         Some(session.message(self.epoch, SessionBody::Over(why)))
     }
 

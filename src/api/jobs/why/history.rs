@@ -9,6 +9,7 @@ use crate::api::runs::render::Shown;
 use crate::api::types::ExecutionState;
 use crate::cron::duration;
 use crate::job::{Catchup, Spec};
+use crate::run::blocked::advice;
 use crate::run::launch::{execution_id, node_name};
 use crate::store::{
     Ending, Execution, FinalState, InterruptionCause, Job, Reason, RunState, Skip, SkipReason,
@@ -46,9 +47,27 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
         RunState::Ended(_) | RunState::Open | RunState::Queued => None,
     });
     let last = ended.by_ref().max_by_key(|(ending, execution)| (ending.finished, execution.id()));
-    let (ending, _) = last?;
+    let (ending, last) = last?;
     let (state, at) = (state_text(ending.end), question.show(ending.finished.second()));
-    Some(format!("{state} at {at}"))
+    // A success on one node is none of the parent, which must succeed on all of its nodes.
+    let fire = parent.executions().filter(|one| one.group == last.group && !one.run.retried);
+    let mut others = fire.filter(|one| one.id() != last.id());
+    let unsuccessful = others.find_map(|one| {
+        let other = one.run.outcome().filter(|other| other.finished.second() < until);
+        let what = match other.map(|other| other.end) {
+            Some(FinalState::Succeeded) => return None,
+            Some(end) => state_text(end),
+            None => "had not ended",
+        };
+        Some(format!(", but {what} on {}", node_name(question.view.state, one.id())))
+    });
+    let unsuccessful = unsuccessful.filter(|_| ending.end == FinalState::Succeeded);
+    Some(match unsuccessful {
+        Some(but) => {
+            format!("{state} on {} at {at}{but}", node_name(question.view.state, last.id()))
+        }
+        None => format!("{state} at {at}"),
+    })
 }
 
 impl WhyQuestion<'_> {
@@ -108,8 +127,19 @@ impl WhyQuestion<'_> {
     fn open(&self, run: &Execution) -> Explained {
         let shown = Shown::Run(*run);
         let node = node_name(self.view.state, run.id());
-        if matches!(shown.state(self.view), ExecutionState::Running | ExecutionState::Terminating) {
-            let since = self.show(shown.started_at(self.view).second());
+        let runs =
+            matches!(shown.state(self.view), ExecutionState::Running | ExecutionState::Terminating);
+        let since = self.show(shown.started_at(self.view).second());
+        if run.run.state == RunState::Open && self.view.has_failed(run.run.node) {
+            let advice = advice(self.view.state, run.run.node, Some(run.id()));
+            let (slug, text) = if runs {
+                ("running", format!("It is open since {since}, but {node} does not respond."))
+            } else {
+                ("waiting", format!("It was claimed and waits: {node} does not respond."))
+            };
+            return Explained { advice, ..Explained::new(slug, text) };
+        }
+        if runs {
             return Explained::new("running", format!("It runs since {since} on {node}."));
         }
         let leads = self.view.leads;

@@ -501,7 +501,8 @@ impl World {
         machine.node = Some(Node::new(settings, Box::new(Utc), found, now));
         self.effects(at);
         let is_server = |machine: &&Machine| machine.server;
-        let servers = self.machines.iter().filter(is_server).map(|machine| machine.id).collect();
+        let named = |machine: &Machine| (machine.id, machine.name.clone());
+        let servers = self.machines.iter().filter(is_server).map(named).collect();
         self.input(at, Input::Servers(servers));
     }
 

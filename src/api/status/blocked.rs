@@ -1,0 +1,55 @@
+//! Finds the jobs that cannot run because a node does not respond.
+
+use crate::api::ApiView;
+use crate::api::index::Pending;
+use crate::api::types::BlockedJob;
+use crate::run::blocked::Blockage;
+use crate::schedule::Budget;
+use crate::store::JobCursor;
+
+/// A scan of all jobs, in steps. It reads none while all nodes respond.
+pub(super) struct BlockedJobs {
+    cursor: JobCursor,
+    /// The first of the blocked jobs.
+    pub(super) found: Vec<BlockedJob<'static>>,
+    /// The number of all blocked jobs.
+    pub(super) count: usize,
+}
+
+impl BlockedJobs {
+    pub(super) fn new() -> Self {
+        Self { cursor: JobCursor::START, found: Vec::new(), count: 0 }
+    }
+
+    /// Reads the next jobs, and keeps at most `max`.
+    pub(super) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+        max: usize,
+    ) -> Result<(), Pending> {
+        let failed = view.failed_nodes();
+        while !failed.is_empty() && !self.cursor.is_done() {
+            if budget.is_spent() {
+                return Err(Pending::Turn);
+            }
+            let Some(job) = self.cursor.next_job(view.state) else { break };
+            budget.scan_entries(1);
+            if !job.has_open_fire() && job.timing.parent.is_empty() {
+                continue;
+            }
+            budget.spend(1);
+            // Each run of the parent's newest fire may be read.
+            budget.scan_entries(view.state.members().len());
+            let blockage = Blockage::of(view.state, job, &|node| failed.contains(&node));
+            let Some(Blockage { node, since, reason, advice }) = blockage else { continue };
+            self.count += 1;
+            if self.found.len() < max {
+                let (job_name, node_name) = (job.name.to_string().into(), node.into());
+                let (reason, advice) = (reason.into(), advice.into());
+                self.found.push(BlockedJob { job_name, node_name, since, reason, advice });
+            }
+        }
+        Ok(())
+    }
+}
