@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::facts::{MessageContext, NotificationFacts};
+use super::context::MessageContext;
+use super::facts::NotificationFacts;
 use super::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
 use super::message::{MessageLimits, NotificationMessage, output_record, told};
 use super::payload::{Payload, payload};

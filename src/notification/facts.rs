@@ -5,38 +5,25 @@
 
 use std::time::Duration;
 
+use super::context::MessageContext;
+use super::nodes::NodeFacts;
 use super::readable::{LocalClock, between, spoken};
-use super::settings::NotificationSettings;
 use crate::api::{Cause, why_skipped};
-use crate::cron::{self, Zone, Zones};
+use crate::cron::{self, Zone};
 use crate::job::NotificationKind;
 use crate::job::format::canonical::peek;
+use crate::run::blocked::{Blockage, advice};
 use crate::run::launch::{execution_id, node_name};
-use crate::schedule::{Scheduler, replaced_in_a_row, usual_duration};
+use crate::schedule::{replaced_in_a_row, usual_duration};
 use crate::store::{
     Ending, Execution, FinalState, InterruptionCause, Job, JobTiming, Notification, Reason,
-    RunState, Skip, SkipReason, State,
+    RunState, Skip, SkipReason, State, subject_node,
 };
 use crate::text::{escape_control, shortened};
 use crate::time::{Mono, Now, Wall};
 
 /// Longest reason in a sentence, in bytes.
 const REASON_MAX_BYTES: usize = 500;
-
-/// What the texts of a message are made from.
-#[derive(Clone, Copy)]
-pub struct MessageContext<'a> {
-    /// The applied state.
-    pub state: &'a State,
-    /// Knows when the jobs are due next.
-    pub scheduler: &'a Scheduler,
-    /// The time zones of the jobs.
-    pub zones: &'a dyn Zones,
-    /// The settings of the agent.
-    pub settings: &'a NotificationSettings,
-    /// The current time.
-    pub now: Wall,
-}
 
 /// One notification, and what the state knows about its job and its run. Both may be gone.
 pub(super) struct NotificationFacts<'a> {
@@ -49,6 +36,10 @@ pub(super) struct NotificationFacts<'a> {
     pub(super) output: Option<&'a [u8]>,
     /// The node of the run; empty without a run.
     pub(super) node: String,
+    /// What the notification says if it is about a node, and not about a job.
+    pub(super) about_node: Option<NodeFacts>,
+    /// The node that is to blame because it does not respond, and sentences that say what to do.
+    failed_node: Option<(String, String)>,
     pub(super) clock: LocalClock,
     /// What the recipient knows of if the notification is a reminder, and otherwise the
     /// notification itself.
@@ -78,16 +69,25 @@ impl<'a> NotificationFacts<'a> {
         let clock = LocalClock::new(job.map_or_else(Zone::utc, |job| zone(context, job)), now);
         let mono = Mono(0);
         let next = |job: &Job| scheduler.next_due(job, Now { mono, wall: now });
+        let about_node = subject_node(notification.job)
+            .map(|node| NodeFacts::new(context, notification, node, &clock));
         let name = job.map(|job| escape_control(&job.name));
+        let name = name.or_else(|| about_node.as_ref().map(|node| format!("node {}", node.name)));
+        let node = notification.run.map(|run| node_name(state, run).into_owned());
+        let node = node.or_else(|| about_node.as_ref().map(|node| node.name.clone()));
+        let may_be_blocked = matches!(
+            trouble,
+            NotificationKind::Missed | NotificationKind::Late | NotificationKind::Long
+        );
         Self {
             notification,
             job,
             name: name.unwrap_or_else(|| format!("deleted job {}", notification.job)),
             output: execution.as_ref().and_then(output),
             execution,
-            node: notification
-                .run
-                .map_or_else(String::new, |run| node_name(state, run).into_owned()),
+            node: node.unwrap_or_default(),
+            about_node,
+            failed_node: may_be_blocked.then(|| failed_node(context, notification)).flatten(),
             missed_because: job.map_or_else(String::new, |job| missed(context, job, &clock)),
             clock,
             trouble,
@@ -98,6 +98,9 @@ impl<'a> NotificationFacts<'a> {
 
     /// One word for the subject of a mail.
     pub(super) fn label(&self) -> &'static str {
+        if let Some(node) = &self.about_node {
+            return node.label;
+        }
         match self.notification.kind {
             NotificationKind::Failure => "failing",
             NotificationKind::Recovery => "recovered",
@@ -120,6 +123,33 @@ impl<'a> NotificationFacts<'a> {
 
     /// The notification in a few words, such as `backup on db1: exit 1`.
     pub(super) fn headline(&self) -> String {
+        match (&self.about_node, &self.failed_node) {
+            (Some(_), _) => self.name.clone(),
+            (None, Some((node, _))) => format!("{}; {node} does not respond", self.job_headline()),
+            (None, None) => self.job_headline(),
+        }
+    }
+
+    /// The notification in sentences with full stops.
+    pub(super) fn sentence(&self) -> String {
+        match (&self.about_node, &self.failed_node) {
+            (Some(node), _) => node.sentence.clone(),
+            (None, Some((_, advice))) => format!("{} {advice}", self.job_sentence()),
+            (None, None) => self.job_sentence(),
+        }
+    }
+
+    /// The name of the event for programs.
+    pub(super) fn event(&self) -> &'static str {
+        self.about_node.as_ref().map_or(self.notification.kind.name(), |node| node.event)
+    }
+
+    /// What to do about the node that is to blame, in sentences.
+    pub(super) fn advice(&self) -> Option<&str> {
+        self.failed_node.as_ref().map(|(_, advice)| &**advice)
+    }
+
+    fn job_headline(&self) -> String {
         let (name, notification) = (&self.name, self.notification);
         let place =
             if self.node.is_empty() { name.clone() } else { format!("{name} on {}", self.node) };
@@ -149,8 +179,7 @@ impl<'a> NotificationFacts<'a> {
         }
     }
 
-    /// The notification in a sentence with a full stop.
-    pub(super) fn sentence(&self) -> String {
+    fn job_sentence(&self) -> String {
         let (name, notification) = (&self.name, self.notification);
         let ended = self.ending().map(|ending| ending.finished);
         let at = self.clock.show_with_zone(ended.unwrap_or(notification.at));
@@ -331,6 +360,30 @@ impl<'a> NotificationFacts<'a> {
             None => time,
         }
     }
+}
+
+/// The name of the failed node that blocks the job or has the run of a notification, and sentences
+/// about the effect and the remedy.
+fn failed_node(
+    context: &MessageContext<'_>,
+    notification: &Notification,
+) -> Option<(String, String)> {
+    let (state, has_failed) = (context.state, |node| context.failed.contains(&node));
+    let job = state.job(notification.job)?;
+    if let Some(Blockage { node, reason, advice, .. }) = Blockage::of(state, job, &has_failed) {
+        let text = escape_control(&format!("The job is blocked: {reason}. {advice}."));
+        return Some((escape_control(&node), text));
+    }
+    let run = notification.run.filter(|run| has_failed(run.node))?;
+    let node = escape_control(state.last_name(run.node)?);
+    let first_child = state.children(&job.name).find(|child| !child.facts.disabled);
+    let effect = match first_child.and_then(|child| Blockage::of(state, child, &has_failed)) {
+        Some(_) => format!(", which blocks the child jobs of {}", job.name),
+        None => String::new(),
+    };
+    let open = Some(run).filter(|&run| state.open_run(run).is_some() && !job.facts.per_node);
+    let text = format!("{node} does not respond{effect}. {}.", advice(state, run.node, open));
+    Some((node, escape_control(&text)))
 }
 
 fn runs(count: u32) -> String {

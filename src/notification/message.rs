@@ -3,18 +3,19 @@
 //! One notification is told with all its details. Several notifications become a summary, in which
 //! the jobs that are still in trouble come first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::facts::{MessageContext, NotificationFacts};
+use super::context::MessageContext;
+use super::facts::NotificationFacts;
+use super::nodes::voters_sentence;
+use crate::api::listed;
 use crate::ident::{Index, JobId, NotificationId};
 use crate::job::NotificationKind;
-use crate::store::{Execution, Notification, State};
+use crate::store::{Execution, Notification, State, subject_node};
 use crate::text::percent_encoded;
 
 /// Most outputs that one message shows.
 pub const OUTPUTS_MAX: usize = 5;
-/// Most names of jobs in the sentence of a summary.
-const NAMES_MAX: usize = 5;
 
 /// How much of the users' texts a message has.
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +62,8 @@ pub(super) fn told(
     let told = notifications.into_iter().enumerate().filter(is_told);
     let mut told: Vec<_> = told.map(|(_, notification)| notification).collect();
     told.sort_by_key(|(_, notification)| match notification.kind {
+        // The loss of a node may be the cause of all other trouble.
+        NotificationKind::Failure if subject_node(notification.job).is_some() => -1,
         NotificationKind::Failure | NotificationKind::Reminder | NotificationKind::Unstable => 0,
         NotificationKind::Missed => 1,
         NotificationKind::Late => 2,
@@ -92,7 +95,7 @@ impl<'m> NotificationMessage<'m, '_> {
 
     /// The name of the event for programs.
     pub(super) fn event(&self) -> &'static str {
-        self.single().map_or("summary", |facts| facts.notification.kind.name())
+        self.single().map_or("summary", NotificationFacts::event)
     }
 
     /// An id that no other message of any cluster has.
@@ -120,7 +123,7 @@ impl<'m> NotificationMessage<'m, '_> {
             1 => ", and 1 other".into(),
             _ => format!(", and {others} others"),
         };
-        format!("[{label}] {}{}{others}", jobs(first), since(first))
+        format!("[{label}] {}{}{others}", counted(first), since(first))
     }
 
     /// The message in a sentence with a full stop.
@@ -129,21 +132,36 @@ impl<'m> NotificationMessage<'m, '_> {
             return facts.sentence();
         }
         let group = |(label, facts): &(&str, Vec<&NotificationFacts<'m>>)| {
-            let mut names: Vec<&str> = facts.iter().map(|facts| &*facts.name).collect();
-            let more = names.len().saturating_sub(NAMES_MAX);
-            names.truncate(NAMES_MAX);
-            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             let state = match *label {
                 "missed" => "with missed runs",
                 "lost" => "with lost runs",
                 "long" => "running long",
                 other => other,
             };
-            format!("{} {state}{}: {}{more}", jobs(facts), since(facts), names.join(", "))
+            format!("{} {state}{}: {}", counted(facts), since(facts), listed(&names(facts)))
         };
         let mut parts: Vec<String> = self.groups().iter().map(group).collect();
         parts.extend((self.dropped > 0).then(|| self.uncounted()));
-        format!("{}.", parts.join("; "))
+        format!("{}.{}", parts.join("; "), self.about_cluster())
+    }
+
+    /// What a summary adds about failed nodes, as sentences after a blank.
+    fn about_cluster(&self) -> String {
+        let nodes = || self.facts.iter().filter_map(|facts| facts.about_node.as_ref());
+        let (failed, mut text) = (self.context.failed.len(), String::new());
+        let named = nodes().filter(|node| node.label == "unreachable").count();
+        if nodes().next().is_some() && failed > named.max(1) {
+            text += &format!(" In all, {failed} nodes do not respond.");
+        }
+        if nodes().any(|node| node.is_voter) {
+            text += &voters_sentence(self.context);
+        }
+        if let Some((name, advice)) =
+            self.facts.iter().find_map(|facts| Some((&facts.name, facts.advice()?)))
+        {
+            text += &format!(" {name}: {advice}");
+        }
+        text
     }
 
     /// The address of the run, of the job or of all jobs in the dashboard; empty if the agent does
@@ -152,6 +170,9 @@ impl<'m> NotificationMessage<'m, '_> {
         let base = &self.context.settings.url;
         if base.is_empty() {
             return String::new();
+        }
+        if facts.is_some_and(|facts| facts.about_node.is_some()) {
+            return format!("{base}/ui/#/nodes");
         }
         let job = facts.filter(|facts| facts.job.is_some());
         let job = job.map_or_else(String::new, |facts| {
@@ -183,8 +204,20 @@ impl<'m> NotificationMessage<'m, '_> {
     }
 }
 
-fn jobs(facts: &[&NotificationFacts<'_>]) -> String {
-    if facts.len() == 1 { "1 job".into() } else { format!("{} jobs", facts.len()) }
+/// The names of the jobs or nodes in a group, each once.
+fn names<'f>(facts: &[&'f NotificationFacts<'_>]) -> Vec<&'f str> {
+    let mut seen = BTreeSet::new();
+    let first = facts.iter().filter(|facts| seen.insert(facts.notification.job));
+    first.map(|facts| &**facts.about_node.as_ref().map_or(&facts.name, |node| &node.name)).collect()
+}
+
+/// How many jobs or nodes a group has.
+fn counted(facts: &[&NotificationFacts<'_>]) -> String {
+    let kind = if facts.iter().any(|facts| facts.about_node.is_some()) { "node" } else { "job" };
+    match names(facts).len() {
+        1 => format!("1 {kind}"),
+        count => format!("{count} {kind}s"),
+    }
 }
 
 /// Since when the first of the jobs has been in trouble.

@@ -1,15 +1,17 @@
-//! Notifications: people are told once that something went wrong with a job, and that it works
-//! again.
+//! Notifications: people are told once that something went wrong with a job or a node, and that it
+//! works again.
 //!
 //! The leader decides each notification, and the decision is a record, so a new leader repeats
 //! nothing and forgets nothing: see [`crate::store::Notifications`]. A message to a recipient holds
 //! one or more notifications. The launcher of the leader starts a process that delivers it.
 #![forbid(unsafe_code)]
 
+mod context;
 mod delivery;
 mod facts;
 mod mail;
 mod message;
+mod nodes;
 mod outbox;
 pub(crate) mod outcome;
 mod payload;
@@ -20,9 +22,10 @@ mod trouble;
 mod watch;
 
 pub use crate::job::fields::recipient::{OWNER, Recipient, recipients, rules};
+pub use context::MessageContext;
 pub use delivery::{Delivery, compose, heartbeat};
-pub use facts::MessageContext;
 pub use message::{OUTPUTS_MAX, output_records};
+pub use nodes::{NODE_ALERTS_MAX, examine_nodes};
 pub use outbox::{DeliveryStep, NotificationCounts, OpenMessage, Outbox};
 pub use outcome::outcome;
 pub use settings::{Heartbeat, MailServer, NotificationSettings, WebhookFormat};

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use super::watch::delivery_group;
 use crate::ident::{Instance, NodeId, NotificationId, RecipientId, RunId, StreamId};
-use crate::job::fields::recipient::{Recipient, recipients, rules};
+use crate::job::fields::recipient::{Recipient, node_rules, recipients, rules};
 use crate::job::{NotificationKind, NotificationRule};
-use crate::store::{Notification, SettledNotifications, State, WAITING_MAX};
+use crate::store::{Notification, SettledNotifications, State, WAITING_MAX, subject_node};
 use crate::time::Mono;
 
 /// How long notifications are gathered after a message.
@@ -279,7 +279,10 @@ fn address(
     defaults: &[NotificationRule],
     notification: &Notification,
 ) -> Option<Recipient> {
-    let rules = rules(&state.job(notification.job)?.spec, defaults);
+    let rules = match subject_node(notification.job) {
+        Some(_) => node_rules(defaults).into(),
+        None => rules(&state.job(notification.job)?.spec, defaults),
+    };
     let all = rules.iter().flat_map(recipients);
     all.into_iter().find(|recipient| recipient.id() == notification.recipient)
 }

@@ -30,6 +30,8 @@ struct JobEvent<'a> {
     event: &'a str,
     text: String,
     job_name: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node_name: Option<&'a str>,
     note: String,
     since: Wall,
     failures_in_a_row: u32,
@@ -82,9 +84,10 @@ impl<'a> JobEvent<'a> {
             execution_object(message.context.state, job, run, output, limits.output)
         });
         Self {
-            event: notification.kind.name(),
+            event: facts.event(),
             text: facts.sentence(),
-            job_name: &facts.name,
+            job_name: if facts.about_node.is_some() { "" } else { &facts.name },
+            node_name: facts.about_node.as_ref().map(|node| &*node.name),
             note: shortened(&note, limits.note).to_owned(),
             since: notification.since,
             failures_in_a_row: if facts.is_about_failures() { notification.count } else { 0 },

@@ -25,11 +25,12 @@ const DKRON_NAMES: [&str; 8] = [
 ];
 
 /// The keys of the object about a single notification.
-const PAYLOAD_KEYS: [&str; 12] = [
+const PAYLOAD_KEYS: [&str; 13] = [
     "id",
     "event",
     "text",
     "job_name",
+    "node_name",
     "note",
     "since",
     "failures_in_a_row",

@@ -1,10 +1,11 @@
 //! Tests of the messages: tables of notifications with the texts that people and programs get.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::*;
+use crate::api::Quorum;
 use crate::cron::Zone;
 use crate::cron::civil::parse_rfc3339;
 use crate::exec::order::{INPUT_MAX_BYTES, Program};
@@ -16,7 +17,8 @@ use crate::job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec
 use crate::schedule::{Scheduler, timing};
 use crate::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, MemberState,
-    Notification, NotificationChanges, Overlap, Reason, Record, Servers, Skip, SkipReason, State,
+    Notification, NotificationChanges, Operation, Overlap, Reason, Record, Servers, Skip,
+    SkipReason, State, node_subject,
 };
 use crate::time::{Mono, Now, Wall};
 
@@ -29,6 +31,8 @@ struct World {
     zones: BTreeMap<String, Zone>,
     settings: NotificationSettings,
     outputs: BTreeMap<Index, Vec<u8>>,
+    failed: BTreeSet<NodeId>,
+    quorum: Quorum,
 }
 
 fn at(time: &str) -> Wall {
@@ -48,6 +52,8 @@ impl World {
             zones: [("UTC".to_owned(), Zone::utc())].into(),
             settings: NotificationSettings::default(),
             outputs: BTreeMap::new(),
+            failed: BTreeSet::new(),
+            quorum: Quorum { voters: 1, responding: 1, has_leader: true },
         };
         world.apply("00:00", Record::Config(Servers::of(ClusterId(5), vec![node()])));
         let now = Now { mono: Mono(0), wall: at("00:00") };
@@ -140,6 +146,8 @@ impl World {
             scheduler: &self.scheduler,
             zones: &self.zones,
             settings: &self.settings,
+            failed: &self.failed,
+            quorum: self.quorum,
             now: at(NOW),
         };
         let wanted = output_records(&self.state, &notifications.iter().collect::<Vec<_>>());
@@ -753,4 +761,64 @@ fn a_message_that_must_wait_for_others_wants_no_turn() {
         message.set_step(DeliveryStep::Runs(Instance(1), later));
     }
     assert_eq!(outbox.poll_timeout(), Some(later));
+}
+
+#[test]
+fn a_notification_about_a_node_says_how_many_voters_may_fail() {
+    use NotificationKind::{Failure, Recovery};
+    let lost = "Node db1 has not responded since 11:00 (UTC). 2 of 3 voters respond; if another \
+                fails, nothing is started. If db1 will not return: bellwether voters remove db1, \
+                then bellwether node remove db1.";
+    let back = "Node db1 responds again, after 1h. One of the voters may fail.";
+    let removed = "Node db1, which did not respond, was removed or replaced.";
+    for (kind, responding, label, event, text) in [
+        (Failure, 2, "unreachable", "node_failure", lost),
+        (Recovery, 3, "reachable", "node_recovery", back),
+        (Recovery, 3, "removed", "node_recovery", removed),
+    ] {
+        let mut world = World::new();
+        world.quorum = Quorum { voters: 3, responding, has_leader: true };
+        if text == removed {
+            let other = vec![NodeId::new(2).unwrap()];
+            let member = Member { id: other[0], ..world.state.member(node()).unwrap().clone() };
+            world.apply("11:30", Record::Node(Member { name: "db2".into(), ..member }));
+            world.apply("11:30", Record::Config(Servers::of(ClusterId(5), other)));
+            world.apply("11:30", Record::Operation(Operation::Remove(node())));
+        }
+        let notifications = [notification(node_subject(node()), kind, "11:00", None)];
+        let json = world.json(&notifications, 0);
+        let found = ["event", "text", "node_name", "job_name"].map(|key| json[key].as_str());
+        assert_eq!(found, [event, text, "db1", ""].map(Some));
+        let mail = world.mail(&notifications, 0);
+        assert!(mail.contains(&format!("Subject: [{label}] node db1\n")), "{mail}");
+    }
+}
+
+#[test]
+fn a_notification_about_a_blocked_job_names_the_node_and_the_remedy() {
+    let mut world = World::new();
+    let member = world.state.member(node()).unwrap().clone();
+    let other = Member { id: NodeId::new(2).unwrap(), name: "db2".into(), ..member };
+    world.apply("00:00", Record::Config(Servers::of(ClusterId(5), vec![other.id])));
+    world.apply("00:00", Record::Node(other));
+    let job = world.job(Spec { concurrency: Concurrency::Replace, ..named("backup") });
+    let run = world.run(job, "03:00", None);
+    world.failed.insert(node());
+    let end = "The job is blocked: run 6-db1-1 is open on db1, which does not respond. If db1 will \
+               not return: bellwether kill 6-db1-1 --forget, or bellwether node remove db1.";
+    for (kind, run) in [(NotificationKind::Long, Some(run)), (NotificationKind::Late, None)] {
+        for dropped in [0, 1] {
+            let json = world.json(&[notification(job, kind, "04:00", run)], dropped);
+            assert!(json["text"].as_str().unwrap().ends_with(end), "{json}");
+        }
+    }
+}
+
+#[test]
+fn a_summary_counts_each_job_once() {
+    let mut world = World::new();
+    let [a, b] = ["a", "b"].map(|name| world.job(named(name)));
+    let missed = [a, a, b, a].map(|job| notification(job, NotificationKind::Missed, "03:00", None));
+    assert_eq!(world.json(&missed, 0)["text"], "2 jobs with missed runs: a, b.");
+    assert!(world.mail(&missed[..2], 0).contains("Subject: [missed] 1 job\n"));
 }

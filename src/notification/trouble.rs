@@ -1,9 +1,9 @@
 //! Compares the trouble that a job is in with what its recipients have been told.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::ident::{JobId, RecipientId};
+use crate::ident::{Index, JobId, RecipientId};
 use crate::job::fields::recipient::recipients;
 use crate::job::{NotificationKind, NotificationRule};
 use crate::schedule::{JobHealth, RecentRuns, Scheduler};
@@ -150,7 +150,7 @@ impl Examined<'_> {
                 Some(Alert { kind, since }) if kind != NotificationKind::Late => {
                     self.tell(to, kind, since, None);
                 }
-                _ if self.has_succeeded_since(told) => {
+                _ if self.has_succeeded_since(told) && self.has_succeeded_everywhere() => {
                     self.findings.forgotten.push((self.job.id, to));
                 }
                 _ => {}
@@ -191,6 +191,17 @@ impl Examined<'_> {
 
     fn has_succeeded_since(&self, told: NotifiedAlert) -> bool {
         self.recent.last_success.is_some_and(|at| at >= told.since)
+    }
+
+    /// Whether the newest fire that is over has succeeded on all its nodes. For the health of the
+    /// job, those on which it did not start do not count.
+    fn has_succeeded_everywhere(&self) -> bool {
+        let open: BTreeSet<Index> = self.job.open_fires().map(|fire| fire.group).collect();
+        let ended = self.job.newest_executions().filter(|one| !open.contains(&one.group));
+        let mut ended = ended.filter(|one| !one.run.retried).peekable();
+        let newest = ended.peek().map(|one| one.group);
+        let ends = ended.take_while(|one| Some(one.group) == newest);
+        ends.filter_map(|one| one.run.outcome()).all(|ending| ending.end == FinalState::Succeeded)
     }
 
     fn tell(

@@ -15,8 +15,8 @@ use crate::job::format::canonical::peek;
 use crate::job::{NotificationKind, NotificationRule};
 use crate::schedule::Scheduler;
 use crate::store::{
-    FinalState, Job, JobCursor, Notification, NotificationChanges, RunState, SkipReason, State,
-    StateChange,
+    FinalState, Job, JobCursor, Notification, NotificationChanges, NotifiedAlert, RunState,
+    SkipReason, State, StateChange,
 };
 use crate::time::{Second, Wall};
 
@@ -193,20 +193,26 @@ impl Watch {
             let rules = state.job(id).map(|job| rules(&job.spec, defaults)).unwrap_or_default();
             let findings = examine(state, scheduler, id, &rules, now.second());
             self.watch(id, findings.again);
-            changes.forgotten.extend(findings.forgotten);
             let mut new = findings.notifications;
             if events.iter().any(|event| event.kind == NotificationKind::Missed) {
                 // Whoever hears of missed due times need not hear that a success is overdue.
                 new.retain(|notification| notification.kind != NotificationKind::Late);
             }
-            for event in events {
-                let notifications = tell_event(id, &rules, event, &new);
-                new.extend(notifications);
+            let mut forgotten = findings.forgotten;
+            for event in merge_misses(state, id, events) {
+                for notification in tell_event(id, &rules, event, &new) {
+                    if is_news(state, &rules, &notification, &new, &mut forgotten) {
+                        new.push(notification);
+                    }
+                }
             }
+            changes.forgotten.extend(forgotten);
             changes.decided.extend(new);
         }
         if !self.is_busy() {
             changes.until = state.newest_wall();
+            // A restore begins another scan, which must not find these events again.
+            self.since = self.since.max(changes.until);
         }
         changes
     }
@@ -240,6 +246,62 @@ impl Watch {
         if let Some(at) = at {
             self.deadlines.insert((at, job));
             self.deadline_of.insert(job, at);
+        }
+    }
+}
+
+/// Whether `run` of `job` was lost. Each such run is told, because someone must check its effects.
+fn is_lost(state: &State, job: JobId, run: Option<RunId>) -> bool {
+    let execution = run.and_then(|run| state.job(job)?.execution(run));
+    let ending = execution.and_then(|execution| execution.run.outcome());
+    ending.is_some_and(|ending| ending.end == FinalState::Lost)
+}
+
+/// `events` with one for all due times that the job has missed.
+fn merge_misses(state: &State, job: JobId, events: Vec<JobEvent>) -> Vec<JobEvent> {
+    let is_miss = |event: &JobEvent| {
+        event.kind == NotificationKind::Missed && !is_lost(state, job, event.run)
+    };
+    let mut merged: Vec<JobEvent> = Vec::new();
+    for event in events {
+        match merged.iter_mut().find(|first| is_miss(&event) && is_miss(first)) {
+            Some(first) => first.count = first.count.saturating_add(event.count),
+            None => merged.push(event),
+        }
+    }
+    merged
+}
+
+/// Whether `notification` tells its recipient something new. Missed due times are told once until
+/// the job succeeds, and again when a reminder is due; the old alert is then added to `forgotten`.
+fn is_news(
+    state: &State,
+    rules: &[NotificationRule],
+    notification: &Notification,
+    new: &[Notification],
+    forgotten: &mut Vec<(JobId, RecipientId)>,
+) -> bool {
+    let Notification { job, recipient, kind, at, count, run, .. } = *notification;
+    let has_changed = forgotten.contains(&(job, recipient))
+        || new
+            .iter()
+            .any(|new| new.recipient == recipient && new.kind == NotificationKind::Recovery);
+    if kind != NotificationKind::Missed || has_changed || is_lost(state, job, run) {
+        return true;
+    }
+    match state.notifications().told(job).find(|(to, _)| *to == recipient) {
+        None => true,
+        Some((_, told @ NotifiedAlert { kind: NotificationKind::Missed, .. })) => {
+            let own = rules.iter().filter(|rule| recipients(rule).any(|to| to.id() == recipient));
+            let is_due = own.filter_map(|rule| rule.remind).any(|remind| told.at + remind <= at);
+            forgotten.extend(is_due.then_some((job, recipient)));
+            is_due
+        }
+        // The state keeps one alert per job, so only the history shows earlier misses.
+        Some((_, told)) => {
+            let misses = state.job(job).map(|job| missed_since(job, told.since));
+            let all = misses.iter().flatten().filter(|miss| !is_lost(state, job, miss.run));
+            all.map(|miss| u64::from(miss.count)).sum::<u64>() <= u64::from(count)
         }
     }
 }

@@ -40,6 +40,13 @@ impl State {
         }
     }
 
+    /// The name that `node` has, or had when it was removed. `None` if that is forgotten.
+    pub fn last_name(&self, node: NodeId) -> Option<&str> {
+        let mut former = self.former.range((node, Index(0))..=(node, Index(u64::MAX)));
+        let current = self.member(node).map(|member| &member.name);
+        current.or_else(|| former.next_back().map(|(_, name)| name)).map(String::as_str)
+    }
+
     /// Registers a node or updates its registration. If the node has a new data directory, it has
     /// no records of its earlier runs, so those runs are marked as lost.
     pub(super) fn put_member(&mut self, member: Member, index: Index, wall: Wall) -> StateChange {

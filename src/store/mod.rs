@@ -38,8 +38,8 @@ pub use jobs::revisions::DELETED_MAX;
 pub use jobs::{Job, REVISIONS_MAX, Revision};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
-    Notification, NotificationChanges, Notifications, NotifiedAlert, SettledNotifications,
-    TOLD_MAX, WAITING_MAX,
+    NODE_ALERTS_SCHEMA, Notification, NotificationChanges, Notifications, NotifiedAlert,
+    SettledNotifications, TOLD_MAX, WAITING_MAX, node_subject, subject_node,
 };
 pub use record::change::{AuditAction, ChainError, Restored, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, MEMORY_SCHEMA, NOTIFICATIONS_SCHEMA, SCHEMA, output_in};

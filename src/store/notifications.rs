@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::State;
 use crate::codec::{fields, variants};
-use crate::ident::{JobId, NotificationId, RecipientId, RunId};
+use crate::ident::{JobId, NodeId, NotificationId, RecipientId, RunId};
 use crate::job::NotificationKind;
 use crate::time::Wall;
 
@@ -19,10 +19,25 @@ pub const WAITING_MAX: usize = 1_000;
 /// alerts are not sent.
 pub const TOLD_MAX: usize = 100_000;
 
-/// One notification to one recipient about one job.
+/// The oldest schema with which servers know that a notification may be about a node.
+pub const NODE_ALERTS_SCHEMA: u16 = 7;
+/// Marks the subjects that are nodes. The id of a job is the index of a record, which is lower.
+const NODE_SUBJECT: u64 = 1 << 62;
+
+/// What stands in place of a job in the notifications and alerts about `node`.
+pub fn node_subject(node: NodeId) -> JobId {
+    JobId(NODE_SUBJECT | u64::from(node.get()))
+}
+
+/// The node that `subject` stands for; `None` if it is a job.
+pub fn subject_node(subject: JobId) -> Option<NodeId> {
+    NodeId::new(u32::try_from(subject.0.checked_sub(NODE_SUBJECT)?).ok()?)
+}
+
+/// One notification to one recipient about one job or node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notification {
-    /// The job.
+    /// The job, or a [`node_subject`].
     pub job: JobId,
     /// The recipient.
     pub recipient: RecipientId,
@@ -140,7 +155,13 @@ impl Notifications {
 
     /// The jobs of whose alerts recipients know, in order of id. A job may come more than once.
     pub fn troubled_jobs(&self) -> impl Iterator<Item = JobId> + '_ {
-        self.told.keys().map(|(job, _)| *job)
+        self.told.range(..(JobId(NODE_SUBJECT), RecipientId(0))).map(|((job, _), _)| *job)
+    }
+
+    /// The alerts of nodes that recipients know of.
+    pub fn node_alerts(&self) -> impl Iterator<Item = (NodeId, RecipientId, &NotifiedAlert)> {
+        let alerts = self.told.range((JobId(NODE_SUBJECT), RecipientId(0))..);
+        alerts.filter_map(|((subject, to), told)| Some((subject_node(*subject)?, *to, told)))
     }
 
     /// Applies a record with the time `wall`.

@@ -8,13 +8,14 @@ use crate::api::ApiView;
 use crate::api::runs::history::{failures_in_a_row, outcomes};
 use crate::api::types::JsonStr;
 use crate::cron;
-use crate::job::fields::recipient::{Recipient, recipients, rules};
+use crate::ident::JobId;
+use crate::job::fields::recipient::{Recipient, node_rules, recipients, rules};
 use crate::job::fields::value::Texts;
 use crate::job::format::canonical::{masked, peek};
 use crate::job::warnings::{self, TagLookup, limited};
 use crate::job::{NamedKeys, RunTotals, UndeliveredNotification, pretty, render};
 use crate::schedule::fits;
-use crate::store::Job;
+use crate::store::{Job, subject_node};
 
 /// Approximate size of a job object without its stored definition, in bytes.
 const SHOWN_BYTES: usize = 1_536;
@@ -188,7 +189,7 @@ pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<Undelivere
     }
     let all: BTreeSet<Recipient> =
         rules(&job.spec, view.notification_rules).iter().flat_map(recipients).collect();
-    all.iter().filter_map(|to| undelivered_to(view, job, to)).collect()
+    all.iter().filter_map(|to| undelivered_to(view, (job.id, &job.name), to)).collect()
 }
 
 /// The oldest notification for each recipient that should have got it by now, for at most `max` of
@@ -197,22 +198,27 @@ pub(in crate::api) fn undelivered(view: &ApiView<'_>, max: usize) -> Vec<Undeliv
     let notifications = view.state.notifications();
     let oldest = |id| {
         let (_, notification) = notifications.waiting(id).next()?;
-        let job = view.state.job(notification.job)?;
-        let rules = rules(&job.spec, view.notification_rules);
+        let (name, rules) = match view.state.job(notification.job) {
+            Some(job) => (&*job.name, rules(&job.spec, view.notification_rules)),
+            None => {
+                subject_node(notification.job)?;
+                ("", node_rules(view.notification_rules).into())
+            }
+        };
         let to = rules.iter().flat_map(recipients).find(|to| to.id() == id)?;
-        undelivered_to(view, job, &to)
+        undelivered_to(view, (notification.job, name), &to)
     };
     notifications.recipients().take(RECIPIENTS_MAX).filter_map(oldest).take(max).collect()
 }
 
 fn undelivered_to(
     view: &ApiView<'_>,
-    job: &Job,
+    (subject, name): (JobId, &str),
     to: &Recipient,
 ) -> Option<UndeliveredNotification> {
     let mut waiting = view.state.notifications().waiting(to.id());
-    let (_, notification) = waiting.find(|(_, notification)| notification.job == job.id)?;
-    let (job_name, to, since) = (job.name.to_string().into(), to.label().into(), notification.at);
+    let (_, notification) = waiting.find(|(_, notification)| notification.job == subject)?;
+    let (job_name, to, since) = (name.to_owned().into(), to.label().into(), notification.at);
     let is_late = view.now.wall.ms_since(since) > SHOWN_AFTER_MS;
     is_late.then_some(UndeliveredNotification { job_name, to, since })
 }

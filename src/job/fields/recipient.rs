@@ -64,6 +64,11 @@ pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [Noti
     }
 }
 
+/// The rules for notifications about nodes, which have no owner.
+pub fn node_rules(defaults: &[NotificationRule]) -> Vec<NotificationRule> {
+    defaults.iter().map(|rule| for_owner(rule, "")).collect()
+}
+
 fn names_owner(addresses: &str) -> bool {
     addresses.split(", ").any(|address| address == OWNER)
 }

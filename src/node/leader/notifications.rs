@@ -1,21 +1,23 @@
-//! Tells people what has happened to jobs: appends what the notifications decide, and has the
-//! launcher start the processes that deliver messages.
+//! Tells people what has happened to jobs and nodes: appends what the notifications decide, and has
+//! the launcher start the processes that deliver messages.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Leader;
+use crate::api::{LeaderView, Quorum};
 use crate::exec::is_delivery;
 use crate::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
-use crate::ident::{Index, NotificationId, RecipientId, RunId, StreamId};
+use crate::ident::{Index, NodeId, NotificationId, RecipientId, RunId, StreamId};
 use crate::node::effect::{Effect, Level};
 use crate::node::{BY_NODE, Core};
 use crate::notification;
 use crate::notification::{Delivery, DeliveryStep, MessageContext, OpenMessage, Outbox, Watch};
 use crate::store::{
-    NOTIFICATIONS_SCHEMA, Notification, NotificationChanges, Record, SettledNotifications,
-    StateChange, WAITING_MAX,
+    NODE_ALERTS_SCHEMA, NOTIFICATIONS_SCHEMA, Notification, NotificationChanges, Record,
+    SettledNotifications, StateChange, WAITING_MAX,
 };
 use crate::time::{Mono, Second};
 
@@ -31,6 +33,14 @@ const _: () = assert!(WAITING_MAX < SETTLED_MAX);
 const BEAT_EVERY: Duration = Duration::from_secs(60);
 /// How long that waits if the cluster does not work. A new leader has no launcher for a moment.
 const BEAT_AGAIN: Duration = Duration::from_secs(1);
+/// How often the leader looks for nodes that are lost or back.
+const NODES_EVERY: Duration = Duration::from_secs(5);
+
+/// Which nodes respond, for the texts of messages.
+pub(super) struct ClusterHealth {
+    failed: BTreeSet<NodeId>,
+    quorum: Quorum,
+}
 
 /// What a leader keeps for its notifications.
 pub(in crate::node) struct Notifier {
@@ -39,6 +49,8 @@ pub(in crate::node) struct Notifier {
     /// The record about notifications that is not applied yet, and the messages that it settles.
     /// The next one is decided after it, because it says what recipients know.
     pending: Option<(Index, Vec<SettledNotifications>)>,
+    /// When the nodes are examined next.
+    nodes_at: Mono,
     next_beat: Mono,
     beats: u32,
     /// Whether the last heartbeat failed.
@@ -51,6 +63,7 @@ impl Notifier {
             watch: Watch::new(&core.state, &core.settings.notifications.rules),
             outbox: Outbox::default(),
             pending: None,
+            nodes_at: core.now.mono,
             next_beat: core.now.mono,
             beats: 0,
             beat_failed: false,
@@ -101,6 +114,7 @@ impl Leader {
     fn has_no_notifications(&self, core: &Core) -> bool {
         let Notifier { watch, outbox, .. } = &self.notifier;
         !watch.has_news(core.now.wall.second())
+            && self.nodes_timeout(core).is_none_or(|at| core.now.mono < at)
             && outbox.is_idle(&core.state)
             && core.deliveries.is_empty()
             && core.settings.notifications.heartbeat.is_none()
@@ -110,7 +124,7 @@ impl Leader {
     /// When [`Leader::send_notifications`] must be called at the latest.
     pub(super) fn notifications_timeout(&self, core: &Core) -> Option<Mono> {
         if self.has_no_notifications(core) {
-            return None;
+            return self.nodes_timeout(core);
         }
         let Notifier { watch, outbox, pending, next_beat, .. } = &self.notifier;
         if !core.may_decide() {
@@ -123,9 +137,47 @@ impl Leader {
             outbox.next_opening(&core.state).filter(|_| can_append),
             outbox.poll_timeout().filter(|_| core.worker.has_launcher()),
             beats.then_some(*next_beat),
+            self.nodes_timeout(core),
             self.tests_timeout(),
         ];
         waits.into_iter().flatten().min()
+    }
+
+    /// When the nodes must be examined; `None` if nobody can be told about them now.
+    fn nodes_timeout(&self, core: &Core) -> Option<Mono> {
+        let (state, me) = (&core.state, core.identity.node);
+        let has_recipients = !core.settings.notifications.rules.is_empty();
+        let is_wanted = has_recipients && state.members().any(|member| member.id != me)
+            || state.notifications().node_alerts().next().is_some();
+        let is_possible = || {
+            self.notifier.pending.is_none()
+                && core.may_decide()
+                && state.schema() >= NODE_ALERTS_SCHEMA
+        };
+        (is_wanted && is_possible()).then_some(self.notifier.nodes_at)
+    }
+
+    /// Adds the notifications about nodes to `changes`, if it is time to look for them.
+    fn examine_nodes(&mut self, core: &Core, changes: &mut NotificationChanges) {
+        let now = core.now;
+        let Some(due) = self.nodes_timeout(core).filter(|&at| at <= now.mono) else { return };
+        self.notifier.nodes_at = now.mono + NODES_EVERY;
+        // If this node has been standing still, all others seem to have been silent.
+        if now.mono.since(due) > NODES_EVERY {
+            return;
+        }
+        let leads = LeaderView { dispatch: &self.dispatch, sessions: &self.sessions };
+        let silent_for = |node| {
+            let (is_reachable, silent) = leads.contact(node, now);
+            (!is_reachable && node != core.identity.node).then_some(silent)
+        };
+        let rules = &core.settings.notifications.rules;
+        notification::examine_nodes(&core.state, rules, &silent_for, now.wall, changes);
+    }
+
+    pub(super) fn health(&self, core: &Core) -> ClusterHealth {
+        let view = core.view(Some(self));
+        ClusterHealth { failed: view.failed_nodes(), quorum: view.quorum() }
     }
 
     /// When a job may become late or a run take too long, so that somebody must be told.
@@ -134,20 +186,20 @@ impl Leader {
     }
 
     fn decide_notifications(&mut self, core: &mut Core) {
+        let mut changes = NotificationChanges::default();
+        self.examine_nodes(core, &mut changes);
         let Notifier { watch, outbox, pending, .. } = &mut self.notifier;
         if pending.is_some() {
             return;
         }
         let (state, rules, now) = (&core.state, &core.settings.notifications.rules, core.now);
         let has_news = watch.has_news(now.wall.second());
-        if !has_news && outbox.is_idle(state) {
-            return;
+        if has_news {
+            let of_jobs = watch.decide(state, &core.scheduler, rules, now.wall);
+            changes.until = of_jobs.until;
+            changes.forgotten.extend(of_jobs.forgotten);
+            changes.decided.extend(of_jobs.decided);
         }
-        let mut changes = if has_news {
-            watch.decide(state, &core.scheduler, rules, now.wall)
-        } else {
-            NotificationChanges::default()
-        };
         let listed: Vec<RunId> = core.deliveries.keys().copied().collect();
         changes.settled = outbox.settled();
         changes.settled.extend(outbox.begin(state, rules, &listed, now.mono));
@@ -204,6 +256,10 @@ impl Leader {
     fn begin_deliveries(&mut self, core: &mut Core) {
         let (node, now) = (core.identity.node, core.now.mono);
         let Some(launcher) = core.worker.launcher_instance() else { return };
+        if self.notifier.outbox.next_due(now).is_none() {
+            return;
+        }
+        let health = self.health(core);
         while let Some((id, message)) = self.notifier.outbox.next_due(now) {
             if core.deliveries.contains_key(&message.run(node)) {
                 // This node was sending the message before it was restarted.
@@ -215,7 +271,7 @@ impl Leader {
                 notifications.into_iter().map(|(_, notification)| notification).collect();
             let records = notification::output_records(&core.state, &notifications);
             if records.is_empty() {
-                core.deliver(id, message, &[]);
+                core.deliver(id, message, &[], &health);
             } else {
                 core.next_stream += 1;
                 let stream = StreamId(core.next_stream);
@@ -233,10 +289,14 @@ impl Leader {
         stream: StreamId,
         outputs: &[(Index, Option<Vec<u8>>)],
     ) -> bool {
-        let mut messages = self.notifier.outbox.messages();
-        let waits = messages.find(|(_, message)| message.step() == DeliveryStep::Reads(stream));
-        let Some((id, message)) = waits else { return false };
-        core.deliver(id, message, outputs);
+        let waits = |message: &OpenMessage| message.step() == DeliveryStep::Reads(stream);
+        if !self.notifier.outbox.messages().any(|(_, message)| waits(message)) {
+            return false;
+        }
+        let health = self.health(core);
+        for (id, message) in self.notifier.outbox.messages().filter(|(_, message)| waits(message)) {
+            core.deliver(id, message, outputs, &health);
+        }
         true
     }
 
@@ -340,12 +400,17 @@ impl Core {
     }
 
     /// What the texts of messages are made from.
-    pub(super) fn notification_context(&self) -> MessageContext<'_> {
+    pub(super) fn notification_context<'a>(
+        &'a self,
+        health: &'a ClusterHealth,
+    ) -> MessageContext<'a> {
         MessageContext {
             state: &self.state,
             scheduler: &self.scheduler,
             zones: &*self.zones,
             settings: &self.settings.notifications,
+            failed: &health.failed,
+            quorum: health.quorum,
             now: self.now.wall,
         }
     }
@@ -356,6 +421,7 @@ impl Core {
         id: RecipientId,
         message: &mut OpenMessage,
         outputs: &[(Index, Option<Vec<u8>>)],
+        health: &ClusterHealth,
     ) {
         let now = self.now;
         let Some(launcher) = self.worker.launcher_instance() else {
@@ -363,7 +429,7 @@ impl Core {
         };
         let notifications = notifications_of(self, id, message);
         let delivery = notification::compose(
-            &self.notification_context(),
+            &self.notification_context(health),
             &message.recipient,
             &notifications,
             message.dropped,

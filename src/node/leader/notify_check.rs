@@ -68,7 +68,7 @@ impl Leader {
                 let notification = test_notification(core, test, &recipient);
                 let notifications = [(test_id(core, self.notification_tests.sent), &notification)];
                 let delivery = notification::compose(
-                    &core.notification_context(),
+                    &core.notification_context(&self.health(core)),
                     &recipient,
                     &notifications,
                     0,

@@ -12,8 +12,8 @@ use crate::journal::PAYLOAD_MAX_BYTES;
 use crate::node::testing::{answered, ask, at, every_second, node_after, node_id, records_of};
 use crate::node::{Durable, Input, Node};
 use crate::store::{
-    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, Member, Reason, SCHEMA, Skip,
-    SkipReason,
+    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, Member, Operation, Reason,
+    SCHEMA, Skip, SkipReason,
 };
 use crate::time::Wall;
 
@@ -70,8 +70,9 @@ impl Office {
         let Some(Record::Node(member)) = records.pop() else { panic!("a registration") };
         records.push(Record::Node(Member { schema: SCHEMA, ..member }));
         records.extend(jobs.iter().map(|spec| {
+            let timing = crate::schedule::timing(spec);
             let (name, spec) = (spec.name.clone(), spec.to_bytes());
-            Record::JobPut(JobPut { name, spec, ..put.clone() })
+            Record::JobPut(JobPut { name, spec, timing, ..put.clone() })
         }));
         let journal = records.clone();
         let node = node_after(records, 0);
@@ -443,4 +444,132 @@ fn long_runs_and_missed_due_times_are_told() {
     office.wait(100);
     office.miss("a");
     assert_eq!(office.events(), ["missed"]);
+}
+
+impl Office {
+    /// An office whose agent has a recipient with this `rule`, and `count` workers that are silent.
+    fn with_workers(count: u32, rule: NotificationRule, jobs: &[Spec]) -> Self {
+        let mut office = Self::new(jobs);
+        let rule = NotificationRule { command: "tell".into(), ..rule };
+        office.node.core.settings.notifications.rules = vec![rule];
+        let me = office.node.state().member(node_id()).expect("it is registered").clone();
+        for number in 0..count {
+            let (id, name) = (worker(number), format!("w{number}"));
+            let member = Member { id, name, server: false, ..me.clone() };
+            office.node.core.append(Record::Node(member), "test");
+        }
+        office.turn();
+        office
+    }
+
+    /// The texts that were told since the last call.
+    fn texts(&mut self) -> Vec<String> {
+        let text = |sent: Sent| {
+            let json: serde_json::Value = serde_json::from_str(&sent.text).expect("JSON");
+            json["text"].as_str().expect("a text").to_owned()
+        };
+        self.sent.drain(..).map(text).collect()
+    }
+}
+
+/// The first is the node of all runs.
+fn worker(number: u32) -> NodeId {
+    NodeId::new(99 + number).expect("not 0")
+}
+
+#[test]
+fn the_rules_of_the_agent_choose_what_is_told_about_a_node() {
+    use NotificationKind::{Failure, Late};
+    let usual = NotificationRule::default;
+    let [failure, recovery] = ["node_failure", "node_recovery"];
+    for (rule, is_drained, wanted) in [
+        (usual(), false, &[failure, recovery][..]),
+        (usual(), true, &[]),
+        (NotificationRule { on: vec![Failure], ..usual() }, false, &[failure]),
+        (NotificationRule { on: vec![Late], ..usual() }, false, &[]),
+        (
+            NotificationRule { remind: Some(Duration::from_secs(200)), ..usual() },
+            false,
+            &[failure, failure, recovery],
+        ),
+    ] {
+        let mut office = Office::with_workers(1, rule.clone(), &[job("a")]);
+        office.append(Record::Operation(Operation::Drain(worker(0), is_drained)));
+        office.wait(400);
+        office.append(Record::Operation(Operation::Remove(worker(0))));
+        office.wait(100);
+        assert_eq!(office.events(), wanted, "{rule:?}");
+        assert_eq!(office.node.state().notifications().node_alerts().count(), 0);
+    }
+}
+
+#[test]
+fn a_thousand_lost_nodes_are_one_message_and_leave_room_for_jobs() {
+    let mut office = Office::with_workers(1_000, NotificationRule::default(), &[job("a")]);
+    office.wait(300);
+    let [text] = &office.texts()[..] else { panic!("one message is wanted") };
+    assert!(text.starts_with("100 nodes unreachable since "), "{text}");
+    assert!(text.ends_with("w4 and 95 more. In all, 1000 nodes do not respond."), "{text}");
+    let alerts = office.node.state().notifications().node_alerts().count();
+    assert_eq!(alerts, notification::NODE_ALERTS_MAX);
+    office.run("a", FinalState::Failed);
+    assert_eq!(office.events(), ["failure"]);
+}
+
+#[test]
+fn a_leader_that_has_stood_still_does_not_blame_the_other_nodes_at_once() {
+    let mut office = Office::with_workers(1, NotificationRule::default(), &[job("a")]);
+    office.second += 300;
+    office.wait(4);
+    assert_eq!(office.events(), [""; 0]);
+    office.wait(5);
+    assert_eq!(office.events(), ["node_failure"]);
+}
+
+#[test]
+fn missed_due_times_are_told_once_until_the_job_succeeds() {
+    for (remind, fails, told) in [(None, false, 1), (None, true, 1), (Some(250), false, 2)] {
+        let mut spec = job("a");
+        spec.notify[0].remind = remind.map(Duration::from_secs);
+        let mut office = Office::new(&[spec]);
+        if fails {
+            office.run("a", FinalState::Failed);
+            assert_eq!(office.events(), ["failure"]);
+        }
+        for _ in 0..5 {
+            office.wait(100);
+            office.miss("a");
+        }
+        assert_eq!(office.events(), vec!["missed"; told], "{remind:?}, {fails}");
+        office.wait(100);
+        office.run("a", FinalState::Succeeded);
+        office.wait(100);
+        office.sent.clear();
+        office.miss("a");
+        assert_eq!(office.events(), ["missed"], "{remind:?}, {fails}");
+    }
+}
+
+/// The job succeeds on the other nodes each time.
+#[test]
+fn a_job_on_all_nodes_that_misses_a_dead_one_is_told_once_with_its_blocked_children() {
+    let child = Spec { parent_job: "a".into(), schedule: String::new(), ..job("b") };
+    let quiet = NotificationRule { on: Vec::new(), ..NotificationRule::default() };
+    let mut office = Office::with_workers(2, quiet, &[job("a"), child]);
+    for _ in 0..4 {
+        office.wait(100);
+        let job = office.node.state().job_named("a").expect("it exists");
+        let (job, version, targets) = (job.id, job.version, vec![worker(0), worker(1)]);
+        let (due, clock_era, trigger, parent) = (None, 0, FireTrigger::Manual, None);
+        let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
+        let group = office.node.core.append(Record::Claim(claim), "test");
+        office.turn();
+        office.end(RunId { group, node: worker(1), attempt: 1 }, FinalState::Succeeded);
+        office.end(RunId { group, node: worker(0), attempt: 1 }, FinalState::Missed);
+    }
+    office.wait(100);
+    let [text] = &office.texts()[..] else { panic!("one message is wanted") };
+    let end = "w0 does not respond, which blocks the child jobs of a. If w0 will not return: \
+               bellwether node remove w0.";
+    assert!(text.ends_with(end), "{text}");
 }

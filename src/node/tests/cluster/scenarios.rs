@@ -24,7 +24,7 @@ pub(super) fn calm(count: usize, seed: u64) -> World {
     calm_with(Crew::of(count), seed)
 }
 
-fn calm_with(crew: Crew, seed: u64) -> World {
+pub(super) fn calm_with(crew: Crew, seed: u64) -> World {
     let mut world = World::of(crew, Plan::calm(0), Rng::new(seed)).without_clients();
     world.machines.iter_mut().for_each(|machine| machine.launcher.quick = true);
     world.pass(5 * SECOND);

@@ -1,0 +1,30 @@
+//! What the texts of a message are made from.
+
+use std::collections::BTreeSet;
+
+use super::settings::NotificationSettings;
+use crate::api::Quorum;
+use crate::cron::Zones;
+use crate::ident::NodeId;
+use crate::schedule::Scheduler;
+use crate::store::State;
+use crate::time::Wall;
+
+/// What the texts of a message are made from.
+#[derive(Clone, Copy)]
+pub struct MessageContext<'a> {
+    /// The applied state.
+    pub state: &'a State,
+    /// Knows when the jobs are due next.
+    pub scheduler: &'a Scheduler,
+    /// The time zones of the jobs.
+    pub zones: &'a dyn Zones,
+    /// The settings of the agent.
+    pub settings: &'a NotificationSettings,
+    /// The registered nodes that do not respond.
+    pub failed: &'a BTreeSet<NodeId>,
+    /// How many voters respond.
+    pub quorum: Quorum,
+    /// The current time.
+    pub now: Wall,
+}

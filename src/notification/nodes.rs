@@ -1,0 +1,148 @@
+//! Notifications about nodes: which are due, and what they say.
+//!
+//! They go to the recipients in the settings of the agent. The loss of a node is a `failure`, and
+//! its return or removal a `recovery`. Only a session ends an alert, so a new leader that has not
+//! heard from a node yet neither repeats nor ends it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::context::MessageContext;
+use super::readable::{LocalClock, between, spoken};
+use crate::ident::{NodeId, RecipientId};
+use crate::job::fields::recipient::{node_rules, recipients};
+use crate::job::{NotificationKind, NotificationRule};
+use crate::run::blocked::advice;
+use crate::store::{
+    Member, MemberState, Notification, NotificationChanges, State, WAITING_MAX, node_subject,
+};
+use crate::text::escape_control;
+use crate::time::Wall;
+
+/// A node that is silent for this time is reported. An agent restarts in less.
+const LOST_AFTER: Duration = Duration::from_secs(60);
+/// Most workers and other nodes without a vote of whose loss one recipient knows. Further ones are
+/// only counted, so that notifications about jobs still find a place.
+pub const NODE_ALERTS_MAX: usize = 100;
+const _: () = assert!(NODE_ALERTS_MAX * 4 < WAITING_MAX);
+
+/// What one recipient wants to know, according to all rules that name it.
+#[derive(Clone, Copy, Default)]
+struct Wish {
+    failure: bool,
+    recovery: bool,
+    remind: Option<Duration>,
+}
+
+/// Adds what is to be told about nodes at `now` to `changes`. `silent_for` returns how long a node
+/// has been silent, and `None` if it responds.
+pub fn examine_nodes(
+    state: &State,
+    defaults: &[NotificationRule],
+    silent_for: &dyn Fn(NodeId) -> Option<Duration>,
+    now: Wall,
+    changes: &mut NotificationChanges,
+) {
+    let (wishes, voters) = (wishes(defaults), &state.servers().voters);
+    let mut tell = |node, recipient, kind, since, first| {
+        let (job, at, count, run) = (node_subject(node), now, 0, None);
+        changes.decided.push(Notification { job, recipient, kind, at, since, count, run, first });
+    };
+    let mut known = BTreeMap::<RecipientId, usize>::new();
+    for (node, to, told) in state.notifications().node_alerts() {
+        *known.entry(to).or_default() += 1;
+        let wish = wishes.get(&to).copied().unwrap_or_default();
+        let is_over = !is_expected(state, node) || silent_for(node).is_none();
+        if !wish.failure || is_over && !wish.recovery {
+            changes.forgotten.push((node_subject(node), to));
+        } else if is_over {
+            tell(node, to, NotificationKind::Recovery, told.since, Some(told.first));
+        } else if wish.remind.is_some_and(|remind| told.at + remind <= now) {
+            tell(node, to, NotificationKind::Reminder, told.since, Some(told.first));
+        }
+    }
+    for Member { id, .. } in state.members().filter(|member| is_expected(state, member.id)) {
+        let is_voter = voters.contains(id);
+        // An operator drains a node before it is shut down.
+        let is_wanted = is_voter || !state.is_drained(*id);
+        let lost = silent_for(*id).filter(|silent| is_wanted && *silent >= LOST_AFTER);
+        let Some(silent) = lost else { continue };
+        let since = Wall(now.0.saturating_sub(silent.as_millis() as i64));
+        for (&to, _) in wishes.iter().filter(|(_, wish)| wish.failure) {
+            let knows = state.notifications().told(node_subject(*id)).any(|(other, _)| other == to);
+            let count = known.entry(to).or_default();
+            if !knows && (is_voter || *count < NODE_ALERTS_MAX) {
+                *count += 1;
+                tell(*id, to, NotificationKind::Failure, since, None);
+            }
+        }
+    }
+}
+
+fn wishes(defaults: &[NotificationRule]) -> BTreeMap<RecipientId, Wish> {
+    let mut wishes = BTreeMap::<RecipientId, Wish>::new();
+    for rule in node_rules(defaults) {
+        for recipient in recipients(&rule) {
+            let wish = wishes.entry(recipient.id()).or_default();
+            wish.failure |= rule.on.contains(&NotificationKind::Failure);
+            wish.recovery |= rule.on.contains(&NotificationKind::Recovery);
+            wish.remind = [wish.remind, rule.remind].into_iter().flatten().min();
+        }
+    }
+    wishes
+}
+
+/// Whether the cluster counts on `node`. A voter that has left still counts for the majority.
+fn is_expected(state: &State, node: NodeId) -> bool {
+    state.member(node).is_some_and(|member| {
+        member.state == MemberState::Registered || state.servers().voters.contains(&node)
+    })
+}
+
+/// What a notification about a node says.
+pub(super) struct NodeFacts {
+    pub(super) name: String,
+    /// The name of the event for programs.
+    pub(super) event: &'static str,
+    /// One word for the subject of a mail.
+    pub(super) label: &'static str,
+    pub(super) sentence: String,
+    pub(super) is_voter: bool,
+}
+
+impl NodeFacts {
+    pub(super) fn new(
+        context: &MessageContext<'_>,
+        notification: &Notification,
+        node: NodeId,
+        clock: &LocalClock,
+    ) -> Self {
+        let state = context.state;
+        let name = state.last_name(node).map_or_else(|| node.to_string(), escape_control);
+        let is_voter = state.servers().voters.contains(&node);
+        let voters = if is_voter { voters_sentence(context) } else { String::new() };
+        let (event, label, sentence) = if notification.kind != NotificationKind::Recovery {
+            let (since, advice) =
+                (clock.show_with_zone(notification.since), advice(state, node, None));
+            let text = format!("Node {name} has not responded since {since}.{voters} {advice}.");
+            ("node_failure", "unreachable", text)
+        } else if is_expected(state, node) {
+            let time = spoken(between(notification.since, notification.at));
+            let text = format!("Node {name} responds again, after {time}.{voters}");
+            ("node_recovery", "reachable", text)
+        } else {
+            let text = format!("Node {name}, which did not respond, was removed or replaced.");
+            ("node_recovery", "removed", text)
+        };
+        Self { name, event, label, sentence, is_voter }
+    }
+}
+
+/// How many voters may fail, as a sentence after a blank.
+pub(super) fn voters_sentence(context: &MessageContext<'_>) -> String {
+    let mut clause = context.quorum.describe();
+    if let Some(first) = clause.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    format!(" {clause}.")
+}
