@@ -22,7 +22,7 @@ use crate::ident::{JobId, NodeId, RunId};
 use crate::json::object::ToJson;
 use crate::run::launch::{execution_id, node_name};
 use crate::store::{
-    Ending, Execution, FinalState, Finished, Job, Killed, MemberState, Operation,
+    Ending, Execution, FinalState, Finished, Job, Killed, Member, MemberState, Operation,
     PAUSE_NOTE_MAX_BYTES, Reason, RunState,
 };
 
@@ -109,7 +109,11 @@ pub(in crate::api) fn remove_member(call: &Call<'_>) -> Handled {
         let sentence = format!("{} votes; remove it under /v1/voters first", member.name);
         return Err(conflict(&sentence));
     }
-    check_gone(call.view, (member.id, &member.name), "stop it first")?;
+    // A node gets the store number of the one that takes over its name, after a longer silence.
+    let is_successor = |other: &Member| other.id != member.id && other.store == member.store;
+    if member.state != MemberState::Left || !namesakes(call.view, &member.name).any(is_successor) {
+        check_gone(call.view, (member.id, &member.name), "stop it first")?;
+    }
     let body = member_object(call.view, member).to_json();
     let change = Change::Operation(Operation::Remove(member.id));
     Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(call.json(200, body))))

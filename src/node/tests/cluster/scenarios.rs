@@ -90,13 +90,18 @@ fn a_server_says_that_it_waits_for_its_name_and_then_replaces_its_namesake() {
         assert!(ready.contains(r#""reasons":["not_registered"]"#), "{ready}");
         assert!(ready.contains("has not responded for 60 s"), "{ready}");
     }
-    world.pass(30 * SECOND);
+    let new = world.machines[3].id;
+    world.run_to("the new name", |world| world.watch.oracle.state.member(new).is_some());
+    world.pass(SECOND);
     for _ in 0..2 {
         assert_eq!(ask(&mut world, leader, replace(), &body), 200);
         let others = world.machines.iter().filter(|machine| !machine.is_gone);
         let voters: Vec<_> = others.map(|machine| machine.id).collect();
         assert_eq!(world.watch.oracle.state.servers().voters, voters);
     }
+    let path = format!("/v1/members/n{}", old + 1);
+    assert_eq!(ask(&mut world, leader, (Method::Delete, &path), ""), 200);
+    assert_eq!(world.watch.oracle.state.member(world.machines[old].id), None);
     assert_eq!(ask(&mut world, 3, (Method::Get, "/ready"), ""), 200);
 }
 
