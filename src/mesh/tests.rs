@@ -565,6 +565,9 @@ fn an_old_server_is_superseded_only_by_a_server_of_the_recovered_cluster() {
             let new = world.add(0, true, 0, own);
             world.pass(10 * SECOND);
             assert_eq!(world.clusters()[new], ClusterId(recovered));
+        } else {
+            let is_named = was_refused(&world.machines[0].news, "before its recovery");
+            assert_eq!(is_named, cluster == recovered, "{:?}", world.machines[0].news);
         }
     }
 }
