@@ -27,8 +27,8 @@ mod status;
 pub mod types;
 
 pub use auth::authorize::{
-    ANSWER_FIELDS, Caller, CallerOrigin, ForeignPage, HostRule, Role, SENT_FIELDS, TokenError,
-    check_origin, forwarded,
+    ANSWER_FIELDS, Caller, CallerOrigin, EPOCH_FIELD, ForeignPage, HostRule, Role, SENT_FIELDS,
+    TokenError, check_origin, forwarded,
 };
 pub use auth::tokens::{ApiToken, TokenCheck, TokenFileError, read_tokens, token_line};
 pub use backup::reader::{ObjectReader, ReadStep};
@@ -46,7 +46,8 @@ pub use jobs::render::JobStyle;
 pub use jobs::trigger::{RunWait, group_of, runs_of_group};
 pub use response::search::Search;
 pub use response::stream::{ResponseStream, StreamProgress};
-pub use router::idempotency::key_text;
+pub use router::idempotency::{add_key, key_text};
+pub use router::source::{FORWARD_SCHEMA, LEADER_WAIT, STALE_FIELD};
 pub use runs::output::{OutputRequest, output_head};
 pub use runs::reason::{
     Cause, is_failed_start, of_run as why_ended, of_skip as why_skipped,
@@ -68,14 +69,14 @@ use crate::run::dispatch::Dispatch;
 use crate::run::session::Sessions;
 use crate::schedule::Scheduler;
 use crate::settings::Settings;
-use crate::store::{Job, KeyedRecord, Record, RequestKey, State};
+use crate::store::{Job, KeyedRecord, Record, RequestKey, State, Unapplied};
 use crate::time::{Mono, Now};
 
 use auth::authorize;
 use cluster::voters;
 use jobs::{dry_run, render as job_object, trigger};
 use router::call::Call;
-use router::{idempotency, params, table};
+use router::{idempotency, params, source, table};
 
 /// The code in [`ApiView::not_ready`] of a node that has not yet applied its journal after a
 /// restart. Such a node must not show its state, which may be older than in its responses before
@@ -105,6 +106,8 @@ pub struct LeaderView<'a> {
 pub struct ApiView<'a> {
     /// The applied state.
     pub state: &'a State,
+    /// The records of the journal that follow. They may never be committed.
+    pub unapplied: &'a Unapplied,
     /// What was read from the state for the latest requests.
     pub overview: &'a Overview,
     /// The leader's schedule.
@@ -129,6 +132,8 @@ pub struct ApiView<'a> {
     pub is_server: bool,
     /// The leader and its epoch; `None` while no leader is known.
     pub leader: Option<(NodeId, Epoch)>,
+    /// Whether the leader was lost a moment ago, so that requests wait for the next one.
+    pub awaits_leader: bool,
     /// The other nodes that this node believes to be alive.
     pub live: &'a BTreeSet<NodeId>,
     /// Until when servers count as responding, because they have taken part in the consensus.
@@ -191,8 +196,10 @@ pub enum ApiAction {
     /// [`handle`] again, without [`WAIT`], and responds with [`runs_of_group`].
     Wait(Box<RunWait>),
     /// Only the leader can handle the request. The client is authorised, so the node may forward
-    /// it.
+    /// it. While [`ApiView::awaits_leader`] holds, the node passes it to [`handle`] again later.
     Forward,
+    /// The same for a change that no record shows, so that the node must never repeat it.
+    ForwardOnce,
 }
 
 /// The object of a change. Changes of the same object are made one after another, so that each sees
@@ -288,6 +295,11 @@ pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAct
     }
 }
 
+/// Why the answer of this server to a read may differ from the leader's; `None` if it does not.
+pub fn staleness(view: &ApiView<'_>, request: &Request) -> Option<ErrorCode> {
+    source::staleness(view, table::find(request).ok()?.route)
+}
+
 /// Adds the idempotency key, if there is one, to the last record of a change.
 pub fn keyed(record: Record, key: Option<RequestKey>) -> Record {
     match key {
@@ -378,7 +390,8 @@ fn answer(
     // Even "not found" could contradict a response that this node sent before its restart. Only the
     // leader has metrics of jobs.
     let shows_jobs = found.route.role.is_some() && !matches!(found.route.reply, ReplyBody::Metrics);
-    if shows_jobs && view.not_ready.contains(&STARTING) {
+    let is_starting = view.not_ready.contains(&STARTING);
+    if shows_jobs && is_starting && !source::is_last_resort(view, found.route) {
         let sentence = "this node does not yet know all of its journal; try again";
         return Err(ApiError::new(ErrorCode::Starting, view.host.obstacle().unwrap_or(sentence)));
     }
@@ -400,11 +413,15 @@ fn answer(
     // The node must know that a request is a restore, to forward its body in pieces.
     let is_forwarded = !found.route.is_local && !found.route.is_streamed;
     if found.route.changes && view.leads.is_none() && is_forwarded {
-        return Ok(ApiAction::Forward);
+        let is_once = found.route.is_unrecorded;
+        return Ok(if is_once { ApiAction::ForwardOnce } else { ApiAction::Forward });
     }
     let consistent = request.query.iter().any(|(key, _)| key == CONSISTENT);
     if consistent && !found.route.changes && !found.route.on_worker {
         return Ok(ApiAction::Consistent);
+    }
+    if source::is_forwarded(view, found.route) {
+        return Ok(ApiAction::Forward);
     }
     if found.route.role.is_some() && view.state.is_half_restored() {
         return Ok(ApiAction::Later);
@@ -439,7 +456,8 @@ fn attach_key(action: &mut ApiAction, key: Option<RequestKey>) {
         | ApiAction::Later
         | ApiAction::Search(_)
         | ApiAction::Wait(_)
-        | ApiAction::Forward => {}
+        | ApiAction::Forward
+        | ApiAction::ForwardOnce => {}
     }
 }
 

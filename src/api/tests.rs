@@ -50,6 +50,7 @@ const NOON: Wall = Wall(1_780_315_200_000);
 
 struct World {
     state: State,
+    unapplied: Unapplied,
     overview: Overview,
     scheduler: Scheduler,
     dispatch: Dispatch,
@@ -77,6 +78,7 @@ impl World {
     fn new() -> Self {
         let mut world = Self {
             state: State::new(),
+            unapplied: Unapplied::default(),
             settings: Settings::default(),
             overview: Overview::default(),
             scheduler: Scheduler::default(),
@@ -141,6 +143,8 @@ impl World {
         let leads = LeaderView { dispatch: &self.dispatch, sessions: &self.sessions };
         ApiView {
             state: &self.state,
+            unapplied: &self.unapplied,
+            awaits_leader: false,
             overview: &self.overview,
             scheduler: &self.scheduler,
             leads: self.established.then_some(leads),
@@ -199,7 +203,7 @@ impl World {
                 }
                 head
             }
-            ApiAction::Forward => {
+            ApiAction::Forward | ApiAction::ForwardOnce => {
                 unavailable(ErrorCode::NoLeader, "the node would forward this to the leader")
             }
             ApiAction::Stream(mut head, mut stream) => {

@@ -19,6 +19,7 @@ impl Node {
                     return;
                 }
             }
+            core.forwards.compare(&entry);
             let notes = match self.leader {
                 Some(_) => failures::of_entry(&core.state, &entry, &core.run_ends),
                 None => Vec::new(),

@@ -432,9 +432,11 @@ impl Node {
         }
         core.worker.tick(now);
         core.answer_forwarded();
+        core.settle_forwarded(self.leader.as_mut());
         core.serve_reads(self.leader.as_mut());
         core.answer_ended();
         core.read_outputs_on();
+        self.continue_results();
         if self.leads() && !rules::claims_wait_for_commit() {
             self.apply_up_to(Index(u64::MAX));
         }

@@ -74,6 +74,9 @@ impl Reads {
 impl Core {
     /// Begins a consistent read for a client.
     pub(super) fn read(&mut self, leader: Option<&Leader>, mut asked: ClientRequest) {
+        if leader.is_none() && self.forwards.awaits_leader() {
+            return self.wait_for_leader(asked);
+        }
         asked.request.query.retain(|(key, _)| key != api::CONSISTENT);
         let wait = match (leader, self.known_leader(None)) {
             (Some(_), _) => ReadWait::Majority,
@@ -144,14 +147,21 @@ impl Core {
         // A large restore may take longer to apply than a read usually waits.
         let goes_on = |wait| matches!(wait, ReadWait::Applied(_)) && self.state.is_applying();
         let is_late = |waiting: &WaitingRead| waiting.late_at <= now && !goes_on(waiting.wait);
-        let is_due = |waiting: &WaitingRead| is_seen(waiting.wait) || is_late(waiting);
+        let known = self.known_leader(leader.as_deref()).map(|(node, _)| node);
+        let is_orphan = |wait| matches!(wait, ReadWait::Leader(asked) if known != Some(asked));
+        let is_due = |waiting: &WaitingRead| {
+            is_seen(waiting.wait) || is_orphan(waiting.wait) || is_late(waiting)
+        };
         let due = self.reads.waiting.iter().filter(|(_, waiting)| is_due(waiting));
         let due: Vec<u64> = due.map(|(&number, _)| number).take(SERVED_AT_ONCE).collect();
         self.reads.backlog_since = (due.len() == SERVED_AT_ONCE).then_some(now);
         for number in due {
             match self.reads.waiting.remove(&number) {
-                Some(WaitingRead { requester: Requester::Client(asked), wait, .. }) => {
+                Some(WaitingRead { requester: Requester::Client(mut asked), wait, .. }) => {
                     if is_seen(wait) {
+                        self.request(leader.as_deref_mut(), asked);
+                    } else if is_orphan(wait) {
+                        asked.request.query.push((api::CONSISTENT.into(), String::new()));
                         self.request(leader.as_deref_mut(), asked);
                     } else {
                         self.reply(asked.id, no_leader());

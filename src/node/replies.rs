@@ -92,6 +92,7 @@ impl Core {
         let Some(id) = id.into() else { return };
         let Some(response) = self.answer_forwarder(id, response) else { return };
         let Some(response) = self.hold_until_end(id, response) else { return };
+        let response = self.forwards.mark_stale(id, response);
         if response.status == 500 {
             self.log(
                 Level::Error,

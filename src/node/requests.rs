@@ -1,6 +1,7 @@
 //! Answers requests, at once or when what they wait for has happened.
 
 use super::effect::Effect;
+use super::forward::Effects;
 use super::leader::Leader;
 use super::unavailable::{disk_full, handing_over, stopping};
 use super::{ClientRequest, Core, DiskSpace, Leaving};
@@ -18,6 +19,7 @@ impl Core {
         mut leader: Option<&mut Leader>,
         asked: ClientRequest,
     ) -> bool {
+        let Some(asked) = self.refuse_misdirected(leader.as_deref(), asked) else { return false };
         let asked = match leader.as_deref_mut() {
             Some(leader) => leader.let_repeated_wait(self, asked),
             None => Some(asked),
@@ -25,6 +27,9 @@ impl Core {
         let Some(asked) = asked else { return false };
         let id = asked.id;
         let answer = api::handle(self.view(leader.as_deref()), &asked.request, &asked.peer);
+        let is_own = leader.is_none() && !matches!(answer, ApiAction::Forward);
+        let why = is_own.then(|| api::staleness(&self.view(None), &asked.request));
+        self.forwards.set_stale(id, why.flatten());
         match (answer, leader) {
             (ApiAction::Now(response), _) => {
                 self.reply(id, response);
@@ -65,13 +70,13 @@ impl Core {
                 leader.begin_restore(self, id, restore, asked.request.body);
             }
             (ApiAction::Transfer(to), Some(leader)) => leader.hand_over(self, to, Some(id)),
+            (ApiAction::Forward | ApiAction::Change(_), _) => self.forward(asked),
             (
-                ApiAction::Forward
-                | ApiAction::Change(_)
-                | ApiAction::Transfer(_)
-                | ApiAction::TestNotifications(_),
+                ApiAction::ForwardOnce | ApiAction::Transfer(_) | ApiAction::TestNotifications(_),
                 _,
-            ) => self.forward(asked),
+            ) => {
+                self.forward_with(asked, Effects::Unrecorded);
+            }
         }
         false
     }
@@ -82,6 +87,7 @@ impl Core {
             leader.map(|Leader { dispatch, sessions, .. }| LeaderView { dispatch, sessions });
         ApiView {
             state: &self.state,
+            unapplied: &self.log,
             overview: &self.searches.overview,
             scheduler: &self.scheduler,
             leads,
@@ -94,6 +100,7 @@ impl Core {
             api_address: self.settings.api_address,
             is_server: self.settings.server,
             leader: self.known_leader(leader),
+            awaits_leader: leader.is_none() && self.forwards.awaits_leader(),
             live: &self.live,
             heard_until: &self.heard_until,
             live_servers: &self.search.servers,

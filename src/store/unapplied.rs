@@ -140,6 +140,24 @@ impl Unapplied {
         kept.for_each(|entry| self.push(entry, state));
     }
 
+    /// A copy of `state` with all these records applied; `None` while it applies a record in steps.
+    /// This takes as long as a start of the node.
+    pub fn applied_to_copy_of(&self, state: &State) -> Option<State> {
+        if state.is_applying() {
+            return None;
+        }
+        let mut copy = State::new();
+        if state.applied() > Index(0) {
+            let mut loader = super::SnapshotLoader::new();
+            state.snapshot().into_iter().try_for_each(|chunk| loader.chunk(&chunk)).ok()?;
+            copy = loader.finish().ok()?;
+        }
+        for entry in &self.records {
+            copy.apply(entry.clone());
+        }
+        Some(copy)
+    }
+
     /// The number of unapplied records.
     pub fn len(&self) -> usize {
         self.records.len()

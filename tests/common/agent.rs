@@ -20,6 +20,13 @@ pub(crate) const MARK: &str = "BELLWETHER_TEST";
 /// The part that identifies the log line with the address of the agent.
 const LISTENING: &str = r#"msg="listening""#;
 
+/// The program that was built with the tests. `BENCH_PROGRAM` names another one, so that two
+/// versions can be compared.
+pub(crate) fn program() -> PathBuf {
+    let other = std::env::var_os("BENCH_PROGRAM").map(PathBuf::from);
+    other.unwrap_or_else(|| env!("CARGO_BIN_EXE_bellwether").into())
+}
+
 /// The arguments and the environment for an agent. The environment contains only the mark, `PATH`,
 /// and the variables that [`Builder::env`] adds.
 #[derive(Clone, Debug)]
@@ -159,12 +166,9 @@ impl Agent {
     }
 
     /// A builder for an agent with other flags, environment variables or an existing directory.
-    /// `BENCH_PROGRAM` names another program than the one that was built with the tests, so that
-    /// two versions can be compared.
     pub(crate) fn builder() -> Builder {
-        let other = std::env::var_os("BENCH_PROGRAM").map(PathBuf::from);
         Builder {
-            program: other.unwrap_or_else(|| env!("CARGO_BIN_EXE_bellwether").into()),
+            program: program(),
             stand_in: None,
             through: None,
             flags: Vec::new(),

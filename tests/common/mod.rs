@@ -18,11 +18,11 @@ pub(crate) mod server;
 mod terminal;
 mod user;
 
-pub(crate) use agent::{Agent, Builder};
+pub(crate) use agent::{Agent, Builder, program};
 pub(crate) use client::{Client, Connection, Reply};
 pub(crate) use keeper::Keeper;
 pub(crate) use moment::{Seed, pass, wait_for_a_file_beside};
-pub(crate) use net::{Net, make_key};
+pub(crate) use net::{Net, leader_of, make_key};
 pub(crate) use process::{Pid, alive, leftovers, raise_descriptors, send};
 pub(crate) use terminal::{at_terminal, typing_at_terminal};
 pub(crate) use user::{NOBODY, as_user, has_root_for, is_root};

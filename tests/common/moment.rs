@@ -52,6 +52,11 @@ impl Seed {
         Self { name: name.to_owned(), value, rng: Rng::new(value), has_passed: false }
     }
 
+    /// What `SURVIVAL_SEED` must be to repeat the test.
+    pub(crate) fn value(&self) -> u64 {
+        self.value
+    }
+
     /// Notes that the test has passed, so that the seed is not printed.
     pub(crate) fn passed(&mut self) {
         self.has_passed = true;

@@ -1,6 +1,6 @@
 //! What agents need to form a cluster on this host: addresses that no other test uses, and a key.
 
-use super::{Builder, Seed};
+use super::{Agent, Builder, DEADLINE, Seed, program, wait_until};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -21,6 +21,23 @@ impl Net {
         Self { drawn: [a, b] }
     }
 
+    /// Starts servers that found a cluster, and waits until they are ready. Their key is the new
+    /// file `key` in `home`.
+    pub(crate) fn found(
+        &self,
+        count: usize,
+        home: &Path,
+        adapt: impl Fn(Builder) -> Builder,
+    ) -> Vec<Agent> {
+        let key = home.join("key");
+        make_key(&program(), &key);
+        let server = || adapt(Agent::builder().flag("--bootstrap-expect", &count.to_string()));
+        let launch = |number| self.node(server(), number, &key).launch();
+        let mut agents: Vec<Agent> = (1..=count).map(launch).collect();
+        agents.iter_mut().for_each(Agent::wait_until_ready_again);
+        agents
+    }
+
     /// `agent` as the node with this number, from 1. It joins the first two nodes.
     pub(crate) fn node(&self, agent: Builder, number: usize, key: &Path) -> Builder {
         let [a, b] = self.drawn;
@@ -31,6 +48,18 @@ impl Net {
             .flag("--join", &format!("{},{}", address(1), address(2)))
             .flag("--encrypt-file", &key.display().to_string())
     }
+}
+
+/// Waits until exactly one of the `servers` leads, and returns its place.
+pub(crate) fn leader_of(servers: &[Agent]) -> usize {
+    let leads = |at: &usize| {
+        let reply = servers[*at].unix().try_request("GET", "/v1/isleader", &[], None);
+        reply.is_ok_and(|reply| reply.status == 200)
+    };
+    wait_until(DEADLINE, "one server leads", || {
+        let leaders: Vec<usize> = (0..servers.len()).filter(leads).collect();
+        leaders.first().copied().filter(|_| leaders.len() == 1)
+    })
 }
 
 /// Lets `program` make a key, and writes it to the new file `path`.

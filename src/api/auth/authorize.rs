@@ -101,7 +101,11 @@ pub struct HostRule {
 
 /// The request header fields that are forwarded to the leader. Nodes identify a field by its
 /// position in this list, so new fields must be added at the end.
-pub const SENT_FIELDS: [&str; 4] = ["Content-Type", "Idempotency-Key", "If-Match", "If-None-Match"];
+pub const SENT_FIELDS: [&str; 5] =
+    ["Content-Type", "Idempotency-Key", "If-Match", "If-None-Match", EPOCH_FIELD];
+
+/// The field in which a node names the only epoch that may handle a forwarded request.
+pub const EPOCH_FIELD: &str = "X-Epoch";
 
 /// The header fields of a response that the leader returns to the forwarding node. Nodes identify a
 /// field by its position in this list, so new fields must be added at the end.
@@ -123,7 +127,7 @@ pub const ANSWER_FIELDS: [&str; 11] = [
 const ALLOWED_FIELDS: &str =
     "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Range";
 /// Fields of responses that pages may see in addition to [`ANSWER_FIELDS`].
-const MORE_FIELDS: &str = "Content-Range, X-Whom";
+const MORE_FIELDS: &str = "Content-Range, X-Stale, X-Whom";
 /// How long a browser may remember what is allowed, in seconds.
 const MAX_AGE: &str = "600";
 
@@ -159,7 +163,7 @@ pub fn forwarded(peer: Caller, request: Request) -> (Caller, Request) {
     let mut headers = Headers::default();
     for (name, value) in request.headers.iter() {
         let known = SENT_FIELDS.iter().find(|known| known.eq_ignore_ascii_case(name));
-        if let Some(&known) = known {
+        if let Some(&known) = known.filter(|known| **known != EPOCH_FIELD) {
             headers.push(known, value);
         }
     }

@@ -107,7 +107,9 @@ pub(super) fn backup(call: &Call<'_>) -> Handled {
         return Err(ApiError::new(ErrorCode::Overloaded, sentence));
     };
     let head = Response::new(200, Body::Empty).header("Content-Type", "application/x-ndjson");
-    let lines = Items::Backup(BackupLines::new(call.view, backup));
+    let Some(lines) = BackupLines::new(call.view, backup).map(Items::Backup) else {
+        return Err(ApiError::new(ErrorCode::Starting, "a restore is being applied; try again"));
+    };
     Ok(ApiAction::Stream(head, Box::new(ResponseStream::new(lines, false))))
 }
 

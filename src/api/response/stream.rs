@@ -22,7 +22,7 @@ use crate::job::warnings::TagLookup;
 use crate::job::{Kept, Pretty, render, render_kept};
 use crate::json::object::ToJson;
 use crate::schedule::Budget;
-use crate::store::{Backup, BackupStep, Job, Killed};
+use crate::store::{Backup, BackupStep, Job, Killed, State};
 
 /// Size of a piece, in bytes. Its last object may exceed this, and its budget may end it early.
 const PIECE_BYTES: usize = 64 * 1024;
@@ -287,22 +287,33 @@ impl ResponseStream {
 #[derive(Debug)]
 pub(in crate::api) struct BackupLines {
     backup: Backup,
+    /// A state that is read instead of the node's, and its backup.
+    copy: Option<(Box<State>, Backup)>,
     /// The first line, until it is written.
     head: Option<BackupHeader>,
     jobs: u64,
 }
 
 impl BackupLines {
-    /// Creates the lines of `backup`, which must have just begun.
-    pub(in crate::api) fn new(view: &ApiView<'_>, backup: Backup) -> Self {
+    /// Creates the lines of `backup`, which must have just begun; `None` if that must wait.
+    ///
+    /// Without a leader, a server does not know which of its last records are committed. The
+    /// backup then has all of them, so that it lacks no change that this server has stored.
+    pub(in crate::api) fn new(view: &ApiView<'_>, backup: Backup) -> Option<Self> {
+        let mut copy = None;
+        if view.leader.is_none() && !view.unapplied.is_empty() {
+            let state = Box::new(view.unapplied.applied_to_copy_of(view.state)?);
+            copy = state.begin_backup().map(|backup| (state, backup));
+        }
+        let state = copy.as_ref().map_or(view.state, |(state, _)| state);
         let head = BackupHeader {
-            cluster: format!("{:016x}", view.state.servers().cluster.0).into(),
+            cluster: format!("{:016x}", state.servers().cluster.0).into(),
             format: FORMAT.into(),
-            index: view.state.applied().0,
+            index: state.applied().0,
             time: view.now.wall,
             version: VERSION,
         };
-        Self { backup, head: Some(head), jobs: 0 }
+        Some(Self { backup, copy, head: Some(head), jobs: 0 })
     }
 
     /// Appends lines to `out` until it is long enough for a piece.
@@ -312,7 +323,11 @@ impl BackupLines {
             out.push(b'\n');
         }
         let jobs = &mut self.jobs;
-        let step = self.backup.step(view.state, &mut |job| {
+        let (state, backup) = match &self.copy {
+            Some((state, backup)) => (&**state, backup),
+            None => (view.state, &self.backup),
+        };
+        let step = backup.step(state, &mut |job| {
             let kept = Kept {
                 counts: job.counts(),
                 created_at: Some(job.created),

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::idempotency::key_text;
+use super::idempotency::has_own_key;
 use super::params::{LOCAL_ZONE, Param, ParamKind};
 use crate::api::auth::authorize::Caller;
 use crate::api::change::{Change, Editor};
@@ -48,9 +48,9 @@ impl<'a> Call<'a> {
         &self.request.headers
     }
 
-    /// Whether the request has an idempotency key.
+    /// Whether the client has sent an idempotency key.
     pub(in crate::api) fn has_key(&self) -> bool {
-        key_text(self.request).is_some()
+        has_own_key(self.request)
     }
 
     /// Whether the query has `param`, with any value.

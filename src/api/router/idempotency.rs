@@ -12,12 +12,28 @@ use crate::api::types::{DeletedJob, JsonStr};
 use crate::api::{ApiView, OnApplied, WAIT};
 use crate::codec::Encoder;
 use crate::http::{Body, Method, Request, Response};
+use crate::ident::NodeId;
 use crate::json::object::ToJson;
 use crate::rng::stable_hash;
 use crate::store::{KEY_MAX_BYTES, Record, RequestKey};
 
 /// The request header that contains the key.
 const HEADER: &str = "Idempotency-Key";
+/// What the keys of [`add_key`] begin with.
+const OF_NODE: &str = "forwarded:";
+
+/// Gives a key to a request that has none, so that `node` can find the change after a failover.
+/// `number` is unique for that node.
+pub fn add_key(request: &mut Request, node: NodeId, number: u64) {
+    if request.headers.get(HEADER).is_none() {
+        request.headers.push(HEADER, format!("{OF_NODE}{node}:{number}").as_str());
+    }
+}
+
+/// Whether the client has given the request a key.
+pub(in crate::api) fn has_own_key(request: &Request) -> bool {
+    key_text(request).is_some_and(|key| !key.starts_with(OF_NODE))
+}
 
 /// The idempotency key of a request, without any check. `None` for methods that change nothing.
 pub fn key_text(request: &Request) -> Option<&str> {

@@ -9,4 +9,5 @@ pub(super) mod idempotency;
 mod openapi;
 pub(super) mod params;
 pub(super) mod route;
+pub(super) mod source;
 pub(super) mod table;

@@ -19,8 +19,12 @@ pub(in crate::api) struct Route {
     pub(in crate::api) role: Option<Role>,
     /// Whether the handler changes something. This does not depend on the method.
     pub(in crate::api) changes: bool,
-    /// Whether a node that is not the leader handles the request itself.
+    /// Whether a node that is not the leader calls the handler of a change itself.
     pub(in crate::api) is_local: bool,
+    /// Whether no record shows that the change was made, so that a node must not repeat it.
+    pub(in crate::api) is_unrecorded: bool,
+    /// Who answers, if the handler changes nothing.
+    pub(in crate::api) source: Source,
     /// Whether workers handle the request, too.
     pub(in crate::api) on_worker: bool,
     /// Whether the handler reads the body while it is still arriving.
@@ -36,6 +40,17 @@ pub(in crate::api) struct Route {
     /// What that response has as its body.
     pub(in crate::api) reply: ReplyBody,
     pub(in crate::api) handler: Handler,
+}
+
+/// What the response to a read depends on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::api) enum Source {
+    /// The node that is asked.
+    Node,
+    /// Only the replicated state. Each server answers, which keeps long lists from the leader.
+    Copy,
+    /// What the leader knows.
+    Leader,
 }
 
 /// The kinds of bodies of requests.
@@ -91,6 +106,8 @@ pub(super) fn reads(path: &'static str, reply: ReplyBody, handler: Handler) -> R
         role: Some(Role::Read),
         changes: false,
         is_local: true,
+        is_unrecorded: false,
+        source: Source::Leader,
         on_worker: false,
         is_streamed: false,
         summary: "",
@@ -125,13 +142,23 @@ pub(in crate::api) fn local(
 }
 
 pub(in crate::api) fn open(path: &'static str, reply: ReplyBody, handler: Handler) -> Route {
-    Route { role: None, on_worker: true, ..reads(path, reply, handler) }
+    Route { role: None, on_worker: true, ..reads(path, reply, handler) }.served_by(Source::Node)
 }
 
 impl Route {
     /// Says what the route does.
     pub(super) fn does(self, summary: &'static str) -> Self {
         Self { summary, ..self }
+    }
+
+    /// Says who answers a read, if not the leader.
+    pub(super) fn served_by(self, source: Source) -> Self {
+        Self { source, ..self }
+    }
+
+    /// Says that no record shows the change.
+    pub(super) fn unrecorded(self) -> Self {
+        Self { is_unrecorded: true, ..self }
     }
 
     /// Says what the handler reads in the body.

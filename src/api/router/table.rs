@@ -13,7 +13,7 @@ use super::params::{
     REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START,
     STATE, STEP, SUBJECT, TIMEZONE, TO, UNTIL, WAIT, WHO,
 };
-use super::route::{BodyKind, ReplyBody, Route, changes, json, local, open, reads};
+use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
 use crate::api::auth::authorize::Role;
 use crate::api::cluster::operations::{forget, kill};
 use crate::api::cluster::{audit, operations, voters};
@@ -73,6 +73,7 @@ fn jobs_routes() -> Vec<Route> {
     vec![
         reads("/v1/jobs", ReplyBody::Jobs, jobs::list)
             .does("List the jobs")
+            .served_by(Source::Copy)
             .takes(&JOB_FILTERS)
             .takes(&PAGE)
             .takes(&[JOB_SORT, FIELDS]),
@@ -92,7 +93,8 @@ fn jobs_routes() -> Vec<Route> {
         sets("/v1/jobs/{job}/enable", edit::enable, &[JOB_NOTE]).does("Enable a job"),
         sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE]).does("Disable a job"),
         changes(Post, "/v1/jobs/{job}/notify-test", Role::Run, results, notify::test)
-            .does("Send a test notification to each recipient of a job"),
+            .does("Send a test notification to each recipient of a job")
+            .unrecorded(),
         reads("/v1/jobs/{job}/next", ReplyBody::Preview, preview::of_job)
             .does("List the next due times of a job")
             .takes(&[COUNT, EXPLAIN]),
@@ -157,6 +159,7 @@ fn execution_routes() -> Vec<Route> {
         .does("Clear the history of a job"),
         reads("/v1/jobs/{job}/executions/{id}/output", ReplyBody::Output, output::show)
             .does("Show the full output of a run")
+            .served_by(Source::Copy)
             .takes(&[FOLLOW]),
         ends("/v1/jobs/{job}/executions/{id}/kill", Role::Run, kill).does("Kill a run"),
         ends("/v1/jobs/{job}/executions/{id}/forget", Role::Write, forget)
@@ -177,14 +180,16 @@ fn cluster_routes() -> Vec<Route> {
     let status = json::<NodeStatus<'_>>("the state of this node");
     vec![
         Route { on_worker: true, ..reads("/v1", status, cluster::status) }
-            .does("Show the state of this node"),
+            .does("Show the state of this node")
+            .served_by(Source::Node),
         reads("/v1/members", ReplyBody::Members, cluster::members)
             .does("List the nodes of the cluster")
             .takes(&PAGE)
             .takes(&[MEMBER_SORT, CLUSTER]),
         reads("/v1/leader", ReplyBody::Member, cluster::leader).does("Show the leader"),
         reads("/v1/isleader", ReplyBody::Leads, cluster::is_leader)
-            .does("Check whether this node is the leader"),
+            .does("Check whether this node is the leader")
+            .served_by(Source::Node),
         local(Get, "/v1/leave", ReplyBody::Members, cluster::leave)
             .does("Leave the cluster and stop, for old clients"),
         local(Post, "/v1/leave", ReplyBody::Members, cluster::leave)
@@ -211,6 +216,7 @@ fn cluster_routes() -> Vec<Route> {
             .with(BodyKind::Keys(&[OLD, NEW])),
         manages(Post, "/v1/voters/transfer", ReplyBody::Member, voters::transfer)
             .does("Transfer the leadership")
+            .unrecorded()
             .with(BodyKind::Keys(&[TO])),
     ]
 }
@@ -228,16 +234,20 @@ fn data_routes() -> Vec<Route> {
             .takes(&[REPLACE, PARTIAL, SET, ADOPT, PRUNE, DELETE_UP_TO])
             .with(BodyKind::Backup),
         Route { role: Some(Role::Admin), ..reads("/v1/backup", ReplyBody::Backup, backup::backup) }
-            .does("Download all jobs"),
+            .does("Download all jobs")
+            .served_by(Source::Copy),
         Route { role: Some(Role::Write), ..reads("/v1/audit", audit, audit::list) }
             .does("List the last changes, and who requested them")
+            .served_by(Source::Copy)
             .takes(&PAGE)
             .takes(&[WHO, SUBJECT, ACTION]),
         reads("/v1/openapi.json", ReplyBody::Document, describe)
             .does("Describe this API")
+            .served_by(Source::Node)
             .takes(&[SCHEMA]),
         Route { on_worker: true, ..reads("/metrics", ReplyBody::Metrics, cluster::metrics) }
             .does("Show metrics for Prometheus")
+            .served_by(Source::Node)
             .takes(&[CLUSTER]),
         open("/health", json::<Health>("the agent runs"), cluster::health)
             .does("Check that the agent is running"),

@@ -7,6 +7,7 @@ use super::render::Shown;
 use crate::api::error::ApiError;
 use crate::api::index::order::Rank;
 use crate::api::router::params::{BEFORE, NODE, SINCE, STATE, UNTIL};
+use crate::api::router::source::require_leader;
 use crate::api::types::ExecutionState;
 use crate::api::{ApiView, Call};
 use crate::cron::moment::Direction;
@@ -124,9 +125,14 @@ impl RunQuery {
 /// left out.
 ///
 /// # Errors
-/// 400 for an unknown state.
+/// 400 for an unknown state, and 503 for one that only the leader can tell from another.
 pub(super) fn states(call: &Call<'_>) -> Result<Vec<ExecutionState>, ApiError> {
     let given = call.words(&STATE)?;
+    let reported = [ExecutionState::Claimed, ExecutionState::Starting, ExecutionState::Running];
+    let named = reported.iter().filter(|state| given.contains(&state.name())).count();
+    if named > 0 && named < reported.len() && !given.contains(&"all") {
+        require_leader(call.view, "which open runs have started")?;
+    }
     let is_wanted = |state: &ExecutionState| {
         if given.is_empty() {
             !state.is_unstarted()

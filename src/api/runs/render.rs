@@ -180,7 +180,7 @@ fn progress(
         started_at: started(view, execution),
         reason,
         kill_at: kill_at(view, job, execution),
-        contact: style.contact.then(|| contact(view, execution.run.node)),
+        contact: (style.contact && view.leads.is_some()).then(|| contact(view, execution.run.node)),
     }
 }
 

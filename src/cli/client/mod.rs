@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::api::types::{Explanation, Job};
-use crate::api::{ApiError, ErrorCode};
+use crate::api::{ApiError, ErrorCode, STALE_FIELD};
 use crate::cli::command::{CommandLine, Effect};
 use crate::config::World;
 pub(super) use crate::text::percent_encoded as in_path;
@@ -41,6 +41,7 @@ pub(super) struct ApiClient<'a> {
     /// Where the first connection was accepted. What was checked there holds for no other agent.
     address: OnceCell<String>,
     has_dry_runs: OnceCell<bool>,
+    has_warned: Cell<bool>,
 }
 
 /// A request that has not been sent yet.
@@ -104,7 +105,14 @@ impl Request {
 impl<'a> ApiClient<'a> {
     pub(super) fn new(line: &'a CommandLine, world: &'a World) -> Self {
         let (address, has_dry_runs) = (OnceCell::new(), OnceCell::new());
-        Self { line, world, timeout: TIMEOUT.into(), address, has_dry_runs }
+        Self {
+            line,
+            world,
+            timeout: TIMEOUT.into(),
+            address,
+            has_dry_runs,
+            has_warned: false.into(),
+        }
     }
 
     /// Sends a request, and returns the response whatever its status is.
@@ -127,7 +135,23 @@ impl<'a> ApiClient<'a> {
             client = client.with_timeout(self.timeout.get())?;
         }
         let header = request.header.iter().map(|(name, value)| (*name, value.as_str()));
-        Ok(client.with_fields(header).request(&request.method, &request.target, request.body)?)
+        let client = client.with_fields(header);
+        let response = client.request(&request.method, &request.target, request.body)?;
+        self.warn_if_stale(&response);
+        Ok(response)
+    }
+
+    /// Says once if the server has answered without its leader.
+    fn warn_if_stale(&self, response: &ClientResponse) {
+        let field = response.fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(STALE_FIELD));
+        let Some((_, code)) = field.filter(|_| !self.has_warned.replace(true)) else { return };
+        if code == ErrorCode::NotUpgraded.name() {
+            log::warn!(
+                "the leader has an older version; only it knows the state of runs and nodes"
+            );
+        } else {
+            log::warn!("this server has no leader, so its data may be stale");
+        }
     }
 
     /// Sends a request, and returns the response unless it is an error.

@@ -36,7 +36,7 @@ const PIECE_BYTES: usize = 16 * 1024;
 const HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
 /// What the agent gets and sends in addition to [`SENT_FIELDS`] and [`ANSWER_FIELDS`].
 const MORE_SENT: &str = "Range";
-const MORE_ANSWERED: [&str; 2] = ["Accept-Ranges", "Content-Range"];
+const MORE_ANSWERED: [&str; 3] = ["Accept-Ranges", "Content-Range", crate::api::STALE_FIELD];
 
 /// What all connections share.
 struct Gate<'a> {

@@ -1,11 +1,14 @@
+mod reads;
+
 use super::*;
 use crate::api::Role;
 use crate::cluster::wire::FRAME_MAX_BYTES;
-use crate::cluster::{Append, EntryId, Envelope, Message};
+use crate::cluster::{Append, Envelope, Message};
 use crate::http::{BodyPiece, Headers, Method};
 use crate::ident::Epoch;
 use crate::job::Spec;
-use crate::node::testing::{at, every_second, node_after, node_id, records_of, sync, wired};
+use crate::journal::RawRecord;
+use crate::node::testing::{ask, at, every_second, node_after, node_id, records_of, sync, wired};
 use crate::node::{Durable, Effect, Input, Node, Produced};
 use crate::store::{Member, Record};
 
@@ -34,17 +37,36 @@ fn messages(node: &mut Node) -> Vec<PeerMessage> {
     effects.filter_map(message).collect()
 }
 
-/// A former leader that now follows another node.
+/// A former leader that now follows another node, of an older version.
 fn follower() -> Node {
+    follower_of(api::FORWARD_SCHEMA - 1)
+}
+
+/// A former leader that now follows a node with this schema.
+fn follower_of(schema: u16) -> Node {
     let mut node = node_after(records_of(&every_second()), 0);
     sync(&mut node);
-    let append =
-        Append { prev: EntryId::default(), records: Vec::new(), commit: Index(0), round: 1 };
-    let envelope = Envelope { epoch: Epoch(99), message: Message::Append(append) };
-    let now = node.core.now;
-    node.handle(Input::Peer(other(), PeerMessage::Consensus(envelope)), now);
-    while node.poll_effect().is_some() {}
+    replicate(&mut node, 99, Vec::new());
+    sync(&mut node);
+    let Record::Node(me) = records_of(&every_second()).remove(2) else { panic!("a node") };
+    let leader = Member { id: other(), name: "other".into(), schema, ..me };
+    replicate(&mut node, 99, vec![Record::EpochStart { leader: other() }, Record::Node(leader)]);
+    sync(&mut node);
     node
+}
+
+/// Lets the other node commit records in `epoch`. Operations are those of the client [`peer`].
+fn replicate(node: &mut Node, epoch: u64, records: Vec<Record>) {
+    let (prev, epoch, now) = (node.core.consensus.log().last(), Epoch(epoch), node.core.now);
+    let raw = |(index, record): (u64, Record)| {
+        let actor = if matches!(record, Record::Operation(_)) { peer().who } else { "node".into() };
+        let (kind, payload) = (record.kind(), record.encode(now.wall, &actor));
+        RawRecord { index: Index(index), epoch, kind, schema: record.schema(), payload }
+    };
+    let records: Vec<RawRecord> = (prev.index.0 + 1..).zip(records).map(raw).collect();
+    let commit = records.last().map_or(prev.index, |last| last.index);
+    let message = Message::Append(Append { prev, records, commit, round: 1 });
+    node.handle(Input::Peer(other(), PeerMessage::Consensus(Envelope { epoch, message })), now);
 }
 
 /// A request that another node than the leader has received over TCP.
@@ -58,6 +80,7 @@ fn request(path: &str, body: &str) -> Request {
         ("content-type", "application/json"),
         ("If-None-Match", "*"),
         ("IDEMPOTENCY-KEY", "once"),
+        ("X-Epoch", "1"),
     ] {
         headers.push(name, value);
     }
@@ -198,7 +221,7 @@ fn a_restore_is_forwarded_without_its_body_and_the_refusal_of_an_old_leader_is_p
     let Ok(PeerMessage::Forward(number, ..)) = forwarded(&mut node, restore) else {
         panic!("it is forwarded");
     };
-    let old = Box::new(api::unavailable(api::ErrorCode::NoLeader, "ask the leader itself, n1"));
+    let old = Box::new(api::unavailable(ErrorCode::NoLeader, "ask the leader itself, n1"));
     let now = node.core.now;
     node.handle(Input::Peer(other(), PeerMessage::Response(number, Index(0), old)), now);
     assert_eq!(replies(&mut node), [503]);
@@ -341,4 +364,71 @@ fn an_older_node_gets_no_field_that_it_does_not_know() {
         let has_field = sent.headers.iter().any(|(name, _)| *name == "X-Unchanged");
         assert_eq!(has_field, is_sent, "schema {schema}");
     }
+}
+
+/// The requests that the node forwards. Drops all other effects.
+fn forwards(node: &mut Node) -> Vec<(u64, Request)> {
+    let forward = |message| match message {
+        PeerMessage::Forward(number, _, request) => Some((number, *request)),
+        _ => None,
+    };
+    messages(node).into_iter().filter_map(forward).collect()
+}
+
+/// A message may arrive so late that its receiver leads again, and its sender has repeated it.
+#[test]
+fn a_leader_refuses_a_request_that_was_meant_for_another_epoch() {
+    for (offset, status) in [(0, 200), (1, 503)] {
+        let mut leader = node_after(records_of(&every_second()), 0);
+        sync(&mut leader);
+        let (peer, mut sent) = api::forwarded(peer(), request("/v1/pause", ""));
+        sent.headers.push(api::EPOCH_FIELD, (leader.state().epoch().0 - offset).to_string());
+        let message = wired(&leader, PeerMessage::Forward(1, peer, Box::new(sent)));
+        assert_eq!(answered(&mut leader, message).status, status);
+        assert_eq!(leader.state().paused().is_some(), status == 200);
+    }
+}
+
+#[test]
+fn a_change_is_repeated_only_if_it_has_certainly_had_no_effect() {
+    let (new, old) = (api::FORWARD_SCHEMA, api::FORWARD_SCHEMA - 1);
+    let unpause = || vec![Record::Operation(crate::store::Operation::Unpause)];
+    // The schema of the leader, the request, and the records of the same client after it.
+    for (schema, path, records, is_repeated) in [
+        (new, "/v1/pause", Vec::new(), true),
+        (new, "/v1/pause", unpause(), false),
+        (old, "/v1/pause", Vec::new(), false),
+        (new, "/v1/voters/transfer", Vec::new(), false),
+        (new, "/v1/jobs/a/notify-test", Vec::new(), false),
+    ] {
+        let mut node = follower_of(schema);
+        let message = forwarded(&mut node, request(path, "")).expect("it is forwarded");
+        let PeerMessage::Forward(_, _, first) = message else { panic!("{message:?}") };
+        assert_eq!(first.headers.get(api::EPOCH_FIELD), (schema == new).then_some("99"));
+        replicate(&mut node, 99, records);
+        replicate(&mut node, 100, Vec::new());
+        sync(&mut node);
+        replicate(&mut node, 100, vec![Record::EpochStart { leader: other() }]);
+        let again = forwards(&mut node);
+        let epochs: Vec<_> = again.iter().map(|(_, r)| r.headers.get(api::EPOCH_FIELD)).collect();
+        assert_eq!(epochs, is_repeated.then_some(Some("100")).as_slice(), "{path}, {schema}");
+        if !is_repeated {
+            node.handle(Input::Tick, at(2));
+            assert_eq!(replies(&mut node), [504], "{path}, {schema}");
+        }
+    }
+}
+
+#[test]
+fn the_key_that_a_node_adds_makes_no_new_version_of_an_unchanged_job() {
+    let mut node = follower_of(api::FORWARD_SCHEMA);
+    ask(&mut node, Method::Post, "/v1/jobs/a/enable", "");
+    let (_, sent) = forwards(&mut node).remove(0);
+    assert!(api::key_text(&sent).is_some(), "{sent:?}");
+    let mut leader = node_after(records_of(&every_second()), 0);
+    sync(&mut leader);
+    let (peer, sent) = api::forwarded(peer(), sent);
+    let before = leader.state().applied();
+    let answer = answered(&mut leader, PeerMessage::Forward(1, peer, Box::new(sent)));
+    assert_eq!((answer.status, leader.state().applied()), (200, before));
 }

@@ -8,6 +8,7 @@
 mod choices;
 mod clients;
 mod crowd;
+mod failovers;
 mod health;
 mod injected_faults;
 mod machine;

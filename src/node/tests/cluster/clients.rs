@@ -187,7 +187,7 @@ impl World {
         let (method, path) = line;
         // Requests for voters that already vote, or for another leader, write no record.
         let writes = !path.starts_with("/v1/voters") && path != "/v1/leave";
-        let changes = method != Method::Get && writes;
+        let changes = !matches!(method, Method::Get | Method::Head) && writes;
         let (path, body) = (path.to_owned(), body.to_owned());
         let wish = Wish { who: who.clone(), method, path, body, keyed: false, changes, tries: 0 };
         self.ask(machine, wish);

@@ -42,6 +42,10 @@ fn follower(world: &World) -> usize {
 pub(super) fn ask(world: &mut World, at: usize, line: (Method, &str), body: &str) -> u16 {
     let who = world.wish(at, line, body);
     world.pass(SECOND);
+    // It may wait for the next leader.
+    if !world.wishes.contains_key(&who) {
+        world.pass(2 * SECOND);
+    }
     world.wishes[&who]
 }
 

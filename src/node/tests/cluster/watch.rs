@@ -177,6 +177,11 @@ impl Watch {
         let keyed = entry.actor.starts_with('k') && !self.steps;
         let effects = self.oracle.effects.get(&entry.actor).map_or(0, Vec::len);
         assert!(!keyed || effects <= 1, "{} has more than one effect", entry.actor);
+        // A node repeats a forwarded request only if it has had no effect.
+        let of_client = |actor: &str| actor.starts_with('r') && actor[1..].parse::<u64>().is_ok();
+        let is_single = !matches!(entry.record, Record::RestorePart(_) | Record::RestoreCommit(_));
+        let is_once = effects <= 1 || !is_single || !of_client(&entry.actor);
+        assert!(is_once, "{} is applied twice: {entry:?}", entry.actor);
         match (change, &entry.record) {
             (StateChange::Claimed(job, group), _) => {
                 let stored = self.oracle.state.job(*job).expect("it was claimed");

@@ -1,0 +1,75 @@
+//! Decides which server answers a read.
+//!
+//! Only the leader knows what open runs do and which nodes respond, so the other servers forward
+//! reads to it. A server that cannot ask the leader answers from its own copy of the state, and
+//! says so in the header field [`STALE_FIELD`].
+
+use std::time::Duration;
+
+use super::route::{ReplyBody, Route, Source};
+use crate::api::ApiView;
+use crate::api::error::{ApiError, ErrorCode};
+
+/// The header field of a response that the leader might give differently. Its value is the name of
+/// an [`ErrorCode`].
+pub const STALE_FIELD: &str = "X-Stale";
+
+/// The oldest schema of records with which a leader answers all reads for other servers, and
+/// refuses a request that was meant for another epoch.
+pub const FORWARD_SCHEMA: u16 = 7;
+
+/// How long a request waits for the next leader after a server has lost the last one.
+pub const LEADER_WAIT: Duration = Duration::from_secs(2);
+
+/// Why the answer of this server may differ from the leader's; `None` if it does not.
+pub(in crate::api) fn staleness(view: &ApiView<'_>, route: &Route) -> Option<ErrorCode> {
+    let why = obstacle(view).filter(|_| view.is_server && !route.changes)?;
+    match route.source {
+        Source::Node => None,
+        Source::Copy => Some(why).filter(|why| *why == ErrorCode::NoLeader),
+        Source::Leader => Some(why),
+    }
+}
+
+/// Whether the read goes to the leader, or waits until there is one.
+pub(in crate::api) fn is_forwarded(view: &ApiView<'_>, route: &Route) -> bool {
+    match route.source {
+        _ if route.changes || view.leads.is_some() => false,
+        Source::Node => false,
+        Source::Copy => view.awaits_leader,
+        Source::Leader => view.awaits_leader || obstacle(view).is_none(),
+    }
+}
+
+/// Whether this is a backup on a server that has found no leader since its start. Without a
+/// majority it never learns what is committed, and its journal may be all that is left.
+pub(in crate::api) fn is_last_resort(view: &ApiView<'_>, route: &Route) -> bool {
+    let has_journal = view.state.applied().0 > 0 || !view.unapplied.is_empty();
+    matches!(route.reply, ReplyBody::Backup)
+        && view.leader.is_none()
+        && view.uptime >= LEADER_WAIT
+        && has_journal
+}
+
+/// Refuses a question that no copy of the state can answer.
+///
+/// # Errors
+/// 503 on a server that does not lead.
+pub(in crate::api) fn require_leader(view: &ApiView<'_>, what: &str) -> Result<(), ApiError> {
+    let Some(code) = obstacle(view) else { return Ok(()) };
+    let why = match code {
+        ErrorCode::NotUpgraded => "it is of an older version; send the request to it",
+        _ => "there is none at the moment",
+    };
+    Err(ApiError::new(code, format!("only the leader knows {what}, and {why}")))
+}
+
+/// Why this server cannot get the leader's answer.
+fn obstacle(view: &ApiView<'_>) -> Option<ErrorCode> {
+    if view.leads.is_some() {
+        return None;
+    }
+    let Some((leader, _)) = view.leader else { return Some(ErrorCode::NoLeader) };
+    let schema = view.state.member(leader).map_or(0, |leader| leader.schema);
+    (schema < FORWARD_SCHEMA).then_some(ErrorCode::NotUpgraded)
+}

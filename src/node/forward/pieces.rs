@@ -1,0 +1,409 @@
+//! Bodies that are too long for one message: those of restores and of their results, and those of
+//! the answers to reads.
+//!
+//! A restore is forwarded without its body. The leader asks for one piece of the body after
+//! another, and only then does the follower read that piece from its client. Results come back in
+//! the same way: the follower asks for the next piece when the client has taken the previous one.
+//! No message is repeated. If one is lost, both nodes give up after [`PIECE_WAIT`] at the latest.
+//! A leader of version 0.1.0 refuses a restore.
+
+use std::time::Duration;
+
+use super::{ForwardedRequest, STEPPED_DOWN, WHOLE_MAX_BYTES, no_leader};
+use crate::api;
+use crate::http::{Body, BodyPiece, Response};
+use crate::ident::{Epoch, Index, NodeId, RequestId, StreamId};
+use crate::node::effect::{Effect, Level, PeerMessage, Produced};
+use crate::node::unavailable::overloaded_by;
+use crate::node::{ClientRequest, Core, Node, OUTCOME_WAIT, PIECE_WAIT};
+use crate::time::Mono;
+
+/// The longest piece of results, and the most that a node asks for at once. Together they stay well
+/// below what a stream between nodes may hold.
+const PIECE_MAX_BYTES: usize = 96 * 1024;
+pub(super) const PIECES_AT_ONCE: usize = 16;
+/// Most bytes of complete answers that a leader keeps for other nodes.
+pub(super) const KEPT_MAX_BYTES: usize = 64 * 1024 * 1024;
+/// How long a node that no longer leads has for a piece. It may only have handed over.
+const FORMER_LEADER_WAIT: Duration = Duration::from_secs(1);
+/// The number of a piece that never exists. Asking for it makes the leader drop the results.
+const NO_PIECE: u64 = u64::MAX;
+
+/// The long bodies that pass through another node than the leader.
+#[derive(Debug, Default)]
+pub(super) struct PassedBodies {
+    /// The restores that this node has forwarded, and that are not answered yet.
+    sent: Vec<SentRestore>,
+    /// The results that this node passes on to its clients.
+    passed: Vec<PassedResults>,
+    /// The results that this node, the leader, keeps for other nodes.
+    kept: Vec<KeptResults>,
+}
+
+#[derive(Debug)]
+struct SentRestore {
+    number: u64,
+    request: RequestId,
+    leader: (NodeId, Epoch),
+    /// The number of pieces that were sent to the leader.
+    pieces: u64,
+    /// Whether the whole body was sent, so that the restore may take effect.
+    is_whole: bool,
+    late_at: Mono,
+}
+
+#[derive(Debug)]
+struct PassedResults {
+    stream: StreamId,
+    /// The leader, and the number of the request.
+    from: (NodeId, u64),
+    is_read: bool,
+    /// The number of pieces that have arrived.
+    pieces: u64,
+    next: NextPiece,
+}
+
+#[derive(Debug)]
+enum NextPiece {
+    NotWanted,
+    /// The client wants it, and too many other pieces are on their way.
+    Queued,
+    /// The leader is asked for it, and has time until then.
+    Wanted(Mono),
+    /// It is here; `None` if the leader can't send it.
+    Here(Option<BodyPiece>),
+}
+
+#[derive(Debug)]
+struct KeptResults {
+    /// What is produced and not sent yet, and the stream that produces the rest, if there is any.
+    bytes: Vec<u8>,
+    stream: Option<StreamId>,
+    /// The node that asks for them, and its number for the request.
+    to: (NodeId, u64),
+    /// Whether they are right only while this node leads.
+    is_read: bool,
+    /// Whether the other node waits for the next piece.
+    is_wanted: bool,
+    /// The number of pieces that were sent.
+    pieces: u64,
+    late_at: Mono,
+}
+
+impl PassedBodies {
+    /// How many restores are forwarded and not answered.
+    pub(super) fn sent(&self) -> usize {
+        self.sent.len()
+    }
+
+    /// For how many requests this node keeps results for another node.
+    pub(super) fn kept(&self) -> usize {
+        self.kept.len()
+    }
+
+    /// When [`Core::give_up_bodies`] must be called at the latest.
+    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+        let sent = self.sent.iter().map(|sent| sent.late_at);
+        let kept = self.kept.iter().map(|kept| kept.late_at);
+        let passed = self.passed.iter().filter_map(|passed| match passed.next {
+            NextPiece::Wanted(late_at) => Some(late_at),
+            NextPiece::NotWanted | NextPiece::Queued | NextPiece::Here(_) => None,
+        });
+        sent.chain(kept).chain(passed).min()
+    }
+}
+
+impl Core {
+    /// Forwards a client's restore to the leader, or refuses it if there is none.
+    pub(in crate::node) fn forward_streamed(&mut self, asked: ClientRequest) {
+        // The body of a request with an unusual spelling of the path is complete.
+        let (request, is_whole) = (asked.id, !asked.request.body.is_empty());
+        if let Some((number, leader)) = self.send_to_leader(&asked) {
+            let late_at = self.now.mono + PIECE_WAIT;
+            let sent = SentRestore { number, request, leader, pieces: 0, is_whole, late_at };
+            self.forwards.bodies.sent.push(sent);
+        }
+    }
+
+    /// The node that has forwarded this request, and its number for it. `None` if the request is
+    /// from a client of this node.
+    pub(in crate::node) fn forwarder(&self, id: RequestId) -> Option<(NodeId, u64)> {
+        self.forwards.received.get(&id).copied()
+    }
+
+    /// Asks for the piece with the number `at` of the body of a restore: either the client, or the
+    /// node that has forwarded the request.
+    pub(in crate::node) fn read_body(&mut self, id: RequestId, at: u64) {
+        match self.forwarder(id) {
+            Some((to, number)) => self.send(to, PeerMessage::BodyWanted(number, at)),
+            None => self.effects.push_back(Effect::ReadBody(id)),
+        }
+    }
+
+    /// Handles the leader's question for a piece of a body.
+    pub(in crate::node) fn body_wanted(&mut self, (from, number): (NodeId, u64), at: u64) {
+        let is_meant = |sent: &&mut SentRestore| {
+            (sent.leader.0, sent.number, sent.pieces) == (from, number, at)
+        };
+        match self.forwards.bodies.sent.iter_mut().find(is_meant) {
+            Some(sent) => {
+                sent.late_at = self.now.mono + PIECE_WAIT;
+                self.effects.push_back(Effect::ReadBody(sent.request));
+            }
+            // This node has given up the restore. The leader need not wait for it.
+            None => self.send(from, PeerMessage::BodyPiece(number, at, None)),
+        }
+    }
+
+    /// Sends the next piece of a body to the leader; `None` if the client is gone.
+    pub(in crate::node) fn pass_body(&mut self, id: RequestId, piece: Option<BodyPiece>) {
+        let mut all = self.forwards.bodies.sent.iter_mut();
+        let Some(sent) = all.find(|sent| sent.request == id) else { return };
+        let ((to, _), number, at) = (sent.leader, sent.number, sent.pieces);
+        sent.pieces += 1;
+        sent.is_whole = piece.as_ref().is_some_and(|piece| piece.is_last);
+        sent.late_at = self.now.mono + PIECE_WAIT;
+        self.send(to, PeerMessage::BodyPiece(number, at, piece));
+    }
+
+    /// Handles the leader's answer to a restore. An answer without a body has the results of all
+    /// jobs, which are still with the leader.
+    pub(super) fn restore_answered(
+        &mut self,
+        from: (NodeId, u64),
+        until: Index,
+        mut answer: Response,
+    ) {
+        let bodies = &mut self.forwards.bodies;
+        let is_meant = |sent: &SentRestore| (sent.leader.0, sent.number) == from;
+        let Some(at) = bodies.sent.iter().position(is_meant) else { return };
+        let SentRestore { request, .. } = bodies.sent.remove(at);
+        if answer.body == Body::Empty {
+            answer.body = self.pass_results_of(from, false);
+        }
+        let late_at = self.now.mono + OUTCOME_WAIT;
+        self.forwards.held.push(ForwardedRequest { until, request, late_at, answer });
+    }
+
+    /// The client's response for the leader's answer to a read.
+    pub(super) fn pass_read(&mut self, from: (NodeId, u64), mut answer: Response) -> Response {
+        if answer.body == Body::Empty && answer.status != 304 {
+            answer.body = self.pass_results_of(from, true);
+        }
+        answer
+    }
+
+    /// The body for results that are still with the leader.
+    fn pass_results_of(&mut self, from: (NodeId, u64), is_read: bool) -> Body {
+        self.next_stream += 1;
+        let (stream, next) = (StreamId(self.next_stream), NextPiece::NotWanted);
+        self.forwards.bodies.passed.push(PassedResults { stream, from, is_read, pieces: 0, next });
+        Body::Stream(stream)
+    }
+
+    /// Keeps the results of a restore until the other node has asked for all of them.
+    pub(super) fn keep_results(&mut self, to: (NodeId, u64), stream: StreamId) {
+        self.keep(to, false, Vec::new(), Some(stream));
+    }
+
+    /// The answer to the read of another node. A long body is kept until that node asks for it.
+    pub(super) fn keep_read(&mut self, to: (NodeId, u64), mut answer: Response) -> Response {
+        // A list may have been found in steps, of which the last ones came too late.
+        if self.consensus.election().leads().is_none() {
+            if let Body::Stream(stream) = answer.body {
+                self.close_stream(stream);
+            }
+            return no_leader(STEPPED_DOWN);
+        }
+        match std::mem::replace(&mut answer.body, Body::Empty) {
+            Body::Stream(stream) => self.keep(to, true, Vec::new(), Some(stream)),
+            Body::Bytes(bytes) if bytes.len() > WHOLE_MAX_BYTES => {
+                let kept = self.forwards.bodies.kept.iter().map(|kept| kept.bytes.len());
+                if kept.sum::<usize>() + bytes.len() > KEPT_MAX_BYTES {
+                    return overloaded_by("too many long responses are being read");
+                }
+                self.keep(to, true, bytes, None);
+            }
+            body @ (Body::Bytes(_) | Body::Empty) => answer.body = body,
+        }
+        answer
+    }
+
+    fn keep(&mut self, to: (NodeId, u64), is_read: bool, bytes: Vec<u8>, stream: Option<StreamId>) {
+        let late_at = self.now.mono + PIECE_WAIT;
+        let kept = KeptResults { bytes, stream, to, is_read, is_wanted: false, pieces: 0, late_at };
+        self.forwards.bodies.kept.push(kept);
+    }
+
+    /// Handles the leader's next piece of the results.
+    pub(in crate::node) fn results_received(
+        &mut self,
+        from: (NodeId, u64),
+        at: u64,
+        piece: Option<BodyPiece>,
+    ) {
+        let is_meant = |passed: &&mut PassedResults| {
+            (passed.from, passed.pieces) == (from, at)
+                && matches!(passed.next, NextPiece::Wanted(_))
+        };
+        if let Some(passed) = self.forwards.bodies.passed.iter_mut().find(is_meant) {
+            passed.pieces += 1;
+            passed.next = NextPiece::Here(piece);
+            self.effects.push_back(Effect::StreamReady(passed.stream));
+        }
+    }
+
+    /// Appends the next piece of the results to `buf`, or asks the leader for it. `None` if the
+    /// stream is from this node.
+    pub(in crate::node) fn pass_results(
+        &mut self,
+        stream: StreamId,
+        buf: &mut Vec<u8>,
+    ) -> Option<Produced> {
+        let mut all = self.forwards.bodies.passed.iter_mut();
+        let passed = all.find(|passed| passed.stream == stream)?;
+        let produced = match std::mem::replace(&mut passed.next, NextPiece::NotWanted) {
+            NextPiece::Here(Some(piece)) => {
+                buf.extend_from_slice(&piece.bytes);
+                if piece.is_last { Produced::Done } else { Produced::More }
+            }
+            NextPiece::Here(None) => Produced::Cut,
+            NextPiece::NotWanted | NextPiece::Queued => {
+                passed.next = NextPiece::Queued;
+                self.ask_for_pieces();
+                Produced::Waiting
+            }
+            NextPiece::Wanted(late_at) => {
+                passed.next = NextPiece::Wanted(late_at);
+                Produced::Waiting
+            }
+        };
+        if produced == Produced::Cut {
+            let message = "the leader's response is incomplete: the leader is unreachable";
+            self.log(Level::Warn, message, Vec::new());
+        }
+        if matches!(produced, Produced::Done | Produced::Cut) {
+            self.forwards.bodies.passed.retain(|passed| passed.stream != stream);
+        }
+        Some(produced)
+    }
+
+    /// Asks for the pieces that clients want, as far as there is room for them.
+    fn ask_for_pieces(&mut self) {
+        let all = &mut self.forwards.bodies.passed;
+        let wanted = all.iter().filter(|passed| matches!(passed.next, NextPiece::Wanted(_)));
+        let room = PIECES_AT_ONCE.saturating_sub(wanted.count());
+        let queued = all.iter_mut().filter(|passed| matches!(passed.next, NextPiece::Queued));
+        for passed in queued.take(room) {
+            let wait = if passed.is_read { OUTCOME_WAIT } else { PIECE_WAIT };
+            passed.next = NextPiece::Wanted(self.now.mono + wait);
+            let message = PeerMessage::ResponseWanted(passed.from.1, passed.pieces);
+            self.effects.push_back(Effect::Send(passed.from.0, message));
+        }
+    }
+
+    /// Forgets the results that a client no longer wants.
+    pub(in crate::node) fn drop_results(&mut self, stream: StreamId) {
+        let all = &mut self.forwards.bodies.passed;
+        let Some(at) = all.iter().position(|passed| passed.stream == stream) else { return };
+        let (leader, number) = all.remove(at).from;
+        if self.checks_epoch(leader) {
+            self.send(leader, PeerMessage::ResponseWanted(number, NO_PIECE));
+        }
+    }
+
+    /// Answers the restores whose leader is gone or silent, and forgets results that nobody wants.
+    pub(super) fn give_up_bodies(&mut self) {
+        let (now, leader) = (self.now.mono, self.known_leader(None));
+        let bodies = &mut self.forwards.bodies;
+        let kept = bodies.kept.extract_if(.., |kept| kept.late_at <= now);
+        for stream in kept.filter_map(|kept| kept.stream) {
+            self.streams.remove(&stream);
+            self.scrapes.remove(&stream);
+        }
+        for passed in &mut bodies.passed {
+            if let NextPiece::Wanted(late_at) = &mut passed.next
+                && leader.is_none_or(|(leader, _)| leader != passed.from.0)
+            {
+                *late_at = (*late_at).min(now + FORMER_LEADER_WAIT);
+            }
+            if matches!(passed.next, NextPiece::Wanted(late_at) if late_at <= now) {
+                passed.next = NextPiece::Here(None);
+                self.effects.push_back(Effect::StreamReady(passed.stream));
+            }
+        }
+        let is_over = |sent: &mut SentRestore| sent.late_at <= now || leader != Some(sent.leader);
+        let over: Vec<SentRestore> = bodies.sent.extract_if(.., is_over).collect();
+        self.ask_for_pieces();
+        for sent in over {
+            // The leader may still lead, and refuses other restores while it waits for a piece.
+            let piece = PeerMessage::BodyPiece(sent.number, sent.pieces, None);
+            self.send(sent.leader.0, piece);
+            let sentence =
+                "the leader is unreachable, and nothing was changed; try again in a moment";
+            self.reply(
+                sent.request,
+                if sent.is_whole {
+                    api::outcome_unknown()
+                } else {
+                    api::unavailable(api::ErrorCode::NoLeader, sentence)
+                },
+            );
+        }
+    }
+}
+
+impl Node {
+    /// Handles the question of another node for the piece `at` of the results of its request.
+    pub(in crate::node) fn results_wanted(&mut self, to: (NodeId, u64), at: u64) {
+        let all = &mut self.core.forwards.bodies.kept;
+        let place = all.iter().position(|kept| kept.to == to);
+        match place.map(|place| all.remove(place)) {
+            Some(kept) if kept.pieces == at => self.send_piece(kept),
+            other => self.cut_results(to, at, other.and_then(|kept| kept.stream)),
+        }
+    }
+
+    /// Sends the pieces that have waited for outputs from the disk.
+    pub(in crate::node) fn continue_results(&mut self) {
+        let wanted = self.core.forwards.bodies.kept.extract_if(.., |kept| kept.is_wanted);
+        for kept in wanted.collect::<Vec<_>>() {
+            self.send_piece(kept);
+        }
+    }
+
+    /// Sends the next piece if it is ready, and keeps the rest.
+    fn send_piece(&mut self, mut kept: KeptResults) {
+        let (to, at) = (kept.to, kept.pieces);
+        let produced = match kept.stream {
+            Some(_) if kept.is_read && !self.leads() => Produced::Cut,
+            Some(stream) if kept.bytes.is_empty() => self.produce(stream, &mut kept.bytes),
+            Some(_) | None => Produced::More,
+        };
+        if produced == Produced::Cut {
+            return self.cut_results(to, at, kept.stream);
+        }
+        kept.stream = kept.stream.filter(|_| produced != Produced::Done);
+        kept.is_wanted = produced == Produced::Waiting && kept.bytes.is_empty();
+        if !kept.is_wanted {
+            let rest = kept.bytes.split_off(kept.bytes.len().min(PIECE_MAX_BYTES));
+            let bytes = std::mem::replace(&mut kept.bytes, rest);
+            let is_last = kept.bytes.is_empty() && kept.stream.is_none();
+            let piece = Some(BodyPiece { bytes, is_last });
+            self.core.send(to.0, PeerMessage::ResponsePiece(to.1, at, piece));
+            if is_last {
+                return;
+            }
+            (kept.pieces, kept.late_at) = (at + 1, self.core.now.mono + PIECE_WAIT);
+        }
+        self.core.forwards.bodies.kept.push(kept);
+    }
+
+    /// Drops the rest of the results, and says that the piece `at` does not come.
+    fn cut_results(&mut self, to: (NodeId, u64), at: u64, stream: Option<StreamId>) {
+        if let Some(stream) = stream {
+            self.core.close_stream(stream);
+        }
+        self.core.send(to.0, PeerMessage::ResponsePiece(to.1, at, None));
+    }
+}
