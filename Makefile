@@ -90,9 +90,11 @@ sim:
 	GOSSIP_NODES=1000 GOSSIP_SEEDS=4 GOSSIP_MINUTES=60 \
 		$(CARGO) test --locked --release --lib gossip::tests::measure -- --nocapture
 
+# Real agents that are killed, paused and partitioned for so long, in network namespaces of their
+# own. Needs user namespaces and iproute2. SURVIVAL_SEED=n repeats the faults.
+SOAK_SECONDS ?= 600
 soak:
-	@echo "make $@: not available yet" >&2
-	@exit 2
+	SOAK_SECONDS=$(SOAK_SECONDS) $(CARGO) test --locked --test soak
 
 # DESTDIR is put before every path, for packages.
 install: release

@@ -46,6 +46,7 @@ need "gcc libc6-dev" "a linker" command -v cc
 need tzdata "the time zones" test -e /usr/share/zoneinfo/Europe/Berlin
 need util-linux "setsid, unshare, nsenter and mount" sh -c "command -v setsid && command -v unshare && command -v nsenter"
 need mount "mount" command -v mount
+need iproute2 "ip" sh -c "command -v ip || test -x /usr/sbin/ip"
 need coreutils "mkfifo" command -v mkfifo
 need curl "curl" command -v curl
 need jq "jq" command -v jq

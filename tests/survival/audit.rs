@@ -51,8 +51,7 @@ pub(crate) fn audit(client: &Client, jobs: &[Job], seen: &Seen, losses: Losses) 
         let found: BTreeMap<String, Value> =
             list.iter().map(|item| (text(item, "id").to_owned(), item.clone())).collect();
         assert_eq!(found.len(), list.len(), "ids of {} are not unique", job.name);
-        let audit = Audit { job, shown: &shown, found: &found, losses, wrong: &mut wrong };
-        audit.run(seen);
+        wrong.extend(faults(job, &shown, &found, seen, losses));
         books.insert(job.name.clone(), found);
     }
     for name in &seen.created {
@@ -63,6 +62,19 @@ pub(crate) fn audit(client: &Client, jobs: &[Job], seen: &Seen, losses: Losses) 
     let few: Vec<&String> = wrong.iter().take(60).collect();
     assert!(wrong.is_empty(), "{} things are wrong: {few:#?}", wrong.len());
     books
+}
+
+/// Where the job object `shown`, its executions `found` and its witness file disagree.
+pub(crate) fn faults(
+    job: &Job,
+    shown: &Value,
+    found: &BTreeMap<String, Value>,
+    seen: &Seen,
+    losses: Losses,
+) -> Vec<String> {
+    let mut wrong = Vec::new();
+    Audit { job, shown, found, losses, wrong: &mut wrong }.run(seen);
+    wrong
 }
 
 struct Audit<'a> {
