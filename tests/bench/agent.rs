@@ -4,10 +4,11 @@
 //!
 //! `cargo bench --bench agent [-- [--runs N] [single] [thousand] [idle] [posts] [large]
 //! [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
-//! [strangers] [pages] [nginx] [scraped] [stalls]]`
+//! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
+mod cluster;
 #[path = "../common/mod.rs"]
 mod common;
 mod idle;
@@ -42,6 +43,8 @@ const NAMES: &[&str] = &[
     "nginx",
     "scraped",
     "stalls",
+    "failover",
+    "workers",
 ];
 
 fn main() {
@@ -106,5 +109,11 @@ fn main() {
     }
     if wanted("stalls") {
         stalls::measure(runs);
+    }
+    if wanted("failover") {
+        cluster::failover();
+    }
+    if wanted("workers") {
+        cluster::workers(&tools, runs);
     }
 }

@@ -158,7 +158,7 @@ pub(crate) fn scraped(runs: usize) {
 }
 
 /// The processor time that the agent has used, in milliseconds.
-fn process_time(agent: &Agent) -> f64 {
+pub(crate) fn process_time(agent: &Agent) -> f64 {
     let threads = std::fs::read_dir(format!("/proc/{}/task", agent.pid())).expect("it runs");
     let time = |thread: std::io::Result<std::fs::DirEntry>| {
         let file = thread.expect("a thread").path().join("schedstat");

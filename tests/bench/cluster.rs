@@ -1,0 +1,124 @@
+//! Clusters of real agents on loopback: how soon a change is settled when the leader dies, and what
+//! many workers cost.
+
+use super::lateness::{self, Tools, unix_time};
+use super::load::process_time;
+use super::numbers::{Sample, Spread};
+use crate::common::{Agent, DEADLINE, Net, Seed, leader_of, pass, raise_descriptors, wait_until};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::{Duration, Instant};
+
+/// How often the leader is killed, unless `BENCH_TRIALS` says otherwise.
+const TRIALS: usize = 50;
+/// The longest time between a request and the kill, in microseconds: about as long as it takes.
+const APART_MAX_US: u64 = 4_000;
+/// How many workers there are, unless `BENCH_WORKERS` says otherwise.
+const WORKERS: usize = 200;
+/// How many workers start at the same time.
+const STARTED_AT_ONCE: usize = 20;
+/// The job on all nodes is due every so many seconds, and is measured so many times in each run.
+const PERIOD_S: u64 = 5;
+const ROUNDS: u64 = 3;
+/// How long the cluster has to come to rest, and how long its leader is watched then.
+const SETTLE: Duration = Duration::from_secs(15);
+const WATCH: Duration = Duration::from_secs(15);
+
+/// Sends a manual run to a follower just before or just after `kill -9` of the leader.
+pub(crate) fn failover() {
+    let trials = number_in("BENCH_TRIALS", TRIALS);
+    println!("\na manual run through a follower while the leader is killed, {trials} times");
+    let (home, mut seed) = (tempfile::tempdir().expect("a directory"), Seed::new("failover"));
+    let mut agents = Net::draw().found(3, home.path(), |agent| agent);
+    let job = json!({"name": "a", "schedule": "@manually", "command": "true", "run_on": "any"});
+    agents[0].post("/v1/jobs", job).expect(201);
+    let (mut times, mut statuses) = (Vec::new(), BTreeMap::<u16, usize>::new());
+    for trial in 0..trials {
+        let leader = leader_of(&agents);
+        let follower = agents[(leader + 1 + trial / 2 % 2) % 3].unix();
+        let mut connection = follower.connect().expect("it listens");
+        let apart = Duration::from_micros(seed.rng.below(APART_MAX_US));
+        let kills_first = trial % 2 == 0;
+        if kills_first {
+            agents[leader].signal(libc::SIGKILL);
+            pass(apart);
+        }
+        let sent = Instant::now();
+        let request = b"POST /v1/jobs/a/run HTTP/1.1\r\nHost: localhost\r\n\r\n";
+        connection.send(request).expect("it is sent");
+        if !kills_first {
+            pass(apart);
+            agents[leader].signal(libc::SIGKILL);
+        }
+        let status = connection.reply("POST").expect("a reply").status;
+        times.push((status, sent.elapsed().as_secs_f64() * 1e3));
+        *statuses.entry(status).or_default() += 1;
+        agents[leader].wait();
+        agents[leader].relaunch();
+        agents.iter_mut().for_each(Agent::wait_until_ready_on_socket);
+    }
+    let settled = times.iter().filter(|(status, ms)| *status != 504 && *ms <= 1_000.0).count();
+    let sample = Sample::new(times.iter().map(|(_, ms)| *ms).collect());
+    let [min, p50, p90, max] = [0, 50, 90, 100].map(|percent| sample.percentile(percent));
+    println!("ms until the response: min {min:.0}, p50 {p50:.0}, p90 {p90:.0}, max {max:.0}");
+    println!("settled within 1 s: {settled} of {trials} (aim all); by status: {statuses:?}");
+    let runs = agents[0].unix().get("/v1/jobs/a/executions?consistent&state=all&fields=group");
+    let runs = runs.expect(200).json();
+    let mut groups: Vec<&serde_json::Value> = runs.as_array().expect("a list").iter().collect();
+    groups.dedup();
+    let count = |status| statuses.get(&status).copied().unwrap_or(0);
+    // The history has the last 100.
+    let possible = count(200).min(100)..=count(200) + count(504);
+    assert!(possible.contains(&groups.len()), "{} runs for {statuses:?}", groups.len());
+    seed.passed();
+}
+
+/// Measures how late a job starts on the last of many nodes, and what their idle leader uses.
+pub(crate) fn workers(tools: &Tools, runs: usize) {
+    let count = number_in("BENCH_WORKERS", WORKERS);
+    println!("\n3 servers and {count} workers");
+    raise_descriptors();
+    let (home, net) = (tempfile::tempdir().expect("a directory can be made"), Net::draw());
+    let mut agents = net.found(3, home.path(), |agent| agent);
+    for numbers in (4..4 + count).collect::<Vec<_>>().chunks(STARTED_AT_ONCE) {
+        let worker = || Agent::builder().args(["--server=false"]);
+        let launch = |&number| net.node(worker(), number, &home.path().join("key")).launch();
+        let mut started: Vec<Agent> = numbers.iter().map(launch).collect();
+        started.iter_mut().for_each(Agent::wait_until_ready_on_socket);
+        agents.extend(started);
+    }
+    pass(SETTLE);
+    let leader = &agents[leader_of(&agents[..3])];
+    let idle = (0..runs).map(|_| {
+        let (before, began) = (process_time(leader), Instant::now());
+        pass(WATCH);
+        (process_time(leader) - before) / began.elapsed().as_secs_f64() / 10.0
+    });
+    println!("the idle leader: {} % of a core (aim below 1)", Spread::of(idle));
+
+    let stamps = home.path().join("stamps");
+    let job = json!({
+        "name": "all", "schedule": format!("*/{PERIOD_S} * * * * *"), "run_on": "all",
+        "command": format!("{} {}", tools.stamp.display(), stamps.display()),
+    });
+    fs::write(&stamps, "").expect("a file can be written");
+    leader.unix().post("/v1/jobs", job).expect(201);
+    let first = unix_time().as_secs() / PERIOD_S + 2;
+    let rounds = (first..first + ROUNDS * runs as u64).map(|round| {
+        // The file is not read while the nodes start their processes.
+        pass(Duration::from_secs(round * PERIOD_S + 2).saturating_sub(unix_time()));
+        wait_until(DEADLINE, "the job has started on all nodes", || {
+            let found = lateness::read(&stamps, &[round * PERIOD_S]);
+            (found.len() >= agents.len()).then(|| Sample::new(found))
+        })
+    });
+    let rounds: Vec<Sample> = rounds.collect();
+    let [p50, last] = [50, 100].map(|p| Spread::of(rounds.iter().map(|round| round.percentile(p))));
+    println!("a job on all nodes, {} times; ms from its second to the start", rounds.len());
+    println!("on half of the nodes: {p50}\non all nodes: {last} (aim 1,000)");
+}
+
+fn number_in(variable: &str, default: usize) -> usize {
+    std::env::var(variable).map_or(default, |text| text.parse().expect("a number"))
+}
