@@ -139,6 +139,9 @@ install-service:
 		"$(DESTDIR)$(sysconfdir)/needrestart/conf.d/bellwether.conf"
 	cd "$(DESTDIR)$(sysconfdir)/bellwether" && { test -e launcher.conf || \
 		$(INSTALL) -m 644 "$(CURDIR)/packaging/launcher.conf" launcher.conf; }
+	$(INSTALL) -D -m 644 packaging/defaults.conf "$(DESTDIR)$(datadir)/bellwether/defaults.conf"
+	test -n "$(DESTDIR)" -o -e "$(sysconfdir)/bellwether/bellwether.conf" || \
+		$(INSTALL) -m 644 packaging/defaults.conf "$(sysconfdir)/bellwether"
 	test -e "$(DESTDIR)$(sysconfdir)/bellwether/bellwether.conf" || \
 		{ "$(writer)" check-config --example && cat packaging/service.conf; } \
 			>"$(DESTDIR)$(sysconfdir)/bellwether/bellwether.conf"

@@ -10,12 +10,15 @@
 #
 # Needs root, and the packages mmdebstrap, user-mode-linux and e2fsprogs. The image with Debian is
 # kept in MACHINE_CACHE.
+#
+# With MACHINE_NUMBER, the machine has the host name nNUMBER and an eth0 that leads to the other
+# machines in the network namespace of this script. The user admin can log in to each with ssh(1).
 set -euo pipefail
 
 cache=${MACHINE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/bellwether}
 suite=${MACHINE_SUITE:-bookworm}
-limit_s=${MACHINE_LIMIT:-1200}
-packages=systemd-sysv,dbus,libpam-systemd,tzdata,curl,man-db
+limit_s=${MACHINE_LIMIT:-2400}
+packages=systemd-sysv,dbus,libpam-systemd,tzdata,curl,man-db,iproute2,openssh-server,sudo
 
 # What process 1 starts at the end of each boot. The console ttyS0 leads to this host.
 write_service() {
@@ -53,7 +56,12 @@ make_image() {
     done
     # The kernel has a watchdog that wants a program of this host.
     printf '[Manager]\nRebootWatchdogSec=0\n' >>"$root/etc/systemd/system.conf"
-    echo machine >"$root/etc/hostname"
+    rm -f "$root/etc/hostname"
+    chroot "$root" sh -ec 'useradd -m -s /bin/bash admin
+        echo "admin ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/admin
+        su admin -c "mkdir -m 700 ~/.ssh && cd ~/.ssh && ssh-keygen -q -t ed25519 -N \"\" -f id_ed25519 &&
+            cp id_ed25519.pub authorized_keys &&
+            printf \"StrictHostKeyChecking no\nLogLevel error\n\" >config"'
     echo '127.0.0.1 localhost machine' >"$root/etc/hosts"
     mke2fs -q -t ext4 -d "$root" "$work/image" 4G
     mv "$work/image" "$image"
@@ -62,21 +70,28 @@ make_image() {
 
 [ $# = 2 ] || { echo "usage: machine.sh FOLDER SCRIPT" >&2; exit 2; }
 mkdir -p "$cache"
-work=$(mktemp -d "$cache/run-XXXXXX")
+work=$(mktemp -d "${MACHINE_WORK:-$cache}/run-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 made_by=$(declare -f write_service make_image | cat - <(echo "$packages") | md5sum)
 image=$cache/$suite-${made_by:0:8}.ext4
+exec 9>"$cache/lock"
+flock 9
 [ -e "$image" ] || make_image
+exec 9>&-
 
 mkdir "$work/host"
 cp -r "$1" "$work/host/files"
 echo "$2" >"$work/host/script"
 touch "$work/host/output"
 tail -f "$work/host/output" & tail=$!
+host=(systemd.hostname=machine)
+if [ -n "${MACHINE_NUMBER:-}" ]; then
+    host=("systemd.hostname=n$MACHINE_NUMBER" "eth0=mcast,02:00:00:00:00:0$MACHINE_NUMBER" net.ifnames=0)
+fi
 # In a PID namespace of its own, so that nothing of the machine outlives this script.
 timeout "$limit_s" unshare --pid --fork --kill-child linux.uml mem=768M uml_dir="$work" \
     ubd0="$work/disk,$image" root=/dev/ubda rw hostfs="$work/host" con=null con0=null,fd:2 \
-    ssl=null quiet selinux=0 </dev/null >"$work/log" 2>&1 || :
+    ssl=null quiet selinux=0 "${host[@]}" </dev/null >"$work/log" 2>&1 || :
 sleep 0.2
 kill "$tail"
 if [ ! -s "$work/host/code" ]; then

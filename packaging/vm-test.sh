@@ -14,8 +14,35 @@ cp "$built" "$work/test/new.deb"
 dpkg-deb -R "$built" "$work/old"
 sed -i 's/^Version: .*/Version: 0.0.1-1/' "$work/old/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$work/old" "$work/test/old.deb" >/dev/null
-cp packaging/vm-*.sh tests/testdata/witness.sh "$work/test"
-[ $# -gt 0 ] || set -- vm-inside.sh vm-cgroups.sh
+cp packaging/vm-*.sh tests/testdata/witness.sh docs/clusters.md "$work/test"
+
+# The package of the last release. RELEASED_PROGRAM may name its program.
+build_released() {
+    mkdir "$work/released"
+    git archive 035225a | tar -x -C "$work/released"
+    (cd "$work/released" && SOURCE_DATE_EPOCH=$(date +%s) CARGO_TARGET_DIR=target \
+        PROGRAM=${RELEASED_PROGRAM:-} sh packaging/build.sh deb >/dev/null)
+    cp "$work"/released/target/packages/*.deb "$work/test/released.deb"
+}
+
+# The machines talk by multicast, in a network namespace of their own. They end with the first one.
+run_cluster() {
+    # shellcheck disable=SC2016 # the other shell expands it
+    unshare --net --pid --fork --kill-child --mount-proc sh -ec '
+        ip link set lo up multicast on
+        ip route add 224.0.0.0/4 dev lo
+        for number in 2 3 4; do
+            MACHINE_NUMBER=$number MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2" &
+        done
+        MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$1"
+}
+
+[ $# -gt 0 ] || set -- vm-inside.sh vm-cgroups.sh vm-cluster.sh
 for script; do
-    bash packaging/vm-machine.sh "$work/test" "$script"
+    if [ "$script" = vm-cluster.sh ]; then
+        build_released
+        run_cluster "$script"
+    else
+        bash packaging/vm-machine.sh "$work/test" "$script"
+    fi
 done

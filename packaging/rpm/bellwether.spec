@@ -33,6 +33,9 @@ systemd-sysusers - <<'END'
 END
 
 %post
+if [ $1 -eq 1 ] && [ ! -e /var/lib/bellwether/hard ]; then
+    cat /usr/share/bellwether/defaults.conf >/etc/bellwether/defaults.conf
+fi
 if [ $1 -eq 1 ] && [ -d /run/systemd/system ]; then
     # The presets of the system decide whether the units are enabled.
     systemctl --no-reload preset %{launcher} %{agent} || :
@@ -64,6 +67,7 @@ fi
 %dir /etc/bellwether
 %attr(640, root, bellwether) %config(noreplace) /etc/bellwether/bellwether.conf
 %config(noreplace) /etc/bellwether/launcher.conf
+%ghost %attr(644, root, root) %config(noreplace) /etc/bellwether/defaults.conf
 %config(noreplace) /etc/needrestart/conf.d/bellwether.conf
 /usr/bin/bellwether
 /usr/lib/systemd/system/*

@@ -106,7 +106,7 @@ pub struct Peers {
 
 impl Peers {
     /// The address at which others reach this node.
-    fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         match self.advertise {
             Some(address) if address.port() == 0 => SocketAddr::new(address.ip(), self.bind.port()),
             Some(address) => address,

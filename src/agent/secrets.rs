@@ -139,10 +139,13 @@ fn read_bytes(path: &Path, reader: Reader) -> Result<(Vec<u8>, Option<String>), 
     let name = shown(path);
     let failed = |error: std::io::Error| format!("{name}: cannot be read: {error}");
     // Check the file type before opening the file: opening a FIFO would block forever.
-    if !fs::metadata(path).map_err(failed)?.is_file() {
+    let found = fs::metadata(path).map_err(failed)?;
+    if !found.is_file() {
         return Err(format!("{name}: is not a file"));
     }
-    let file = File::open(path).map_err(failed)?;
+    let me = Reader::Agent(user::uid(), user::gid());
+    let remedy = || access_error(&name, (found.uid(), found.gid()), found.mode(), me);
+    let file = File::open(path).map_err(|error| remedy().unwrap_or_else(|| failed(error)))?;
     let found = file.metadata().map_err(failed)?;
     let mut bytes = Vec::new();
     file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;

@@ -1,6 +1,7 @@
 //! Opens the data directory, the listeners and the port for other nodes when an agent starts, and
 //! creates the settings of the node.
 
+use std::net::ToSocketAddrs;
 use std::time::Duration;
 use std::{io, thread};
 
@@ -8,13 +9,14 @@ use mio::net::{TcpListener, UnixListener};
 use mio::{Interest, Poll, Registry, Token};
 
 use super::disk::datadir;
+use super::disk::datadir::lone::{self, Past};
 use super::disk::datadir::{BootError, OpenDirectory};
 use super::net::dns;
 use super::net::listener::Listener;
 use super::net::peers::{PeerSockets, Port};
 use super::timezone::FileZones;
 use super::timezone::system::system_zone;
-use super::{AgentSettings, KeyFiles, StartupError, secrets};
+use super::{AgentSettings, KeyFiles, NodeAddress, StartupError, secrets};
 use crate::ident::ClusterId;
 use crate::launcher;
 use crate::mesh::gossip::Meta;
@@ -94,10 +96,51 @@ fn notifications(settings: &AgentSettings) -> Result<NotificationSettings, Strin
     Ok(notifications)
 }
 
-/// Opens the data directory.
+/// Opens the data directory. A single node that has never had a job gives up its cluster if it is
+/// to join another one.
 pub(super) fn directory(settings: &AgentSettings) -> Result<OpenDirectory, StartupError> {
-    datadir::open(&settings.values.data_dir, settings.birth())
-        .map_err(|error| unusable(settings, &error))
+    let opened = datadir::open(&settings.values.data_dir, settings.birth());
+    let opened = opened.and_then(|opened| {
+        if lone::past(&opened.found) != Past::Unused || !is_to_join(settings) {
+            return Ok(opened);
+        }
+        log::info!("this node has never had a job, and gives up its own cluster to join another");
+        datadir::start_over(opened)
+    });
+    opened.map_err(|error| unusable(settings, &error))
+}
+
+/// Logs and returns what to do about a single node that cannot follow its settings without losing
+/// jobs.
+pub(super) fn join_problem(settings: &AgentSettings, opened: &OpenDirectory) -> Option<String> {
+    if lone::past(&opened.found) != Past::Jobs || !is_to_join(settings) {
+        return None;
+    }
+    let why = "this node is a cluster of its own that has or had jobs, so it joins no other; let \
+               the other nodes join it, or give up its jobs with: bellwether cluster join ADDRESS \
+               --reset";
+    log::warn!(why; "the setting join has no effect");
+    Some(why.to_owned())
+}
+
+/// Whether the settings make the node a part of a cluster that it does not create by itself. A
+/// server that is in its own list may be the one that the others join.
+fn is_to_join(settings: &AgentSettings) -> bool {
+    let Some(peers) = settings.peers.as_ref().filter(|peers| !peers.join.is_empty()) else {
+        return false;
+    };
+    let is_own = |node: &NodeAddress| match node {
+        NodeAddress::Exact(address) => *address == peers.address(),
+        // Debian resolves the name of a host to a loopback address on that host.
+        NodeAddress::Name(name, port) => {
+            (name.as_str(), *port).to_socket_addrs().is_ok_and(|mut all| {
+                all.any(|it| {
+                    it == peers.address() || it.ip().is_loopback() && *port == peers.bind.port()
+                })
+            })
+        }
+    };
+    peers.expect > 1 || !peers.join.iter().any(is_own)
 }
 
 /// Lets the own launcher of an agent write output into the directory that the settings name.

@@ -35,6 +35,7 @@ pub enum ProblemKind {
     Rejected,
     NoMajority,
     Superseded,
+    NotJoined,
 }
 
 impl HostStatus {
@@ -103,6 +104,7 @@ impl ProblemKind {
             Self::Rejected => "not_registered",
             Self::NoMajority => "no_leader",
             Self::Superseded => "superseded",
+            Self::NotJoined => "not_joined",
         }
     }
 
@@ -122,6 +124,7 @@ impl ProblemKind {
             Self::Rejected => "the leader rejects this node; see its log",
             Self::NoMajority => "no majority of the voters responds",
             Self::Superseded => "the cluster was recovered without this node; see its log",
+            Self::NotJoined => "this node has a cluster of its own, and does not join another",
         }
     }
 }

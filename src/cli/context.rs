@@ -107,16 +107,23 @@ pub(super) fn is_interactive() -> bool {
 /// # Errors
 /// Unless the reply is yes.
 pub(super) fn confirm(action: &str) -> Result<(), &'static str> {
+    let reply = ask(&format!("{action}? [y/N]"));
+    reply.filter(|yes| *yes).map(drop).ok_or("not confirmed; nothing was changed")
+}
+
+/// Asks a question, and returns whether the reply is yes; `None` if it is neither yes nor no.
+pub(super) fn ask(question: &str) -> Option<bool> {
     let mut reply = String::new();
-    let read = write!(io::stderr(), "bellwether: {action}? [y/N] ")
+    let read = write!(io::stderr(), "bellwether: {question} ")
         .and_then(|()| io::stdin().lock().take(REPLY_MAX_BYTES).read_line(&mut reply));
-    if read.is_ok() && ["y", "yes"].contains(&&*reply.trim().to_lowercase()) {
-        return Ok(());
-    }
     if !reply.ends_with('\n') {
         let _ = io::stderr().write_all(b"\n");
     }
-    Err("not confirmed; nothing was changed")
+    read.ok().and(match &*reply.trim().to_lowercase() {
+        "y" | "yes" => Some(true),
+        "n" | "no" => Some(false),
+        _ => None,
+    })
 }
 
 /// `1 job` or `2 jobs`.

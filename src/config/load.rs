@@ -74,6 +74,17 @@ pub(crate) fn load_file(path: &Path, world: &World) -> Result<AgentSettings, Vec
     sum.settle(world).map(|(settings, _)| settings)
 }
 
+/// The settings that would result if the file at `path` contained `bytes`.
+pub(crate) fn load_text(
+    path: &Path,
+    bytes: &[u8],
+    world: &World,
+) -> Result<AgentSettings, Vec<String>> {
+    let mut sum = Sum::default();
+    (sum.given, sum.found.errors) = file::parse(&escape_control(&path.to_string_lossy()), bytes);
+    sum.settle(world).map(|(settings, _)| settings)
+}
+
 /// The settings of a launcher with the flags `given`, and the path of its policy file. This may
 /// run as root, and reads neither a file nor the environment.
 ///
@@ -135,9 +146,25 @@ impl Sum {
         let named = sum.given.iter().find(|given| given.setting.name == "config");
         match named.map(|given| given.text.clone()).filter(|path| !path.is_empty()) {
             Some(path) => sum.add_file(Path::new(&path), world, true),
-            None => sum.add_file(Path::new(settings::CONFIG_FILE), world, false),
+            None => {
+                sum.add_file(Path::new(settings::CONFIG_FILE), world, false);
+                if sum.found.errors.is_empty() {
+                    sum.add_defaults(world);
+                }
+            }
         }
         sum
+    }
+
+    /// Adds the settings that a new installation of the package has, unless they are given.
+    fn add_defaults(&mut self, world: &World) {
+        let mut defaults = Self::default();
+        defaults.add_file(Path::new(settings::DEFAULTS_FILE), world, false);
+        defaults
+            .given
+            .retain(|new| self.given.iter().all(|it| it.setting.name != new.setting.name));
+        self.given.extend(defaults.given);
+        self.found.errors.extend(defaults.found.errors);
     }
 
     /// Adds variables of the environment. Empty ones are ignored.

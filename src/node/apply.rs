@@ -3,6 +3,7 @@
 use super::effect::Effect;
 use super::leader::{Leader, failures};
 use super::{Core, Node};
+use crate::api::host::ProblemKind;
 use crate::ident::Index;
 use crate::store::{MemberState, Record, StateChange};
 
@@ -39,6 +40,9 @@ impl Node {
         if has_other_members {
             if let Some(leader) = &mut self.leader {
                 leader.members_changed(&mut self.core);
+            }
+            if self.core.state.members().nth(1).is_some() {
+                self.core.host.set_problems(ProblemKind::NotJoined, Vec::new());
             }
             let registered = self.core.state.member(self.core.identity.node);
             if registered.is_some_and(|member| member.state == MemberState::Left) {

@@ -39,7 +39,8 @@ use fire::{NodeWait, Reach};
 pub use health::JobHealth;
 pub use set_back::SetBackJobs;
 pub use targets::{
-    NodeReach, TargetChoice, choose as choose_targets, choose_other, fits, tags_of, why_no_node,
+    NODE_TAG, NodeReach, TargetChoice, choose as choose_targets, choose_other, fits, is_common_tag,
+    tags_of, why_no_node,
 };
 
 /// Most jobs that one call of [`Scheduler::poll`] checks. The next call checks the others, so that

@@ -17,6 +17,8 @@ const DKRON_TAGS: [(&str, &str, bool); 5] = [
     ("role", "dkron", false),
     ("server", "true", true),
 ];
+/// The tag of a job that matches the name of a node, unless the node has a tag with this key.
+pub const NODE_TAG: &str = "node";
 /// Most nodes that [`why_no_node`] names.
 const NAMED_MAX: usize = 5;
 
@@ -120,7 +122,8 @@ pub fn fits(member: &Member, tags: &Texts) -> bool {
 /// Whether `member` runs jobs and has all `tags` of a job.
 fn has_tags(member: &Member, tags: &Texts) -> bool {
     let has = |key: &str, value: &str| {
-        tags_of(member).filter(|(own, _)| *own == key).last().is_some_and(|tag| tag.1 == value)
+        let tags = [(NODE_TAG, &*member.name)].into_iter().chain(tags_of(member));
+        tags.filter(|(own, _)| *own == key).last().is_some_and(|tag| tag.1 == value)
     };
     member.work && tags.iter().all(|(key, value)| has(key, split_tag(value).0))
 }
@@ -131,6 +134,11 @@ pub fn tags_of(member: &Member) -> impl Iterator<Item = (&str, &str)> {
     let dkron = DKRON_TAGS.iter().filter(|(.., of_servers)| member.server || !of_servers);
     let own = member.tags.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     dkron.map(|&(key, value, _)| (key, value)).chain(own)
+}
+
+/// Whether a new server has this tag without any setting.
+pub fn is_common_tag(key: &str, value: &str) -> bool {
+    key.starts_with("bellwether.") || DKRON_TAGS.iter().any(|tag| (tag.0, tag.1) == (key, value))
 }
 
 fn rank(job: JobId, salt: i64, node: NodeId) -> u64 {

@@ -21,6 +21,9 @@ use types::Setting;
 
 /// The configuration file that is read if it exists.
 pub const CONFIG_FILE: &str = "/etc/bellwether/bellwether.conf";
+/// The settings that the package creates at its first installation, and never changes in an
+/// upgrade. [`CONFIG_FILE`] overrides them.
+pub const DEFAULTS_FILE: &str = "/etc/bellwether/defaults.conf";
 
 /// Provides the values for fields of [`Settings`] that have the type `T`.
 pub(crate) trait Source<T> {

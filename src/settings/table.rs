@@ -159,7 +159,9 @@ settings! {
         "Joins the cluster of the node at this address, which may also be the name of a host. One \
          reachable node is enough. The agent tries until it succeeds, and again if it loses \
          contact with all other nodes. It looks up names every 15 seconds. The list may include \
-         this node, so that all nodes can use the same list.",
+         this node, so that all nodes can use the same list. A single node that has never had a \
+         job gives up its own cluster to join, unless it is in the list and bootstrap-expect is \
+         not set.",
     );
     Setting::new("retry-join", "ADDRESS:PORT", ValueKind::PeerOrName(PEERS_PORT))
         .up_to(ADDRESSES_MAX)
@@ -211,7 +213,8 @@ settings! {
     Setting::new("default-run-on", "NODES", ValueKind::Word(&["all", "any"], &[])).or("all").help(
         "Where a new job runs that sets neither run_on nor tags: on all nodes, as Dkron does, or \
          on any one node, as cron does. A restored job that sets neither runs on all nodes. Should \
-         be the same on all servers.",
+         be the same on all servers. A new installation of the package sets any in \
+         /etc/bellwether/defaults.conf.",
     ) => default_run_on: RunOn;
     Setting::new(
         "log-level",

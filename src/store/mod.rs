@@ -315,6 +315,11 @@ impl State {
         &self.servers
     }
 
+    /// Whether there is a job, or a deleted one that is remembered.
+    pub fn has_had_jobs(&self) -> bool {
+        !self.jobs.is_empty() || !self.deleted.is_empty()
+    }
+
     /// The job `id`, unless it was deleted.
     pub fn job(&self, id: JobId) -> Option<&Job> {
         self.jobs.get(&id).map(|job| &**job)

@@ -38,10 +38,15 @@ impl Net {
         agents
     }
 
+    /// The address of the node with this number, from 1.
+    pub(crate) fn address(&self, number: usize) -> String {
+        let [a, b] = self.drawn;
+        format!("127.{a}.{b}.{number}:8946")
+    }
+
     /// `agent` as the node with this number, from 1. It joins the first two nodes.
     pub(crate) fn node(&self, agent: Builder, number: usize, key: &Path) -> Builder {
-        let [a, b] = self.drawn;
-        let address = |number: usize| format!("127.{a}.{b}.{number}:8946");
+        let address = |number| self.address(number);
         agent
             .flag("--node-name", &format!("n{number}"))
             .flag("--bind-addr", &address(number))

@@ -2,6 +2,7 @@
 //! module [`init`] creates new directories.
 
 mod init;
+pub(in crate::agent) mod lone;
 
 use std::fmt;
 use std::fs::File;
@@ -189,6 +190,17 @@ pub(in crate::agent) fn begin(
     begin: Beginning,
 ) -> Result<OpenDirectory, BootError> {
     init::announce(&mut storage(&dir)?, begin)?;
+    open_locked(dir, lock, Birth::Newcomer)
+}
+
+/// Turns the directory into that of a newcomer with a new identity, and opens it again. Its journal
+/// is deleted. If the process is interrupted, the next [`open`] finds the old directory or
+/// completes the change.
+pub(in crate::agent) fn start_over(opened: OpenDirectory) -> Result<OpenDirectory, BootError> {
+    let OpenDirectory { dir, lock, files, .. } = opened;
+    drop(files);
+    let drawn = draw().map_err(|error| BootError::Directory("draw numbers for", error))?;
+    init::announce_newcomer(&mut storage(&dir)?, &drawn)?;
     open_locked(dir, lock, Birth::Newcomer)
 }
 

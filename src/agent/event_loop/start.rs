@@ -26,9 +26,10 @@ use crate::agent::startup;
 use crate::agent::systemd::ServiceManager;
 use crate::agent::timezone::FileZones;
 use crate::api::TokenCheck;
+use crate::api::host::ProblemKind;
 use crate::http;
 use crate::launcher::SpoolLimits;
-use crate::node::Node;
+use crate::node::{Input, Node};
 use crate::sys::clock::{self, WallTimer};
 use crate::sys::file::Dir;
 use crate::sys::signal::SignalPipe;
@@ -61,14 +62,16 @@ impl<'a> Agent<'a> {
             let names = NameLookup::start(&peers.join, Arc::clone(&waker));
             sockets.names = names.map_err(failed("start a thread"))?;
         }
+        let join_problem = startup::join_problem(settings, &opened);
         let mut files = opened.files;
         let room = Room::open(&mut files.storage, settings.values.ballast_bytes);
         let disk = Disk::start(files, room, &waker).map_err(failed("start a thread"))?;
         let zones = Rc::new(FileZones::system());
         let seed = random::u64().map_err(failed("draw a random number"))?;
         let node_settings = startup::node_settings(settings, &zones, seed, opened.warnings)?;
-        let dir = opened.dir;
-        let node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
+        let (dir, lock) = (opened.dir, opened.lock);
+        let mut node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
+        node.handle(Input::Problems(ProblemKind::NotJoined, Vec::from_iter(join_problem)), now);
         write_log(&startup::listening(&listeners, settings), "");
         let link = launcher_link(settings, &dir).map_err(failed("open the data directory"))?;
         Ok(Self {
@@ -103,7 +106,7 @@ impl<'a> Agent<'a> {
             exit_by: None,
             failed: false,
             dir,
-            lock: opened.lock,
+            lock,
         })
     }
 }

@@ -453,10 +453,11 @@ impl Restore {
         let zones = OldZones { zones: view.zones, is_old: &is_old };
         // A backup, or an export of Dkron, means all nodes if it does not say anything else.
         let own = context(view);
-        let default_run_on = if self.plan.has_set() { own.default_run_on } else { RunOn::All };
-        let context = Context { zones: &zones, default_run_on, ..own };
         let mut draft = Draft::of(object);
         let name = draft.name(None)?.to_owned();
+        let follows_default = self.plan.follows_default(view.state.job_named(&name));
+        let default_run_on = if follows_default { own.default_run_on } else { RunOn::All };
+        let context = Context { zones: &zones, default_run_on, ..own };
         self.plan.own(view, &name, &mut draft)?;
         let repaired = draft.repair_note();
         // The definition depends on a stored job only for the secrets that it has masks for.

@@ -16,7 +16,9 @@ use crate::api::jobs::definition::invalid;
 use crate::api::jobs::dry_run::next_of;
 use crate::api::jobs::render;
 use crate::api::router::call::bad_query;
-use crate::api::router::params::{ADOPT, DELETE_UP_TO, DRY_RUN, PARTIAL, PRUNE, REPLACE, SET};
+use crate::api::router::params::{
+    ADOPT, APPLY, DELETE_UP_TO, DRY_RUN, PARTIAL, PRUNE, REPLACE, SET,
+};
 use crate::api::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
 use crate::api::{ApiView, Call};
 use crate::ident::check_job_name;
@@ -60,6 +62,8 @@ pub(super) struct RestorePlan {
     /// How many jobs may be deleted even if they are most of the set.
     delete_up_to: Option<usize>,
     replace: bool,
+    /// Whether the jobs are definitions from files, not those of a backup or of Dkron.
+    is_apply: bool,
     pub(in crate::api) is_dry: bool,
     /// The jobs so far, if they must be checked before the commit.
     links: Links,
@@ -117,6 +121,7 @@ impl RestorePlan {
             prune,
             delete_up_to: call.number(&DELETE_UP_TO)?,
             replace,
+            is_apply: call.has(&APPLY),
             is_dry: call.has(&DRY_RUN),
             links: Links::new(),
             unchanged: UnchangedJobs::new(),
@@ -129,9 +134,11 @@ impl RestorePlan {
         })
     }
 
-    /// Whether the jobs belong to a set.
-    pub(super) fn has_set(&self) -> bool {
-        self.set.is_some()
+    /// Whether a job without `run_on` gets the default of the agent instead of all nodes. Outside
+    /// of a set, a `stored` job that runs on all nodes continues to do so.
+    pub(super) fn follows_default(&self, stored: Option<&Job>) -> bool {
+        let is_on_all = stored.is_some_and(|job| peek(&job.spec, ["run_on"]) == [b"\"all\""]);
+        self.set.is_some() || self.is_apply && !is_on_all
     }
 
     /// Makes the job `name` one of the set, if there is one.

@@ -212,6 +212,8 @@ pub(in crate::api) const SET: Param = text("set", "The set to which the jobs bel
 pub(in crate::api) const ADOPT: Param = flag("adopt", "Take over jobs that are not of the set");
 pub(in crate::api) const PRUNE: Param =
     flag("prune", "Delete the jobs of the set that the body lacks");
+pub(in crate::api) const APPLY: Param =
+    flag("apply", "Give new jobs the default-run-on of the leader, as POST /v1/jobs does");
 pub(in crate::api) const DELETE_UP_TO: Param =
     number("delete-up-to", "How many jobs prune may delete, even if they are most of the set");
 pub(in crate::api) const PARTIAL: Param =

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::openapi;
 use super::params::{
-    ACTION, ADD, ADOPT, AT, BEFORE, CLUSTER, COUNT, DELETE_UP_TO, DUE_UNTIL, END, EXPLAIN, FIELDS,
-    FOLLOW, FORCE, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE,
+    ACTION, ADD, ADOPT, APPLY, AT, BEFORE, CLUSTER, COUNT, DELETE_UP_TO, DUE_UNTIL, END, EXPLAIN,
+    FIELDS, FOLLOW, FORCE, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE,
     MEMBER_SORT, NAME, NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, PAGE, PARTIAL, PRUNE,
     REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START,
     STATE, STEP, SUBJECT, TIMEZONE, TO, UNTIL, WAIT, WHO,
@@ -231,7 +231,7 @@ fn data_routes() -> Vec<Route> {
     vec![
         restore("/v1/restore", backup::restore)
             .does("Store all jobs of a backup or a list")
-            .takes(&[REPLACE, PARTIAL, SET, ADOPT, PRUNE, DELETE_UP_TO])
+            .takes(&[REPLACE, PARTIAL, SET, ADOPT, PRUNE, DELETE_UP_TO, APPLY])
             .with(BodyKind::Backup),
         Route { role: Some(Role::Admin), ..reads("/v1/backup", ReplyBody::Backup, backup::backup) }
             .does("Download all jobs")

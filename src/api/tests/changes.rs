@@ -469,6 +469,8 @@ fn nodes_have_the_tags_of_a_dkron_node_unless_they_set_others() {
     for (tags, runs) in [
         (r#""server":"true:1""#, true),
         (r#""dkron_server":"true""#, true),
+        (r#""node":"n1""#, true),
+        (r#""node":"n9""#, false),
         (r#""dc":"dc1","region":"global""#, true),
         (r#""role":"dkron""#, true),
         (r#""role":"web""#, true),

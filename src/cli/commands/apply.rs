@@ -44,7 +44,7 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if cx.line.has("set") {
         cx.client.require_support("--set")?;
     }
-    let mut target = cx.with_options("/v1/restore");
+    let mut target = cx.with_options("/v1/restore?apply");
     if cx.line.has("prune") && cx.must_confirm() {
         let confirmed =
             confirm_removals(cx, Request::post(&target).json(&body)).map_err(located)?;

@@ -70,7 +70,7 @@ fn installed(world: &World) -> Vec<(&'static Path, FileKind)> {
 
 /// The user who must be able to read `path` and the secret files that it names. Root checks for the
 /// `agent-user` of the policy beside `path`.
-fn reader_of(path: &Path) -> Reader {
+pub(super) fn reader_of(path: &Path) -> Reader {
     if user::uid() != 0 {
         return Reader::Myself;
     }

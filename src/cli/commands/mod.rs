@@ -17,6 +17,7 @@ pub(super) mod lists;
 pub(super) mod next;
 pub mod reload;
 mod selection;
+pub(super) mod setup;
 pub(super) mod status;
 pub(super) mod ui;
 pub(super) mod voters;

@@ -61,6 +61,19 @@ pub(in crate::cli) fn run(command: &ResetCommand) -> Result<ExitCode, String> {
     done.map_err(|why| format!("{}: {why}", shown(path)))
 }
 
+/// Moves all data aside, if there is any.
+///
+/// # Errors
+/// Why some or all files were not moved.
+pub(in crate::cli) fn move_aside(path: &Path) -> Result<(), String> {
+    let is_empty = Dir::open(path).is_ok_and(|dir| to_move(&dir).is_ok_and(|it| it.is_empty()));
+    if is_empty || !path.exists() {
+        return Ok(());
+    }
+    let done = reset(path, Consent::Given, "the next start creates a new node");
+    done.map(drop).map_err(|why| format!("{}: {why}", shown(path)))
+}
+
 fn reset(path: &Path, consent: Consent, next: &str) -> Result<ExitCode, String> {
     let (dir, _rights) = quarantine::open_to_change(path)?;
     let names = to_move(&dir)?;

@@ -7,6 +7,7 @@
 mod admin;
 mod cluster;
 mod jobs;
+mod setup;
 
 use super::Invocation;
 use super::command::{Command, CommandLine, Effect, FORMATS, Kind, Opt};
@@ -30,10 +31,11 @@ pub(super) enum Action {
 }
 
 /// The headings of the help and the manual, each with its commands.
-pub(super) static GROUPS: [(&str, &[Row]); 8] = [
+pub(super) static GROUPS: [(&str, &[Row]); 9] = [
     ("Inspect jobs and runs", jobs::INSPECT),
     ("Start and stop runs", jobs::CONTROL),
     ("Define jobs", jobs::DEFINE),
+    ("Create a cluster", setup::SETUP),
     ("Manage the cluster", admin::CLUSTER),
     ("Recover a cluster", cluster::RECOVER),
     ("Back up and recover", admin::DATA),

@@ -121,6 +121,12 @@ pub(super) fn announce(storage: &mut dyn Storage, begin: Beginning) -> Result<()
     DirectoryPlan::of(&hard, Some(begin)).announce(storage)
 }
 
+/// Durably stores that the directory becomes that of a new newcomer at the next start.
+pub(super) fn announce_newcomer(storage: &mut dyn Storage, drawn: &Drawn) -> Result<(), BootError> {
+    let Drawn { node, store, .. } = *drawn;
+    DirectoryPlan { node, store, starts: Lineage::default(), begin: None }.announce(storage)
+}
+
 /// The genesis that this node has agreed to, if there is one and its cluster does not exist yet.
 pub(super) fn agreed_on(storage: &dyn Storage) -> Result<Option<Genesis>, BootError> {
     read(storage, AGREED, Genesis::decode)
@@ -191,7 +197,11 @@ impl DirectoryPlan {
             };
             journal.append_group(storage, &[first.borrowed()]).map_err(BootError::Write)?;
         }
-        // A newcomer keeps its runs log, which belongs to the directory and not to the cluster.
+        // A newcomer keeps its runs log when it begins, because that belongs to the directory and
+        // not to the cluster.
+        if self.begin.is_none() {
+            remove_if_there(storage, RUNS_FILE)?;
+        }
         match storage.length(RUNS_FILE) {
             Err(StorageError::NotFound) => drop(RunsLog::create(storage, hard.store)?),
             found => drop(found?),

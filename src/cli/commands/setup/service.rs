@@ -1,0 +1,263 @@
+//! The files of the installed service, and its restart.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Write};
+use std::net::{IpAddr, SocketAddr};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use super::settings_file::SettingsFile;
+use crate::agent::Peers;
+use crate::agent::secrets::Reader;
+use crate::cli::client::failure::Failure;
+use crate::cli::commands::reload::SERVICE_DATA_DIR;
+use crate::cli::commands::{check_config, keygen};
+use crate::cli::context::Context;
+use crate::config::load;
+use crate::key_value::FILE_MAX_BYTES;
+use crate::mesh::seal::{KeyPurpose, Keys};
+use crate::settings::{CONFIG_FILE, PEERS_PORT};
+use crate::sys::user;
+use crate::text::escape_control;
+
+const UNIT: &str = "bellwether.service";
+/// The name of the file with the key, beside the configuration file.
+const KEY_FILE: &str = "cluster.key";
+
+/// The configuration of the service, with the changes that are not written yet.
+pub(super) struct Installation {
+    path: PathBuf,
+    /// The text on disk.
+    stored: SettingsFile,
+    pub(super) settings: SettingsFile,
+}
+
+impl Installation {
+    /// Reads the configuration file, which this process must be able to replace.
+    pub(super) fn read(cx: &Context<'_>) -> Result<Self, Failure> {
+        let path = std::path::absolute(cx.line.option("config").unwrap_or(CONFIG_FILE));
+        let path = path.map_err(|error| Failure::usage(format!("--config: {error}")))?;
+        let owner = fs::metadata(&path).map_err(|error| failure(&path, &error))?.uid();
+        if ![0, owner].contains(&user::uid()) {
+            let name = cx.line.command.name;
+            let why =
+                format!("{} belongs to another user; run sudo bellwether {name}", shown(&path));
+            return Err(Failure::refused(why));
+        }
+        let text = File::open(&path).and_then(read_text).map_err(|error| failure(&path, &error))?;
+        let stored = SettingsFile(text);
+        Ok(Self { path, settings: stored.clone(), stored })
+    }
+
+    /// The file with the key of the cluster.
+    pub(super) fn key_path(&self) -> PathBuf {
+        let named = self.settings.values("encrypt-file").pop();
+        named.map_or_else(|| self.path.with_file_name(KEY_FILE), PathBuf::from)
+    }
+
+    /// Whether the node has a key, in its file or in the setting `encrypt`.
+    pub(super) fn has_key(&self) -> bool {
+        self.key().is_some()
+    }
+
+    /// The key that the command line gives, if the node does not have it yet.
+    ///
+    /// # Errors
+    /// If that is no key, or if it would replace a key although the node `may_change` none.
+    pub(super) fn key_to_store(
+        &self,
+        cx: &Context<'_>,
+        may_change: bool,
+    ) -> Result<Option<String>, Failure> {
+        let Some(path) = cx.line.option("key-file") else { return Ok(None) };
+        let name = if path == "-" { "standard input".into() } else { escape_control(path) };
+        let read =
+            if path == "-" { read_text(io::stdin()) } else { File::open(path).and_then(read_text) };
+        let key = read.map_err(|error| Failure::refused(format!("{name}: {error}")))?;
+        Keys::parse(&key, KeyPurpose::Gossip)
+            .map_err(|why| Failure::refused(format!("{name}: {why}")))?;
+        match self.key() {
+            Some(own) if own.split_whitespace().eq(key.split_whitespace()) => Ok(None),
+            _ if may_change => Ok(Some(key)),
+            _ => Err(Failure::refused(format!(
+                "{name}: is not the key with which this node is in its cluster"
+            ))),
+        }
+    }
+
+    /// Sets `bind-addr` to the option. Without that, keeps the setting or uses `route`.
+    pub(super) fn choose_address(
+        &mut self,
+        cx: &Context<'_>,
+        route: Option<IpAddr>,
+    ) -> Result<(), Failure> {
+        let is_set =
+            ["bind-addr", "advertise-addr"].iter().any(|key| !self.settings.values(key).is_empty());
+        let address = match (cx.line.option("bind-addr"), route) {
+            (Some(given), _) => one_line(given),
+            (None, _) if is_set => return Ok(()),
+            (None, Some(ip)) => SocketAddr::new(ip, PEERS_PORT).to_string(),
+            (None, None) => {
+                return Err(Failure::usage(
+                    "this host has no default route; give --bind-addr ADDRESS",
+                ));
+            }
+        };
+        self.settings.set("bind-addr", [address]);
+        Ok(())
+    }
+
+    /// Adds those of `servers` to the setting `join` that it does not have.
+    pub(super) fn add_servers(&mut self, servers: impl Iterator<Item = String>) {
+        let mut lines = self.settings.values("join");
+        let plain = |host: &str| host.trim().trim_end_matches(&format!(":{PEERS_PORT}")).to_owned();
+        for server in servers {
+            if !lines.iter().flat_map(|line| line.split(',')).any(|it| plain(it) == plain(&server))
+            {
+                lines.push(one_line(&server));
+            }
+        }
+        self.settings.set("join", lines);
+    }
+
+    /// Names the file with the key unless the key in `encrypt` stays, and returns how the agent
+    /// would reach other nodes with these settings.
+    ///
+    /// # Errors
+    /// What the agent would refuse.
+    pub(super) fn check(&mut self, cx: &Context<'_>, has_new_key: bool) -> Result<Peers, Failure> {
+        if has_new_key || self.settings.values("encrypt").is_empty() && self.has_key() {
+            let path = self.key_path().to_string_lossy().into_owned();
+            self.settings.set("encrypt", []);
+            self.settings.set("encrypt-file", [path]);
+        }
+        let loaded = load::load_text(&self.path, self.settings.0.as_bytes(), cx.world);
+        let refused =
+            |errors: Vec<String>| Failure::usage(errors.join("\n") + "\nnothing was changed");
+        let peers = loaded.map_err(refused)?.peers;
+        let peers = peers.ok_or_else(|| Failure::usage("the settings name no address"))?;
+        std::net::UdpSocket::bind((peers.bind.ip(), 0)).map_err(|error| {
+            Failure::usage(format!("bind-addr: cannot listen on {}: {error}", peers.bind.ip()))
+        })?;
+        Ok(peers)
+    }
+
+    /// Stops the service, and moves its data aside.
+    pub(super) fn reset(&self, cx: &Context<'_>) -> Result<(), Failure> {
+        let dir = self.settings.values("data-dir").pop().unwrap_or(SERVICE_DATA_DIR.into());
+        if cx.line.is_dry_run() {
+            return cx.report("", &format!("move the data in {} aside", escape_control(&dir)));
+        }
+        run(Command::new("systemctl").args(["stop", UNIT]))?;
+        crate::cli::datadir::reset::move_aside(Path::new(&dir)).map_err(Failure::refused)
+    }
+
+    /// Writes `key` and the changed settings. Restarts the agent after a change, or if it
+    /// `is_stale`.
+    pub(super) fn apply(
+        &mut self,
+        cx: &Context<'_>,
+        key: Option<String>,
+        is_stale: bool,
+    ) -> Result<(), Failure> {
+        let (is_real, has_changed) = (!cx.line.is_dry_run(), self.settings != self.stored);
+        let file = fs::metadata(&self.path).map_err(|error| failure(&self.path, &error))?;
+        if let Some(key) = &key {
+            let path = self.key_path();
+            let (owner, mode) = match check_config::reader_of(&self.path) {
+                Reader::Agent(_, gid) => ((0, gid), 0o640),
+                Reader::Myself | Reader::UnknownAgent if file.uid() == 0 && file.gid() != 0 => {
+                    ((0, file.gid()), 0o640)
+                }
+                Reader::Myself | Reader::UnknownAgent => ((file.uid(), file.gid()), 0o600),
+            };
+            if is_real {
+                replace(&path, &format!("{}\n", key.trim_end()), owner, mode)?;
+            }
+            cx.report(
+                &format!("Stored the key in {}.", shown(&path)),
+                &format!("store the key in {}", shown(&path)),
+            )?;
+        }
+        if has_changed {
+            if is_real {
+                replace(
+                    &self.path,
+                    &self.settings.0,
+                    (file.uid(), file.gid()),
+                    file.mode() & 0o777,
+                )?;
+            }
+            let lines =
+                self.settings.0.lines().filter(|new| !self.stored.0.lines().any(|old| old == *new));
+            let list: String = lines.map(|line| format!("\n  {}", escape_control(line))).collect();
+            let name = shown(&self.path);
+            cx.report(&format!("Set in {name}:{list}"), &format!("set in {name}:{list}"))?;
+            self.stored = self.settings.clone();
+        }
+        if key.is_some() || has_changed || is_stale {
+            if is_real {
+                run(Command::new("systemctl").args(["restart", UNIT]))?;
+            }
+            cx.report("Restarted the agent.", "restart the agent")?;
+        }
+        Ok(())
+    }
+
+    fn key(&self) -> Option<String> {
+        let in_file = || File::open(self.key_path()).and_then(read_text).ok();
+        self.settings.values("encrypt").pop().or_else(in_file)
+    }
+}
+
+/// A new key for a cluster.
+pub(super) fn new_key() -> Result<String, Failure> {
+    keygen::line(None).map_err(Failure::refused)
+}
+
+fn read_text(file: impl Read) -> io::Result<String> {
+    let mut text = String::new();
+    file.take(FILE_MAX_BYTES as u64 + 1).read_to_string(&mut text)?;
+    if text.len() > FILE_MAX_BYTES { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(text) }
+}
+
+/// Replaces the file atomically and durably. A symbolic link stays one.
+fn replace(path: &Path, text: &str, (uid, gid): (u32, u32), mode: u32) -> Result<(), Failure> {
+    let target = path.canonicalize().unwrap_or_else(|_| path.into());
+    let dir = target.parent().unwrap_or(Path::new("/"));
+    let write = || {
+        let mut file = tempfile::NamedTempFile::new_in(dir)?;
+        file.write_all(text.as_bytes())?;
+        fchown(&file, Some(uid), Some(gid))?;
+        file.as_file().set_permissions(Permissions::from_mode(mode))?;
+        file.as_file().sync_all()?;
+        file.persist(&target)?;
+        File::open(dir)?.sync_all()
+    };
+    write().map_err(|error| failure(path, &error))
+}
+
+fn run(systemctl: &mut Command) -> Result<(), Failure> {
+    let why = match systemctl.stdin(Stdio::null()).status() {
+        Ok(status) if status.success() => return Ok(()),
+        Ok(_) => "systemctl has failed; see: journalctl -u bellwether -n 20".into(),
+        Err(error) => {
+            format!("cannot run systemctl: {error}; restart the agent, and repeat this command")
+        }
+    };
+    Err(Failure::refused(why))
+}
+
+/// A value from outside, which must not add a second setting to the file.
+fn one_line(value: &str) -> String {
+    escape_control(value)
+}
+
+fn failure(path: &Path, error: &io::Error) -> Failure {
+    Failure::refused(format!("{}: {error}", shown(path)))
+}
+
+fn shown(path: &Path) -> String {
+    escape_control(&path.to_string_lossy())
+}
