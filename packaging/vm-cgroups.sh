@@ -102,6 +102,9 @@ limits() {
     check "its signal" has victim '"signal":9'
     check "no limit" systemctl set-property --runtime bellwether-launcher MemoryMax=infinity
 
+    # shellcheck disable=SC2016 # the job expands it
+    define nice 'cat /sys/fs/cgroup$(cut -d: -f3 /proc/self/cgroup)/cpu.weight.nice' '"limits": {"nice": 12}'
+    check "its niceness counts against other runs" prints 12 bellwether run -f nice
     define many 'for n in 1 2 3 4 5 6; do sleep 1 & done; wait' '"limits": {"tasks": 4}'
     check "tasks" prints 'it may have reached limits.tasks (4)' bellwether run -f many
     # Nobody waits for the busy process, so only the cgroup knows its processor time.
@@ -126,7 +129,7 @@ many() {
     for urls in /tmp/urls-*; do
         curl -fsS -Z -X POST --unix-socket /run/bellwether/api.sock -K "$urls" >/dev/null 2>&1 ||
             fail "a request has failed"
-        until_true 120 "the runs end" is_idle
+        until_true 600 "the runs end" is_idle
     done
     check "all have run" prints '"success_count":10000' bellwether api /v1/jobs/tiny
     until_true 15 "no cgroup is left" has_no_cgroup

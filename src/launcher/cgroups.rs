@@ -112,6 +112,14 @@ impl Cgroups {
         Ok(None)
     }
 
+    /// Gives the cgroup of `run` the weight of a process with this niceness. The kernel compares
+    /// the niceness of processes only within one cgroup.
+    pub(super) fn set_nice(&self, run: RunId, nice: u64) {
+        let Some(cgroup) = self.of(run) else { return };
+        // The file is missing without the controller, which then does not separate the runs either.
+        let _ = self.rights.as_root(|| cgroup.write("cpu.weight.nice", &nice.to_string()));
+    }
+
     /// Sends SIGKILL to all processes in the cgroup of `run`, even to those that are forking.
     /// Returns whether it could: this needs Linux 5.14.
     pub(super) fn kill(&self, run: RunId) -> bool {

@@ -29,6 +29,9 @@ impl Service {
         let (run, limits) = (order.run, order.extras.run_limits);
         let cgroup =
             self.cgroups.create(run, limits).map_err(|why| (StartStage::Limits, 0, why))?;
+        if let Some(nice) = order.extras.limits.nice.filter(|_| cgroup.is_some()) {
+            self.cgroups.set_nice(run, nice);
+        }
         let containment =
             Containment { cgroup: cgroup.as_ref().map(AsFd::as_fd), label: Some(label_of(run)) };
         let started = self.surroundings.start(order, containment);
