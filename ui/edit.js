@@ -226,6 +226,7 @@ const OPEN_GROUPS = ["When", "What", "Where"];
 let schema;
 
 function isObject(key) {
+  if (schema[key].items?.type === "integer") return false;
   const types = [schema[key].type].flat();
   return types.includes("object") || types.includes("array");
 }
@@ -240,7 +241,8 @@ const textsOf = (job) => Object.fromEntries(
 // A value as people write it. An object has a line for each part, as in role=web.
 function textOf(value) {
   if (!(value instanceof Object)) return String(value ?? "");
-  // Only `notify` is a list. A single rule is written like an object.
+  if (Array.isArray(value) && typeof value[0] === "number") return value.join(", ");
+  // The only other list is `notify`. A single rule is written like an object.
   const isSingleRule = Array.isArray(value) && value.length === 1;
   const parts = Object.entries(isSingleRule ? value[0] : value);
   const isNested = parts.some(([, part]) => part?.constructor === Object);

@@ -67,6 +67,19 @@ fn a_job_is_edited_as_a_form_and_as_text() {
 }
 
 #[test]
+fn success_codes_are_edited_as_a_list_of_numbers() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "mirror", json!({"command": "true", "success_codes": [0, 24]}));
+    let tab = open(&browser, &agent, "#/jobs/mirror/edit");
+    tab.wait("document.querySelector('[name=success_codes]')?.value === '0, 24'");
+    fill(&tab, "success_codes", "0, 23");
+    click(&tab, "Save");
+    tab.wait("location.hash === '#/jobs/mirror'");
+    assert_eq!(agent.get("/v1/jobs/mirror").json()["success_codes"], json!([0, 23]));
+}
+
+#[test]
 fn a_new_job_can_be_pasted_as_text() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::builder().flag("--timezone", "UTC").start();
