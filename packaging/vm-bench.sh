@@ -5,7 +5,7 @@ set -euo pipefail
 # shellcheck source=packaging/vm-common.sh
 . ./vm-common.sh
 turns=5
-count=500
+count=200
 drop_in=/etc/systemd/system/bellwether-launcher.service.d/bench.conf
 
 has_lines() { test "$(wc -c </tmp/started)" -ge "$1"; }
@@ -23,7 +23,7 @@ rate() {
 
 start_runs() { curl -fsS -Z -X POST --unix-socket /run/bellwether/api.sock -K /tmp/urls >/dev/null 2>&1; }
 
-start_units() { seq 50 | xargs -P 8 -I{} systemd-run -q --no-block --uid=nobody sh -c 'echo >>/tmp/started'; }
+start_units() { seq 20 | xargs -P 8 -I{} systemd-run -q --no-block --uid=nobody sh -c 'echo >>/tmp/started'; }
 
 # delegate yes|no METHOD
 delegate() {
@@ -56,7 +56,7 @@ for _ in $(seq $turns); do
     delegate yes cgroup
     with=$(rate $count start_runs)
     delegate no session
-    echo "$with $(rate $count start_runs) $(rate 50 start_units)" | tee -a /tmp/rates
+    echo "$with $(rate $count start_runs) $(rate 20 start_units)" | tee -a /tmp/rates
 done
 ratios 2 sessions
 ratios 3 systemd-run

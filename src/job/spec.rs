@@ -295,7 +295,8 @@ job_fields! {
     /// Why the job is disabled; it is removed when the job is enabled.
     disabled_reason: String = String::new(), REASON_MAX_BYTES, EMPTY,
         schema = |_| DISABLED_REASON_SCHEMA, example = r#""Until the disk is replaced""#;
-    /// The exit codes with which a run has succeeded. 0 counts only if it is listed.
+    /// The exit codes with which a run has succeeded. 0 counts only if it is listed. An HTTP job
+    /// cannot have this key.
     success_codes: SuccessCodes = SuccessCodes::default(), (), "[0]", schema = |_| 7,
         example = "[0, 24]";
 }

@@ -5,17 +5,22 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
 use super::cgroups::{Cgroups, name_of};
+use super::child::Child;
 use super::tree::{ListedProcess, ProcessList, ProcessTree, Tie};
 use crate::codec::{fields, variants};
+use crate::exec::order::SpawnOrder;
 use crate::ident::RunId;
 use crate::sys::process::{self, Pid};
 use crate::sys::procfs::{self, ProcessMark};
 use crate::sys::signal::FatalSignal;
 use crate::time::Mono;
 
+/// The variable that names the run in the environment of its processes.
+const EXECUTION_ID: &str = "BELLWETHER_EXECUTION_ID";
 /// The shortest pause between two sweeps.
 const SWEEP_PAUSE: Duration = Duration::from_millis(10);
 /// The time between two sweeps while a run is being ended. Not every end raises a SIGCHLD.
@@ -174,6 +179,17 @@ impl TrackedRun {
         Self { leader: 0, tree, phase, has_cgroup, memory_limit: None, max_rss_bytes: 0 }
     }
 
+    /// Notes what leads to a daemon whose mark `pam_limits` has reset, as it does in su(1): the
+    /// output of `child`, and the id of the execution in the environment of `order`.
+    pub(super) fn add_traces(&mut self, order: &SpawnOrder, child: &Child) {
+        // The process that copies the output must outlive those of the run.
+        let pipe = child.output.as_ref().filter(|_| child.copier.is_none());
+        let output = pipe.and_then(|pipe| pipe.metadata().ok()).map(|it| Tie::Output(it.ino()));
+        let id = order.env.iter().rfind(|(name, _)| name == EXECUTION_ID);
+        let execution = id.map(|(_, id)| Tie::Execution(id.clone()));
+        output.into_iter().chain(execution).for_each(|tie| self.tree.add_root(tie));
+    }
+
     /// Notes that the session and the group of `leader` belong to the run. Its start time is needed
     /// unless it is a child of this process.
     pub(super) fn confirm_leader(&mut self, leader: Pid, start_ticks: Option<u64>) {
@@ -291,6 +307,7 @@ pub(super) fn label_of(run: RunId) -> u32 {
 pub(super) fn list_processes(
     cgroups: &Cgroups,
     trusts: &dyn Fn(Pid) -> bool,
+    has_policy: bool,
 ) -> io::Result<Option<ProcessList>> {
     let own = Pid::own();
     if !procfs::is_own() {
@@ -312,7 +329,13 @@ pub(super) fn list_processes(
         };
         let cgroup = procfs::cgroup(pid).and_then(|it| cgroups.tie_of(&it).or_else(|| login(it)));
         let mark = (stat.parent == own.get() || trusts(pid)).then(|| procfs::mark(pid)).flatten();
-        let ties = cgroup.into_iter().chain(mark.map(Tie::Mark)).collect();
+        let mut ties: Vec<Tie> = cgroup.into_iter().chain(mark.map(Tie::Mark)).collect();
+        if stat.parent == own.get() && mark.is_none() {
+            ties.extend(procfs::output_pipe(pid).map(Tie::Output));
+            // A job must not be able to block the launcher of other users.
+            let id = (!has_policy).then(|| procfs::variable(pid, EXECUTION_ID)).flatten();
+            ties.extend(id.map(Tie::Execution));
+        }
         processes.push(ListedProcess { pid, stat, ties });
     }
     Ok(Some(ProcessList::new(process::own_session(), processes)))

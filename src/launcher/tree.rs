@@ -25,6 +25,10 @@ pub(super) enum Tie {
     Cgroup(String),
     /// The path of the login session in which it is, such as the one that `su -` opens.
     Login(String),
+    /// The inode of the pipe to which it writes.
+    Output(u64),
+    /// The id of the execution in its environment.
+    Execution(String),
 }
 
 /// A process in a [`ProcessList`].
@@ -89,6 +93,11 @@ impl ProcessTree {
         Self { roots, found: Vec::new() }
     }
 
+    /// Adds a tie that always leads to the run.
+    pub(super) fn add_root(&mut self, tie: Tie) {
+        self.roots.push(tie);
+    }
+
     /// Adds a tie that is known to lead to the run now.
     pub(super) fn add(&mut self, tie: Tie) {
         self.found.push(tie);
@@ -134,6 +143,8 @@ variants!(Tie "tie" {
     Mark = 3 (mark),
     Cgroup = 4 (name),
     Login = 5 (path),
+    Output = 6 (inode),
+    Execution = 7 (id),
 });
 
 #[cfg(test)]

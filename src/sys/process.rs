@@ -146,8 +146,12 @@ pub fn reap(pid: Pid) -> io::Result<Option<Reaped>> {
 /// Those of kill(2).
 pub fn signal_group(leader: Pid, signal: FatalSignal) -> io::Result<bool> {
     assert!(leader.get() > 1, "kill(-1) would reach every process");
-    Ok(is_there(calls::kill_process_group(leader.0, signal.number()))?
-        || is_there(calls::kill_process(leader.0, signal.number()))?)
+    send(signal, |number| {
+        calls::kill_process_group(leader.0, number).or_else(|error| match error {
+            Errno::SRCH => calls::kill_process(leader.0, number),
+            error => Err(error),
+        })
+    })
 }
 
 /// Sends the signal to the process `pid` if that has started at `start_ticks`, and so never to a
@@ -163,7 +167,7 @@ pub fn signal_process(pid: Pid, start_ticks: u64, signal: FatalSignal) -> io::Re
     match handle {
         Ok(handle) => handle.map_or(Ok(false), |handle| handle.signal(signal)),
         // Some containers forbid pidfd_open(2).
-        Err(_) => is_there(calls::kill_process(pid.0, signal.number())),
+        Err(_) => send(signal, |number| calls::kill_process(pid.0, number)),
     }
 }
 
@@ -181,9 +185,17 @@ pub fn hang_up(pid: Pid) -> io::Result<()> {
     Ok(calls::kill_process(pid.0, calls::Signal::HUP)?)
 }
 
-/// Whether a process received the signal.
-fn is_there(sent: Result<(), Errno>) -> io::Result<bool> {
-    match sent {
+/// Sends the signal with `kill`, and returns whether a process received it. SIGCONT follows
+/// SIGTERM, as in systemd, so that a stopped process can handle it.
+fn send(
+    signal: FatalSignal,
+    kill: impl Fn(calls::Signal) -> Result<(), Errno>,
+) -> io::Result<bool> {
+    match kill(signal.number()) {
+        Ok(()) if signal == FatalSignal::Terminate => {
+            let _ = kill(calls::Signal::CONT);
+            Ok(true)
+        }
         Ok(()) => Ok(true),
         Err(Errno::SRCH) => Ok(false),
         Err(error) => Err(error.into()),
@@ -337,7 +349,7 @@ impl PidFd {
     /// # Errors
     /// Those of pidfd_send_signal(2).
     pub fn signal(&self, signal: FatalSignal) -> io::Result<bool> {
-        is_there(calls::pidfd_send_signal(&self.fd, signal.number()))
+        send(signal, |number| calls::pidfd_send_signal(&self.fd, number))
     }
 }
 

@@ -1,14 +1,16 @@
 //! Lists processes, and reads what ties them to each other. See proc(5).
 //!
-//! None of these files needs the memory of the process, so no process can block the reader.
+//! Only [`variable`] needs the memory of the process, which can therefore block its reader.
 
 use std::fs;
-use std::io;
+use std::io::{self, Read};
 
 use super::process::Pid;
 
 /// The line of [`ProcessMark`] in /proc/PID/limits.
 const MARK_LINE: &str = "Max file locks";
+/// How much of an environment is searched.
+const ENVIRONMENT_MAX_BYTES: u64 = 256 * 1024;
 /// How many bits a process id has at most: `PID_MAX_LIMIT` of Linux.
 const PID_BITS: u32 = 22;
 
@@ -50,6 +52,24 @@ pub fn mark(pid: Pid) -> Option<ProcessMark> {
     let limits = fs::read_to_string(format!("/proc/{}/limits", pid.get())).ok()?;
     let values = limits.lines().find_map(|line| line.strip_prefix(MARK_LINE))?;
     values.split_ascii_whitespace().next()?.parse().ok().map(ProcessMark)
+}
+
+/// The inode of the pipe that is the standard output or error of a process.
+pub fn output_pipe(pid: Pid) -> Option<u64> {
+    [1, 2].into_iter().find_map(|fd| {
+        let link = fs::read_link(format!("/proc/{}/fd/{fd}", pid.get())).ok()?;
+        link.to_str()?.strip_prefix("pipe:[")?.strip_suffix(']')?.parse().ok()
+    })
+}
+
+/// The value that the variable `name` had when the process executed its program.
+pub fn variable(pid: Pid, name: &str) -> Option<String> {
+    let (file, mut bytes) =
+        (fs::File::open(format!("/proc/{}/environ", pid.get())).ok()?, Vec::new());
+    file.take(ENVIRONMENT_MAX_BYTES).read_to_end(&mut bytes).ok()?;
+    let mut values =
+        bytes.split(|byte| *byte == 0).filter_map(|it| it.strip_prefix(name.as_bytes()));
+    String::from_utf8(values.find_map(|rest| rest.strip_prefix(b"="))?.to_vec()).ok()
 }
 
 /// The path of the cgroup v2 of a process; `None` if there is none or the process is gone.

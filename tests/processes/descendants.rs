@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const WITNESS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/testdata/witness.sh");
-const CASES: [&str; 6] = ["group", "session", "daemon", "handler", "breeder", "hopper"];
+const CASES: [&str; 9] =
+    ["group", "session", "daemon", "unmarked", "bare", "stopped", "handler", "breeder", "hopper"];
 
 /// Starts a run of the job `case`, and returns its directory when its processes have escaped.
 fn start(agent: &Agent, case: &str, keys: &Value) -> PathBuf {
@@ -42,7 +43,7 @@ fn check_end(agent: &Agent, case: &str, dir: &Path, states: &[&str]) {
     let run = wait_until(DEADLINE, &format!("the run of {case} has ended"), first);
     assert!(is_gone(dir), "a process of {case} has outlived its run: {run}");
     assert!(states.contains(&text(&run, "state")), "{run}");
-    if case == "handler" {
+    if ["handler", "stopped"].contains(&case) {
         assert_eq!(fs::read_to_string(dir.join("signals")).expect("it was asked"), "TERM\ndone\n");
     }
 }

@@ -14,6 +14,11 @@ case $1 in
 group) timeout 1h sh "$0" stay "$2" ;;
 session) setsid -w sh "$0" stay "$2" ;;
 daemon) (env -i setsid sh "$0" stay "$2" >/dev/null 2>&1 &) && sleep 600 ;;
+# pam_limits resets the mark of the run in this way.
+# The first of these keeps its variables, the second its output.
+unmarked) (prlimit --locks=unlimited setsid sh "$0" stay "$2" >/dev/null 2>&1 &) && sleep 600 ;;
+bare) (prlimit --locks=unlimited env -i setsid sh "$0" stay "$2" &) && sleep 600 ;;
+stopped) setsid -w sh "$0" polite "$2" stop ;;
 handler) (setsid sh "$0" polite "$2" &) && sleep 600 ;;
 breeder) setsid -w sh "$0" breed "$2" ;;
 hopper) (trap '' TERM && setsid sh "$0" hop "$2" &) && sleep 600 ;;
@@ -29,6 +34,7 @@ stay)
 polite)
     trap 'echo TERM >>"$2/signals"; sleep 0.2; echo "done" >>"$2/signals"; exit' TERM
     : >"$2/ready"
+    [ -z "$3" ] || kill -STOP $$
     while :; do sleep 0.05; done
     ;;
 # It starts daemons until it is killed, and so does each of its children.

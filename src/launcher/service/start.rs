@@ -37,7 +37,8 @@ impl Service {
         let started = self.surroundings.start(order, containment);
         match &started {
             Ok(child) => {
-                let tracked = TrackedRun::new(run, child.pid, cgroup.is_some(), limits.memory);
+                let mut tracked = TrackedRun::new(run, child.pid, cgroup.is_some(), limits.memory);
+                tracked.add_traces(order, child);
                 self.tracker.insert(run, tracked, clock::mono());
             }
             Err(_) => self.cgroups.release(run, clock::mono()),

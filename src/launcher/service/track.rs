@@ -83,7 +83,8 @@ impl Service {
         let may_be_orphan = |pid: Pid| {
             !self.orphans.is_empty() && process::owner(pid).is_ok_and(|uid| policy.is_job_user(uid))
         };
-        list_processes(&self.cgroups, &may_be_orphan)
+        let rights = policy.rights();
+        rights.as_root(|| list_processes(&self.cgroups, &may_be_orphan, rights.are_of_root()))
     }
 
     /// Signals the runs that must end, and ends those without a process if the sweep `may_end`
