@@ -50,7 +50,7 @@ pub(crate) fn launcher_reply(bytes: &[u8]) {
             reader.push(piece);
             drain(|| reader.next(), &mut events)
         });
-        (events, error, reader.take_resisting(), reader.take_policy())
+        (events, error, reader.take_resisting(), reader.take_policy(), reader.take_tracking())
     });
     error.inspect(|error| check_message(&error.to_string()));
     let of_runs = events.iter().filter(|event| !matches!(event, LauncherEvent::AnyWriter(_)));
@@ -96,11 +96,11 @@ pub(crate) fn launcher_policy(bytes: &[u8]) {
     check_subset(&narrowed, &saved);
 }
 
-/// The state that a launcher passes on in an upgrade has one encoding, and only the current format
-/// is accepted.
+/// The state that a launcher passes on in an upgrade has one encoding, and no later format is
+/// accepted.
 pub(crate) fn launcher_upgrade(bytes: &[u8]) {
     if decode_canonical::<UpgradeState>(bytes).is_some() {
-        assert!(bytes.starts_with(&UpgradeState::FORMAT.to_le_bytes()));
+        assert!((1..=UpgradeState::FORMAT).any(|format| bytes.starts_with(&format.to_le_bytes())));
         assert!(UpgradeState::from_bytes(&bytes[..bytes.len() - 1]).is_err());
     }
 }
