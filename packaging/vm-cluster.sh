@@ -87,7 +87,7 @@ recover() {
     until_true 30 "there is no leader" fails bellwether status -q
     install_on bellwether.deb n2 n3
     follow 'Recover from a lost majority'
-    check "it says how many may fail" prints 'one of them may fail' bellwether voters
+    check "it says how many may fail" prints 'one of the voters may fail' bellwether voters
     goes_on old
     goes_on new
     check "the history is kept" has there '"state":"succeeded"'
