@@ -60,6 +60,11 @@ impl SpawnOrder {
     pub fn timeout(&self) -> Option<Duration> {
         (self.timeout_ms > 0).then(|| Duration::from_millis(self.timeout_ms))
     }
+
+    /// The value that the order gives the variable `name`. Of several, the last applies.
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        self.env.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
 }
 
 /// Properties of a process that version 0.1.0 does not know: see [`SpawnExtras::schema`].

@@ -123,8 +123,8 @@ impl Surroundings {
             let (stage, errno) = stage_of(error);
             (stage, errno, String::new())
         };
-        let file = order.env.iter().rfind(|(name, _)| name == OUTPUT_FILE);
-        let copied = file.map(|(_, file)| self.copy_output(&image, file, writer.as_fd()));
+        let file = order.variable(OUTPUT_FILE);
+        let copied = file.map(|file| self.copy_output(&image, file, writer.as_fd()));
         let (copier, writer) = match copied.transpose().map_err(refused)? {
             Some((copier, end)) => (Some(copier), end),
             None => (None, writer),

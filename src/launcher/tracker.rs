@@ -185,8 +185,7 @@ impl TrackedRun {
         // The process that copies the output must outlive those of the run.
         let pipe = child.output.as_ref().filter(|_| child.copier.is_none());
         let output = pipe.and_then(|pipe| pipe.metadata().ok()).map(|it| Tie::Output(it.ino()));
-        let id = order.env.iter().rfind(|(name, _)| name == EXECUTION_ID);
-        let execution = id.map(|(_, id)| Tie::Execution(id.clone()));
+        let execution = order.variable(EXECUTION_ID).map(|id| Tie::Execution(id.to_owned()));
         output.into_iter().chain(execution).for_each(|tie| self.tree.add_root(tie));
     }
 

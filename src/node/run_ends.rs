@@ -57,18 +57,16 @@ impl RunEnds {
 
 impl RunLabels {
     fn of_order(order: &SpawnOrder) -> Self {
-        let variable = |name: &str| {
-            order.env.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.clone())
-        };
         let user = Some(order.extras.user.clone()).filter(|user| !user.is_empty());
         Self {
-            job: variable("BELLWETHER_JOB_NAME"),
-            execution: variable("BELLWETHER_EXECUTION_ID").unwrap_or_default(),
+            job: order.variable("BELLWETHER_JOB_NAME").map(str::to_owned),
+            execution: order.variable("BELLWETHER_EXECUTION_ID").unwrap_or_default().to_owned(),
             awaits_user: user.is_none(),
             user,
             is_request: matches!(&order.program, Program::Words(words) if *words == http::CURL),
-            success_codes: variable(SUCCESS_CODES)
-                .map_or(Some(SuccessCodes::default()), |it| SuccessCodes::parse(&it)),
+            success_codes: order
+                .variable(SUCCESS_CODES)
+                .map_or(Some(SuccessCodes::default()), SuccessCodes::parse),
             logged: None,
         }
     }
@@ -174,10 +172,9 @@ fn default_user<'a>(policy: Option<&'a PolicyStatus>, agent_user: &'a str) -> Op
 /// The end that the leader will record for a command. `None` if that depends on `codes`, which this
 /// node lacks.
 fn judge_command(codes: Option<&SuccessCodes>, ending: Ending) -> Option<Ending> {
-    let is_own = matches!(ending.end, FinalState::Succeeded | FinalState::Failed);
     match codes {
         Some(codes) => Some(judge_exit(codes, ending)),
-        None => (!is_own || ending.exit_code.is_none()).then_some(ending),
+        None => ending.own_exit_code().is_none().then_some(ending),
     }
 }
 
@@ -188,8 +185,7 @@ fn judge_request<'t>(
     ending: &Ending,
     tail: &'t [u8],
 ) -> Option<(Ending, &'t [u8])> {
-    let is_own = matches!(ending.end, FinalState::Succeeded | FinalState::Failed);
-    let Some(code) = ending.exit_code.filter(|_| is_own) else { return Some((*ending, tail)) };
+    let Some(code) = ending.own_exit_code() else { return Some((*ending, tail)) };
     let body = http::status(tail).map(|(body, _)| body);
     let (code, length) = match (spec, code, body) {
         (None, 0, _) | (_, 0 | http::WRITE_FAILED, None) => return None,

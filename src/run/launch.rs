@@ -137,8 +137,7 @@ pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
 
 /// The end of a run whose job has these `success_codes`.
 pub fn judge_exit(codes: &SuccessCodes, ending: Ending) -> Ending {
-    let is_own = matches!(ending.end, FinalState::Succeeded | FinalState::Failed);
-    match ending.exit_code.filter(|_| is_own && ending.reason != Some(Reason::MemoryLimit)) {
+    match ending.own_exit_code().filter(|_| ending.reason != Some(Reason::MemoryLimit)) {
         None => ending,
         Some(code) if codes.contains(code) => {
             Ending { end: FinalState::Succeeded, reason: None, ..ending }

@@ -29,7 +29,8 @@ impl Service {
                 // Probably the descriptors are used up. Ending the groups of runs frees some.
                 Err(why) => {
                     log::error!(why:%; "cannot list the processes of runs");
-                    self.sweep(None, false) | true
+                    self.sweep(None, false);
+                    true
                 }
             };
             self.tracker.swept(began, clock::mono(), has_survivors);

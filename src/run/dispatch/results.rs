@@ -66,8 +66,7 @@ impl Dispatch {
 
 /// Changes the end of a run with an HTTP request if the response is not as expected.
 fn judge_response(spec: &Spec, ending: &mut Ending, tail: &mut Vec<u8>) {
-    let is_own = matches!(ending.end, FinalState::Succeeded | FinalState::Failed);
-    let Some(code) = ending.exit_code.filter(|_| is_own && ending.reason.is_none()) else { return };
+    let Some(code) = ending.own_exit_code().filter(|_| ending.reason.is_none()) else { return };
     if matches!(code, 0 | http::WRITE_FAILED) && !http::has_status(tail) {
         // Nobody has read the whole response, because the launcher was killed.
         let lost = Ending::decided(FinalState::Lost, Reason::LauncherGone, ending.finished);

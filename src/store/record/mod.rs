@@ -450,6 +450,12 @@ impl Ending {
         self.end == FinalState::Killed && self.reason == Some(Reason::Replaced)
     }
 
+    /// The exit code that decides whether the run has succeeded. `None` if there is none, or if the
+    /// run was killed, has timed out or is lost.
+    pub fn own_exit_code(&self) -> Option<i32> {
+        self.exit_code.filter(|_| matches!(self.end, FinalState::Succeeded | FinalState::Failed))
+    }
+
     /// The end of a run that was decided at `at` without any measurements.
     pub fn decided(end: FinalState, reason: Reason, at: Wall) -> Self {
         Self {
