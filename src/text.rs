@@ -1,5 +1,6 @@
 //! Positions in a text, messages that refer to them, and base64.
 
+use std::borrow::Borrow;
 use std::fmt;
 
 /// A half-open range of bytes in some text.
@@ -71,6 +72,14 @@ pub fn shortened(text: &str, max: usize) -> &str {
         end -= 1;
     }
     &text[..end]
+}
+
+/// The first `max` of `names` for people, such as `a, b, c and 7 more`.
+pub fn abridged<S: Borrow<str>>(names: &[S], max: usize) -> String {
+    match names.split_at(names.len().min(max)) {
+        (first, []) => first.join(", "),
+        (first, rest) => format!("{} and {} more", first.join(", "), rest.len()),
+    }
 }
 
 /// Returns `text` in quotes, with control characters escaped, and shortened if it is long.

@@ -9,7 +9,7 @@ use super::command::CommandLine;
 use crate::agent::{FileZones, system_zone};
 use crate::config::World;
 use crate::cron::{Zone, Zones};
-use crate::text::percent_encoded;
+use crate::text::{abridged, percent_encoded};
 use crate::time::Wall;
 
 /// Most names in a message or a question.
@@ -133,9 +133,7 @@ pub(super) fn count_of_jobs(count: usize) -> String {
 
 /// The number of jobs and the first of their names, as in `2 jobs (a, b)`.
 pub(super) fn named_jobs(names: &[String]) -> String {
-    let (shown, rest) = names.split_at(names.len().min(NAMED_MAX));
-    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
-    format!("{} ({}{more})", count_of_jobs(names.len()), shown.join(", "))
+    format!("{} ({})", count_of_jobs(names.len()), abridged(names, NAMED_MAX))
 }
 
 #[cfg(test)]

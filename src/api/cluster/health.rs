@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::api::ApiView;
 use crate::ident::NodeId;
 use crate::store::{Member, MemberState};
+use crate::text::abridged;
 
 /// The warning in `/ready` while a registered node does not respond.
 pub const NODE_FAILED: &str = "node_failed";
@@ -127,8 +128,5 @@ pub(super) fn warnings(view: &ApiView<'_>, has_role: bool) -> Vec<(&'static str,
 
 /// The first of `names` for people, such as `a, b, c, d, e and 7 more`.
 pub fn listed(names: &[&str]) -> String {
-    match names.split_at(names.len().min(NAMES_MAX)) {
-        (first, []) => first.join(", "),
-        (first, rest) => format!("{} and {} more", first.join(", "), rest.len()),
-    }
+    abridged(names, NAMES_MAX)
 }

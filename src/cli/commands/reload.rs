@@ -21,7 +21,7 @@ use crate::text::escape_control;
 use crate::{agent, launcher};
 
 /// The data directory of the packaged services.
-pub(super) const SERVICE_DATA_DIR: &str = "/var/lib/bellwether";
+pub(in crate::cli) const SERVICE_DATA_DIR: &str = "/var/lib/bellwether";
 /// How long to wait for the result.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How much of a report is read.

@@ -12,3 +12,5 @@ mod rebuild;
 mod recover;
 pub mod reset;
 pub mod survivor;
+
+pub(super) use inspect::shown;

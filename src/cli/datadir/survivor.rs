@@ -14,6 +14,7 @@ use super::quarantine::Consent;
 use super::{quarantine, rebuild, recover};
 use crate::agent::FileZones;
 use crate::cli::command::CommandLine;
+use crate::cli::commands::reload::SERVICE_DATA_DIR;
 use crate::cli::context::{confirm, count_of_jobs, is_interactive};
 use crate::cron::civil::format_utc;
 use crate::ident::{Index, NodeId};
@@ -22,9 +23,8 @@ use crate::mesh::successor;
 use crate::node::Recovery;
 use crate::store::{MemberState, Reason, State};
 use crate::sys::clock;
+use crate::text::abridged;
 
-/// The data directory of the package.
-const DIR_DEFAULT: &str = "/var/lib/bellwether";
 /// Most nodes that a message names.
 const NAMED_MAX: usize = 10;
 
@@ -46,7 +46,7 @@ struct Plan {
 
 /// Interprets the command line.
 pub(in crate::cli) fn parse(line: &CommandLine) -> RecoverCommand {
-    let dir = line.args.first().map_or(DIR_DEFAULT, String::as_str).into();
+    let dir = line.args.first().map_or(SERVICE_DATA_DIR, String::as_str).into();
     RecoverCommand { dir, consent: Consent::of(line, line.has("yes")) }
 }
 
@@ -144,10 +144,6 @@ fn other_nodes(state: &State, me: NodeId) -> String {
     let others = state.members().filter(|member| member.id != me);
     let mut others: Vec<_> = others.filter(|other| other.state != MemberState::Left).collect();
     others.sort_by_key(|member| (!member.server, &member.name));
-    let names: Vec<&str> = others.iter().take(NAMED_MAX).map(|member| &*member.name).collect();
-    match others.len() - names.len() {
-        0 if names.is_empty() => "none is registered".to_owned(),
-        0 => names.join(", "),
-        more => format!("{} and {more} more", names.join(", ")),
-    }
+    let names: Vec<&str> = others.iter().map(|member| &*member.name).collect();
+    if names.is_empty() { "none is registered".to_owned() } else { abridged(&names, NAMED_MAX) }
 }

@@ -169,7 +169,7 @@ impl LocalNode {
     /// Its entry among the members. A node that it has replaced has the same name, and has left.
     fn member(&self) -> Option<&Member<'static>> {
         let named = self.members.iter().filter(|member| member.name.raw() == self.name);
-        named.min_by_key(|member| member.status.known() == Some(MemberStatus::Left))
+        named.min_by_key(|member| member.status.is(MemberStatus::Left))
     }
 
     /// The address that it has registered.

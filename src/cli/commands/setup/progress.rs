@@ -67,7 +67,11 @@ pub(super) fn wait_until_ready(
 
 /// Whether `node` is a voter.
 pub(super) fn votes(cx: &Context<'_>, node: &LocalNode) -> Result<bool, Failure> {
-    Ok(voters(cx)?.0.iter().any(|voter| node.member().is_some_and(|own| own.id == voter.id)))
+    Ok(is_among(node, &voters(cx)?.0))
+}
+
+fn is_among(node: &LocalNode, voters: &[Member<'_>]) -> bool {
+    node.member().is_some_and(|own| voters.iter().any(|voter| voter.id == own.id))
 }
 
 /// Makes `node` a voter, in place of a lost one of the same name if there is one.
@@ -91,11 +95,9 @@ pub(super) fn become_voter(cx: &Context<'_>, node: &LocalNode) -> Result<(), Fai
     };
     cx.client.send(request)?;
     wait(&mut || {
-        let is_settled = self::voters(cx).is_ok_and(|(_, list)| !list.under_way);
-        if is_settled && votes(cx, node).unwrap_or(false) {
+        if self::voters(cx).is_ok_and(|(voters, list)| !list.under_way && is_among(node, &voters)) {
             return Ok(Step::Done(()));
         }
-        // A long journal takes long, and shows that by a new index.
         let status: Result<crate::api::types::NodeStatus<'_>, _> = cx.client.get("/v1/");
         let index = status.map(|status| status.agent.journal_index.to_string()).unwrap_or_default();
         Ok(Step::Waits(format!(

@@ -14,6 +14,7 @@ use crate::cli::client::failure::Failure;
 use crate::cli::commands::reload::SERVICE_DATA_DIR;
 use crate::cli::commands::{check_config, keygen};
 use crate::cli::context::Context;
+use crate::cli::datadir::shown;
 use crate::config::load;
 use crate::key_value::FILE_MAX_BYTES;
 use crate::mesh::seal::{KeyPurpose, Keys};
@@ -256,8 +257,4 @@ fn one_line(value: &str) -> String {
 
 fn failure(path: &Path, error: &io::Error) -> Failure {
     Failure::refused(format!("{}: {error}", shown(path)))
-}
-
-fn shown(path: &Path) -> String {
-    escape_control(&path.to_string_lossy())
 }
