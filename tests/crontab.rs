@@ -94,3 +94,25 @@ fn without_a_shell_a_command_does_the_same_or_gets_a_warning() {
     }
     assert!(the_same > 0);
 }
+
+/// Runs a script in which `$0` is the program, and returns what it prints on both outputs.
+fn script(agent: &Agent, text: &str) -> String {
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-ec", &format!("exec 2>&1; {text}"), env!("CARGO_BIN_EXE_bellwether")]);
+    let output = shell.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock")).output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "{text}: {printed}");
+    printed
+}
+
+#[test]
+fn a_second_import_replaces_no_job_and_an_unusable_owner_gets_a_warning() {
+    let agent = Agent::start();
+    for line in ["0 1 * * * backup.sh --first", "0 1 * * * backup.sh --second"] {
+        let import = format!("echo '{line}' | \"$0\" import crontab -u root -");
+        let printed = script(&agent, &format!("{import} | \"$0\" job apply -f - --disabled"));
+        assert!(printed.contains("the launcher of this node has no policy file"), "{printed}");
+    }
+    let jobs = agent.unix().get("/v1/jobs").expect(200).json();
+    assert_eq!(jobs.as_array().map(Vec::len), Some(2), "{jobs}");
+}

@@ -25,7 +25,7 @@ pub(crate) mod tests;
 
 use std::ffi::OsString;
 use std::fmt;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -224,20 +224,7 @@ fn import(
     world: &World,
     out: &mut dyn Write,
 ) -> Result<ExitCode, String> {
-    let mut imported = crontab::Imported::default();
-    for file in &command.files {
-        let name = file.to_string_lossy();
-        let read = match &*name {
-            "-" => {
-                let mut bytes = Vec::new();
-                io::stdin().take(crontab::FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map(|_| bytes)
-            }
-            _ => (world.read_file)(file, crontab::FILE_MAX_BYTES + 1),
-        };
-        let bytes = read.map_err(|error| format!("{}: {error}", quoted(&name)))?;
-        let name = if name == "-" { "crontab".into() } else { escape_control(&name) };
-        command.import(&name, &bytes, &mut imported);
-    }
+    let imported = command.run("/".as_ref(), world)?;
     imported.remarks.iter().for_each(|remark| warn!("{remark}"));
     log::info!("{}", imported.summary());
     Ok(print(&imported.text, out))

@@ -18,7 +18,7 @@ use crate::text::escape_control;
 use crate::{key_value, settings};
 
 /// The policy file of the packaged launcher.
-const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
+pub(super) const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum FileKind {

@@ -349,33 +349,54 @@ The exit code is 1 if there is no recipient, or if a test was not delivered.",
         .args(&[Arg::new("FILE", Kind::File).optional().repeated()])
         .takes(&[
             Opt::value("user", "USER").short('u').help(
-                "The jobs run as this user. That needs the role admin, and a policy file of the \
-                 launcher that names the user.",
+                "The owner of the crontab, as whom the jobs run. That needs the role admin, and a \
+                 policy file of the launcher that names the user. Without FILE, reads the crontab \
+                 of this user.",
             ),
             Opt::flag("system").help(
-                "The lines name a user after the schedule, as in /etc/crontab, which is then the \
-                 default FILE.",
+                "The lines name a user after the schedule. Implied for /etc/crontab and \
+                 /etc/cron.d, which are read if there is no FILE.",
             ),
-            Opt::flag("disabled").help("Also takes lines in comments, as disabled jobs."),
-            Opt::flag("all").help("Also takes what belongs to the system, such as run-parts."),
+            Opt::flag("disabled").help(
+                "Also takes lines in comments and lines that cron does not accept, as disabled \
+                 jobs.",
+            ),
+            Opt::flag("all").help(
+                "Also takes what belongs to the system: the lines for /etc/cron.daily and the \
+                 like, and the files of packages in /etc/cron.d.",
+            ),
             Opt::value("dialect", "CRON").kind(Kind::Choice(&["debian", "cronie"])).help(
-                "debian or cronie. Only cronie knows CRON_TZ and RANDOM_DELAY. Default: debian on \
-                 Debian and its descendants, otherwise cronie.",
+                "debian or cronie. They differ in syntax, in backslashes and in PATH. Only cronie \
+                 knows CRON_TZ and RANDOM_DELAY. Default: the cron of this host.",
             ),
         ])
         .help(
-            "Prints the lines of a crontab as a job file, and changes nothing. Warnings name
-what cron did otherwise, with file and line:
+            "Prints crontabs as a job file, and changes nothing. FILE may be a directory, or - for
+standard input:
   crontab -l | bellwether import crontab - > jobs.conf
-  bellwether import crontab --system /etc/crontab /etc/cron.d/backup
+  bellwether import crontab --system > system.conf
+
+Cron continues to run its lines. To move them without a double run, use migrate cron.
+
+Each line is read as cron reads it. A line or file that cron does not run is left out. Debian's
+cron ignores a whole file that has a syntax error or lacks the last newline. Warnings name file
+and line. For @reboot, the output has a systemd service in a comment.
+
+A job runs as the user in its line, or as the user after whom a file in /var/spool/cron is named.
+Otherwise, if /etc/bellwether/launcher.conf exists, it runs as the owner of FILE, or for standard
+input as the caller.
+
+Jobs get the variables of the crontab, cron's PATH, and the variables that PAM gives to cron on
+this host, such as those in /etc/environment. They have no PAM session, so limits.conf does not
+apply.
 
 MAILTO becomes notify.mail: these people get a mail when the job fails and one when it
 recovers, with the end of its output, but none for other runs. MAILTO=\"\" becomes notify = none.
 Without MAILTO, the settings of the agent decide who is notified.
 
-Cron continues to run its lines. To move without a double run:
-  bellwether job apply -f jobs.conf --set cron --disabled &&
-      crontab -r && bellwether job enable --set cron",
+A name consists of the program or of NAME from a comment \"# Name: NAME\" above the line, the user,
+the host, and a hash of the line and its variables. Different lines therefore never replace each
+other. To replace the jobs of an earlier import, use job apply with --set and --prune.",
         )
         .local(|line| crontab::parse(line).map(Invocation::Import)),
     reads("next", "show when a schedule is due")

@@ -1,61 +1,102 @@
-//! The command of a line, its standard input, and a name for it.
+//! The command of a line and its standard input.
 
-/// Splits a command at its first bare `%`: what follows is the standard input, in which each `%` is
-/// a new line. `\%` is a percent sign. The last part warns of a `%` that looks like a mistake.
-pub(super) fn split(command: &str) -> (String, Option<String>, Option<&'static str>) {
-    let (mut script, mut input) = (String::new(), None::<String>);
-    let mut chars = command.chars().peekable();
-    let mut warning = None;
-    while let Some(c) = chars.next() {
-        let out = input.as_mut().unwrap_or(&mut script);
-        match c {
-            '\\' if chars.peek() == Some(&'%') => {
-                chars.next();
-                out.push('%');
-            }
-            '%' => {
-                let is_format = out.ends_with('+') || out.ends_with("+\"") || out.ends_with("+'");
-                if is_format {
-                    warning = Some(
-                        "a % without a backslash ends the command, which looks like a mistake; \
-                         cron has never run it otherwise",
-                    );
-                }
-                match &mut input {
-                    Some(input) => input.push('\n'),
-                    None => input = Some(String::new()),
-                }
-            }
-            c => out.push(c),
-        }
-    }
-    let input = input.map(|input| input + "\n");
-    (script.trim_end().to_owned(), input, warning)
+use super::types::Dialect;
+use crate::job::shell_words::command_words;
+use crate::text::{character, quoted};
+
+/// The directories whose scripts the system's own crontab runs.
+const PERIODS: [&str; 5] = ["hourly", "daily", "weekly", "monthly", "yearly"];
+
+/// What cron makes of the rest of a line.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct CronCommand {
+    /// What the shell gets.
+    pub(super) script: String,
+    /// The standard input; `None` without a bare `%`.
+    pub(super) input: Option<String>,
 }
 
-/// Programs that run another one, which says more about the job.
-const RUNNERS: [&str; 12] = [
-    "sudo", "nice", "ionice", "exec", "env", "time", "nohup", "flock", "timeout", "bash", "sh",
-    "cd",
-];
+impl CronCommand {
+    /// Splits `text` at its first bare `%`. `\%` is a percent sign. Backslashes are read in pairs,
+    /// of which Debian's cron keeps one.
+    pub(super) fn split(text: &str, dialect: Dialect) -> Self {
+        let (mut script, mut chars) = (String::new(), text.chars());
+        let mut input = None;
+        while let Some(c) = chars.next() {
+            match c {
+                '%' => {
+                    input = Some(input_of(chars.as_str()));
+                    break;
+                }
+                '\\' => match chars.next() {
+                    Some('%') => script.push('%'),
+                    Some('\\') if dialect == Dialect::Debian => script.push('\\'),
+                    next => script.extend([c].into_iter().chain(next)),
+                },
+                c => script.push(c),
+            }
+        }
+        let trimmed = script.trim_end_matches([' ', '\t']);
+        if !trimmed.ends_with('\\') {
+            script.truncate(trimmed.len());
+        }
+        Self { script, input }
+    }
 
-/// A name for a job from its command: the program and its next plain word, such as `pg-dump-shop`.
-pub(super) fn name_of(command: &str) -> String {
-    let words = command.split([' ', '\t', ';', '|', '&', '>', '<']).filter(|word| !word.is_empty());
-    let is_plain =
-        |word: &&str| !word.starts_with(['-', '$', '(', '`', '"', '\'']) && !word.contains('=');
-    let base = |word: &str| {
-        let word = word.split(['$', '`', '(']).next().unwrap_or_default();
-        let name = word.rsplit('/').find(|part| !part.is_empty()).unwrap_or_default();
-        let stem = name.split_once('.').map_or(name, |(stem, _)| stem);
-        let plain = |c: char| if c.is_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-        stem.chars().map(plain).collect::<String>().trim_matches('-').to_owned()
-    };
-    let names = words.filter(is_plain).map(base);
-    let names = names.filter(|name| !name.is_empty() && !RUNNERS.contains(&name.as_str()));
-    let name = names.take(2).collect::<Vec<_>>().join("-");
-    let short: String = name.chars().take(60).collect();
-    if short.is_empty() { "job".into() } else { short }
+    /// Why no job should have this command.
+    pub(super) fn mistake(&self) -> Option<String> {
+        let mut words = self.script.split_ascii_whitespace();
+        let Some(first) = words.next() else { return Some("it has no command".into()) };
+        let is_field = first.chars().all(|c| c.is_ascii_digit() || "*?,-/".contains(c))
+            || words.next().is_some() && crate::cron::parse(&format!("* * * * {first}")).is_ok();
+        let hint = match first.starts_with('-') {
+            true => "",
+            false if is_field => "; cron has no field for seconds, years or anacron's delay",
+            false => return None,
+        };
+        Some(format!("no command begins with {}{hint}", quoted(first)))
+    }
+
+    /// Whether this runs the scripts of `/etc/cron.daily` or the like.
+    pub(super) fn is_of_system(&self) -> bool {
+        let words = || self.script.split([' ', '\t', ';', '&', '|', '(', ')']);
+        let runs = |program| words().any(|word| word.rsplit('/').next() == Some(program));
+        let mut periods = words().filter_map(|word| word.strip_prefix("/etc/cron."));
+        runs("run-crons")
+            || runs("run-parts") && periods.any(|it| PERIODS.contains(&it.trim_end_matches('/')))
+    }
+
+    /// What the job does as cron did, though it is probably not meant.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let (script, mut warnings) = (&self.script, Vec::new());
+        let words = command_words(script);
+        if let Some(input) = &self.input {
+            let count = |signs: [char; 2]| script.matches(signs).count();
+            let is_open = words.is_err() || count(['(', '{']) > count([')', '}']);
+            let is_format = script.trim_end_matches(['"', '\'']).ends_with('+');
+            let is_url = script.contains("://") && input.starts_with(|c: char| c.is_ascii_digit());
+            if is_open || is_format || is_url {
+                let why = "a % without a backslash ends the command, which looks like a mistake; \
+                           cron has never run it otherwise";
+                warnings.push(why.into());
+            }
+        }
+        if let Some((c, word)) = words.as_ref().ok().and_then(|words| words.deceptive()) {
+            let (c, word) = (character(c), quoted(word));
+            warnings.push(format!("the command has {c} in {word}; it is kept as it is"));
+        }
+        warnings
+    }
+}
+
+/// The standard input for the text after the first `%`. Each further one is a new line.
+fn input_of(text: &str) -> String {
+    let parts: Vec<String> = text.split("\\%").map(|part| part.replace('%', "\n")).collect();
+    let mut input = parts.join("%");
+    if input.trim_end_matches('\\').ends_with(|c| c != '\n') {
+        input.push('\n');
+    }
+    input
 }
 
 #[cfg(test)]
@@ -63,29 +104,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_percent_sign_begins_the_input() {
-        for (command, script, input) in [
-            ("a b", "a b", None),
-            ("date +\\%F", "date +%F", None),
-            ("mail ann%Hi%there\\%", "mail ann", Some("Hi\nthere%\n")),
-            ("cat%", "cat", Some("\n")),
-            ("a \\\\ b", "a \\\\ b", None),
+    fn percent_signs_and_backslashes_are_read_as_each_cron_does() {
+        for (text, debian, cronie, input) in [
+            ("a b ", "a b", "a b", None),
+            (r"a\ ", r"a\ ", r"a\ ", None),
+            (r"date +\%F", "date +%F", "date +%F", None),
+            (r"echo 'a\\b\c'", r"echo 'a\b\c'", r"echo 'a\\b\c'", None),
+            (r"a\\\%b", r"a\%b", r"a\\%b", None),
+            (r"a\\%b", r"a\", r"a\\", Some("b\n")),
+            (r"mail ann%Hi%there\%", "mail ann", "mail ann", Some("Hi\nthere%\n")),
+            (r"cat%a\\b\\%c\", "cat", "cat", Some("a\\\\b\\%c\\\n")),
+            ("cat%a%", "cat", "cat", Some("a\n")),
+            ("cat%", "cat", "cat", Some("")),
         ] {
-            let found = split(command);
-            assert_eq!((found.0.as_str(), found.1.as_deref()), (script, input), "{command}");
+            for (dialect, script) in [(Dialect::Debian, debian), (Dialect::Cronie, cronie)] {
+                let found = CronCommand::split(text, dialect);
+                assert_eq!((&*found.script, found.input.as_deref()), (script, input), "{text}");
+            }
         }
     }
 
     #[test]
-    fn a_job_is_named_after_its_command() {
-        for (command, name) in [
-            ("pg_dump shop | gzip > /backup/x", "pg-dump-shop"),
-            ("/usr/bin/php /srv/clean.php", "php-clean"),
-            ("cd /srv && ./run.sh --all", "srv-run"),
-            ("sudo -u www A=1 /opt/certbot renew", "www-certbot"),
-            ("$(x)", "job"),
+    fn only_the_directories_of_the_system_belong_to_it() {
+        for (text, wanted) in [
+            ("cd / && run-parts --report /etc/cron.hourly", true),
+            ("test -x /usr/sbin/anacron || { cd / && run-parts /etc/cron.daily; }", true),
+            ("test -x /usr/lib/cron/run-crons && /usr/lib/cron/run-crons", true),
+            (". /etc/cron.env; echo mine", false),
+            ("/srv/app/etc/cron.sh", false),
+            ("run-parts /srv/etc/cron.daily", false),
+            ("run-parts /etc/cron.5min", false),
+            ("/etc/cron.daily/logrotate", false),
         ] {
-            assert_eq!(name_of(command), name, "{command}");
+            assert_eq!(CronCommand::split(text, Dialect::Debian).is_of_system(), wanted, "{text}");
         }
     }
 }

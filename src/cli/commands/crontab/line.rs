@@ -1,108 +1,174 @@
-//! The lines of a crontab: variables, schedules and commands.
+//! The syntax of one line of a crontab, as Debian's cron and cronie have it.
 
-/// Clocks are changed at night: no later hour comes twice.
-const CLOCK_CHANGE_HOUR_MAX: u8 = 3;
+use super::schedule::{self, CronSchedule};
+use super::types::{Dialect, ImportRules};
+use crate::text::{character, is_invisible, quoted};
 
-/// A line that starts a command.
+/// Longest command that Debian's cron accepts, and the length to which it cuts a line that sets a
+/// variable, in bytes.
+pub(super) const DEBIAN_TEXT_MAX_BYTES: usize = 998;
+
+const BLANKS: [char; 2] = [' ', '\t'];
+/// What isspace(3) accepts.
+const SPACES: [char; 5] = [' ', '\t', '\r', '\x0b', '\x0c'];
+const QUOTES: [char; 2] = ['"', '\''];
+
+/// What a line is to cron.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct CronLine {
-    pub(super) schedule: String,
-    /// The user of a system file; empty for the file of a user.
-    pub(super) user: String,
-    pub(super) command: String,
-    /// The first separator of fields that is neither a space nor a tab.
-    pub(super) unusual_blank: Option<char>,
+pub(super) enum Line<'a> {
+    Empty,
+    /// The text after the `#`.
+    Comment(&'a str),
+    Variable(Variable<'a>),
+    Entry(Entry<'a>),
+    /// A syntax error, and what is wrong.
+    Refused(String),
 }
 
 /// A line that sets a variable.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Variable<'a> {
+    pub(super) name: &'a str,
+    pub(super) value: &'a str,
+    /// Whether cron has cut the value.
+    pub(super) is_cut: bool,
+}
+
+/// A line that starts a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Variable {
-    pub(super) name: String,
-    pub(super) value: String,
+pub(super) struct Entry<'a> {
+    pub(super) schedule: CronSchedule,
+    /// The user of a system crontab; empty in that of a user.
+    pub(super) user: &'a str,
+    /// The rest of the line, which may be empty.
+    pub(super) command: &'a str,
+    /// Whether the command has cronie's option `-n`.
+    pub(super) mails_only_failures: bool,
 }
 
-/// The variable that a line sets; `None` if it is another line. Quotes around the name or the value
-/// are not a part of them, as in cron.
-pub(super) fn variable(line: &str) -> Option<Variable> {
-    let (name, value) = line.split_once('=')?;
-    let name = unquoted(name.trim());
-    let is_name = !name.is_empty()
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
-        && !name.starts_with(|c: char| c.is_ascii_digit());
-    is_name.then(|| Variable { name: name.to_owned(), value: unquoted(value.trim()).to_owned() })
-}
-
-fn unquoted(text: &str) -> &str {
-    let inside = |quote: char| text.strip_prefix(quote)?.strip_suffix(quote);
-    inside('"').or_else(|| inside('\'')).unwrap_or(text)
-}
-
-/// Reads the schedule, the user of a system file, and the command. `None` for an empty line.
-///
-/// # Errors
-/// What is missing.
-pub(super) fn parse(line: &str, has_user: bool) -> Result<Option<CronLine>, String> {
-    // A dash keeps the line out of the log of some versions of cron.
-    let mut rest = line.trim_start().trim_start_matches('-');
-    if rest.is_empty() {
-        return Ok(None);
+/// Reads a line without its LF.
+pub(super) fn parse<'a>(line: &'a str, rules: &ImportRules) -> Line<'a> {
+    let line = line.trim_start_matches(BLANKS);
+    if line.is_empty() {
+        return Line::Empty;
     }
-    let fields = if rest.starts_with('@') { 1 } else { 5 };
-    let mut schedule = Vec::new();
-    for _ in 0..fields {
-        let (field, more) = next_word(rest).ok_or("it has fewer than five fields and a command")?;
-        schedule.push(field);
-        rest = more;
+    if let Some(comment) = line.strip_prefix('#') {
+        return Line::Comment(comment);
+    }
+    if line.contains('\0') {
+        return Line::Refused("it has a NUL byte".into());
+    }
+    match variable(line, rules.dialect) {
+        Some(variable) => Line::Variable(variable),
+        None => entry(line, rules).map_or_else(|why| Line::Refused(cause(line, why)), Line::Entry),
+    }
+}
+
+fn variable(whole: &str, dialect: Dialect) -> Option<Variable<'_>> {
+    let line = match dialect {
+        Dialect::Debian => crate::text::shortened(whole, DEBIAN_TEXT_MAX_BYTES),
+        Dialect::Cronie => whole,
+    };
+    let (name, value) = line.split_once('=')?;
+    let name = name.trim_end_matches(SPACES);
+    let name = if name.starts_with(QUOTES) {
+        unquoted(name)?
+    } else {
+        Some(name).filter(|name| !name.contains(SPACES))?
+    };
+    let value = value.trim_matches(SPACES);
+    if value.is_empty() && dialect == Dialect::Debian {
+        return None;
+    }
+    let mut value = if value.starts_with(QUOTES) { unquoted(value)? } else { value };
+    if dialect == Dialect::Debian {
+        // It removes blanks and quotes a second time.
+        value = value.trim_end_matches(SPACES);
+        let inside = |quote| value.strip_prefix(quote)?.strip_suffix(quote);
+        value = QUOTES.into_iter().find_map(inside).unwrap_or(value);
+    }
+    Some(Variable { name, value, is_cut: line.len() < whole.len() })
+}
+
+/// The text in the quotes with which `text` begins; `None` unless they end where it ends.
+fn unquoted(text: &str) -> Option<&str> {
+    let quote = text.chars().next()?;
+    let (inside, rest) = text[1..].split_once(quote)?;
+    rest.is_empty().then_some(inside)
+}
+
+fn entry<'a>(line: &'a str, rules: &ImportRules) -> Result<Entry<'a>, String> {
+    let is_cronie = rules.dialect == Dialect::Cronie;
+    let may_be_quiet = is_cronie && (rules.is_system || ["", "root"].contains(&&*rules.user));
+    let line = match line.strip_prefix('-') {
+        Some(rest) if may_be_quiet => rest,
+        Some(_) => return Err("only cronie accepts a - before the schedule, from root".into()),
+        None => line,
+    };
+    let (words, mut command) = split(line, |c| BLANKS.contains(&c))
+        .ok_or("it has fewer than five fields and a command")?;
+    let schedule = schedule::read(&words, rules.dialect)?;
+    if command.starts_with('*') && (words.len() > 1 || !is_cronie) {
+        return Err("it has more than five fields".into());
     }
     let mut user = "";
+    if rules.is_system {
+        (user, command) = command.split_once(BLANKS).ok_or("it has no user and command")?;
+        if user.contains(['/', ':', '=', '\r']) {
+            return Err(format!("{} is not the name of a user", quoted(user)));
+        }
+    }
+    if !is_cronie && command.len() > DEBIAN_TEXT_MAX_BYTES {
+        return Err(format!("the command is longer than {DEBIAN_TEXT_MAX_BYTES} bytes"));
+    }
+    command = command.trim_start_matches(BLANKS);
+    let option = command.strip_prefix("-n").filter(|rest| is_cronie && rest.starts_with(BLANKS));
+    command = option.map_or(command, |rest| rest.trim_start_matches(BLANKS));
+    Ok(Entry { schedule, user, command, mails_only_failures: option.is_some() })
+}
+
+/// The keyword or the five fields, and the rest of the line.
+fn split(line: &str, is_blank: impl Fn(char) -> bool + Copy) -> Option<(Vec<&str>, &str)> {
+    let (mut words, mut rest) = (Vec::new(), line);
+    for _ in 0..if line.starts_with('@') { 1 } else { 5 } {
+        let (word, more) = rest.split_once(is_blank).unwrap_or((rest, ""));
+        words.push(Some(word).filter(|word| !word.is_empty())?);
+        rest = more.trim_start_matches(is_blank);
+    }
+    Some((words, rest))
+}
+
+/// The probable cause for which `line` is neither a variable nor an entry.
+fn cause(line: &str, as_entry: String) -> String {
+    let head = line.split(BLANKS).filter(|word| !word.is_empty()).take(5).flat_map(str::chars);
+    let mut hidden = head.filter(|c| c.is_whitespace() || is_invisible(*c));
+    let is_assignment = line.starts_with(|c: char| c.is_alphabetic() || c == '_');
+    match hidden.next() {
+        Some('\r') => "it has a carriage return; convert the file to Unix line ends".into(),
+        Some(c) => format!("it has {}, which is not a blank for cron", character(c)),
+        None if is_assignment && line.contains('=') => {
+            "cron accepts only NAME=value, NAME=\"value\" and NAME=\"\" for a variable".into()
+        }
+        None => as_entry,
+    }
+}
+
+/// What a line that cron does not run is probably meant to be, in the grammar of jobs.
+pub(super) fn intended(line: &str, has_user: bool) -> Option<Entry<'_>> {
+    let line = line.trim_matches(|c: char| c.is_whitespace() || is_invisible(c));
+    let (words, mut command) = split(line.strip_prefix('-').unwrap_or(line), char::is_whitespace)?;
+    let text = words.join(" ");
+    if !text.starts_with(|c: char| c.is_ascii_digit() || "*@~".contains(c)) {
+        return None;
+    }
+    crate::cron::parse(&text).ok()?;
+    let mut user = "";
     if has_user {
-        (user, rest) = next_word(rest).ok_or("it has no user and command")?;
+        (user, command) = command.split_once(char::is_whitespace)?;
     }
-    if rest.is_empty() {
-        return Err("it has no command".into());
-    }
-    let (schedule, user) = (schedule.join(" "), user.to_owned());
-    let mut before_command = line[..line.len() - rest.len()].chars();
-    let unusual_blank = before_command.find(|&c| c.is_whitespace() && !matches!(c, ' ' | '\t'));
-    Ok(Some(CronLine { schedule, user, command: rest.trim_end().to_owned(), unusual_blank }))
-}
-
-/// Whether `c` is ignored at the start of a line. Concatenated files have byte-order marks there.
-pub(super) fn is_padding(c: char) -> bool {
-    c.is_whitespace() || crate::text::is_invisible(c)
-}
-
-/// The first word, and what follows it and its blanks.
-fn next_word(text: &str) -> Option<(&str, &str)> {
-    let end = text.find(char::is_whitespace).unwrap_or(text.len());
-    let (word, rest) = text.split_at(end);
-    (!word.is_empty()).then(|| (word, rest.trim_start()))
-}
-
-/// Whether the fields are a schedule, and not the words of a comment.
-pub(super) fn is_schedule(line: &CronLine) -> bool {
-    let starts = |c: char| c.is_ascii_digit() || c == '*' || c == '@';
-    line.schedule.starts_with(starts) && crate::cron::parse(&line.schedule).is_ok()
-}
-
-/// The schedule with its minute spread over the next `delay` minutes; `None` if that exceeds the
-/// hour, or if the minute is not one number.
-pub(super) fn spread(schedule: &str, delay: &str) -> Option<String> {
-    let (minute, rest) = schedule.split_once(' ')?;
-    let (first, delay): (u8, u8) = (minute.parse().ok()?, delay.parse().ok()?);
-    let last = first.checked_add(delay).filter(|last| *last < 60)?;
-    Some(if delay == 0 { schedule.to_owned() } else { format!("{first}~{last} {rest}") })
-}
-
-/// Whether cron repeats a line with this schedule in an hour that comes twice, and a job does not:
-/// a star in the minute has this effect in cron, but only one in the hour has it in a job.
-pub(super) fn repeats_in_cron(schedule: &str) -> bool {
-    let mut fields = schedule.split_whitespace();
-    let (Some(minute), Some(hours)) = (fields.next(), fields.next()) else { return false };
-    let first = |item: &str| item.split(['-', '/', '~']).next().and_then(|hour| hour.parse().ok());
-    let mut first_hours = hours.split(',').filter_map(first);
-    let is_at_night = first_hours.any(|hour: u8| hour <= CLOCK_CHANGE_HOUR_MAX);
-    minute.starts_with('*') && !hours.starts_with('*') && is_at_night
+    let schedule = CronSchedule { text: Ok(text), remarks: Vec::new() };
+    let command = Some(command.trim_start()).filter(|command| !command.is_empty())?;
+    Some(Entry { schedule, user, command, mails_only_failures: false })
 }
 
 #[cfg(test)]
@@ -110,45 +176,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_star_in_the_minute_of_a_fixed_hour_at_night_is_special() {
-        for (schedule, wanted) in [
-            ("*/10 2 * * *", true),
-            ("* 23,0-5 * * *", true),
-            ("*/10 9-17 * * *", false),
-            ("*/10 * * * *", false),
-            ("*/10 */2 * * *", false),
-            ("0 2 * * *", false),
-            ("@hourly", false),
+    fn variables_are_read_as_each_cron_does() {
+        for (line, debian, cronie) in [
+            ("PATH=/bin", Some("PATH=/bin"), Some("PATH=/bin")),
+            ("A = b c \r", Some("A=b c"), Some("A=b c")),
+            ("A=b # c", Some("A=b # c"), Some("A=b # c")),
+            ("\"A\" = ' b '", Some("A= b"), Some("A= b ")),
+            ("A=\"'b'\"", Some("A=b"), Some("A='b'")),
+            ("A=b=\"c\"", Some("A=b=\"c\""), Some("A=b=\"c\"")),
+            ("A=\"\"", Some("A="), Some("A=")),
+            ("A=", None, Some("A=")),
+            ("A=\"b\" # c", None, None),
+            ("A=\"b\"c\"", None, None),
+            ("A='b", None, None),
+            ("export A=b", None, None),
+            ("0 3 * * * A=1 run", None, None),
+            ("@daily A=1", None, None),
         ] {
-            assert_eq!(repeats_in_cron(schedule), wanted, "{schedule}");
-        }
-    }
-
-    #[test]
-    fn variables_are_told_from_entries() {
-        for (line, wanted) in [
-            ("PATH=/bin", Some(("PATH", "/bin"))),
-            (" \"A\" = ' b '", Some(("A", " b "))),
-            ("X=", Some(("X", ""))),
-            ("0 3 * * * A=1 run", None),
-            ("@daily A=1", None),
-        ] {
-            let found = variable(line);
-            let found = found.as_ref().map(|found| (&*found.name, &*found.value));
-            assert_eq!(found, wanted, "{line}");
-        }
-    }
-
-    #[test]
-    fn a_random_delay_spreads_the_minute() {
-        for (schedule, delay, wanted) in [
-            ("5 3 * * *", "10", Some("5~15 3 * * *")),
-            ("5 3 * * *", "0", Some("5 3 * * *")),
-            ("55 3 * * *", "10", None),
-            ("*/5 * * * *", "3", None),
-            ("@daily", "3", None),
-        ] {
-            assert_eq!(spread(schedule, delay).as_deref(), wanted);
+            for (dialect, wanted) in [(Dialect::Debian, debian), (Dialect::Cronie, cronie)] {
+                let found = variable(line, dialect).map(|it| format!("{}={}", it.name, it.value));
+                assert_eq!(found.as_deref(), wanted, "{line} {dialect:?}");
+            }
         }
     }
 }

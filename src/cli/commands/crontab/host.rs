@@ -1,0 +1,154 @@
+//! Compares the jobs of a crontab with the accounts and files of this host.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::CString;
+use std::path::Path;
+
+use super::files::account;
+use super::session::Session;
+use super::types::{Crontab, Dialect, ImportRules, ImportedJob};
+use super::variables::has_session;
+use crate::config::World;
+use crate::sys::clock;
+use crate::sys::user::{self, User};
+use crate::text::{abridged, quoted};
+
+/// Users of system crontabs that the importing host may lack.
+const USUAL_USERS: [&str; 5] = ["root", "www-data", "apache", "nginx", "postgres"];
+/// Most limits or variables that a remark names.
+const NAMED_MAX: usize = 8;
+
+/// Leaves out the jobs that cannot have run on the system below `root`, and remarks on what they
+/// got from it and jobs do not. `is_installed` says that the crontab is not from another host.
+pub(in crate::cli) fn check_on_host(
+    crontab: &mut Crontab,
+    root: &Path,
+    rules: &ImportRules,
+    is_installed: bool,
+) {
+    let session = Session::read(root, rules.dialect);
+    let today = clock::now().wall.second().0 / 86_400;
+    let mut host = Host { root, rules, session, today, accounts: BTreeMap::new() };
+    let (mut users, mut zones) = (BTreeSet::new(), BTreeMap::new());
+    let knows_zone = World::real().knows_zone;
+    for job in std::mem::take(&mut crontab.jobs) {
+        let unknown_zone = job
+            .get("timezone")
+            .filter(|zone| !*zones.entry((*zone).to_owned()).or_insert_with(|| knows_zone(zone)));
+        let why_not = match unknown_zone {
+            Some(zone) => Some(format!("this host has no time zone {}", quoted(zone))),
+            None if job.is_disabled => None,
+            None => host.why_not_run(&job.user, is_installed),
+        };
+        if let Some(why) = why_not {
+            crontab.leave_out(job.line, &why);
+            continue;
+        }
+        let mut remarks = host.about_job(&job);
+        if !job.user.is_empty() && users.insert(job.user.clone()) {
+            remarks.extend(host.about_user(&job.user));
+        }
+        remarks.iter().for_each(|remark| crontab.remark(job.line, remark));
+        crontab.jobs.push(job);
+    }
+    crontab.remarks.sort_by_key(|remark| remark.line);
+}
+
+struct Host<'a> {
+    root: &'a Path,
+    rules: &'a ImportRules,
+    session: Session,
+    today: i64,
+    accounts: BTreeMap<String, Option<User>>,
+}
+
+impl Host<'_> {
+    fn account(&mut self, name: &str) -> Option<User> {
+        let known = self.accounts.entry(name.to_owned());
+        known.or_insert_with(|| account(name).ok().flatten()).clone()
+    }
+
+    fn has(&self, path: &str) -> bool {
+        self.root.join(path.trim_start_matches('/')).exists()
+    }
+
+    fn why_not_run(&mut self, user: &str, is_installed: bool) -> Option<String> {
+        let name = quoted(user);
+        if is_installed && !user.is_empty() && self.account(user).is_none() {
+            return Some(format!("cron never ran it: there is no user {name}"));
+        }
+        let what = self.session.refusal(user, self.today).filter(|_| has_session(self.rules, user));
+        what.map(|what| format!("cron does not run it: the {what} of {name} has expired"))
+    }
+
+    fn about_job(&mut self, job: &ImportedJob) -> Vec<String> {
+        let mut remarks = Vec::new();
+        if let Some(dir) = job.get("cwd").filter(|dir| !self.has(dir)) {
+            remarks
+                .push(format!("HOME is {}, which this host lacks; the job needs it", quoted(dir)));
+        }
+        let words = job.get("command").and_then(|command| command.split_once([' ', '\t']));
+        if let Some((first, _)) = words.filter(|it| !self.rules.is_system && !it.0.contains('/')) {
+            let is_user = USUAL_USERS.contains(&first) || self.account(first).is_some();
+            let mut path = job.get("env.PATH").unwrap_or_default().split(':');
+            if is_user && !path.any(|dir| self.has(&format!("{dir}/{first}"))) {
+                let first = quoted(first);
+                remarks.push(format!(
+                    "the command begins with {first}, which is a user and not a program; if the \
+                     lines name a user, give --system"
+                ));
+            }
+        }
+        remarks
+    }
+
+    fn about_user(&mut self, name: &str) -> Vec<String> {
+        let shown = quoted(name);
+        let Some(user) = self.account(name) else {
+            let hint = "; if the lines name no user, do not give --system";
+            let hint = if self.rules.is_system { hint } else { "" };
+            let is_strict = self.rules.is_system && self.rules.dialect == Dialect::Debian;
+            let what = if is_strict { "ignore the whole file" } else { "not run the line" };
+            return vec![format!("this host has no user {shown}, so its cron would {what}{hint}")];
+        };
+        let mut remarks = Vec::new();
+        if !has_session(self.rules, name) {
+            return remarks;
+        }
+        let own = self.session.limits.iter().filter(|(domain, _)| self.is_in(name, &user, domain));
+        let limits: BTreeSet<&str> = own.map(|(_, limit)| limit.as_str()).collect();
+        if !limits.is_empty() {
+            let limits = abridged(&Vec::from_iter(limits), NAMED_MAX);
+            remarks.push(format!(
+                "limits.conf sets {limits} for {shown} under cron, but not for jobs; see the key \
+                 limits in bellwether-job(5)"
+            ));
+        }
+        if !self.session.personal.is_empty() {
+            let names = Vec::from_iter(self.session.personal.iter().map(String::as_str));
+            let names = abridged(&names, NAMED_MAX);
+            remarks.push(format!("pam_env.conf sets {names} for {shown} under cron, not for jobs"));
+        }
+        remarks
+    }
+
+    /// Whether the first field of a line in limits.conf stands for this user.
+    fn is_in(&self, name: &str, user: &User, domain: &str) -> bool {
+        let is_in_range = |range: &str, id: u32| {
+            let (first, last) = range.split_once(':')?;
+            let first: u32 = if first.is_empty() { last } else { first }.parse().ok()?;
+            Some((first..=last.parse().unwrap_or(u32::MAX)).contains(&id))
+        };
+        let is_member = |group: &str| {
+            let gid = user::look_up_group(&CString::new(group).ok()?).ok()??;
+            Some(user::groups(&CString::new(name).ok()?, user.gid).ok()?.contains(&gid))
+        };
+        match domain.strip_prefix('@') {
+            _ if domain == name => true,
+            // Debian applies neither the wildcard nor groups to root.
+            _ if user.uid == 0 && self.rules.dialect == Dialect::Debian => false,
+            Some(group) => is_in_range(group, user.gid).or_else(|| is_member(group)) == Some(true),
+            None => domain == "*" || is_in_range(domain, user.uid) == Some(true),
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Names for imported jobs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::types::ImportedJob;
+use crate::rng::stable_hash;
+use crate::text::is_invisible;
+
+/// Longest name from a command or a comment, in characters.
+const NAME_MAX_CHARS: usize = 60;
+/// Longest user or host in a name, in characters.
+const OWNER_MAX_CHARS: usize = 24;
+
+/// How Cronitor, Ansible, Puppet, Chef and Salt name a line in the comment above it.
+const LABELS: [&str; 5] =
+    ["Name:", "Ansible:", "Puppet Name:", "Chef Name:", "SALT_CRON_IDENTIFIER:"];
+
+/// Commands that only prepare or guard the real one.
+const GUARDS: &str = ". : [ [[ cd command done exit export false fi for mountpoint set sleep \
+                      source test true type ulimit umask which";
+/// Words after which a command follows, perhaps after options and numbers.
+const RUNNERS: &str = "! { } bash chronic cronic dash do elif else env exec flock if ionice nice \
+                       nohup run-one runuser setsid sh su sudo systemd-cat then time timeout until \
+                       while zsh";
+/// The options of these programs whose value is neither a number nor the command.
+const OPTIONS_WITH_VALUE: [&str; 5] = ["-u", "-g", "-s", "-t", "-p"];
+
+/// The names of the imported jobs.
+#[derive(Debug, Default)]
+pub(in crate::cli) struct JobNames {
+    used: BTreeSet<String>,
+    /// The last number that was appended to each name.
+    suffixes: BTreeMap<String, usize>,
+}
+
+impl JobNames {
+    /// Reserves the first unused name of `base`, `base-2`, `base-3` and so on.
+    pub(in crate::cli) fn reserve(&mut self, base: &str) -> String {
+        let suffix = self.suffixes.entry(base.to_owned()).or_insert(1);
+        let mut name = base.to_owned();
+        while !self.used.insert(name.clone()) {
+            *suffix += 1;
+            name = format!("{base}-{suffix}");
+        }
+        name
+    }
+}
+
+impl ImportedJob {
+    /// The name with user, host and a hash of what runs when. Separate imports know nothing of each
+    /// other, so only the hash keeps a line from replacing the job of a similar one.
+    pub(in crate::cli) fn full_name(&self, host: &str) -> String {
+        let mut identity = format!("{host}\0{}", self.user);
+        for (key, value) in &self.keys {
+            if !["note", "disabled"].contains(&key.as_str()) && !key.starts_with("notify") {
+                identity.extend(["\0", key, "\0", value]);
+            }
+        }
+        let hash = format!("{:06x}", stable_hash(identity.as_bytes()) & 0xff_ffff);
+        let host = host.split('.').next().unwrap_or_default();
+        let [user, host] = [&*self.user, host].map(|part| slug(part, OWNER_MAX_CHARS));
+        let parts = [&*self.name, &user, &host, &hash];
+        parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-")
+    }
+}
+
+/// The name that a comment gives to the line below it.
+pub(super) fn name_in_comment(comment: &str) -> Option<String> {
+    let given = LABELS.iter().find_map(|label| comment.strip_prefix(label))?;
+    Some(slug(given, NAME_MAX_CHARS)).filter(|name| !name.is_empty())
+}
+
+/// A name for a job from its command: the program and its next plain word, such as `pg-dump-shop`.
+pub(super) fn name_of(script: &str) -> String {
+    let commands = simple_commands(script);
+    let name = commands.iter().find_map(|words| name_of_command(words, true));
+    let name = name.or_else(|| commands.iter().flatten().find_map(|word| stem(word)));
+    name.unwrap_or_else(|| "job".into())
+}
+
+/// `may_nest` allows a script in an argument, as after `sh -c`.
+fn name_of_command(words: &[String], may_nest: bool) -> Option<String> {
+    let is_in = |list: &str, word: &str| list.split(' ').any(|known| known == word);
+    let mut words = words.iter().map(String::as_str);
+    // flock names a file, and su a user, before the command.
+    let (mut has_operand, mut is_script) = (false, false);
+    let program = loop {
+        let word = words.next()?;
+        let program = word.rsplit('/').next().unwrap_or(word);
+        if is_script && may_nest {
+            return simple_commands(word).iter().find_map(|words| name_of_command(words, false));
+        } else if OPTIONS_WITH_VALUE.contains(&word) {
+            words.next();
+        } else if word.starts_with('-') || is_number(word) || word.contains('=') {
+            is_script = ["-c", "-lc", "-ec"].contains(&word)
+                && words.clone().next().is_some_and(|next| !is_number(next));
+        } else if has_operand {
+            has_operand = false;
+        } else if is_in(GUARDS, program) {
+            return None;
+        } else if is_in(RUNNERS, program) {
+            has_operand = ["flock", "su"].contains(&program);
+        } else if let Some(program) = stem(word) {
+            break program;
+        }
+    };
+    let is_plain = |word: &&str| !word.starts_with(['-', '+']) && !is_number(word);
+    let argument = words.filter(is_plain).filter(|word| *word != "/dev/null").find_map(stem);
+    Some(slug(&format!("{program} {}", argument.unwrap_or_default()), NAME_MAX_CHARS))
+}
+
+/// Whether `word` is a number, perhaps with a unit as in `10m`.
+fn is_number(word: &str) -> bool {
+    word.trim_end_matches(['s', 'm', 'h', 'd']).parse::<f64>().is_ok()
+}
+
+/// The name of a file or a page without its directory and extension.
+fn stem(word: &str) -> Option<String> {
+    let path = word.split('?').next().unwrap_or(word);
+    let file = path.rsplit('/').find(|part| !part.is_empty())?;
+    let file = file.split('.').find(|part| !part.is_empty())?;
+    Some(slug(file, NAME_MAX_CHARS)).filter(|stem| !stem.is_empty())
+}
+
+/// The letters and digits of `text`, with a hyphen for what is between them.
+fn slug(text: &str, max_chars: usize) -> String {
+    let parts = text.split(|c: char| !c.is_alphanumeric() || is_invisible(c));
+    let joined = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-");
+    let short: String = joined.chars().take(max_chars).collect();
+    short.trim_end_matches('-').to_ascii_lowercase()
+}
+
+/// The words of each command of `script`, without quotes, redirections and substitutions. This is
+/// not the whole grammar of a shell, but enough for a name.
+fn simple_commands(script: &str) -> Vec<Vec<String>> {
+    let (mut commands, mut words, mut word) = (Vec::new(), Vec::new(), String::new());
+    let (mut quote, mut is_redirected) = (None, false);
+    let mut chars = script.chars().chain([' ']).peekable();
+    while let Some(c) = chars.next() {
+        match c {
+            '$' if chars.next_if_eq(&'(').is_some() => _ = chars.find(|c| *c == ')'),
+            '$' if chars.next_if_eq(&'{').is_some() => _ = chars.find(|c| *c == '}'),
+            '$' => while chars.next_if(|c| c.is_ascii_alphanumeric() || *c == '_').is_some() {},
+            '`' => _ = chars.find(|c| *c == '`'),
+            c if quote == Some(c) => quote = None,
+            c if quote.is_some() => word.push(c),
+            '"' | '\'' => quote = Some(c),
+            '\\' => word.extend(chars.next()),
+            '#' if word.is_empty() => break,
+            '&' if is_redirected && word.is_empty() => {}
+            ' ' | '\t' | '<' | '>' | ';' | '&' | '|' | '(' | ')' => {
+                let done = std::mem::take(&mut word);
+                if !done.is_empty() && !std::mem::take(&mut is_redirected) {
+                    words.push(done);
+                }
+                match c {
+                    ' ' | '\t' => {}
+                    '<' | '>' => is_redirected = true,
+                    _ => commands.push(std::mem::take(&mut words)),
+                }
+            }
+            c => word.push(c),
+        }
+    }
+    words.extend(Some(word).filter(|word| !word.is_empty() && !is_redirected));
+    commands.push(words);
+    commands
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_is_named_after_its_program() {
+        for (command, name) in [
+            ("pg_dump shop | gzip > /backup/x", "pg-dump-shop"),
+            ("/usr/bin/php /srv/clean.php", "php-clean"),
+            ("backup.sh >/dev/null 2>&1", "backup"),
+            ("backup.sh 2>> /var/log/x.log # nightly", "backup"),
+            ("\"/opt/x\"/renew.sh --cron > /dev/null", "renew"),
+            ("$HOME/bin/sync.sh &>/dev/null", "sync"),
+            ("cd /srv && ./run.sh --all", "run"),
+            (". /etc/cron.env; echo mine", "echo-mine"),
+            ("sudo -u www A=1 /opt/certbot renew", "certbot-renew"),
+            ("nice -n 5 ionice -c 3 timeout 10m echo a", "echo-a"),
+            ("flock -n /run/x.lock -c 'cd /srv; make report'", "make-report"),
+            ("su - ann -c \"/bin/bash -lc backup\"", "backup"),
+            ("if [ $(date +%w) -lt 8 ]; then echo scrub; fi", "echo-scrub"),
+            ("test -x /usr/bin/a && sleep $((RANDOM % 60)) && /usr/bin/a", "a"),
+            ("curl -fsS -o /dev/null https://example.org/wp-cron.php?x=1", "curl-wp-cron"),
+            ("tar /b-$(date +", "tar-b"),
+            ("true", "true"),
+            ("$(x)", "job"),
+        ] {
+            assert_eq!(name_of(command), name, "{command}");
+        }
+    }
+
+    #[test]
+    fn a_name_is_reserved_once() {
+        let mut names = JobNames::default();
+        let found = ["a", "a-3", "a", "a", "a-2"].map(|base| names.reserve(base));
+        assert_eq!(found, ["a", "a-3", "a-2", "a-4", "a-2-2"]);
+    }
+}

@@ -1,0 +1,118 @@
+//! How a crontab is read, and what is found in it.
+
+use crate::job::format::file::entry;
+use crate::text::escape_control;
+
+/// An implementation of cron.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Dialect {
+    /// cron 3.0pl1 of Debian and Ubuntu.
+    Debian,
+    /// cronie, as in Fedora, RHEL, SUSE and Arch.
+    Cronie,
+}
+
+/// Where cron has a crontab.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::cli) enum CrontabKind {
+    /// `/etc/crontab` or a file in `/etc/cron.d`. Each line names its user.
+    System,
+    /// A file below `/var/spool/cron`, which has the name of its user.
+    Spool,
+}
+
+/// How a crontab is read.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ImportRules {
+    /// Whether the lines name a user after the schedule, as in `/etc/crontab`.
+    pub is_system: bool,
+    /// The owner of a crontab whose lines name no user. If empty, the jobs get no `run_as_user`.
+    pub user: String,
+    /// The cron that has read the crontab so far.
+    pub dialect: Dialect,
+    /// Whether lines that cron does not run, such as those in comments, become disabled jobs.
+    pub takes_disabled: bool,
+    /// Whether the lines that run `/etc/cron.daily` and the like are taken, too.
+    pub takes_all: bool,
+    /// Whether the output of each run is mailed, to `MAILTO` or else to the user.
+    pub mails_output: bool,
+    /// The variables that PAM gives to cron's jobs. `PATH` replaces cron's default.
+    pub session_env: Vec<(String, String)>,
+}
+
+impl ImportRules {
+    /// The rules for the crontab of an unknown user, without options.
+    pub fn new(dialect: Dialect) -> Self {
+        Self {
+            is_system: false,
+            user: String::new(),
+            dialect,
+            takes_disabled: false,
+            takes_all: false,
+            mails_output: false,
+            session_env: Vec::new(),
+        }
+    }
+}
+
+/// What is found in a crontab, in the order of its lines.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Crontab {
+    /// At most one job for each line.
+    pub jobs: Vec<ImportedJob>,
+    /// What a person should know.
+    pub remarks: Vec<Remark>,
+    /// For each line with `@reboot`, its number and a systemd service that does the same.
+    pub boot_units: Vec<(usize, String)>,
+}
+
+/// The job for one line.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ImportedJob {
+    /// The number of the line, from 1. Only LF ends a line.
+    pub line: usize,
+    /// A valid name of at most 60 characters, without user and host. Other jobs may have it, too.
+    pub name: String,
+    /// The user, as in the key `run_as_user`; empty if it is not known.
+    pub user: String,
+    /// The entries of a job file, such as `env.PATH`.
+    pub keys: Vec<(String, String)>,
+    /// Whether cron does not run the line. `keys` then has `disabled`.
+    pub is_disabled: bool,
+}
+
+impl ImportedJob {
+    /// Appends the job as the section `name` of a job file.
+    pub(in crate::cli) fn write(&self, name: &str, out: &mut String) {
+        out.push_str(&format!("[{name}]\n"));
+        self.keys.iter().for_each(|(key, value)| entry(out, key, &value.as_str().into()));
+    }
+
+    /// The value of `key`.
+    pub(super) fn get(&self, key: &str) -> Option<&str> {
+        self.keys.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
+    }
+}
+
+/// What a person should know about a line.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Remark {
+    /// The number of the line, from 1.
+    pub line: usize,
+    /// A clause without control characters. It does not begin with "left out".
+    pub text: String,
+    /// Whether the line has no job for this reason.
+    pub is_left_out: bool,
+}
+
+impl Crontab {
+    /// Adds a remark on a line.
+    pub(super) fn remark(&mut self, line: usize, text: &str) {
+        self.remarks.push(Remark { line, text: escape_control(text), is_left_out: false });
+    }
+
+    /// Says why a line has no job.
+    pub(super) fn leave_out(&mut self, line: usize, why: &str) {
+        self.remarks.push(Remark { line, text: escape_control(why), is_left_out: true });
+    }
+}
