@@ -9,6 +9,7 @@ mod event_loop;
 mod metrics;
 mod net;
 mod processes;
+mod programs;
 pub(crate) mod secrets;
 mod startup;
 mod systemd;

@@ -42,6 +42,7 @@ pub use host::HostStatus;
 pub use index::Overview;
 pub use jobs::definition::{RunOnce, StoredJobResponse};
 pub use jobs::notify::{NotificationTest, NotificationTestResult};
+pub use jobs::recipients::DeliveryTools;
 pub use jobs::render::JobStyle;
 pub use jobs::trigger::{RunWait, group_of, runs_of_group};
 pub use response::search::Search;
@@ -122,6 +123,8 @@ pub struct ApiView<'a> {
     pub settings: &'a Settings,
     /// The recipients of notifications about jobs that have no rules of their own.
     pub notification_rules: &'a [NotificationRule],
+    /// What this node has to deliver notifications with.
+    pub delivery: DeliveryTools<'a>,
     /// This node.
     pub me: NodeId,
     /// The name of this node.

@@ -1,8 +1,7 @@
 //! The settings for notifications: who is notified what about jobs without rules of their own, and
 //! how.
 //!
-//! Dkron's settings for notifications are among them. They choose recipients and formats, but the
-//! recipients are notified once per alert instead of once per run.
+//! Dkron's settings for notifications are among them. Its webhooks get a request for each run.
 
 use super::World;
 use super::given::{Findings, SettingSource};
@@ -40,13 +39,16 @@ impl Findings {
             on: kinds(&text("notify-on").into()).unwrap_or_default(),
             after: values.count("notify-after"),
             remind: values.duration("notify-remind"),
+            each_run: false,
         };
         let only = |webhook: &WebhookFormat, on: &[NotificationKind]| {
             let (mail, command, webhook) = (String::new(), String::new(), webhook.url.clone());
-            NotificationRule { mail, command, webhook, on: on.into(), ..rule.clone() }
+            NotificationRule { mail, command, webhook, on: on.into(), each_run: true, ..rule }
         };
+        let ends = [NotificationKind::Failure, NotificationKind::Success];
+        let ends = if values.given("notify-on").is_some() { &*rule.on } else { &ends };
         let mut rules: Vec<NotificationRule> =
-            webhook.iter().map(|webhook| only(webhook, &rule.on)).collect();
+            webhook.iter().map(|webhook| only(webhook, ends)).collect();
         rules.extend(start_webhook.iter().map(|webhook| only(webhook, &[NotificationKind::Start])));
         if [&rule.mail, &rule.command, &rule.webhook].iter().any(|to| !to.is_empty()) {
             rules.insert(0, rule);

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
 use super::fields::limits::Limits;
-use super::fields::notify::NotificationRule;
+use super::fields::notify::{self, NotificationRule};
 use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
 use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user, secret_headers};
 use super::fields::processors::Processors;
@@ -278,8 +278,8 @@ job_fields! {
     idempotent: bool = false, (), "false", example = "true";
     /// The recipients of notifications about the job; by default those in the configuration of the
     /// agent.
-    notify: Vec<NotificationRule> = Vec::new(), (), "[]", is_secret = true, schema = |_| 5,
-        example = r#"[{"mail": "ops@example.org", "after": 2}]"#;
+    notify: Vec<NotificationRule> = Vec::new(), (), "[]", is_secret = true,
+        schema = notify::schema, example = r#"[{"mail": "ops@example.org", "after": 2}]"#;
     /// The longest time from one success to the next, after which the job is late; by default this
     /// depends on the schedule.
     expect: Option<Duration> = None,

@@ -153,6 +153,7 @@ fn random_rule(rng: &mut Rng) -> NotificationRule {
         on: on.filter(|_| rng.chance(1, 2)).collect(),
         after: 1 + rng.below(3),
         remind: rng.chance(1, 2).then(|| Duration::from_secs(60 + rng.below(9_000))),
+        each_run: false,
     }
 }
 

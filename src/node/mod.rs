@@ -145,6 +145,8 @@ struct Core {
     settings: NodeSettings,
     identity: DirectoryIdentity,
     zones: Box<dyn Zones>,
+    /// Whether a program is known to be missing on this host.
+    is_missing: Box<dyn Fn(&str) -> bool>,
     started: Mono,
     now: Now,
     clock: ClockGuard,
@@ -275,6 +277,7 @@ impl Node {
             settings,
             identity,
             zones,
+            is_missing: Box::new(|_| false),
             started: now.mono,
             now,
             generation: 0,

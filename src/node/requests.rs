@@ -95,6 +95,7 @@ impl Core {
             default_zone: &self.settings.default_zone,
             settings: &self.settings.values,
             notification_rules: &self.settings.notifications.rules,
+            delivery: self.delivery_tools(),
             me: self.identity.node,
             node_name: &self.settings.name,
             api_address: self.settings.api_address,

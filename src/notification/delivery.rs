@@ -11,7 +11,7 @@ use super::payload::{Payload, payload};
 use super::settings::{Heartbeat, MailServer, NotificationSettings};
 use super::template::Template;
 use crate::cron::civil::format_utc;
-use crate::exec::order::{INPUT_MAX_BYTES, Program};
+use crate::exec::order::{INPUT_MAX_BYTES, Program, TAIL_MAX_BYTES};
 use crate::ident::{Index, NotificationId};
 use crate::job::NotificationKind;
 use crate::job::fields::http::{CURL, CurlOption, STATUS, config};
@@ -64,9 +64,16 @@ pub fn compose(
     let id = notifications.first().map_or(NotificationId(0), |(id, _)| *id);
     let facts = told(notifications.to_vec()).into_iter().map(facts).collect();
     let message = NotificationMessage { context, id, facts, dropped };
-    let [usual, shorter @ ..] = LIMITS;
-    let (mut delivery, mut fits) = deliver(&message, recipient, usual);
-    for limits in shorter {
+    let is_report = message.single().is_some_and(|facts| facts.notification.report.is_some());
+    let [usual, .., shortest] = LIMITS;
+    let first = if is_report { MessageLimits { output: TAIL_MAX_BYTES, ..usual } } else { usual };
+    // The outbox gives a program only as many notifications as fit.
+    let complete = |limits| match recipient {
+        Recipient::Mail(_) => limits,
+        _ => MessageLimits { notifications: usize::MAX, ..limits },
+    };
+    let (mut delivery, mut fits) = deliver(&message, recipient, complete(first));
+    for limits in LIMITS.map(complete).into_iter().skip(usize::from(!is_report)).chain([shortest]) {
         if !fits {
             (delivery, fits) = deliver(&message, recipient, limits);
         }
@@ -83,16 +90,17 @@ fn deliver(
     let settings = message.context.settings;
     let (program, input, max) = match recipient {
         Recipient::Mail(addresses) => {
+            let is_output = message.about_output().is_some();
             let text = match &settings.mail_template {
-                Some(template) => template.fill_plain(values(message, limits)),
-                None => mail_text(message, limits),
+                Some(template) if !is_output => template.fill_plain(values(message, limits)),
+                _ => mail_text(message, limits),
             };
             let mail = NotificationMail::new(message, addresses, text);
             let (program, input) = match &settings.mail_server {
                 Some(server) => curl(through(server, &mail, addresses, &settings.mail_from)),
                 None => (words(&SENDMAIL), mail.to_message()),
             };
-            (program, input, MAIL_MAX_BYTES)
+            (program, input, if is_output { INPUT_MAX_BYTES } else { MAIL_MAX_BYTES })
         }
         Recipient::Webhook(url) => {
             let (program, input) = curl(post(message, url, limits));
@@ -231,11 +239,9 @@ fn value(message: &NotificationMessage<'_, '_>, name: &str, limits: MessageLimit
         "StartTime" => ending.map_or(ZERO_TIME.into(), |ending| format_utc(ending.started)),
         "FinishedAt" => ending.map_or(ZERO_TIME.into(), |ending| format_utc(ending.finished)),
         "Success" => {
-            let is_good = |facts: &NotificationFacts<'_>| {
-                matches!(
-                    facts.notification.kind,
-                    NotificationKind::Recovery | NotificationKind::Success
-                )
+            let is_good = |facts: &NotificationFacts<'_>| match facts.notification.kind {
+                NotificationKind::Output => facts.has_succeeded(),
+                kind => matches!(kind, NotificationKind::Recovery | NotificationKind::Success),
             };
             message.facts.iter().all(is_good).to_string()
         }

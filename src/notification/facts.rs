@@ -57,7 +57,7 @@ impl<'a> NotificationFacts<'a> {
     ) -> Self {
         let MessageContext { state, scheduler, now, .. } = *context;
         let job = state.job_or_deleted(notification.job);
-        let execution = job.zip(notification.run).and_then(|(job, run)| job.execution(run));
+        let execution = execution_of(state, notification);
         let told = state
             .notifications()
             .told(notification.job)
@@ -112,6 +112,9 @@ impl<'a> NotificationFacts<'a> {
             NotificationKind::Success => "succeeded",
             NotificationKind::Unstable => "unstable",
             NotificationKind::Test => "test",
+            NotificationKind::Output => "output",
+            NotificationKind::Resolved => "resolved",
+            NotificationKind::Silent => "failing",
             NotificationKind::Reminder => match self.trouble {
                 NotificationKind::Late => "still late",
                 NotificationKind::Long => "still running",
@@ -175,7 +178,10 @@ impl<'a> NotificationFacts<'a> {
             NotificationKind::Start => place,
             NotificationKind::Success => format!("{place}{}", self.took()),
             NotificationKind::Unstable => format!("{name}: flapping"),
-            NotificationKind::Test => name.clone(),
+            NotificationKind::Output if self.has_succeeded() => place,
+            NotificationKind::Output => format!("{place}: {}", self.outcome()),
+            NotificationKind::Resolved => format!("{name}: {}", self.why_resolved()),
+            NotificationKind::Test | NotificationKind::Silent => name.clone(),
         }
     }
 
@@ -200,7 +206,16 @@ impl<'a> NotificationFacts<'a> {
                 };
                 format!("{name} is {} since {since}{times}{cause}.", self.label())
             }
-            NotificationKind::Failure | NotificationKind::Reminder => {
+            NotificationKind::Output if self.has_succeeded() => {
+                format!("{name} succeeded{on} at {at}{}, with output.", self.took())
+            }
+            NotificationKind::Resolved => {
+                format!("The alert about {name} has ended: {}.", self.why_resolved())
+            }
+            NotificationKind::Failure
+            | NotificationKind::Reminder
+            | NotificationKind::Output
+            | NotificationKind::Silent => {
                 let tries = match self.execution.map(|execution| execution.run.attempt) {
                     Some(attempt @ 2..) => format!(", at attempt {attempt}"),
                     _ => String::new(),
@@ -265,6 +280,11 @@ impl<'a> NotificationFacts<'a> {
             RunState::Ended(ending) => Some(ending),
             RunState::Open | RunState::Queued => None,
         }
+    }
+
+    /// Whether the run has succeeded.
+    pub(super) fn has_succeeded(&self) -> bool {
+        self.ending().is_some_and(|ending| ending.end == FinalState::Succeeded)
     }
 
     /// When the job last succeeded.
@@ -338,6 +358,14 @@ impl<'a> NotificationFacts<'a> {
         }
     }
 
+    fn why_resolved(&self) -> &'static str {
+        match self.job.filter(|job| job.deletion().is_none()) {
+            None => "the job was deleted",
+            Some(job) if job.facts.disabled => "the job was disabled",
+            Some(_) => "it no longer applies, but the job has not succeeded since",
+        }
+    }
+
     fn no_success(&self) -> String {
         let last = self.last_success().map(|at| self.clock.show_with_zone(at));
         let since = last.map_or("yet".into(), |last| format!("since {last}"));
@@ -360,6 +388,12 @@ impl<'a> NotificationFacts<'a> {
             None => time,
         }
     }
+}
+
+/// The run that a notification is about, if it is still known.
+pub(super) fn execution_of(state: &State, notification: &Notification) -> Option<Execution> {
+    let kept = || state.job_or_deleted(notification.job)?.execution(notification.run?);
+    notification.report.as_deref().copied().map(Execution::from).or_else(kept)
 }
 
 /// The name of the failed node that blocks the job or has the run of a notification, and sentences

@@ -2,6 +2,7 @@
 
 use super::facts::{NotificationFacts, text_of};
 use super::message::{MessageLimits, NotificationMessage};
+use super::output::output_text;
 use super::readable::{indented, last_lines, mail_date};
 use crate::ident::NotificationId;
 use crate::text::{escape_control, shortened, to_base64};
@@ -89,6 +90,9 @@ fn folded(header: &str) -> String {
 
 /// The text of the mail.
 pub(super) fn mail_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
+    if let Some(facts) = message.about_output() {
+        return output_text(message, facts, limits.output);
+    }
     match message.single() {
         Some(facts) => notification_text(message, facts, limits),
         None => summary_text(message, limits),

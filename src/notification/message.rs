@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::MessageContext;
-use super::facts::NotificationFacts;
+use super::facts::{NotificationFacts, execution_of};
 use super::nodes::voters_sentence;
 use crate::api::listed;
 use crate::ident::{Index, JobId, NotificationId};
@@ -31,10 +31,9 @@ pub(super) struct MessageLimits {
 /// The records with the outputs that a message about `notices` shows, at most [`OUTPUTS_MAX`].
 pub fn output_records(state: &State, notifications: &[&Notification]) -> Vec<Index> {
     let numbered = notifications.iter().map(|notification| (NotificationId(0), *notification));
-    let runs = told(numbered.collect()).into_iter().filter_map(|(_, notification)| {
-        let execution = state.job_or_deleted(notification.job)?.execution(notification.run?)?;
-        output_record(&execution)
-    });
+    let runs = told(numbered.collect())
+        .into_iter()
+        .filter_map(|(_, notification)| output_record(&execution_of(state, notification)?));
     runs.take(OUTPUTS_MAX).collect()
 }
 
@@ -42,22 +41,24 @@ pub(super) fn output_record(execution: &Execution) -> Option<Index> {
     execution.may_have_output().then_some(execution.run.record)
 }
 
+/// Whether a notification of this kind replaces the earlier ones about the alert of its job.
+pub(super) fn changes_alert(kind: NotificationKind) -> bool {
+    kind.is_trouble() || kind.ends_alert() || kind == NotificationKind::Reminder
+}
+
 /// The notifications that still matter, worst first: not the trouble of a job that is over when the
 /// message is sent.
 pub(super) fn told(
     notifications: Vec<(NotificationId, &Notification)>,
 ) -> Vec<(NotificationId, &Notification)> {
-    let changes = |kind: NotificationKind| {
-        kind.is_trouble() || matches!(kind, NotificationKind::Recovery | NotificationKind::Reminder)
-    };
     let mut newest = BTreeMap::<JobId, usize>::new();
     for (at, (_, notification)) in notifications.iter().enumerate() {
-        if changes(notification.kind) {
+        if changes_alert(notification.kind) {
             newest.insert(notification.job, at);
         }
     }
     let is_told = |(at, (_, notification)): &(usize, (NotificationId, &Notification))| {
-        !changes(notification.kind) || newest.get(&notification.job) == Some(at)
+        !changes_alert(notification.kind) || newest.get(&notification.job) == Some(at)
     };
     let told = notifications.into_iter().enumerate().filter(is_told);
     let mut told: Vec<_> = told.map(|(_, notification)| notification).collect();
@@ -68,8 +69,12 @@ pub(super) fn told(
         NotificationKind::Missed => 1,
         NotificationKind::Late => 2,
         NotificationKind::Long => 3,
-        NotificationKind::Recovery => 4,
-        NotificationKind::Start | NotificationKind::Success | NotificationKind::Test => 5,
+        NotificationKind::Recovery | NotificationKind::Resolved => 4,
+        NotificationKind::Start
+        | NotificationKind::Success
+        | NotificationKind::Output
+        | NotificationKind::Silent
+        | NotificationKind::Test => 5,
     });
     told
 }
@@ -91,6 +96,11 @@ impl<'m> NotificationMessage<'m, '_> {
             [only] if self.dropped == 0 => Some(only),
             _ => None,
         }
+    }
+
+    /// The only notification, if it is about the output of a run.
+    pub(super) fn about_output(&self) -> Option<&NotificationFacts<'m>> {
+        self.single().filter(|facts| facts.notification.kind == NotificationKind::Output)
     }
 
     /// The name of the event for programs.

@@ -6,17 +6,22 @@
 //! one or more notifications. The launcher of the leader starts a process that delivers it.
 #![forbid(unsafe_code)]
 
+mod batch;
 mod context;
 mod delivery;
+mod dropped;
 mod facts;
 mod mail;
 mod message;
 mod nodes;
 mod outbox;
 pub(crate) mod outcome;
+mod output;
 mod payload;
 mod readable;
+mod runs;
 mod settings;
+mod subscribers;
 mod template;
 mod trouble;
 mod watch;
@@ -24,11 +29,13 @@ mod watch;
 pub use crate::job::fields::recipient::{OWNER, Recipient, recipients, rules};
 pub use context::MessageContext;
 pub use delivery::{Delivery, compose, heartbeat};
+pub use dropped::DropCause;
 pub use message::{OUTPUTS_MAX, output_records};
 pub use nodes::{NODE_ALERTS_MAX, examine_nodes};
-pub use outbox::{DeliveryStep, NotificationCounts, OpenMessage, Outbox};
-pub use outcome::outcome;
+pub use outbox::{DeliveryStep, MESSAGE_MAX, NotificationCounts, OpenMessage, Outbox};
+pub use outcome::{is_rejection, outcome};
 pub use settings::{Heartbeat, MailServer, NotificationSettings, WebhookFormat};
+pub use subscribers::Subscribers;
 pub use template::{TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template};
 pub use watch::{Watch, heartbeat_run, test_run};
 

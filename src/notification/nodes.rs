@@ -34,6 +34,14 @@ struct Wish {
     remind: Option<Duration>,
 }
 
+impl Wish {
+    /// The notification with which an alert begins.
+    fn alert(self) -> Option<NotificationKind> {
+        let silent = self.recovery.then_some(NotificationKind::Silent);
+        self.failure.then_some(NotificationKind::Failure).or(silent)
+    }
+}
+
 /// Adds what is to be told about nodes at `now` to `changes`. `silent_for` returns how long a node
 /// has been silent, and `None` if it responds.
 pub fn examine_nodes(
@@ -45,19 +53,20 @@ pub fn examine_nodes(
 ) {
     let (wishes, voters) = (wishes(defaults), &state.servers().voters);
     let mut tell = |node, recipient, kind, since, first| {
-        let (job, at, count, run) = (node_subject(node), now, 0, None);
-        changes.decided.push(Notification { job, recipient, kind, at, since, count, run, first });
+        let (job, at, count, run, report) = (node_subject(node), now, 0, None, None);
+        let new = Notification { job, recipient, kind, at, since, count, run, report, first };
+        changes.decided.push(new);
     };
     let mut known = BTreeMap::<RecipientId, usize>::new();
     for (node, to, told) in state.notifications().node_alerts() {
         *known.entry(to).or_default() += 1;
         let wish = wishes.get(&to).copied().unwrap_or_default();
         let is_over = !is_expected(state, node) || silent_for(node).is_none();
-        if !wish.failure || is_over && !wish.recovery {
+        if wish.alert() != Some(told.kind) || is_over && !wish.recovery {
             changes.forgotten.push((node_subject(node), to));
         } else if is_over {
             tell(node, to, NotificationKind::Recovery, told.since, Some(told.first));
-        } else if wish.remind.is_some_and(|remind| told.at + remind <= now) {
+        } else if wish.failure && wish.remind.is_some_and(|remind| told.at + remind <= now) {
             tell(node, to, NotificationKind::Reminder, told.since, Some(told.first));
         }
     }
@@ -68,12 +77,12 @@ pub fn examine_nodes(
         let lost = silent_for(*id).filter(|silent| is_wanted && *silent >= LOST_AFTER);
         let Some(silent) = lost else { continue };
         let since = Wall(now.0.saturating_sub(silent.as_millis() as i64));
-        for (&to, _) in wishes.iter().filter(|(_, wish)| wish.failure) {
+        for (&to, kind) in wishes.iter().filter_map(|(to, wish)| Some((to, wish.alert()?))) {
             let knows = state.notifications().told(node_subject(*id)).any(|(other, _)| other == to);
             let count = known.entry(to).or_default();
             if !knows && (is_voter || *count < NODE_ALERTS_MAX) {
                 *count += 1;
-                tell(*id, to, NotificationKind::Failure, since, None);
+                tell(*id, to, kind, since, None);
             }
         }
     }
@@ -81,7 +90,7 @@ pub fn examine_nodes(
 
 fn wishes(defaults: &[NotificationRule]) -> BTreeMap<RecipientId, Wish> {
     let mut wishes = BTreeMap::<RecipientId, Wish>::new();
-    for rule in node_rules(defaults) {
+    for rule in node_rules(defaults).into_iter().filter(|rule| !rule.each_run) {
         for recipient in recipients(&rule) {
             let wish = wishes.entry(recipient.id()).or_default();
             wish.failure |= rule.on.contains(&NotificationKind::Failure);

@@ -2,21 +2,26 @@
 //!
 //! The first notification goes at once. Further ones wait for the rest of a minute and share a
 //! message, so that a thousand failures are one message. A recovery does not wait, but only one
-//! message a minute goes early for that reason.
+//! message a minute goes early for that reason. A program gets as many messages as it takes to hold
+//! them all. A report of a run, and everything for Dkron's webhooks, goes alone and at once.
 //!
 //! Each attempt is a process of the launcher, and its id says which notifications the message has.
-//! An agent that was restarted therefore finds the message that it was sending, and sends it no
-//! second time.
+//! A restarted agent therefore finds the message that it was sending, and does not repeat it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::batch::{capacity, compatible};
+use super::context::MessageContext;
+use super::dropped::{DropCause, DropLog};
+use super::readable::between;
+use super::subscribers::Subscribers;
 use super::watch::delivery_group;
 use crate::ident::{Instance, NodeId, NotificationId, RecipientId, RunId, StreamId};
 use crate::job::fields::recipient::{Recipient, node_rules, recipients, rules};
 use crate::job::{NotificationKind, NotificationRule};
-use crate::store::{Notification, SettledNotifications, State, WAITING_MAX, subject_node};
-use crate::time::Mono;
+use crate::store::{Notification, SettledNotifications, State, subject_node};
+use crate::time::{Mono, Wall};
 
 /// How long notifications are gathered after a message.
 const GATHERED: Duration = Duration::from_secs(60);
@@ -30,17 +35,31 @@ const WAITS: [Duration; 4] = [
 const LAST_WAIT: Duration = Duration::from_secs(60);
 /// How long it is tried to deliver a message.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3_600);
-/// Most messages that are being delivered at the same time.
-const DELIVERIES_MAX: usize = 16;
+/// How long it is tried to tell a program that an alert has ended.
+const END_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
+/// How long the report of a run's end waits for that of its start, and how often it looks.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(60);
+const ORDER_EVERY: Duration = Duration::from_secs(1);
+/// Most messages that are being delivered at the same time, and most of them to recipients whose
+/// last attempt has failed.
+pub(super) const DELIVERIES_MAX: usize = 32;
+pub(super) const RETRIES_MAX: usize = 16;
+/// Most notifications that one message settles.
+pub const MESSAGE_MAX: usize = 9_000;
+/// Most notifications that a mail is made from. It only counts the others.
+const SHOWN_MAX: usize = 1_000;
 /// The id of a process has the number of notifications in these high bits, and the attempt in the
 /// others.
 const COUNT_SHIFT: u32 = 16;
-const _: () = assert!(WAITING_MAX < 1 << (u32::BITS - COUNT_SHIFT));
+const _: () = assert!(MESSAGE_MAX < 1 << (u32::BITS - COUNT_SHIFT));
 
 /// The messages that are being sent.
 #[derive(Debug, Default)]
 pub struct Outbox {
     mailboxes: BTreeMap<RecipientId, Mailbox>,
+    /// How many of the notifications that the state has dropped for a recipient are counted.
+    counted: BTreeMap<RecipientId, u32>,
+    log: DropLog,
     /// How many notifications were delivered, could not be delivered, and had no place.
     pub counts: NotificationCounts,
 }
@@ -52,7 +71,7 @@ pub struct NotificationCounts {
     pub delivered: u64,
     /// Those that were given up.
     pub failed: u64,
-    /// Those that were only counted in a message, because too many were waiting.
+    /// Those that were not sent, see [`DropCause`].
     pub dropped: u64,
 }
 
@@ -62,6 +81,13 @@ struct Mailbox {
     open_at: Mono,
     /// Whether a recovery has gone early since the last message.
     went_early: bool,
+    /// The newest notification that was waiting when the last minute began. Those up to it need not
+    /// wait any more.
+    released: NotificationId,
+    /// The newest notification that was waiting when none could go.
+    seen: NotificationId,
+    /// Whether the last message was given up.
+    is_failing: bool,
     message: Option<OpenMessage>,
 }
 
@@ -72,12 +98,26 @@ pub struct OpenMessage {
     pub recipient: Recipient,
     /// The notifications in it, oldest first.
     pub notifications: Vec<NotificationId>,
-    /// How many notifications it only counts.
-    pub dropped: u32,
+    /// How many dropped notifications it settles.
+    dropped: u32,
     /// The number of the attempt, from 1.
     pub attempt: u32,
-    begun: Mono,
+    packing: Packing,
+    /// Whether the last attempt to reach the recipient has failed.
+    is_failing: bool,
+    give_up_at: Mono,
     step: DeliveryStep,
+}
+
+/// Why a message has the notifications that it has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Packing {
+    /// They have waited together.
+    Gathered,
+    /// It is a report.
+    Report,
+    /// The recipient has a rule with [`NotificationRule::each_run`].
+    EachRun,
 }
 
 /// What happens to a message.
@@ -106,6 +146,29 @@ impl OpenMessage {
         RunId { group: delivery_group(first), node, attempt }
     }
 
+    /// The notifications that it shows, and how many more it counts.
+    pub fn content<'s>(&self, state: &'s State) -> (Vec<(NotificationId, &'s Notification)>, u32) {
+        let (notifications, to) = (state.notifications(), self.recipient.id());
+        let shown = self.notifications.iter().take(SHOWN_MAX);
+        let shown = shown.filter_map(|id| Some((*id, notifications.get(to, *id)?))).collect();
+        let dropped = self.dropped.saturating_add(self.unshown() as u32);
+        (shown, if self.packing == Packing::Gathered { dropped } else { 0 })
+    }
+
+    fn unshown(&self) -> usize {
+        self.notifications.len().saturating_sub(SHOWN_MAX)
+    }
+
+    /// Gives the message up after a webhook has rejected it, if later runs would have to wait for
+    /// it. Returns whether that is so.
+    pub fn reject(&mut self) -> bool {
+        let is_final = self.packing == Packing::EachRun;
+        if is_final {
+            (self.step, self.is_failing) = (DeliveryStep::Ended { delivered: false }, false);
+        }
+        is_final
+    }
+
     /// What happens to it.
     pub fn step(&self) -> DeliveryStep {
         self.step
@@ -118,8 +181,8 @@ impl OpenMessage {
 
     /// Notes the end of an attempt. Returns whether the message will be tried again.
     pub fn attempted(&mut self, delivered: bool, now: Mono) -> bool {
-        let is_given_up = now.since(self.begun) >= DELIVERY_TIMEOUT;
-        if delivered || is_given_up {
+        self.is_failing = !delivered;
+        if delivered || self.give_up_at <= now {
             self.step = DeliveryStep::Ended { delivered };
             return false;
         }
@@ -130,74 +193,181 @@ impl OpenMessage {
     }
 }
 
-impl Outbox {
-    /// Begins messages for notifications that are waiting in the state. `listed` are the processes
-    /// that the launcher already knows. Returns notifications that nobody can get any more, because
-    /// the job or its recipients have changed.
-    pub fn begin(
+impl Mailbox {
+    /// The candidates for the next message, oldest first; `None` if all must wait.
+    fn next<'s>(
         &mut self,
-        state: &State,
-        defaults: &[NotificationRule],
+        context: &MessageContext<'s>,
+        id: RecipientId,
         listed: &[RunId],
         now: Mono,
-    ) -> Vec<SettledNotifications> {
+    ) -> Option<(Packing, Vec<(NotificationId, &'s Notification)>)> {
+        let waiting = || context.state.notifications().waiting(id);
+        let each_run = context.settings.rules.iter().filter(|rule| rule.each_run);
+        if each_run.flat_map(recipients).any(|to| to.id() == id) {
+            return Some((Packing::EachRun, waiting().take(SHOWN_MAX).collect()));
+        }
+        let reports = || waiting().filter(|(_, one)| one.report.is_some());
+        let gathered = || waiting().filter(|(_, one)| one.report.is_none());
+        let newest = waiting().next_back()?.0;
+        let report = reports().next().map(|(first, _)| first);
+        let is_resumed = report.is_some_and(|first| resumed(listed, first).is_some());
+        let has_end = || gathered().any(|(_, one)| one.kind.ends_alert());
+        if let Some((first, _)) = gathered().next().filter(|_| !is_resumed) {
+            if first > self.released && self.open_at <= now {
+                (self.open_at, self.went_early, self.released) = (now + GATHERED, false, newest);
+            } else if first > self.released && !self.went_early && has_end() {
+                (self.went_early, self.released) = (true, newest);
+            }
+            if first <= self.released {
+                return Some((Packing::Gathered, gathered().take(MESSAGE_MAX).collect()));
+            }
+        }
+        if report.is_none() {
+            self.seen = newest;
+        }
+        report.map(|_| (Packing::Report, reports().take(SHOWN_MAX).collect()))
+    }
+
+    fn is_failing(&self) -> bool {
+        self.message.as_ref().map_or(self.is_failing, |message| message.is_failing)
+    }
+}
+
+impl Outbox {
+    /// The recipients for whom a message may begin.
+    pub fn ready(&mut self, state: &State, now: Mono) -> Vec<RecipientId> {
         let notifications = state.notifications();
         let is_used = |mailbox: &Mailbox| mailbox.message.is_some() || mailbox.open_at > now;
         self.mailboxes
             .retain(|id, mailbox| is_used(mailbox) || notifications.waiting(*id).next().is_some());
-        let mut unwanted = Vec::new();
-        for id in notifications.recipients() {
-            let mailbox = self.mailboxes.entry(id).or_default();
-            let is_early = mailbox.open_at > now;
-            let is_recovery =
-                |notification: &Notification| notification.kind == NotificationKind::Recovery;
-            let may_go_early = || {
-                !mailbox.went_early
-                    && notifications.waiting(id).any(|(_, notification)| is_recovery(notification))
-            };
-            if mailbox.message.is_some() || is_early && !may_go_early() {
-                continue;
-            }
-            let waiting: Vec<(NotificationId, &Notification)> = notifications.waiting(id).collect();
-            let address = |notification: &Notification| address(state, defaults, notification);
-            let Some(recipient) =
-                waiting.iter().find_map(|(_, notification)| address(notification))
-            else {
-                let (ids, dropped) = (waiting.iter().map(|(id, _)| *id), notifications.dropped(id));
-                let ids = ids.collect();
-                unwanted.push(SettledNotifications {
-                    recipient: id,
-                    notifications: ids,
-                    dropped,
-                    delivered: false,
-                });
-                continue;
-            };
-            mailbox.went_early = is_early;
-            if !is_early {
-                mailbox.open_at = now + GATHERED;
-            }
-            let first = waiting.first().map_or(0, |(first, _)| first.0);
-            // The message that this node was sending before a restart.
-            let before = listed.iter().rfind(|run| run.group == delivery_group(first));
-            let (count, attempt) = before.map_or((waiting.len(), 1), |run| {
-                ((run.attempt >> COUNT_SHIFT) as usize, run.attempt & ((1 << COUNT_SHIFT) - 1))
-            });
-            mailbox.message = Some(OpenMessage {
-                recipient,
-                notifications: waiting.iter().take(count).map(|(id, _)| *id).collect(),
-                dropped: notifications.dropped(id),
-                attempt,
-                begun: now,
-                step: DeliveryStep::Due(now),
-            });
-        }
-        unwanted
+        let is_ready = |id: &RecipientId| {
+            let mailbox = self.mailboxes.entry(*id).or_default();
+            let newest = notifications.waiting(*id).next_back();
+            let has_news = newest.is_some_and(|(newest, _)| newest > mailbox.seen);
+            mailbox.message.is_none() && (has_news || mailbox.open_at <= now)
+        };
+        notifications.recipients().filter(is_ready).collect()
     }
 
-    /// Whether there is nothing to send, and no message is being sent.
+    /// Begins a message to one of the [`Outbox::ready`] recipients, unless its notifications must
+    /// wait. `listed` are the processes that the launcher already knows. Returns notifications that
+    /// nobody can get any more, because the job or its recipients have changed.
+    pub fn begin(
+        &mut self,
+        context: &MessageContext<'_>,
+        id: RecipientId,
+        subscribers: &Subscribers,
+        listed: &[RunId],
+        now: Mono,
+    ) -> Option<SettledNotifications> {
+        let (packing, waiting) = self.mailboxes.get_mut(&id)?.next(context, id, listed, now)?;
+        let &(first, oldest) = waiting.first()?;
+        let dropped = context.state.notifications().dropped(id);
+        let address = |(_, one): &(_, &Notification)| address(context, subscribers, one);
+        let is_unmerged = packing != Packing::Gathered;
+        let recipient = if is_unmerged { &waiting[..1] } else { &waiting }.iter().find_map(address);
+        let Some(recipient) = recipient else {
+            let unwanted = waiting.iter().take_while(|one| !is_unmerged || address(one).is_none());
+            let (recipient, notifications) = (id, unwanted.map(|(id, _)| *id).collect());
+            let delivered = false;
+            return Some(SettledNotifications { recipient, notifications, dropped, delivered });
+        };
+        let age = if is_unmerged { between(oldest.at, context.now) } else { Duration::ZERO };
+        let must_wait = age < ORDER_TIMEOUT && self.overtakes_start(context, first, oldest);
+        let mailbox = self.mailboxes.get_mut(&id)?;
+        if must_wait && packing == Packing::EachRun {
+            mailbox.open_at = now + ORDER_EVERY;
+            return None;
+        }
+        let (count, attempt) = resumed(listed, first).unzip();
+        let notifications: Vec<_> = match recipient {
+            _ if is_unmerged => vec![(first, oldest)],
+            Recipient::Mail(_) => waiting.into_iter().take(count.unwrap_or(usize::MAX)).collect(),
+            Recipient::Command(_) | Recipient::Webhook(_) => {
+                let batch = || compatible(context, waiting.iter().copied());
+                batch().take(count.unwrap_or_else(|| capacity(context, batch()))).collect()
+            }
+        };
+        mailbox.seen = NotificationId(0);
+        mailbox.message = Some(OpenMessage {
+            recipient,
+            notifications: notifications.into_iter().map(|(id, _)| id).collect(),
+            dropped,
+            attempt: attempt.unwrap_or(1),
+            packing,
+            is_failing: mailbox.is_failing,
+            give_up_at: now + DELIVERY_TIMEOUT.saturating_sub(age),
+            step: DeliveryStep::Due(now),
+        });
+        None
+    }
+
+    /// Whether the start of the run in `notification` is still on its way to another webhook.
+    fn overtakes_start(
+        &self,
+        context: &MessageContext<'_>,
+        id: NotificationId,
+        notification: &Notification,
+    ) -> bool {
+        let Some(format) = &context.settings.start_webhook else { return false };
+        let to = Recipient::Webhook(format.url.clone()).id();
+        let earlier = context.state.notifications().waiting(to).take_while(|(one, _)| *one < id);
+        let mut starts = earlier.filter(|(_, one)| one.kind == NotificationKind::Start);
+        notification.kind != NotificationKind::Start
+            && !self.mailboxes.get(&to).is_some_and(Mailbox::is_failing)
+            && starts.any(|(_, start)| start.run == notification.run)
+    }
+
+    /// The ends of alerts in a message to a program that was given up. They must wait again,
+    /// because the program keeps the alerts open.
+    pub fn repeated(
+        &self,
+        state: &State,
+        settled: &SettledNotifications,
+        now: Wall,
+    ) -> Vec<Notification> {
+        let message = self.mailboxes.get(&settled.recipient).and_then(|one| one.message.as_ref());
+        let message = message.filter(|message| {
+            let is_mail = matches!(message.recipient, Recipient::Mail(_));
+            !settled.delivered && !is_mail && message.packing == Packing::Gathered
+        });
+        let is_current = |one: &&Notification| {
+            let is_raised = state.notifications().told(one.job).any(|(to, _)| to == one.recipient);
+            one.kind.ends_alert() && !is_raised && between(one.at, now) < END_TIMEOUT
+        };
+        let all = message.into_iter().flat_map(|message| message.content(state).0);
+        all.map(|(_, one)| one).filter(is_current).cloned().collect()
+    }
+
+    /// Counts notifications that are not sent.
+    pub fn count_dropped(&mut self, cause: DropCause, count: u64) {
+        if count > 0 {
+            self.counts.dropped += count;
+            self.log.add(cause, count);
+        }
+    }
+
+    /// The numbers of dropped notifications that are to be logged now.
+    pub fn take_dropped(&mut self, state: &State, now: Mono) -> BTreeMap<DropCause, u64> {
+        let mut found = Vec::new();
+        for (id, mailbox) in &self.mailboxes {
+            let dropped = state.notifications().dropped(*id);
+            let Some(message) = mailbox.message.as_ref().filter(|_| dropped > 0) else { continue };
+            let new = dropped.saturating_sub(self.counted.insert(*id, dropped).unwrap_or(0));
+            found.extend((new > 0).then(|| (message.recipient.label(), new)));
+        }
+        for (to, count) in found {
+            self.count_dropped(DropCause::QueueFull(to), count.into());
+        }
+        self.log.take(now)
+    }
+
+    /// Whether there is nothing to send or to log, and no message is being sent.
     pub fn is_idle(&self, state: &State) -> bool {
-        self.mailboxes.is_empty() && state.notifications().recipients().next().is_none()
+        self.mailboxes.is_empty()
+            && state.notifications().recipients().next().is_none()
+            && self.log.due().is_none()
     }
 
     /// The open messages with the ids of their recipients.
@@ -206,25 +376,31 @@ impl Outbox {
         messages.filter_map(|(id, mailbox)| Some((*id, mailbox.message.as_mut()?)))
     }
 
-    /// The message whose next attempt must begin now, unless too many are being delivered.
-    pub fn next_due(&mut self, now: Mono) -> Option<(RecipientId, &mut OpenMessage)> {
-        if self.is_full() {
-            return None;
-        }
-        let is_due =
-            |message: &OpenMessage| matches!(message.step, DeliveryStep::Due(at) if at <= now);
-        self.messages().find(|(_, message)| is_due(message))
+    /// The message that has been due for the longest time, unless too many are being delivered.
+    pub fn next_due(&mut self, now: Mono) -> Option<&mut OpenMessage> {
+        let (_, id) = self.first_attempt().filter(|(at, _)| *at <= now)?;
+        self.mailboxes.get_mut(&id)?.message.as_mut()
     }
 
-    fn steps(&self) -> impl Iterator<Item = DeliveryStep> {
-        self.mailboxes.values().filter_map(|mailbox| Some(mailbox.message.as_ref()?.step))
-    }
-
-    /// Whether no further message can be delivered at the moment.
-    fn is_full(&self) -> bool {
-        let is_busy =
-            |step: &DeliveryStep| matches!(step, DeliveryStep::Reads(_) | DeliveryStep::Runs(..));
-        self.steps().filter(is_busy).count() >= DELIVERIES_MAX
+    /// The earliest attempt for which there is room. Recipients that fail may do so slowly, so they
+    /// get only a part of it.
+    fn first_attempt(&self) -> Option<(Mono, RecipientId)> {
+        let all =
+            || self.mailboxes.iter().filter_map(|(id, one)| Some((id, one.message.as_ref()?)));
+        let busy = all().filter(|(_, message)| {
+            matches!(message.step, DeliveryStep::Reads(_) | DeliveryStep::Runs(..))
+        });
+        let (busy, failing) = busy.fold((0, 0), |(busy, failing), (_, message)| {
+            (busy + 1, failing + usize::from(message.is_failing))
+        });
+        let has_room = |message: &OpenMessage| {
+            busy < DELIVERIES_MAX && (!message.is_failing || failing < RETRIES_MAX)
+        };
+        let due = all().filter_map(|(id, message)| match message.step {
+            DeliveryStep::Due(at) if has_room(message) => Some((at, *id)),
+            _ => None,
+        });
+        due.min()
     }
 
     /// The messages that were delivered or given up, for the next record.
@@ -238,51 +414,66 @@ impl Outbox {
         ended.collect()
     }
 
-    /// Forgets a message that an applied record has settled.
+    /// Forgets a message that an applied record has settled, and counts its notifications.
     pub fn forget(&mut self, settled: &SettledNotifications) -> Option<OpenMessage> {
-        let mailbox = self.mailboxes.get_mut(&settled.recipient)?;
+        let (id, count) = (settled.recipient, settled.notifications.len() as u64);
+        let left = self.counted.remove(&id).map(|counted| counted.saturating_sub(settled.dropped));
+        self.counted.extend(left.filter(|left| *left > 0).map(|left| (id, left)));
+        let mailbox = self.mailboxes.entry(id).or_default();
         let is_settled = |message: &mut OpenMessage| message.notifications == settled.notifications;
-        let message = mailbox.message.take_if(is_settled)?;
-        let (count, dropped) = (message.notifications.len() as u64, u64::from(message.dropped));
+        let Some(message) = mailbox.message.take_if(is_settled) else {
+            self.count_dropped(DropCause::NoRecipient, count);
+            return None;
+        };
+        mailbox.is_failing = message.is_failing;
+        let unshown = message.unshown() as u64;
         if settled.delivered {
-            self.counts.delivered += count;
+            self.counts.delivered += count - unshown;
         } else {
-            self.counts.failed += count;
+            self.counts.failed += count - unshown;
         }
-        self.counts.dropped += dropped;
+        self.count_dropped(DropCause::QueueFull(message.recipient.label()), unshown);
         Some(message)
     }
 
     /// When the next attempt to deliver a message begins, or has failed because nobody has heard of
     /// it.
     pub fn poll_timeout(&self) -> Option<Mono> {
-        let is_full = self.is_full();
-        let times = self.steps().filter_map(|step| match step {
-            DeliveryStep::Due(at) => Some(at).filter(|_| !is_full),
+        let late = self.mailboxes.values().filter_map(|one| match one.message.as_ref()?.step {
             DeliveryStep::Runs(_, late_at) => Some(late_at),
-            DeliveryStep::Reads(_) | DeliveryStep::Ended { .. } => None,
+            DeliveryStep::Due(_) | DeliveryStep::Reads(_) | DeliveryStep::Ended { .. } => None,
         });
-        times.min()
+        late.chain(self.first_attempt().map(|(at, _)| at)).min()
     }
 
-    /// When [`Outbox::begin`] must be called for notifications that are waiting.
+    /// When [`Outbox::ready`] or [`Outbox::take_dropped`] must be called.
     pub fn next_opening(&self, state: &State) -> Option<Mono> {
         let closed = self.mailboxes.iter().filter(|(_, mailbox)| mailbox.message.is_none());
         let waiting = closed.filter(|(id, _)| state.notifications().waiting(**id).next().is_some());
-        waiting.map(|(_, mailbox)| mailbox.open_at).min()
+        waiting.map(|(_, mailbox)| mailbox.open_at).chain(self.log.due()).min()
     }
+}
+
+/// The number of notifications and the attempt of the message from `first` on, if this node was
+/// sending it before a restart.
+fn resumed(listed: &[RunId], first: NotificationId) -> Option<(usize, u32)> {
+    let run = listed.iter().rfind(|run| run.group == delivery_group(first.0))?;
+    Some(((run.attempt >> COUNT_SHIFT) as usize, run.attempt & ((1 << COUNT_SHIFT) - 1)))
 }
 
 /// Where a notification goes; `None` if the job is gone or has other recipients.
 fn address(
-    state: &State,
-    defaults: &[NotificationRule],
+    context: &MessageContext<'_>,
+    subscribers: &Subscribers,
     notification: &Notification,
 ) -> Option<Recipient> {
-    let rules = match subject_node(notification.job) {
-        Some(_) => node_rules(defaults).into(),
-        None => rules(&state.job(notification.job)?.spec, defaults),
+    let defaults: &[NotificationRule] = &context.settings.rules;
+    let rules = match context.state.job_or_deleted(notification.job) {
+        Some(job) => rules(&job.spec, defaults),
+        None if subject_node(notification.job).is_some() => node_rules(defaults).into(),
+        None => Vec::new().into(),
     };
-    let all = rules.iter().flat_map(recipients);
-    all.into_iter().find(|recipient| recipient.id() == notification.recipient)
+    let named = rules.iter().flat_map(recipients).find(|to| to.id() == notification.recipient);
+    let former = subscribers.get(notification.recipient).filter(|_| notification.kind.ends_alert());
+    named.or_else(|| former.cloned())
 }

@@ -31,6 +31,13 @@ pub fn outcome(
     })
 }
 
+/// Whether a webhook has refused this very request, and is not just unavailable at the moment.
+pub fn is_rejection(process: &ListedRun) -> bool {
+    let (ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _)) = process else { return false };
+    let status = http::status(&exit.tail).map_or(0, |(_, status)| status);
+    status >= 400 && !matches!(status, 408 | 429 | 502..=504)
+}
+
 /// The outcome of a request, for which curl has printed the body and then the status.
 fn of_request(exit: &Exit, url: &str, settings: &NotificationSettings) -> Result<(), String> {
     let (body, status) = http::status(&exit.tail).unwrap_or((&exit.tail, 0));

@@ -18,7 +18,7 @@ use crate::schedule::{Scheduler, timing};
 use crate::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, MemberState,
     Notification, NotificationChanges, Operation, Overlap, Reason, Record, Servers, Skip,
-    SkipReason, State, node_subject,
+    SkipReason, State, StateChange, node_subject,
 };
 use crate::time::{Mono, Now, Wall};
 
@@ -140,8 +140,8 @@ impl World {
         run
     }
 
-    fn compose(&self, to: &Recipient, notifications: &[Notification], dropped: u32) -> Delivery {
-        let context = MessageContext {
+    fn context(&self) -> MessageContext<'_> {
+        MessageContext {
             state: &self.state,
             scheduler: &self.scheduler,
             zones: &self.zones,
@@ -149,7 +149,11 @@ impl World {
             failed: &self.failed,
             quorum: self.quorum,
             now: at(NOW),
-        };
+        }
+    }
+
+    fn compose(&self, to: &Recipient, notifications: &[Notification], dropped: u32) -> Delivery {
+        let context = self.context();
         let wanted = output_records(&self.state, &notifications.iter().collect::<Vec<_>>());
         assert!(wanted.len() <= OUTPUTS_MAX);
         let outputs: Vec<_> =
@@ -189,7 +193,17 @@ fn notification(
     run: Option<RunId>,
 ) -> Notification {
     let (recipient, since) = (RecipientId(5), at(since));
-    Notification { job, recipient, kind, at: at(NOW), since, count: 1, run, first: None }
+    Notification {
+        job,
+        recipient,
+        kind,
+        at: at(NOW),
+        since,
+        count: 1,
+        run,
+        report: None,
+        first: None,
+    }
 }
 
 fn named(name: &str) -> Spec {
@@ -737,30 +751,91 @@ fn a_new_leader_does_not_repeat_missed_due_times() {
     }
 }
 
+/// The former leader has recorded the miss, but no notification.
+#[test]
+fn a_new_leader_tells_what_its_predecessor_has_missed_also_if_the_job_runs_at_once() {
+    for is_lost in [false, true] {
+        let mut world = World::new();
+        let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
+        let rule = NotificationRule { on: vec![NotificationKind::Missed], ..rule };
+        let job = world.job(Spec { notify: vec![rule], ..named("a") });
+        let run = world.run(job, "03:00", None);
+        world.run(job, "04:00", Some((FinalState::Succeeded, b"")));
+        let end = if is_lost { FinalState::Lost } else { FinalState::Missed };
+        let ending = Ending::decided(end, Reason::LauncherGone, at(NOW));
+        world.apply(NOW, Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        let mut watch = Watch::new(&world.state, &[]);
+        let next = world.run(job, NOW, None);
+        watch.applied(&world.state, &StateChange::Claimed(job, next.group), std::iter::empty());
+        let changes = watch.decide(&world.state, &world.scheduler, &[], at(NOW));
+        let found: Vec<_> = changes.decided.iter().map(|one| (one.kind, one.run)).collect();
+        assert_eq!(found, [(NotificationKind::Missed, Some(run))], "{end:?}");
+    }
+}
+
 /// A leader that wants to act at once, but cannot, uses a whole processor until it can.
 #[test]
-fn a_message_that_must_wait_for_others_wants_no_turn() {
+fn recipients_that_fail_leave_room_for_others_and_waiting_messages_want_no_turn() {
+    use outbox::{DELIVERIES_MAX, RETRIES_MAX};
     let mut world = World::new();
     let job = world.job(named("backup"));
     let rule = |number| NotificationRule {
         command: format!("tell {number}"),
         ..NotificationRule::default()
     };
-    let rules: Vec<NotificationRule> = (0..20).map(rule).collect();
-    let decided = rules.iter().flat_map(recipients).map(|to| {
+    world.settings.rules = (0..DELIVERIES_MAX + 4).map(rule).collect();
+    let decided = world.settings.rules.iter().flat_map(recipients).map(|to| {
         let recipient = to.id();
         Notification { recipient, ..notification(job, NotificationKind::Failure, "03:00", None) }
     });
     let changes =
         NotificationChanges { decided: decided.collect(), ..NotificationChanges::default() };
     world.apply("03:00", Record::Notifications(Box::new(changes)));
-    let (mut outbox, now, later) = (Outbox::default(), Mono(1), Mono(2));
-    assert_eq!(outbox.begin(&world.state, &rules, &[], now), []);
-    assert_eq!(outbox.poll_timeout(), Some(now));
-    while let Some((_, message)) = outbox.next_due(now) {
-        message.set_step(DeliveryStep::Runs(Instance(1), later));
+    let (mut outbox, mut now) = (Outbox::default(), Mono(1));
+    for id in outbox.ready(&world.state, now) {
+        assert_eq!(outbox.begin(&world.context(), id, &Subscribers::default(), &[], now), None);
     }
-    assert_eq!(outbox.poll_timeout(), Some(later));
+    assert_eq!(outbox.poll_timeout(), Some(now));
+    for wanted in [DELIVERIES_MAX, 4 + RETRIES_MAX, RETRIES_MAX] {
+        let (later, mut begun) = (now + std::time::Duration::from_secs(20), 0);
+        while let Some(message) = outbox.next_due(now) {
+            message.set_step(DeliveryStep::Runs(Instance(1), later));
+            begun += 1;
+        }
+        assert_eq!((begun, outbox.poll_timeout()), (wanted, Some(later)));
+        let runs = |message: &&mut OpenMessage| matches!(message.step(), DeliveryStep::Runs(..));
+        for message in outbox.messages().map(|(_, message)| message).filter(runs) {
+            assert!(message.attempted(false, now));
+        }
+        now = later;
+    }
+}
+
+#[test]
+fn a_mail_about_output_has_all_that_is_kept_and_says_what_is_missing() {
+    use FinalState::{Failed, Succeeded};
+    let lines: String = (0..2_000).map(|line| format!("{line:07}\n")).collect();
+    let escapes = "\u{1}".repeat(16_384);
+    for (end, output, is_kept, subject, start) in [
+        (Succeeded, "hello", true, "backup on db1", "hello\n"),
+        (Failed, &lines, true, "backup on db1: exit 1", &lines),
+        (Succeeded, "hello", false, "backup on db1", "[This is the last 0 of 5 bytes. All output"),
+        (Succeeded, &escapes, true, "backup on db1", "[This is the last 10240 of 16384 bytes."),
+    ] {
+        let mut world = World::new();
+        world.settings.mail_template = Some(Template::read("{{.JobName}}").unwrap());
+        let job = world.job(named("backup"));
+        let run = world.run(job, "03:00", Some((end, output.as_bytes())));
+        let report = world.state.job(job).unwrap().execution(run).map(|run| Box::new(run.report()));
+        world.apply("12:00", Record::HistoryCleared(job));
+        world.outputs.retain(|_, _| is_kept);
+        let one = notification(job, NotificationKind::Output, "03:31", Some(run));
+        let to = Recipient::Mail("root".into());
+        let mail = world.compose(&to, &[Notification { report, ..one }], 0).input;
+        let (head, body) = mail.split_once("\n\n").unwrap();
+        assert!(head.starts_with(&format!("To: root\nSubject: [output] {subject}\n")), "{head}");
+        assert!(body.starts_with(start), "{body}");
+    }
 }
 
 #[test]

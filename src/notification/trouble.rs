@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::subscribers::Subscribers;
 use crate::ident::{Index, JobId, RecipientId};
+use crate::job::fields::notify::REPORTS_SCHEMA;
 use crate::job::fields::recipient::recipients;
 use crate::job::{NotificationKind, NotificationRule};
 use crate::schedule::{JobHealth, RecentRuns, Scheduler};
@@ -25,6 +27,32 @@ pub(super) struct Examination {
     pub(super) again: Option<Second>,
 }
 
+/// Ends the alerts of a job that has not succeeded, for the programs that would keep them open.
+#[derive(Clone, Copy)]
+struct Resolver<'a> {
+    job: JobId,
+    /// `None` while a server cannot read such a notification.
+    subscribers: Option<&'a Subscribers>,
+    now: Second,
+}
+
+impl Resolver<'_> {
+    fn resolve(self, to: RecipientId, told: NotifiedAlert) -> Option<Notification> {
+        self.subscribers?.get(to).filter(|_| told.kind.is_trouble())?;
+        Some(Notification {
+            job: self.job,
+            recipient: to,
+            kind: NotificationKind::Resolved,
+            at: self.now.wall(),
+            since: told.since,
+            count: 0,
+            run: None,
+            report: None,
+            first: Some(told.first),
+        })
+    }
+}
+
 /// An active alert of a job.
 #[derive(Clone, Copy)]
 struct Alert {
@@ -41,10 +69,10 @@ struct Wish {
 }
 
 impl Wish {
-    fn add(&mut self, rule: &NotificationRule, trouble: Option<Alert>) {
+    fn add(&mut self, rule: &NotificationRule, recovers: bool, trouble: Option<Alert>) {
         let worst = [self.trouble, trouble].into_iter().flatten();
         self.trouble = worst.min_by_key(|trouble| trouble.kind);
-        self.recovers |= rule.on.contains(&NotificationKind::Recovery);
+        self.recovers |= recovers;
         self.remind = [self.remind, rule.remind].into_iter().flatten().min();
     }
 }
@@ -56,6 +84,7 @@ struct Examined<'a> {
     job: &'a Job,
     recent: RecentRuns,
     now: Second,
+    resolver: Resolver<'a>,
     findings: Examination,
 }
 
@@ -65,24 +94,29 @@ pub(super) fn examine(
     scheduler: &Scheduler,
     id: JobId,
     rules: &[NotificationRule],
+    subscribers: &Subscribers,
     now: Second,
 ) -> Examination {
     let mut known: BTreeMap<RecipientId, NotifiedAlert> =
         state.notifications().told(id).map(|(recipient, told)| (recipient, *told)).collect();
     let job = state.job(id).filter(|_| !rules.is_empty());
+    let subscribers = Some(subscribers).filter(|_| state.schema() >= REPORTS_SCHEMA);
+    let resolver = Resolver { job: id, subscribers, now };
     let mut findings = Examination::default();
     if let Some(job) = job {
-        // A disabled job stays in the trouble that it was in.
+        // For people, a disabled job stays in the trouble that it was in.
         if job.facts.disabled {
-            return findings;
+            let resolved = known.into_iter().filter_map(|(to, told)| resolver.resolve(to, told));
+            return Examination { notifications: resolved.collect(), ..findings };
         }
         let recent = RecentRuns::of(job);
-        let mut examined = Examined { state, scheduler, job, recent, now, findings };
+        let mut examined = Examined { state, scheduler, job, recent, now, resolver, findings };
         let mut wishes = BTreeMap::<RecipientId, Wish>::new();
         for rule in rules {
             let trouble = examined.trouble(rule);
+            let recovers = examined.recovers(rule);
             for recipient in recipients(rule) {
-                wishes.entry(recipient.id()).or_default().add(rule, trouble);
+                wishes.entry(recipient.id()).or_default().add(rule, recovers, trouble);
             }
         }
         for (to, wish) in wishes {
@@ -90,7 +124,12 @@ pub(super) fn examine(
         }
         findings = examined.findings;
     }
-    findings.forgotten.extend(known.into_keys().map(|recipient| (id, recipient)));
+    for (to, told) in known {
+        match resolver.resolve(to, told) {
+            Some(resolved) => findings.notifications.push(resolved),
+            None => findings.forgotten.push((id, to)),
+        }
+    }
     findings
 }
 
@@ -101,8 +140,15 @@ impl Examined<'_> {
         let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
         let health = JobHealth::of(self.scheduler, self.job, &self.recent, after);
         let health = health.active(self.state.paused().is_some());
-        if let Some(since) = health.failing_since.filter(|_| wants(NotificationKind::Failure)) {
-            return Some(Alert { kind: NotificationKind::Failure, since });
+        if let Some(since) = health.failing_since {
+            let wants_failure = wants(NotificationKind::Failure);
+            if wants_failure && !self.reports(rule) {
+                return Some(Alert { kind: NotificationKind::Failure, since });
+            }
+            if wants_failure || !rule.on.iter().any(|kind| kind.is_trouble()) {
+                let is_needed = self.recovers(rule) && self.state.schema() >= REPORTS_SCHEMA;
+                return is_needed.then_some(Alert { kind: NotificationKind::Silent, since });
+            }
         }
         let times = [
             (NotificationKind::Late, health.late_from),
@@ -119,6 +165,17 @@ impl Examined<'_> {
         found
     }
 
+    /// Whether the recipients of `rule` get a report of each run, instead of alerts of failures.
+    fn reports(&self, rule: &NotificationRule) -> bool {
+        rule.each_run && self.state.schema() >= REPORTS_SCHEMA
+    }
+
+    /// Whether `rule` needs a notification about a recovery.
+    fn recovers(&self, rule: &NotificationRule) -> bool {
+        let reports_success = self.reports(rule) && rule.on.contains(&NotificationKind::Success);
+        rule.on.contains(&NotificationKind::Recovery) && !reports_success
+    }
+
     fn look_again(&mut self, at: Second) {
         self.findings.again = Some(self.findings.again.map_or(at, |again| again.min(at)));
     }
@@ -128,8 +185,13 @@ impl Examined<'_> {
         let day_later = |at: Wall| (at + DAY).second();
         match (told, trouble) {
             (None, None) => {}
+            (Some(told), Some(trouble)) if told.kind == NotificationKind::Silent => {
+                if trouble.kind != told.kind {
+                    self.tell(to, trouble.kind, trouble.since, None);
+                }
+            }
             (None, Some(trouble)) => {
-                let is_stable = self.changes() <= CHANGES_MAX;
+                let is_stable = !trouble.kind.is_trouble() || self.changes() <= CHANGES_MAX;
                 let kind = if is_stable { trouble.kind } else { NotificationKind::Unstable };
                 self.tell(to, kind, trouble.since, None);
             }
@@ -180,12 +242,15 @@ impl Examined<'_> {
     fn end(&mut self, recovers: bool, to: RecipientId, told: NotifiedAlert) {
         let has_succeeded = self.has_succeeded_since(told);
         if has_succeeded && recovers {
-            let is_unstable = self.changes() > CHANGES_MAX;
+            let is_unstable = told.kind.is_trouble() && self.changes() > CHANGES_MAX;
             let kind =
                 if is_unstable { NotificationKind::Unstable } else { NotificationKind::Recovery };
             self.tell(to, kind, told.since, Some(told));
         } else if has_succeeded || self.state.paused().is_none() {
-            self.findings.forgotten.push((self.job.id, to));
+            match self.resolver.resolve(to, told).filter(|_| recovers) {
+                Some(resolved) => self.findings.notifications.push(resolved),
+                None => self.findings.forgotten.push((self.job.id, to)),
+            }
         }
     }
 
@@ -228,7 +293,8 @@ impl Examined<'_> {
             since,
             count: self.recent.failures,
             run,
-            first: told.map(|told| told.first),
+            report: None,
+            first: told.filter(|told| told.kind != NotificationKind::Silent).map(|told| told.first),
         });
     }
 

@@ -7,6 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::runs::RunEvents;
+use super::subscribers::Subscribers;
 use super::trouble::examine;
 use crate::exec::DELIVERY;
 use crate::ident::{Index, JobId, NodeId, RecipientId, RunId};
@@ -25,17 +27,16 @@ const JOBS_AT_ONCE: usize = 1_000;
 /// How many notifications and other changes one record has at most, apart from those of the last
 /// job in it. A notification has 63 bytes, and a record may have a million.
 const CHANGES_MAX: usize = 5_000;
-/// Most jobs whose events wait for that, and most events of one job. Beyond them, events are not
-/// told.
+/// Most jobs that wait for that. Beyond it, a scan finds them.
 const CHANGED_MAX: usize = 100_000;
+/// Most misses of one job that wait. Further lost runs are dropped and counted.
 const EVENTS_MAX: usize = 16;
 /// A new leader tells events of its predecessor that are not older than this.
 const CATCH_UP: Duration = Duration::from_secs(3_600);
 
-/// Something that has happened to a job and is told by itself.
+/// Due times that a job has missed, or a run that was lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct JobEvent {
-    kind: NotificationKind,
     at: Wall,
     /// How many due times were missed.
     count: u32,
@@ -49,6 +50,12 @@ pub struct Watch {
     has_defaults: bool,
     /// The scan that examines each job for the first time.
     cursor: JobCursor,
+    /// The jobs whose history this scan has searched for misses.
+    searched: BTreeSet<JobId>,
+    /// Whether the first scan has found all events of runs that the former leader has left.
+    has_caught_up: bool,
+    runs: RunEvents,
+    subscribers: Subscribers,
     /// What happened before this time is no news.
     since: Wall,
     changed: BTreeMap<JobId, Vec<JobEvent>>,
@@ -65,6 +72,10 @@ impl Watch {
         Self {
             has_defaults: !defaults.is_empty(),
             cursor: JobCursor::START,
+            searched: BTreeSet::new(),
+            has_caught_up: false,
+            runs: RunEvents::new(state, defaults),
+            subscribers: Subscribers::default(),
             since: oldest.max(state.notifications().until()),
             changed: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -81,26 +92,18 @@ impl Watch {
         ends: impl Iterator<Item = (JobId, FinalState, u64)>,
     ) {
         let at = state.newest_wall();
+        self.runs.applied(state, change);
         match change {
             StateChange::Restored(_) => self.cursor = JobCursor::START,
-            StateChange::Claimed(job, group) => {
-                let run = state.fire(*job, *group).and_then(|fire| fire.open_runs().next());
-                if run.is_some() {
-                    self.note(
-                        state,
-                        *job,
-                        Some(JobEvent { kind: NotificationKind::Start, at, count: 1, run }),
-                    );
-                }
-            }
-            StateChange::JobPut(job)
+            StateChange::Claimed(job, _)
+            | StateChange::Completed(job, ..)
+            | StateChange::JobPut(job)
             | StateChange::JobDeleted(job)
             | StateChange::Cleared(job)
             | StateChange::Ended(job, _)
             | StateChange::Killed(job, _)
             | StateChange::Skipped(job) => self.note(state, *job, None),
-            StateChange::Completed(..)
-            | StateChange::Retried(..)
+            StateChange::Retried(..)
             | StateChange::EpochStarted(_)
             | StateChange::Members
             | StateChange::Paused
@@ -117,13 +120,10 @@ impl Watch {
         };
         let is_void = matches!(change, StateChange::Void(_));
         for (job, end, count) in ends.filter(|_| !is_void) {
-            let kind = match end {
-                FinalState::Missed | FinalState::Lost => NotificationKind::Missed,
-                FinalState::Succeeded => NotificationKind::Success,
-                _ => continue,
-            };
-            let count = u32::try_from(count).unwrap_or(u32::MAX);
-            self.note(state, job, Some(JobEvent { kind, at, count, run }));
+            if matches!(end, FinalState::Missed | FinalState::Lost) {
+                let count = u32::try_from(count).unwrap_or(u32::MAX);
+                self.note(state, job, Some(JobEvent { at, count, run }));
+            }
         }
     }
 
@@ -139,10 +139,15 @@ impl Watch {
         }
         if self.changed.len() < CHANGED_MAX || self.changed.contains_key(&job) {
             let events = self.changed.entry(job).or_default();
-            events.extend(event.filter(|_| events.len() < EVENTS_MAX));
+            if events.len() < EVENTS_MAX {
+                events.extend(event);
+            } else if event.is_some_and(|event| is_lost(state, job, event.run)) {
+                self.runs.dropped += 1;
+            }
         } else {
             // The next look at all jobs finds its trouble.
             self.cursor.rewind_to(job);
+            self.searched.remove(&job);
         }
     }
 
@@ -153,7 +158,17 @@ impl Watch {
 
     /// Whether jobs are waiting to be examined.
     pub fn is_busy(&self) -> bool {
-        !self.cursor.is_done() || !self.changed.is_empty()
+        !self.cursor.is_done() || !self.changed.is_empty() || !self.runs.is_empty()
+    }
+
+    /// How many events had no place since the last call.
+    pub fn take_dropped(&mut self) -> u64 {
+        std::mem::take(&mut self.runs.dropped)
+    }
+
+    /// The programs that may wait for the end of an alert.
+    pub fn subscribers(&self) -> &Subscribers {
+        &self.subscribers
     }
 
     /// Whether jobs must be examined at `now`.
@@ -171,9 +186,63 @@ impl Watch {
         now: Wall,
     ) -> NotificationChanges {
         let mut changes = NotificationChanges::default();
+        self.subscribers.prune(state);
+        let jobs = self.next_jobs(state, defaults, now.second());
+        if self.has_caught_up {
+            changes.decided = self.runs.decide(state, defaults);
+        }
+        for (id, events) in jobs {
+            if changes.decided.len() + changes.forgotten.len() >= CHANGES_MAX {
+                self.changed.entry(id).or_insert(events);
+                continue;
+            }
+            let rules = state.job_or_deleted(id).map(|job| rules(&job.spec, defaults));
+            let rules = rules.unwrap_or(defaults.into());
+            self.runs.see(&rules);
+            if state.notifications().told(id).next().is_some() {
+                self.subscribers.add(&rules);
+            }
+            let findings = examine(state, scheduler, id, &rules, &self.subscribers, now.second());
+            self.watch(id, findings.again);
+            let (mut new, mut forgotten) = (findings.notifications, findings.forgotten);
+            let events = if state.job(id).is_some() { events } else { Vec::new() };
+            if !events.is_empty() {
+                // Whoever hears of missed due times need not hear that a success is overdue.
+                new.retain(|notification| notification.kind != NotificationKind::Late);
+            }
+            for event in merge_misses(state, id, events) {
+                for notification in tell_event(id, &rules, event, &new) {
+                    if is_news(state, &rules, &notification, &new, &mut forgotten) {
+                        new.push(notification);
+                    }
+                }
+            }
+            if !new.is_empty() {
+                self.subscribers.add(&rules);
+            }
+            changes.forgotten.extend(forgotten);
+            changes.decided.extend(new);
+        }
+        remove_successes_that_recover(&mut changes.decided);
+        changes.position = self.runs.position(state).filter(|_| self.has_caught_up);
+        if self.cursor.is_done() && self.changed.is_empty() {
+            changes.until = state.newest_wall();
+            // A restore begins another scan, which must not find these events again.
+            self.since = self.since.max(changes.until);
+        }
+        changes
+    }
+
+    /// The jobs to examine now, with their misses.
+    fn next_jobs(
+        &mut self,
+        state: &State,
+        defaults: &[NotificationRule],
+        now: Second,
+    ) -> BTreeMap<JobId, Vec<JobEvent>> {
         let mut jobs = BTreeMap::new();
         while jobs.len() < JOBS_AT_ONCE {
-            let due = self.deadlines.first().filter(|(at, _)| *at <= now.second());
+            let due = self.deadlines.first().filter(|(at, _)| *at <= now);
             let Some(&(_, job)) = due else { break };
             self.watch(job, None);
             jobs.insert(job, Vec::new());
@@ -184,59 +253,46 @@ impl Watch {
                 break;
             }
         }
-        self.read_on(state, &mut jobs);
-        for (id, events) in jobs {
-            if changes.decided.len() + changes.forgotten.len() >= CHANGES_MAX {
-                self.changed.entry(id).or_insert(events);
-                continue;
-            }
-            let rules = state.job(id).map(|job| rules(&job.spec, defaults)).unwrap_or_default();
-            let findings = examine(state, scheduler, id, &rules, now.second());
-            self.watch(id, findings.again);
-            let mut new = findings.notifications;
-            if events.iter().any(|event| event.kind == NotificationKind::Missed) {
-                // Whoever hears of missed due times need not hear that a success is overdue.
-                new.retain(|notification| notification.kind != NotificationKind::Late);
-            }
-            let mut forgotten = findings.forgotten;
-            for event in merge_misses(state, id, events) {
-                for notification in tell_event(id, &rules, event, &new) {
-                    if is_news(state, &rules, &notification, &new, &mut forgotten) {
-                        new.push(notification);
-                    }
-                }
-            }
-            changes.forgotten.extend(forgotten);
-            changes.decided.extend(new);
+        if self.cursor.is_done() {
+            return jobs;
         }
-        if !self.is_busy() {
-            changes.until = state.newest_wall();
-            // A restore begins another scan, which must not find these events again.
-            self.since = self.since.max(changes.until);
+        self.read_on(state, defaults, &mut jobs);
+        // A job that has changed is examined before the scan comes to it.
+        for (id, events) in &mut jobs {
+            let Some(job) = state.job(*id).filter(|_| self.searched.insert(*id)) else { continue };
+            let found = missed_since(job, self.since.max(job.updated));
+            // The history also has the misses under this leader.
+            if !found.is_empty() {
+                *events = found;
+            }
         }
-        changes
+        if self.cursor.is_done() {
+            self.searched.clear();
+        }
+        jobs
     }
 
-    /// Adds the next jobs that were not examined since the election, with the events of the former
-    /// leader.
-    fn read_on(&mut self, state: &State, jobs: &mut BTreeMap<JobId, Vec<JobEvent>>) {
-        if self.cursor.is_done() {
-            return;
-        }
-        while let Some(job) = self.cursor.next_job(state) {
-            if jobs.len() >= JOBS_AT_ONCE {
-                self.cursor.rewind_to(job.id);
-                return;
+    /// Adds the next jobs that were not examined since the election.
+    fn read_on(
+        &mut self,
+        state: &State,
+        defaults: &[NotificationRule],
+        jobs: &mut BTreeMap<JobId, Vec<JobEvent>>,
+    ) {
+        // The scan goes on however many jobs have changed, because events of runs wait for it.
+        for _ in 0..JOBS_AT_ONCE {
+            let Some(job) = self.cursor.next_with_runs(state) else { break };
+            jobs.entry(job.id).or_default();
+            if !self.has_caught_up {
+                self.runs.catch_up(state, job, defaults);
             }
-            jobs.entry(job.id).or_insert_with(|| {
-                // Whoever was told something about the job has heard all until then.
-                let told = state.notifications().told(job.id).map(|(_, told)| told.at).max();
-                missed_since(job, self.since.max(job.updated).max(told.unwrap_or(self.since)))
-            });
         }
-        // Recipients may know of the trouble of jobs that no longer exist.
-        let gone = state.notifications().troubled_jobs().filter(|id| state.job(*id).is_none());
-        jobs.extend(gone.map(|id| (id, Vec::new())));
+        if self.cursor.is_done() {
+            self.has_caught_up = true;
+            // Recipients may know of the trouble of jobs that no longer exist.
+            let gone = state.notifications().troubled_jobs().filter(|id| state.job(*id).is_none());
+            jobs.extend(gone.map(|id| (id, Vec::new())));
+        }
     }
 
     fn watch(&mut self, job: JobId, at: Option<Second>) {
@@ -250,6 +306,16 @@ impl Watch {
     }
 }
 
+/// Whoever hears that a job has recovered does not need to hear that its run has succeeded.
+fn remove_successes_that_recover(decided: &mut Vec<Notification>) {
+    let recoveries = decided.iter().filter(|one| one.kind == NotificationKind::Recovery);
+    let recovered: BTreeSet<_> = recoveries.map(|one| (one.job, one.recipient)).collect();
+    decided.retain(|one| {
+        let is_success = one.kind == NotificationKind::Success && one.report.is_none();
+        !is_success || !recovered.contains(&(one.job, one.recipient))
+    });
+}
+
 /// Whether `run` of `job` was lost. Each such run is told, because someone must check its effects.
 fn is_lost(state: &State, job: JobId, run: Option<RunId>) -> bool {
     let execution = run.and_then(|run| state.job(job)?.execution(run));
@@ -259,9 +325,7 @@ fn is_lost(state: &State, job: JobId, run: Option<RunId>) -> bool {
 
 /// `events` with one for all due times that the job has missed.
 fn merge_misses(state: &State, job: JobId, events: Vec<JobEvent>) -> Vec<JobEvent> {
-    let is_miss = |event: &JobEvent| {
-        event.kind == NotificationKind::Missed && !is_lost(state, job, event.run)
-    };
+    let is_miss = |event: &JobEvent| !is_lost(state, job, event.run);
     let mut merged: Vec<JobEvent> = Vec::new();
     for event in events {
         match merged.iter_mut().find(|first| is_miss(&event) && is_miss(first)) {
@@ -281,12 +345,10 @@ fn is_news(
     new: &[Notification],
     forgotten: &mut Vec<(JobId, RecipientId)>,
 ) -> bool {
-    let Notification { job, recipient, kind, at, count, run, .. } = *notification;
+    let Notification { job, recipient, at, count, run, .. } = *notification;
     let has_changed = forgotten.contains(&(job, recipient))
-        || new
-            .iter()
-            .any(|new| new.recipient == recipient && new.kind == NotificationKind::Recovery);
-    if kind != NotificationKind::Missed || has_changed || is_lost(state, job, run) {
+        || new.iter().any(|new| new.recipient == recipient && new.kind.ends_alert());
+    if has_changed || is_lost(state, job, run) {
         return true;
     }
     match state.notifications().told(job).find(|(to, _)| *to == recipient) {
@@ -313,28 +375,31 @@ fn tell_event(
     event: JobEvent,
     new: &[Notification],
 ) -> Vec<Notification> {
-    let JobEvent { kind, at, count, run } = event;
+    let (JobEvent { at, count, run }, kind) = (event, NotificationKind::Missed);
     let wanted = rules.iter().filter(|rule| rule.on.contains(&kind));
     let to = wanted.flat_map(|rule| recipients(rule).map(|recipient| recipient.id()));
     let knows = |recipient| {
-        new.iter().any(|new| {
-            let says_so = match kind {
-                NotificationKind::Missed => new.kind == NotificationKind::Failure && run.is_some(),
-                NotificationKind::Success => new.kind == NotificationKind::Recovery,
-                _ => false,
-            };
-            new.recipient == recipient && says_so
-        })
+        let says_so = |new: &Notification| new.kind == NotificationKind::Failure && run.is_some();
+        new.iter().any(|new| new.recipient == recipient && says_so(new))
     };
-    let notification =
-        |recipient| Notification { job, recipient, kind, at, since: at, count, run, first: None };
+    let notification = |recipient| Notification {
+        job,
+        recipient,
+        kind,
+        at,
+        since: at,
+        count,
+        run,
+        report: None,
+        first: None,
+    };
     let to: BTreeSet<RecipientId> = to.collect();
     to.into_iter().filter(|to| !knows(*to)).map(notification).collect()
 }
 
 /// What the history of `job` says about missed due times and lost runs after `since`.
 fn missed_since(job: &Job, since: Wall) -> Vec<JobEvent> {
-    let event = |at, count, run| JobEvent { kind: NotificationKind::Missed, at, count, run };
+    let event = |at, count, run| JobEvent { at, count, run };
     let skips = job.skips().rev().take_while(|(_, wall, _)| *wall > since);
     let missed = skips
         .filter(|(.., skip)| !matches!(skip.reason, SkipReason::Overlap | SkipReason::Withdrawn));
@@ -345,8 +410,8 @@ fn missed_since(job: &Job, since: Wall) -> Vec<JobEvent> {
         _ => None,
     });
     let is_missed = |end| matches!(end, FinalState::Missed | FinalState::Lost);
-    let recent = ended.take_while(|(_, ending)| ending.finished > since);
-    let lost = recent.filter(|(_, ending)| is_missed(ending.end));
+    // A run may have ended after those that began later.
+    let lost = ended.filter(|(_, ending)| ending.finished > since && is_missed(ending.end));
     events.extend(lost.map(|(run, ending)| event(ending.finished, 1, Some(run))));
     events
 }

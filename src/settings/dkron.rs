@@ -52,8 +52,8 @@ pub(super) const DKRON: &[Setting] = &[
          values. docs/notices.md lists them.",
         ),
     Setting::new("webhook-endpoint", "URL", ValueKind::Notification(NotificationValue::Url)).help(
-        "Also sends notifications to this URL, in the format of the next two settings. As in \
-         Dkron, but once per alert instead of once per run.",
+        "Sends a request to this URL when a run has ended, in the format of the next two \
+         settings. If notify-on is set, it chooses the events.",
     ),
     Setting::new("webhook-url", "URL", ValueKind::Notification(NotificationValue::Url))
         .help("The same as webhook-endpoint."),

@@ -273,7 +273,8 @@ settings! {
         .help("Sends each notification as JSON to this URL, with the method POST.");
     Setting::new("notify-on", "EVENTS", ValueKind::Notification(NotificationValue::Events))
         .or("failure, recovery, missed, late, long")
-        .help("The events that cause a notification. The events start and success can be added.");
+        .help("The events that cause a notification. The events start, success and output can \
+             be added.");
     Setting::new("notify-after", "COUNT", ValueKind::Count(1..=AFTER_MAX))
         .or("1")
         .help("Notifies of failures only after COUNT consecutive ones.");

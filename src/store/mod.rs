@@ -39,10 +39,12 @@ pub use jobs::{Job, REVISIONS_MAX, Revision};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
     NODE_ALERTS_SCHEMA, Notification, NotificationChanges, Notifications, NotifiedAlert,
-    SettledNotifications, TOLD_MAX, WAITING_MAX, node_subject, subject_node,
+    RUNS_WAITING_MAX, RunPosition, SettledNotifications, TOLD_MAX, WAITING_MAX, node_subject,
+    subject_node,
 };
 pub use record::change::{AuditAction, ChainError, Restored, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, MEMORY_SCHEMA, NOTIFICATIONS_SCHEMA, SCHEMA, output_in};
+pub use record::report::RunReport;
 pub use record::{
     Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, Member,
     MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, SET_BACK_MAX,
@@ -214,7 +216,8 @@ impl State {
                 StateChange::Noted
             }
             Record::Notifications(changes) => {
-                self.notifications.apply(*changes, wall);
+                let schema = self.schema();
+                self.notifications.apply(*changes, wall, schema);
                 StateChange::Noted
             }
             Record::Keyed(keyed) => return self.apply_keyed(*keyed, index, wall),

@@ -7,17 +7,25 @@
 use std::collections::BTreeMap;
 
 use super::State;
-use crate::codec::{fields, variants};
-use crate::ident::{JobId, NodeId, NotificationId, RecipientId, RunId};
+use super::record::report::RunReport;
+use crate::codec::{Codec, Decoded, Decoder, Encoder, Printed, fields, variants};
+use crate::ident::{Index, JobId, NodeId, NotificationId, RecipientId, RunId};
 use crate::job::NotificationKind;
+use crate::job::fields::notify::REPORTS_SCHEMA;
 use crate::time::Wall;
 
 /// Maximum number of notifications that wait for one recipient. Beyond it, notifications are only
-/// counted.
-pub const WAITING_MAX: usize = 1_000;
+/// counted, except the ends of alerts.
+pub const WAITING_MAX: usize = 20_000;
+/// Notifications about single runs are only counted from this number on, to leave room for alerts.
+pub const RUNS_WAITING_MAX: usize = 10_000;
+/// The limit for all notifications while a server is older than [`REPORTS_SCHEMA`].
+const OLD_WAITING_MAX: usize = 1_000;
 /// Maximum number of pairs of a job and a recipient that knows of its alert. Beyond it, further
 /// alerts are not sent.
 pub const TOLD_MAX: usize = 100_000;
+/// There is room for the end of each alert.
+const ENDS_WAITING_MAX: usize = WAITING_MAX + TOLD_MAX;
 
 /// The oldest schema with which servers know that a notification may be about a node.
 pub const NODE_ALERTS_SCHEMA: u16 = 7;
@@ -51,6 +59,9 @@ pub struct Notification {
     pub count: u32,
     /// The run that is the reason, if there is one.
     pub run: Option<RunId>,
+    /// That run, if this is a *report*: a message of its own about one run, which changes no alert.
+    /// The history may have dropped the run when the message is sent.
+    pub report: Option<Box<RunReport>>,
     /// The first notification about the same alert; `None` if this is the first.
     pub first: Option<NotificationId>,
 }
@@ -58,7 +69,8 @@ pub struct Notification {
 /// The alert of a job that a recipient knows of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NotifiedAlert {
-    /// The alert: one of the kinds for which [`NotificationKind::is_trouble`] is true, or `Missed`.
+    /// The alert: one of the kinds for which [`NotificationKind::is_trouble`] is true, `Missed` or
+    /// `Silent`.
     pub kind: NotificationKind,
     /// Since when the alert has been active.
     pub since: Wall,
@@ -93,6 +105,28 @@ pub struct NotificationChanges {
     pub forgotten: Vec<(JobId, RecipientId)>,
     /// New notifications.
     pub decided: Vec<Notification>,
+    /// The new position, if it is recorded.
+    pub position: Option<RunPosition>,
+}
+
+/// How far the notifications about single runs are decided.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RunPosition {
+    /// The last record whose events are all decided.
+    pub index: Index,
+    /// A fingerprint of the rules in the settings of the leader.
+    pub defaults: u64,
+}
+
+impl NotificationChanges {
+    /// Whether only servers with [`REPORTS_SCHEMA`] can read the record.
+    pub fn needs_reports(&self) -> bool {
+        use NotificationKind::{Output, Resolved, Silent};
+        let is_new = |one: &Notification| {
+            one.report.is_some() || matches!(one.kind, Output | Resolved | Silent)
+        };
+        self.position.is_some() || self.decided.iter().any(is_new)
+    }
 }
 
 /// The notifications in the state.
@@ -100,6 +134,7 @@ pub struct NotificationChanges {
 pub struct Notifications {
     until: Wall,
     last: NotificationId,
+    position: Option<RunPosition>,
     waiting: BTreeMap<RecipientId, WaitingNotifications>,
     told: BTreeMap<(JobId, RecipientId), NotifiedAlert>,
 }
@@ -124,6 +159,16 @@ impl Notifications {
         self.until
     }
 
+    /// How far the notifications about single runs are decided; `None` if no rule has wanted any.
+    pub fn position(&self) -> Option<RunPosition> {
+        self.position
+    }
+
+    /// The recipient of each alert.
+    pub fn alerted(&self) -> impl Iterator<Item = RecipientId> + '_ {
+        self.told.keys().map(|(_, recipient)| *recipient)
+    }
+
     /// The recipients for whom notifications are waiting, and not only a count of dropped ones.
     pub fn recipients(&self) -> impl Iterator<Item = RecipientId> + '_ {
         let waiting = self.waiting.iter().filter(|(_, waiting)| !waiting.notifications.is_empty());
@@ -139,6 +184,11 @@ impl Notifications {
         waiting.flat_map(|waiting| {
             waiting.notifications.iter().map(|(id, notification)| (*id, notification))
         })
+    }
+
+    /// The notification `id`, if it waits for `recipient`.
+    pub fn get(&self, recipient: RecipientId, id: NotificationId) -> Option<&Notification> {
+        self.waiting.get(&recipient)?.notifications.get(&id)
     }
 
     /// How many notifications for a recipient had no place among the waiting ones since the last
@@ -164,15 +214,16 @@ impl Notifications {
         alerts.filter_map(|((subject, to), told)| Some((subject_node(*subject)?, *to, told)))
     }
 
-    /// Applies a record with the time `wall`.
-    pub(super) fn apply(&mut self, changes: NotificationChanges, wall: Wall) {
-        let NotificationChanges { until, settled, forgotten, decided } = changes;
+    /// Applies a record with the time `wall` in a cluster with `schema`.
+    pub(super) fn apply(&mut self, changes: NotificationChanges, wall: Wall, schema: u16) {
+        let NotificationChanges { until, settled, forgotten, decided, position } = changes;
+        self.position = position.or(self.position);
         self.until = self.until.max(until);
         settled.into_iter().for_each(|settled| self.settle(settled));
         for trouble in forgotten {
             self.told.remove(&trouble);
         }
-        decided.into_iter().for_each(|notification| self.add(notification, wall));
+        decided.into_iter().for_each(|notification| self.add(notification, wall, schema));
     }
 
     fn settle(&mut self, settled: SettledNotifications) {
@@ -192,11 +243,32 @@ impl Notifications {
         }
     }
 
-    fn add(&mut self, notification: Notification, wall: Wall) {
+    fn add(&mut self, notification: Notification, wall: Wall, schema: u16) {
         self.last.0 += 1;
-        let (id, key) = (self.last, (notification.job, notification.recipient));
+        let id = self.last;
+        if notification.report.is_none() {
+            self.change_alert(id, &notification, wall);
+        }
+        let max = match notification.kind {
+            NotificationKind::Silent => return,
+            _ if schema < REPORTS_SCHEMA => OLD_WAITING_MAX,
+            NotificationKind::Start | NotificationKind::Success => RUNS_WAITING_MAX,
+            _ if notification.report.is_some() => RUNS_WAITING_MAX,
+            kind if kind.ends_alert() => ENDS_WAITING_MAX,
+            _ => WAITING_MAX,
+        };
+        let waiting = self.waiting.entry(notification.recipient).or_default();
+        if waiting.notifications.len() < max {
+            waiting.notifications.insert(id, notification);
+        } else {
+            waiting.dropped = waiting.dropped.saturating_add(1);
+        }
+    }
+
+    fn change_alert(&mut self, id: NotificationId, notification: &Notification, wall: Wall) {
+        let key = (notification.job, notification.recipient);
         match notification.kind {
-            kind if kind.is_trouble() => {
+            kind if kind.is_trouble() || kind == NotificationKind::Silent => {
                 if self.told.len() < TOLD_MAX || self.told.contains_key(&key) {
                     let first = notification.first.unwrap_or(id);
                     let told = NotifiedAlert { kind, since: notification.since, at: wall, first };
@@ -208,7 +280,7 @@ impl Notifications {
                     told.at = wall;
                 }
             }
-            NotificationKind::Recovery => drop(self.told.remove(&key)),
+            NotificationKind::Recovery | NotificationKind::Resolved => drop(self.told.remove(&key)),
             NotificationKind::Missed if self.told.len() < TOLD_MAX => {
                 let (kind, since) = (notification.kind, notification.since);
                 self.told.entry(key).or_insert(NotifiedAlert { kind, since, at: wall, first: id });
@@ -216,17 +288,13 @@ impl Notifications {
             NotificationKind::Missed
             | NotificationKind::Start
             | NotificationKind::Success
+            | NotificationKind::Output
             | NotificationKind::Test => {}
             NotificationKind::Failure
             | NotificationKind::Late
             | NotificationKind::Long
-            | NotificationKind::Unstable => {}
-        }
-        let waiting = self.waiting.entry(notification.recipient).or_default();
-        if waiting.notifications.len() < WAITING_MAX {
-            waiting.notifications.insert(id, notification);
-        } else {
-            waiting.dropped = waiting.dropped.saturating_add(1);
+            | NotificationKind::Unstable
+            | NotificationKind::Silent => {}
         }
     }
 
@@ -246,7 +314,8 @@ impl Notifications {
             .told
             .iter()
             .map(|((job, to), told)| NotificationEntry::NotifiedAlert(*job, *to, *told));
-        head.into_iter().chain(waiting).chain(told)
+        let position = self.position.map(NotificationEntry::Position);
+        head.into_iter().chain(position).chain(waiting).chain(told)
     }
 
     /// Adds a part of a snapshot. Returns whether it may follow the parts before.
@@ -257,12 +326,13 @@ impl Notifications {
                 (self.until, self.last) = (until, last);
                 is_first
             }
+            NotificationEntry::Position(position) => self.position.replace(position).is_none(),
             NotificationEntry::Waiting(id, notification) => {
                 let waiting = self.waiting.entry(notification.recipient).or_default();
                 let follows =
                     waiting.notifications.last_key_value().is_none_or(|(last, _)| *last < id);
                 waiting.notifications.insert(id, notification);
-                follows && id <= self.last && waiting.notifications.len() <= WAITING_MAX
+                follows && id <= self.last && waiting.notifications.len() <= ENDS_WAITING_MAX
             }
             NotificationEntry::Dropped(recipient, count) => {
                 let waiting = self.waiting.entry(recipient).or_default();
@@ -288,6 +358,8 @@ pub(super) enum NotificationEntry {
     Dropped(RecipientId, u32),
     /// An alert that a recipient knows of.
     NotifiedAlert(JobId, RecipientId, NotifiedAlert),
+    /// See [`Notifications::position`].
+    Position(RunPosition),
 }
 
 variants!(NotificationEntry "notification entry" {
@@ -295,6 +367,7 @@ variants!(NotificationEntry "notification entry" {
     Waiting = 1 (id, notification as "notice"),
     Dropped = 2 (recipient, count),
     NotifiedAlert = 3 (job, recipient, told),
+    Position = 4 (position),
 });
 
 variants!(NotificationKind "kind of notification" {
@@ -308,16 +381,75 @@ variants!(NotificationKind "kind of notification" {
     Reminder = 7 "reminder",
     Unstable = 8 "unstable",
     Test = 9 "test",
+    Output = 10 "output",
+    Resolved = 11 "resolved",
+    Silent = 12 "silent",
 });
 
-fields!(Notification { job as "job_id", recipient, kind, at, since, count, run, first });
+/// The run is an optional id, or this byte and a report.
+const REPORT: u8 = 2;
+
+impl Codec for Notification {
+    fn encode(&self, out: &mut Encoder) {
+        let Self { job, recipient, kind, at, since, count, run, report, first } = self;
+        out.put(job).put(recipient).put(kind).put(at).put(since).put(count);
+        match report {
+            Some(report) => out.u8(REPORT).put(report),
+            None => out.put(run),
+        };
+        out.put(first);
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (job, recipient, kind) = input.get()?;
+        let (at, since, count) = input.get()?;
+        let (run, report) = if input.clone().u8()? == REPORT {
+            let (_, report): (u8, Box<RunReport>) = input.get()?;
+            (Some(report.run), Some(report))
+        } else {
+            (input.get()?, None)
+        };
+        Ok(Self { job, recipient, kind, at, since, count, run, report, first: input.get()? })
+    }
+
+    fn show(&self) -> Printed {
+        let fields = [
+            ("job_id", self.job.show()),
+            ("recipient", self.recipient.show()),
+            ("kind", self.kind.show()),
+            ("at", self.at.show()),
+            ("since", self.since.show()),
+            ("count", self.count.show()),
+            ("run", self.run.show()),
+            ("first", self.first.show()),
+        ];
+        Printed::Fields(fields.map(|(name, value)| (name.to_owned(), value)).into())
+    }
+}
+
+fields!(RunPosition { index, defaults });
 fields!(NotifiedAlert { kind, since, at, first } check NotifiedAlert::check);
 fields!(SettledNotifications { recipient, notifications as "notices", dropped, delivered });
-fields!(NotificationChanges { until, settled, forgotten as _, decided });
+fields!(NotificationChanges { until, settled, forgotten as _, decided, position: AtEnd });
+
+/// Encodes the last field of a record only if it has a value, because older schemas lack it.
+enum AtEnd {}
+
+impl AtEnd {
+    fn encode(position: &Option<RunPosition>, out: &mut Encoder) {
+        position.iter().for_each(|position| position.encode(out));
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Option<RunPosition>> {
+        (input.remaining() >= size_of::<RunPosition>()).then(|| input.get()).transpose()
+    }
+}
 
 impl NotifiedAlert {
     fn check(&self) -> Result<(), &'static str> {
-        if self.kind.is_trouble() || self.kind == NotificationKind::Missed {
+        if self.kind.is_trouble()
+            || matches!(self.kind, NotificationKind::Missed | NotificationKind::Silent)
+        {
             Ok(())
         } else {
             Err("kind of alert")
@@ -328,17 +460,30 @@ impl NotifiedAlert {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::Codec;
+    use crate::store::SCHEMA;
 
     fn notification(job: u64, recipient: u64, kind: NotificationKind) -> Notification {
         let (job, recipient) = (JobId(job), RecipientId(recipient));
         let at = Wall(7_000);
-        Notification { job, recipient, kind, at, since: at, count: 1, run: None, first: None }
+        Notification {
+            job,
+            recipient,
+            kind,
+            at,
+            since: at,
+            count: 1,
+            run: None,
+            report: None,
+            first: None,
+        }
     }
 
     fn decide(notifications: &mut Notifications, decided: Vec<Notification>) {
-        notifications
-            .apply(NotificationChanges { decided, ..NotificationChanges::default() }, Wall(9_000));
+        notifications.apply(
+            NotificationChanges { decided, ..NotificationChanges::default() },
+            Wall(9_000),
+            SCHEMA,
+        );
     }
 
     fn settle(notifications: &mut Notifications, recipient: u64, ids: &[u64], delivered: bool) {
@@ -348,6 +493,7 @@ mod tests {
         notifications.apply(
             NotificationChanges { settled: vec![settled], ..NotificationChanges::default() },
             Wall(0),
+            SCHEMA,
         );
     }
 
@@ -410,12 +556,31 @@ mod tests {
     }
 
     #[test]
+    fn runs_leave_room_for_alerts_and_alerts_for_their_ends() {
+        use NotificationKind::{Failure, Recovery, Resolved, Success};
+        let old = REPORTS_SCHEMA - 1;
+        for (schema, kind, max) in [
+            (SCHEMA, Success, RUNS_WAITING_MAX),
+            (SCHEMA, Resolved, ENDS_WAITING_MAX),
+            (old, Failure, OLD_WAITING_MAX),
+            (old, Recovery, OLD_WAITING_MAX),
+        ] {
+            let mut notifications = Notifications::default();
+            let decided = vec![notification(1, 5, kind); max + 1];
+            let changes = NotificationChanges { decided, ..NotificationChanges::default() };
+            notifications.apply(changes, Wall(0), schema);
+            assert_eq!(notifications.dropped(RecipientId(5)), 1, "{kind:?}, {schema}");
+        }
+    }
+
+    #[test]
     fn a_snapshot_has_all_notices_in_order() {
         let mut notifications = Notifications::default();
         let all = [(1, 5), (1, 6), (2, 5)]
             .map(|(job, to)| notification(job, to, NotificationKind::Failure));
         decide(&mut notifications, all.to_vec());
         settle(&mut notifications, 6, &[2], true);
+        notifications.position = Some(RunPosition { index: Index(3), defaults: 4 });
         let entries = || notifications.entries().map(|entry| entry.to_bytes());
         let mut read = Notifications::default();
         for bytes in entries() {

@@ -205,6 +205,11 @@ impl Unapplied {
         self.all_jobs > state.applied()
     }
 
+    /// The time of the first unapplied record.
+    pub fn first_wall(&self) -> Option<crate::time::Wall> {
+        self.records.front().map(|entry| entry.wall)
+    }
+
     /// Whether an unapplied record affects any job, so that the jobs can't all be replaced.
     pub fn affects_any_job(&self, state: &State) -> bool {
         self.any_job > state.applied()

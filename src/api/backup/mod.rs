@@ -476,6 +476,7 @@ impl Restore {
             }
         };
         let more = repaired.into_iter().chain(launcher_warning(view, job.spec()));
+        let more = more.chain(super::jobs::recipients::notify_warnings(view, job.spec()));
         self.warn(&put, more.chain(job.warnings).collect());
         let (created, updated) = (kept.created_at, kept.updated_at);
         Ok(RestorePart { restore: id, put, counts: kept.counts, created, updated })

@@ -106,6 +106,7 @@ fn put(call: &Call<'_>, mode: Mode, draft: Draft, mut warnings: Vec<String>) -> 
     let job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
     check_parent(view, job.spec()).map_err(|error| error.of_job(&name))?;
     warnings.extend(launcher_warning(view, job.spec()));
+    warnings.extend(super::recipients::notify_warnings(view, job.spec()));
     let run_once = if call.has(&RUN_ON_CREATE) { RunOnce::Wanted } else { RunOnce::No };
     let then = StoredJobResponse {
         status: 201,

@@ -10,6 +10,7 @@ pub(super) mod dry_run;
 pub(super) mod edit;
 pub(super) mod notify;
 pub(super) mod preview;
+pub(super) mod recipients;
 pub(super) mod render;
 pub(super) mod trigger;
 pub(super) mod why;

@@ -115,6 +115,7 @@ fn notices_that_wait_for_long_are_shown_with_their_recipient() {
         since: NOON,
         count: 1,
         run: None,
+        report: None,
         first: None,
     });
     let changes = store::NotificationChanges { decided: decided.into(), ..Default::default() };
@@ -142,6 +143,33 @@ fn notices_that_wait_for_long_are_shown_with_their_recipient() {
         let summary = world.body("GET /v1/summary", 200);
         let found = summary["undelivered"].as_array().unwrap();
         assert_eq!(found.len(), if is_late { 2 } else { 0 }, "{summary}");
+    }
+}
+
+#[test]
+fn a_rule_that_can_never_deliver_is_a_warning() {
+    let mail = r#""notify":{"mail":"root"}"#;
+    for (keys, has_mail_server, wanted) in [
+        (mail, false, r#"nothing reaches "root", because n1 has no "sendmail"; install a mail"#),
+        (mail, true, ""),
+        (r#""notify":{"command":"'/usr/bin/no such' secret"}"#, true, r#"no "/usr/bin/no such""#),
+        (r#""notify":{"command":"curl x","webhook":"http://a/"}"#, false, ""),
+        (r#""notify":{"mail":"owner_email"}"#, true, "stands for the owner only in notify-mail"),
+        (r#""owner_email":"ask Ann""#, true, r#"owner_email: "ask Ann" is not a mail address"#),
+        (r#""owner_email":"ask Ann","notify":"none""#, true, ""),
+        (r#""owner_email":"ann@example.org","keep":0"#, true, ""),
+        (r#""keep":2,"notify":{"mail":"a","after":3}"#, true, "waits for 3 in a row"),
+        (r#""keep":3,"notify":{"mail":"a","after":3}"#, true, ""),
+    ] {
+        let mut world = World::new();
+        let rule = NotificationRule { mail: "owner_email".into(), ..NotificationRule::default() };
+        world.notification_rules = vec![rule];
+        world.delivery = DeliveryTools { has_mail_server, is_missing: &|name| name != "curl" };
+        let job = world.body(&put("a", keys), 201);
+        let warnings = job["warnings"].as_array().into_iter().flatten();
+        let found: Vec<&str> = warnings.filter_map(|warning| warning.as_str()).collect();
+        assert_eq!(found.len(), usize::from(!wanted.is_empty()), "{keys}: {found:?}");
+        assert!(found.iter().all(|warning| warning.contains(wanted)), "{keys}: {found:?}");
     }
 }
 

@@ -20,6 +20,11 @@ fn the_settings_make_rules_for_jobs_that_have_none() {
     use NotificationKind::{Failure, Start, Success};
     let webhook =
         |url: &str| NotificationRule { webhook: url.into(), mail: String::new(), ..rule("") };
+    let each_run = |url, on: &[NotificationKind]| NotificationRule {
+        on: on.into(),
+        each_run: true,
+        ..webhook(url)
+    };
     let day = Some(std::time::Duration::from_secs(86_400));
     for (flags, rules) in [
         (&[][..], vec![]),
@@ -35,13 +40,14 @@ fn the_settings_make_rules_for_jobs_that_have_none() {
         ),
         (&["--mail-host=localhost"], vec![rule("owner_email")]),
         (&["--mail-host=localhost", "--notify-mail=a"], vec![rule("a")]),
-        (&["--webhook-url=http://a/"], vec![webhook("http://a/")]),
+        (&["--webhook-url=http://a/"], vec![each_run("http://a/", &[Failure, Success])]),
         (
             &["--webhook-endpoint=http://a/", "--pre-webhook-endpoint=http://b/"],
-            vec![
-                webhook("http://a/"),
-                NotificationRule { on: vec![Start], ..webhook("http://b/") },
-            ],
+            vec![each_run("http://a/", &[Failure, Success]), each_run("http://b/", &[Start])],
+        ),
+        (
+            &["--webhook-endpoint=http://a/", "--notify-on=failure"],
+            vec![each_run("http://a/", &[Failure])],
         ),
     ] {
         assert_eq!(notifications(flags).rules, rules, "{flags:?}");

@@ -27,6 +27,8 @@ const REMIND: OptionalDuration = OptionalDuration {
 };
 /// The value that stands for no notifications at all.
 const NONE: &str = "none";
+/// The oldest schema of records with `output`, `resolved`, silent alerts and reports of runs.
+pub const REPORTS_SCHEMA: u16 = 7;
 
 /// What a notification is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -51,12 +53,23 @@ pub enum NotificationKind {
     Unstable,
     /// A test of whether the recipient can be reached.
     Test,
+    /// A run has printed something.
+    Output,
+    /// An alert has ended although the job has not succeeded.
+    Resolved,
+    /// An alert has begun, but the recipient only wants to hear of its end. This is not sent.
+    Silent,
 }
 
 impl NotificationKind {
     /// Whether an alert is active from this notification on, until a notification says otherwise.
     pub fn is_trouble(self) -> bool {
         matches!(self, Self::Failure | Self::Late | Self::Long | Self::Unstable)
+    }
+
+    /// Whether this notification ends an alert.
+    pub fn ends_alert(self) -> bool {
+        matches!(self, Self::Recovery | Self::Resolved)
     }
 }
 
@@ -70,6 +83,7 @@ impl Word for NotificationKind {
         (Self::Long, "long"),
         (Self::Start, "start"),
         (Self::Success, "success"),
+        (Self::Output, "output"),
     ];
 }
 
@@ -97,12 +111,15 @@ pub struct NotificationRule {
     pub after: u64,
     /// The interval of reminders while an alert is active.
     pub remind: Option<Duration>,
+    /// Whether `failure` means each failed run, and each notification is a message of its own. Only
+    /// the rules for Dkron's webhooks have this.
+    pub each_run: bool,
 }
 
 impl Default for NotificationRule {
     fn default() -> Self {
         let (mail, command, webhook) = Default::default();
-        Self { mail, command, webhook, on: USUAL.into(), after: 1, remind: None }
+        Self { mail, command, webhook, on: USUAL.into(), after: 1, remind: None, each_run: false }
     }
 }
 
@@ -123,6 +140,12 @@ const SECRETS: [[&str; 2]; RULES_MAX] = [
 ];
 
 impl NotificationRule {
+    /// Whether the rule asks for notifications about single runs.
+    pub fn is_about_runs(&self) -> bool {
+        use NotificationKind::{Output, Start, Success};
+        self.each_run || self.on.iter().any(|kind| matches!(kind, Start | Success | Output))
+    }
+
     /// Reads a rule from its JSON object.
     fn from_json(object: &Map<String, Value>) -> Result<Self, Invalid> {
         let mut rule = Self::default();
@@ -163,7 +186,7 @@ impl NotificationRule {
 
     /// Appends the rule as JSON, without the keys that have their usual values.
     fn write(&self, out: &mut Vec<u8>) {
-        let Self { mail, command, webhook, on, after, remind } = self;
+        let Self { mail, command, webhook, on, after, remind, each_run: _ } = self;
         let mut object = Object::begin(out);
         for (key, text) in [(MAIL, mail), (COMMAND, command), (WEBHOOK, webhook)] {
             if !text.is_empty() {
@@ -195,6 +218,12 @@ pub fn stored_rules(json: &[u8]) -> Vec<NotificationRule> {
         let _ = FieldType::read(&mut rules, &json, &());
     }
     rules
+}
+
+/// The oldest schema of records that has the stored value of `notify`.
+pub(in crate::job) fn schema(json: &[u8]) -> u16 {
+    let has_output = |rule: &NotificationRule| rule.on.contains(&NotificationKind::Output);
+    if stored_rules(json).iter().any(has_output) { REPORTS_SCHEMA } else { 5 }
 }
 
 /// Mail addresses or names of local users, separated by `, `.
@@ -420,6 +449,16 @@ mod tests {
         assert!(read(&json!({ "command": "a 'b" })).starts_with("notify.command: "));
         let long = "x".repeat(RECIPIENT_MAX_BYTES + 1);
         assert!(read(&json!({ "mail": long })).contains("at most 2048 are allowed"));
+    }
+
+    #[test]
+    fn only_the_event_output_needs_a_newer_schema() {
+        for (json, wanted) in [
+            (r#"[{"mail":"output","on":["success"]}]"#, 5),
+            (r#"[{"mail":"a"},{"mail":"root","on":["failure","output"]}]"#, REPORTS_SCHEMA),
+        ] {
+            assert_eq!(schema(json.as_bytes()), wanted, "{json}");
+        }
     }
 
     #[test]

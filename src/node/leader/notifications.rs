@@ -5,21 +5,23 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Leader;
-use crate::api::{LeaderView, Quorum};
+use crate::api::{DeliveryTools, LeaderView, Quorum};
 use crate::exec::is_delivery;
 use crate::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
-use crate::ident::{Index, NodeId, NotificationId, RecipientId, RunId, StreamId};
+use crate::ident::{Index, NodeId, RunId, StreamId};
 use crate::node::effect::{Effect, Level};
-use crate::node::{BY_NODE, Core};
+use crate::node::{BY_NODE, Core, Node};
 use crate::notification;
-use crate::notification::{Delivery, DeliveryStep, MessageContext, OpenMessage, Outbox, Watch};
+use crate::notification::{
+    Delivery, DeliveryStep, DropCause, MESSAGE_MAX, MessageContext, OpenMessage, Outbox, Watch,
+};
 use crate::store::{
     NODE_ALERTS_SCHEMA, NOTIFICATIONS_SCHEMA, Notification, NotificationChanges, Record,
-    SettledNotifications, StateChange, WAITING_MAX,
+    SettledNotifications, StateChange,
 };
-use crate::time::{Mono, Second};
+use crate::time::{Mono, Second, Wall};
 
 /// How long a process may take to deliver a message, and then to end after SIGTERM.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,7 +30,9 @@ const KILL_GRACE: Duration = Duration::from_secs(5);
 const UNHEARD: Duration = Duration::from_secs(60);
 /// Most notifications and messages that one record settles, with 8 to 40 bytes each.
 const SETTLED_MAX: usize = 10_000;
-const _: () = assert!(WAITING_MAX < SETTLED_MAX);
+const _: () = assert!(MESSAGE_MAX < SETTLED_MAX);
+/// No further message is settled when so many notifications must wait again.
+const REPEATED_MAX: usize = 1_000;
 /// How often another service is told that the cluster works.
 const BEAT_EVERY: Duration = Duration::from_secs(60);
 /// How long that waits if the cluster does not work. A new leader has no launcher for a moment.
@@ -188,33 +192,60 @@ impl Leader {
     fn decide_notifications(&mut self, core: &mut Core) {
         let mut changes = NotificationChanges::default();
         self.examine_nodes(core, &mut changes);
-        let Notifier { watch, outbox, pending, .. } = &mut self.notifier;
-        if pending.is_some() {
+        if self.notifier.pending.is_some() {
             return;
         }
         let (state, rules, now) = (&core.state, &core.settings.notifications.rules, core.now);
-        let has_news = watch.has_news(now.wall.second());
-        if has_news {
-            let of_jobs = watch.decide(state, &core.scheduler, rules, now.wall);
-            changes.until = of_jobs.until;
+        if self.notifier.watch.has_news(now.wall.second()) {
+            let of_jobs = self.notifier.watch.decide(state, &core.scheduler, rules, now.wall);
+            // The next records may have the same time as the last applied one.
+            let unseen = core.log.first_wall().map(|wall| Wall(wall.0 - 1));
+            changes.until = of_jobs.until.min(unseen.unwrap_or(of_jobs.until));
+            changes.position = of_jobs.position;
             changes.forgotten.extend(of_jobs.forgotten);
             changes.decided.extend(of_jobs.decided);
         }
-        let listed: Vec<RunId> = core.deliveries.keys().copied().collect();
-        changes.settled = outbox.settled();
-        changes.settled.extend(outbox.begin(state, rules, &listed, now.mono));
-        let mut settled = 0;
-        // The next record has the others.
-        changes.settled.retain(|message| {
-            settled += 1 + message.notifications.len();
-            settled <= SETTLED_MAX
-        });
-        let NotificationChanges { decided, forgotten, settled, .. } = &changes;
-        if !decided.is_empty() || !forgotten.is_empty() || !settled.is_empty() {
+        self.settle_messages(core, &mut changes);
+        let Notifier { watch, outbox, pending, .. } = &mut self.notifier;
+        outbox.count_dropped(DropCause::Overload, watch.take_dropped());
+        for (cause, count) in outbox.take_dropped(&core.state, now.mono) {
+            log_dropped(core, cause, count);
+        }
+        let NotificationChanges { decided, forgotten, settled, position, .. } = &changes;
+        let recorded = core.state.notifications().position().map(|position| position.defaults);
+        let has_new_rules = position.is_some_and(|position| Some(position.defaults) != recorded);
+        if !decided.is_empty() || !forgotten.is_empty() || !settled.is_empty() || has_new_rules {
             let settled = changes.settled.clone();
             let index = core.append(Record::Notifications(Box::new(changes)), BY_NODE);
             *pending = Some((index, settled));
         }
+    }
+
+    /// Begins new messages, and adds those that have ended to `changes`.
+    fn settle_messages(&mut self, core: &Core, changes: &mut NotificationChanges) {
+        let now = core.now;
+        let mut ended = self.notifier.outbox.settled();
+        let ready = self.notifier.outbox.ready(&core.state, now.mono);
+        if !ready.is_empty() {
+            let health = self.health(core);
+            let context = core.notification_context(&health);
+            let listed: Vec<RunId> = core.deliveries.keys().copied().collect();
+            let Notifier { watch, outbox, .. } = &mut self.notifier;
+            let begin = |id| outbox.begin(&context, id, watch.subscribers(), &listed, now.mono);
+            ended.extend(ready.into_iter().filter_map(begin));
+        }
+        let (mut size, mut repeated) = (0, Vec::new());
+        for message in ended {
+            size += 1 + message.notifications.len();
+            // The next record has the others.
+            if size > SETTLED_MAX || repeated.len() >= REPEATED_MAX {
+                break;
+            }
+            repeated.extend(self.notifier.outbox.repeated(&core.state, &message, now.wall));
+            changes.settled.push(message);
+        }
+        // An alert that begins now must follow the end of the one before.
+        changes.decided.splice(..0, repeated);
     }
 
     /// Handles the processes that have ended.
@@ -238,12 +269,15 @@ impl Leader {
                 }
                 continue;
             };
+            let is_rejected = core.deliveries.get(&run).is_some_and(notification::is_rejection);
             let is_first = message.attempt == 1;
             let goes_on = message.attempted(result.is_ok(), now);
             let Err(reason) = result else { continue };
             core.forget_delivery(run);
             let fields = vec![("to", message.recipient.label()), ("reason", reason)];
-            if !goes_on {
+            if is_rejected && message.reject() {
+                core.log(Level::Warn, "a webhook rejected a notification", fields);
+            } else if !goes_on {
                 core.log(Level::Error, "a notification was dropped after an hour", fields);
             } else if is_first {
                 let text = "notification failed; it is retried for an hour";
@@ -260,18 +294,18 @@ impl Leader {
             return;
         }
         let health = self.health(core);
-        while let Some((id, message)) = self.notifier.outbox.next_due(now) {
+        while let Some(message) = self.notifier.outbox.next_due(now) {
             if core.deliveries.contains_key(&message.run(node)) {
                 // This node was sending the message before it was restarted.
                 message.set_step(DeliveryStep::Runs(launcher, now + UNHEARD));
                 continue;
             }
-            let notifications = notifications_of(core, id, message);
+            let (notifications, _) = message.content(&core.state);
             let notifications: Vec<&Notification> =
                 notifications.into_iter().map(|(_, notification)| notification).collect();
             let records = notification::output_records(&core.state, &notifications);
             if records.is_empty() {
-                core.deliver(id, message, &[], &health);
+                core.deliver(message, &[], &health);
             } else {
                 core.next_stream += 1;
                 let stream = StreamId(core.next_stream);
@@ -294,8 +328,8 @@ impl Leader {
             return false;
         }
         let health = self.health(core);
-        for (id, message) in self.notifier.outbox.messages().filter(|(_, message)| waits(message)) {
-            core.deliver(id, message, outputs, &health);
+        for (_, message) in self.notifier.outbox.messages().filter(|(_, message)| waits(message)) {
+            core.deliver(message, outputs, &health);
         }
         true
     }
@@ -342,17 +376,36 @@ impl Leader {
     }
 }
 
-/// The notifications in a message that are still waiting.
-fn notifications_of<'c>(
-    core: &'c Core,
-    recipient: RecipientId,
-    message: &OpenMessage,
-) -> Vec<(NotificationId, &'c Notification)> {
-    let waiting = core.state.notifications().waiting(recipient);
-    waiting.filter(|(id, _)| message.notifications.binary_search(id).is_ok()).collect()
+fn log_dropped(core: &mut Core, cause: DropCause, count: u64) {
+    let (reason, to) = match cause {
+        DropCause::QueueFull(to) => ("too many are waiting", Some(("to", to))),
+        DropCause::NoRecipient => ("no rule names their recipient any more", None),
+        DropCause::Overload => ("too many events at once", None),
+    };
+    let fields = to.into_iter().chain([("count", count.to_string()), ("reason", reason.into())]);
+    core.log(Level::Warn, "notifications were dropped", fields.collect());
+}
+
+impl Node {
+    /// Sets how the node finds out that a program is missing on its host, and warns of recipients
+    /// in the settings that need such a program.
+    pub fn check_programs_with(&mut self, is_missing: Box<dyn Fn(&str) -> bool>) {
+        let core = &mut self.core;
+        core.is_missing = is_missing;
+        let rules = &core.settings.notifications.rules;
+        let rules: &[_] = if core.settings.server { rules } else { &[] };
+        for reason in core.delivery_tools().warnings(rules, &core.settings.name) {
+            core.log(Level::Warn, "a recipient cannot be notified", vec![("reason", reason)]);
+        }
+    }
 }
 
 impl Core {
+    pub(in crate::node) fn delivery_tools(&self) -> DeliveryTools<'_> {
+        let has_mail_server = self.settings.notifications.mail_server.is_some();
+        DeliveryTools { has_mail_server, is_missing: &*self.is_missing }
+    }
+
     /// Keeps what the launcher says about the processes that deliver messages, and returns the
     /// rest, which concerns runs.
     pub(in crate::node) fn take_deliveries(
@@ -418,7 +471,6 @@ impl Core {
     /// Starts the process that delivers a message.
     fn deliver(
         &mut self,
-        id: RecipientId,
         message: &mut OpenMessage,
         outputs: &[(Index, Option<Vec<u8>>)],
         health: &ClusterHealth,
@@ -427,12 +479,12 @@ impl Core {
         let Some(launcher) = self.worker.launcher_instance() else {
             return message.set_step(DeliveryStep::Due(now.mono));
         };
-        let notifications = notifications_of(self, id, message);
+        let (notifications, dropped) = message.content(&self.state);
         let delivery = notification::compose(
             &self.notification_context(health),
             &message.recipient,
             &notifications,
-            message.dropped,
+            dropped,
             outputs,
         );
         message.set_step(DeliveryStep::Runs(launcher, now.mono + UNHEARD));

@@ -136,6 +136,7 @@ fn test_notification(core: &Core, test: NotificationTest, recipient: &Recipient)
         since: core.now.wall,
         count: 0,
         run: None,
+        report: None,
         first: None,
     }
 }

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields, variants};
 use crate::ident::{Epoch, Index, JobId, NodeId};
+use crate::job::fields::notify::REPORTS_SCHEMA;
 use crate::job::format::canonical;
 use crate::job::{Counts, Status};
 use crate::store::interruptions::PauseNote;
@@ -37,7 +38,7 @@ use crate::time::Wall;
 /// state then keeps its past: former schedules, deleted jobs, interruptions and the audit trail.
 /// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
 /// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes` and limits of a whole run,
-/// and runs that have lacked memory.
+/// runs that have lacked memory, and reports of runs.
 pub const SCHEMA: u16 = 7;
 /// The oldest schema with [`Reason::MemoryLimit`] and [`Reason::OutOfMemory`].
 pub const MEMORY_SCHEMA: u16 = 7;
@@ -94,6 +95,7 @@ impl Record {
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,
             Self::Interruption(_) => 4,
+            Self::Notifications(changes) if changes.needs_reports() => REPORTS_SCHEMA,
             Self::Notifications(_) => NOTIFICATIONS_SCHEMA,
             Self::Skip(skip) if skip.reason == SkipReason::DeadlinePassed => 2,
             // Older servers would end the run even if its turn has come.

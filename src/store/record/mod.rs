@@ -7,6 +7,7 @@
 
 pub(super) mod change;
 pub(super) mod codec;
+pub(super) mod report;
 
 use super::idempotency::RequestKey;
 use super::interruptions::Interruption;

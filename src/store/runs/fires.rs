@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use crate::ident::{Index, NodeId, RunId};
 use crate::job::Status;
+use crate::store::record::report::RunReport;
 use crate::store::record::{Ending, FinalState, FireTrigger, Reason, SkipReason};
 use crate::time::{Second, Wall};
 
@@ -297,7 +298,25 @@ impl Fire {
     }
 }
 
+impl From<RunReport> for Execution {
+    fn from(RunReport { run: id, due, claimed, trigger, ended }: RunReport) -> Self {
+        let open = Run::new(id.node, id.attempt, RunState::Open);
+        let run = ended.map_or(open, |(ending, record)| open.ended(ending, record));
+        Self { group: id.group, due, claimed, trigger, run }
+    }
+}
+
 impl Execution {
+    /// The run for a notification.
+    pub fn report(&self) -> RunReport {
+        let Self { due, claimed, trigger, run, .. } = *self;
+        let ended = match run.state {
+            RunState::Open | RunState::Queued => None,
+            RunState::Ended(ending) => Some((ending, run.record)),
+        };
+        RunReport { run: self.id(), due, claimed, trigger, ended }
+    }
+
     /// The id of the run.
     pub fn id(&self) -> RunId {
         RunId { group: self.group, node: self.run.node, attempt: self.run.attempt }

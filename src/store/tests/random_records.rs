@@ -237,6 +237,8 @@ fn any_notifications(rng: &mut Rng) -> NotificationChanges {
                 NotificationKind::Success,
                 NotificationKind::Reminder,
                 NotificationKind::Unstable,
+                NotificationKind::Resolved,
+                NotificationKind::Silent,
             ],
         ),
         at: any_second(rng).wall(),
@@ -247,9 +249,11 @@ fn any_notifications(rng: &mut Rng) -> NotificationChanges {
             node: any_node(rng),
             attempt: 1,
         }),
+        report: None,
         first: None,
     };
     NotificationChanges {
+        position: None,
         until: any_second(rng).wall(),
         settled: (0..rng.below(3)).map(|_| settled(rng)).collect(),
         forgotten: (0..rng.below(3)).map(|_| (JobId(any_number(rng)), recipient(rng))).collect(),

@@ -12,10 +12,12 @@ use crate::journal::PAYLOAD_MAX_BYTES;
 use crate::node::testing::{answered, ask, at, every_second, node_after, node_id, records_of};
 use crate::node::{Durable, Input, Node};
 use crate::store::{
-    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, Member, Operation, Reason,
-    SCHEMA, Skip, SkipReason,
+    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, Operation,
+    Reason, SCHEMA, Skip, SkipReason,
 };
 use crate::time::Wall;
+
+mod reports;
 
 const LAUNCHER: Instance = Instance(5);
 
@@ -40,6 +42,10 @@ struct Office {
     accepts: fn(usize) -> bool,
     /// The processes that the launcher remembers.
     table: BTreeMap<RunId, ListedRun>,
+    /// The status with which a webhook responds to a message.
+    status: fn(&Sent) -> u16,
+    /// The warnings in the log.
+    warnings: Vec<String>,
 }
 
 /// A job whose failures a program is told.
@@ -71,13 +77,16 @@ impl Office {
         records.push(Record::Node(Member { schema: SCHEMA, ..member }));
         records.extend(jobs.iter().map(|spec| {
             let timing = crate::schedule::timing(spec);
+            let (keep, retries) = (spec.keep as u16, spec.retries as u8);
+            let facts = Facts { keep, retries, ..put.facts };
             let (name, spec) = (spec.name.clone(), spec.to_bytes());
-            Record::JobPut(JobPut { name, spec, timing, ..put.clone() })
+            Record::JobPut(JobPut { name, spec, timing, facts, ..put.clone() })
         }));
         let journal = records.clone();
         let node = node_after(records, 0);
         let (sent, table) = (Vec::new(), BTreeMap::new());
-        let mut office = Self { node, journal, second: 0, sent, accepts: |_| true, table };
+        let (accepts, status, warnings) = (|_| true, |_: &Sent| 200, Vec::new());
+        let mut office = Self { node, journal, second: 0, sent, accepts, table, status, warnings };
         office.connect();
         office
     }
@@ -114,8 +123,16 @@ impl Office {
                     let (second, run, text) = (self.second, order.run, order.extras.input);
                     self.sent.push(Sent { second, run, to: words.join(" "), text });
                     let code = i32::from(!(self.accepts)(self.sent.len()));
-                    self.table.insert(run, exit(code));
-                    Input::Launcher(LauncherEvent::Run(run, exit(code)))
+                    let mut end = exit(code);
+                    if let (ListedRun::Ended(exit), Some(sent)) = (&mut end, self.sent.last()) {
+                        exit.tail = format!("\nHTTP status {}\n", (self.status)(sent)).into();
+                    }
+                    self.table.insert(run, end.clone());
+                    Input::Launcher(LauncherEvent::Run(run, end))
+                }
+                Effect::Log(note) if note.level == Level::Warn => {
+                    self.warnings.push(format!("{} {:?}", note.message, note.fields));
+                    continue;
                 }
                 Effect::Launcher(LauncherCommand::Ack(run)) => {
                     self.table.remove(&run);
@@ -140,7 +157,9 @@ impl Office {
     /// Restarts the agent with the first `records` of its journal. The launcher goes on.
     fn restart(&mut self, records: usize) {
         self.journal.truncate(records);
+        let settings = self.node.core.settings.notifications.clone();
         self.node = node_after(self.journal.clone(), self.second);
+        self.node.core.settings.notifications = settings;
         self.connect();
     }
 
@@ -323,13 +342,11 @@ fn a_restart_repeats_nothing_and_forgets_nothing() {
 }
 
 #[test]
-fn a_storm_of_failures_is_two_messages_to_each_recipient() {
+fn a_storm_of_failures_is_two_mails_and_a_program_gets_each_of_them() {
     const JOBS: usize = 5_000;
-    let rule =
-        |command: &str| NotificationRule { command: command.into(), ..NotificationRule::default() };
-    let notify = vec![rule("tell ann"), rule("tell bob")];
-    let jobs =
-        (0..JOBS).map(|number| Spec { notify: notify.clone(), ..job(&format!("j{number}")) });
+    let mut storm = job("");
+    storm.notify[0].mail = "ann".into();
+    let jobs = (0..JOBS).map(|number| Spec { name: format!("j{number}"), ..storm.clone() });
     let jobs: Vec<Spec> = jobs.collect();
     let mut office = Office::new(&jobs);
     office.run("j0", FinalState::Failed);
@@ -339,16 +356,13 @@ fn a_storm_of_failures_is_two_messages_to_each_recipient() {
         runs.into_iter().for_each(|run| office.finish(run, FinalState::Failed));
         office.turn();
     }
-    office.wait(70);
-    for to in ["tell ann", "tell bob"] {
-        let sent = office.sent.iter().filter(|sent| sent.to == to);
-        let texts: Vec<serde_json::Value> =
-            sent.map(|sent| serde_json::from_str(&sent.text).expect("JSON")).collect();
-        let events: Vec<&str> = texts.iter().filter_map(|json| json["event"].as_str()).collect();
-        assert_eq!(events, ["failure", "summary"], "{to}");
-        let told = texts[1]["jobs"].as_array().expect("a list").len();
-        assert_eq!(texts[1]["dropped"], JOBS - 1 - told, "all others are counted");
-    }
+    office.wait(61);
+    let mails: Vec<Sent> = office.sent.extract_if(.., |sent| sent.to != "tell").collect();
+    assert_eq!(mails.len(), 2);
+    assert!(mails[1].text.contains("[failing] 1000 jobs since "), "{}", mails[1].text);
+    assert!(mails[1].text.contains(", and 3999 others\n"), "all others are counted");
+    let wanted: Vec<String> = jobs.iter().map(|job| format!("failure {}", job.name)).collect();
+    assert_eq!(office.told(), wanted);
 }
 
 /// A server may come back with an older version while a record about notifications is on its way.
@@ -479,13 +493,15 @@ fn worker(number: u32) -> NodeId {
 
 #[test]
 fn the_rules_of_the_agent_choose_what_is_told_about_a_node() {
-    use NotificationKind::{Failure, Late};
+    use NotificationKind::{Failure, Late, Recovery};
     let usual = NotificationRule::default;
     let [failure, recovery] = ["node_failure", "node_recovery"];
     for (rule, is_drained, wanted) in [
         (usual(), false, &[failure, recovery][..]),
         (usual(), true, &[]),
         (NotificationRule { on: vec![Failure], ..usual() }, false, &[failure]),
+        (NotificationRule { on: vec![Recovery], ..usual() }, false, &[recovery]),
+        (NotificationRule { each_run: true, ..usual() }, false, &[]),
         (NotificationRule { on: vec![Late], ..usual() }, false, &[]),
         (
             NotificationRule { remind: Some(Duration::from_secs(200)), ..usual() },
@@ -504,14 +520,18 @@ fn the_rules_of_the_agent_choose_what_is_told_about_a_node() {
 }
 
 #[test]
-fn a_thousand_lost_nodes_are_one_message_and_leave_room_for_jobs() {
-    let mut office = Office::with_workers(1_000, NotificationRule::default(), &[job("a")]);
+fn a_thousand_lost_nodes_are_one_mail_and_leave_room_for_jobs() {
+    let rule = NotificationRule { mail: "ann".into(), ..NotificationRule::default() };
+    let mut office = Office::with_workers(1_000, rule, &[job("a")]);
     office.wait(300);
-    let [text] = &office.texts()[..] else { panic!("one message is wanted") };
-    assert!(text.starts_with("100 nodes unreachable since "), "{text}");
-    assert!(text.ends_with("w4 and 95 more. In all, 1000 nodes do not respond."), "{text}");
+    let mails: Vec<Sent> = office.sent.extract_if(.., |sent| sent.to != "tell").collect();
+    let [mail] = &mails[..] else { panic!("one mail is wanted") };
+    let text = mail.text.replace("=\n", "");
+    assert!(text.contains("\n\n100 nodes unreachable since "), "{text}");
+    assert!(text.contains("w4 and 95 more. In all, 1000 nodes do not respond.\n"), "{text}");
+    assert_eq!(office.told(), ["node_failure "; notification::NODE_ALERTS_MAX]);
     let alerts = office.node.state().notifications().node_alerts().count();
-    assert_eq!(alerts, notification::NODE_ALERTS_MAX);
+    assert_eq!(alerts, 2 * notification::NODE_ALERTS_MAX);
     office.run("a", FinalState::Failed);
     assert_eq!(office.events(), ["failure"]);
 }

@@ -1,0 +1,69 @@
+//! Warnings about rules that can never deliver a notification.
+
+use crate::api::ApiView;
+use crate::job::fields::recipient::{OWNER, Recipient, recipients, rules};
+use crate::job::shell_words::command_words;
+use crate::job::{NotificationKind, NotificationRule, Spec};
+use crate::json::quoted;
+
+/// What a node has to deliver messages with.
+#[derive(Clone, Copy)]
+pub struct DeliveryTools<'a> {
+    /// Whether `mail-host` is set.
+    pub has_mail_server: bool,
+    /// Whether the program with this name or path is known to be missing.
+    pub is_missing: &'a dyn Fn(&str) -> bool,
+}
+
+impl DeliveryTools<'_> {
+    /// A message for each recipient in `rules` that the node `node` cannot reach.
+    pub fn warnings(&self, rules: &[NotificationRule], node: &str) -> Vec<String> {
+        let warning = |recipient: Recipient| {
+            let (program, remedy) = match &recipient {
+                Recipient::Mail(_) if !self.has_mail_server => {
+                    ("sendmail".to_owned(), "; install a mail server, or set mail-host")
+                }
+                Recipient::Mail(_) | Recipient::Webhook(_) => ("curl".to_owned(), "; install it"),
+                Recipient::Command(command) => {
+                    (command_words(command).ok()?.into_argv().into_iter().next()?, "")
+                }
+            };
+            (self.is_missing)(&program).then(|| {
+                let (to, program) = (quoted(&recipient.label()), quoted(&program));
+                format!("notify: nothing reaches {to}, because {node} has no {program}{remedy}")
+            })
+        };
+        rules.iter().flat_map(recipients).filter_map(warning).collect()
+    }
+}
+
+/// The warnings about the recipients of the job `spec`.
+pub(in crate::api) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
+    let mut warnings = view.delivery.warnings(&spec.notify, view.node_name);
+    let names_owner = |rule: &NotificationRule| rule.mail.split(", ").any(|to| to == OWNER);
+    let own = !spec.notify.is_empty();
+    if spec.notify.iter().any(names_owner) {
+        warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
+    }
+    if !own
+        && !spec.owner_email.trim().is_empty()
+        && view.notification_rules.iter().any(names_owner)
+    {
+        let only_owner = [NotificationRule { mail: OWNER.into(), ..NotificationRule::default() }];
+        if rules(&spec.to_bytes(), &only_owner).iter().all(|rule| rule.mail.is_empty()) {
+            let owner = quoted(&spec.owner_email);
+            warnings.push(format!("{OWNER}: {owner} is not a mail address, and gets no mail"));
+        }
+    }
+    let rules = if own { &spec.notify } else { view.notification_rules };
+    let alerts = rules.iter().filter(|rule| !rule.each_run);
+    let afters = alerts.filter(|rule| rule.on.contains(&NotificationKind::Failure));
+    if let Some(after) = afters.map(|rule| rule.after).find(|after| *after > spec.keep.max(1)) {
+        warnings.push(format!(
+            "keep: no failure is notified, because a rule waits for {after} in a row and the \
+             history keeps only {}",
+            spec.keep
+        ));
+    }
+    warnings
+}

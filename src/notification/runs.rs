@@ -1,0 +1,302 @@
+//! Notifications about single runs: their start, their end and their output.
+//!
+//! They are decided in the order of the journal. The state has the [`RunPosition`] up to which that
+//! is done, so a new leader finds the rest in the history of the jobs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::ident::{Index, JobId, RunId};
+use crate::job::fields::notify::{REPORTS_SCHEMA, stored_rules};
+use crate::job::fields::recipient::{recipients, rules};
+use crate::job::format::canonical::peek;
+use crate::job::{NotificationKind, NotificationRule};
+use crate::rng::stable_hash;
+use crate::schedule::RecentRuns;
+use crate::store::{
+    Execution, FinalState, Fire, Job, Notification, RunPosition, RunState, State, StateChange,
+};
+use crate::time::Wall;
+
+/// Most events that wait for a decision. Further ones are dropped and counted.
+const RUN_EVENTS_MAX: usize = 100_000;
+/// Most events and notifications for one record, apart from those of the last event in it.
+const DECIDED_AT_ONCE: usize = 1_000;
+
+/// The events of runs about which nothing is decided yet.
+#[derive(Debug)]
+pub(super) struct RunEvents {
+    /// The events by the record that has caused them.
+    queue: BTreeMap<(Index, RunId), RunEvent>,
+    /// Failed runs that need a retry. If that is cancelled, they are the last attempt.
+    retrying: BTreeMap<RunId, (JobId, Execution)>,
+    /// The last record that was applied before this leader began to watch.
+    began: Index,
+    /// See [`RunPosition::defaults`].
+    defaults: u64,
+    /// Whether a rule about runs has been seen.
+    is_wanted: bool,
+    /// How many events had no place.
+    pub(super) dropped: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RunEvent {
+    job: JobId,
+    execution: Execution,
+    at: Wall,
+    /// `Start`, or the result of the last attempt on a node.
+    kind: Option<NotificationKind>,
+    has_output: bool,
+}
+
+impl RunEvents {
+    pub(super) fn new(state: &State, defaults: &[NotificationRule]) -> Self {
+        let failed = |(run, job)| Some((run, (job, state.job(job)?.execution(run)?)));
+        let defaults = fingerprint(defaults);
+        Self {
+            queue: BTreeMap::new(),
+            retrying: state.owed_retries().filter_map(failed).collect(),
+            began: state.applied(),
+            defaults,
+            is_wanted: defaults != 0,
+            dropped: 0,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
+    /// Notes the events of the record that was just applied.
+    pub(super) fn applied(&mut self, state: &State, change: &StateChange) {
+        let (index, at) = (state.applied(), state.newest_wall());
+        for &(job, execution) in state.ended() {
+            if self.concerns(state, job) {
+                let is_last = state.owed_retry(execution.id()).is_none();
+                if !is_last {
+                    self.retrying.insert(execution.id(), (job, execution));
+                }
+                self.push(index, RunEvent::end(job, execution, is_last, at));
+            }
+        }
+        for &(job, run) in state.dequeued() {
+            if let Some(execution) = self.execution(state, job, run) {
+                self.push(index, RunEvent::start(job, execution, at));
+            }
+        }
+        match *change {
+            StateChange::Claimed(job, group) if self.concerns(state, job) => {
+                let runs = state.fire(job, group).into_iter().flat_map(Fire::executions);
+                for execution in runs.filter(|execution| execution.run.state == RunState::Open) {
+                    self.push(index, RunEvent::start(job, execution, at));
+                }
+            }
+            // A node has sent the output of a run that was given up.
+            StateChange::Ended(job, run) if state.ended().is_empty() => {
+                let late = self.execution(state, job, run).filter(|one| one.run.record == index);
+                if let Some(execution) = late {
+                    self.push(index, RunEvent::end(job, execution, false, at));
+                }
+            }
+            StateChange::Retried(job, next) => {
+                let runs = state.fire(job, next.group).into_iter().flat_map(Fire::executions);
+                for execution in runs.filter(|execution| execution.run.retried) {
+                    self.retrying.remove(&execution.id());
+                }
+            }
+            StateChange::Killed(..)
+            | StateChange::JobDeleted(_)
+            | StateChange::Members
+            | StateChange::Restored(_) => self.end_cancelled(state),
+            _ => {}
+        }
+    }
+
+    /// Adds the events of `job` that the former leader has left.
+    pub(super) fn catch_up(&mut self, state: &State, job: &Job, defaults: &[NotificationRule]) {
+        let Some(position) = state.notifications().position() else { return };
+        // New rules do not apply to the past.
+        let has_same_rules = position.defaults == self.defaults || own_rules(job).is_some();
+        if !has_same_rules || !self.concerns(state, job.id) {
+            return;
+        }
+        let rules = rules(&job.spec, defaults);
+        let left = Index(position.index.0.max(job.version) + 1)..=self.began;
+        for execution in job.executions() {
+            let Execution { group, claimed, run, .. } = execution;
+            let ending = run.outcome();
+            let has_started =
+                ending.map_or(run.state == RunState::Open, |ending| ending.end.may_have_started());
+            let start = (has_started && !run.is_retry() && left.contains(&group))
+                .then(|| (group, RunEvent::start(job.id, execution, claimed)));
+            let end = ending.filter(|_| left.contains(&run.record)).map(|ending| {
+                let is_last = !run.retried && state.owed_retry(execution.id()).is_none();
+                (run.record, RunEvent::end(job.id, execution, is_last, ending.finished))
+            });
+            for (index, event) in start.into_iter().chain(end) {
+                if !event.notifications(state, &rules).is_empty() {
+                    self.push(index, event);
+                }
+            }
+        }
+    }
+
+    /// Notes the rules of a job, so that the position is recorded before the job runs.
+    pub(super) fn see(&mut self, rules: &[NotificationRule]) {
+        self.is_wanted |= rules.iter().any(NotificationRule::is_about_runs);
+    }
+
+    /// The notifications about the oldest events.
+    pub(super) fn decide(
+        &mut self,
+        state: &State,
+        defaults: &[NotificationRule],
+    ) -> Vec<Notification> {
+        let mut decided = Vec::new();
+        for _ in 0..DECIDED_AT_ONCE {
+            let Some((_, event)) = self.queue.pop_first() else { break };
+            let Some(job) = state.job_or_deleted(event.job) else {
+                self.dropped += 1;
+                continue;
+            };
+            decided.extend(event.notifications(state, &rules(&job.spec, defaults)));
+            if decided.len() >= DECIDED_AT_ONCE {
+                break;
+            }
+        }
+        decided
+    }
+
+    /// How far the events are decided; `None` if nobody needs to know.
+    pub(super) fn position(&self, state: &State) -> Option<RunPosition> {
+        let is_needed = self.is_wanted || state.notifications().position().is_some();
+        let next = self.queue.keys().next();
+        let index = next.map_or(state.applied(), |(index, _)| Index(index.0 - 1));
+        let position = RunPosition { index, defaults: self.defaults };
+        (is_needed && state.schema() >= REPORTS_SCHEMA).then_some(position)
+    }
+
+    /// Ends the failed runs that will get no retry after all.
+    fn end_cancelled(&mut self, state: &State) {
+        let cancelled = self.retrying.keys().filter(|run| state.owed_retry(**run).is_none());
+        for run in cancelled.copied().collect::<Vec<_>>() {
+            let Some((job, execution)) = self.retrying.remove(&run) else { continue };
+            let event = RunEvent::end(job, execution, true, state.newest_wall());
+            self.push(state.applied(), RunEvent { has_output: false, ..event });
+        }
+    }
+
+    /// Whether a rule of the job is about runs. This is asked for each run of each job.
+    fn concerns(&self, state: &State, job: JobId) -> bool {
+        state.job_or_deleted(job).is_some_and(|job| match own_rules(job) {
+            Some(rules) => rules.iter().any(NotificationRule::is_about_runs),
+            None => self.defaults != 0,
+        })
+    }
+
+    fn execution(&self, state: &State, job: JobId, run: RunId) -> Option<Execution> {
+        state.job_or_deleted(job).filter(|_| self.concerns(state, job))?.execution(run)
+    }
+
+    fn push(&mut self, index: Index, event: RunEvent) {
+        if event.kind.is_none() && !event.has_output {
+            return;
+        }
+        if self.queue.len() < RUN_EVENTS_MAX {
+            self.queue.insert((index, event.execution.id()), event);
+        } else {
+            self.dropped += 1;
+        }
+    }
+}
+
+impl RunEvent {
+    fn start(job: JobId, execution: Execution, at: Wall) -> Self {
+        Self { job, execution, at, kind: Some(NotificationKind::Start), has_output: false }
+    }
+
+    fn end(job: JobId, execution: Execution, is_last: bool, at: Wall) -> Self {
+        let end = execution.run.outcome().map(|ending| ending.end);
+        let kind = end.filter(|end| is_last && end.may_have_started()).map(|end| match end {
+            FinalState::Succeeded => NotificationKind::Success,
+            _ => NotificationKind::Failure,
+        });
+        Self { job, execution, at, kind, has_output: execution.may_have_output() }
+    }
+
+    /// The notifications that `rules` ask for, at most one of each kind for each recipient.
+    fn notifications(&self, state: &State, rules: &[NotificationRule]) -> Vec<Notification> {
+        let Self { job, execution, at, .. } = *self;
+        let has_reports = state.schema() >= REPORTS_SCHEMA;
+        let mut wanted = BTreeSet::new();
+        for rule in rules {
+            let is_report = rule.each_run && has_reports;
+            // For other rules, a failure is an alert.
+            let kind = self.kind.filter(|kind| {
+                rule.on.contains(kind) && (is_report || *kind != NotificationKind::Failure)
+            });
+            let has_output = self.has_output && rule.on.contains(&NotificationKind::Output);
+            // A report has the output anyway.
+            let needs_output = has_output && has_reports && !(is_report && kind.is_some());
+            for to in recipients(rule).map(|recipient| recipient.id()) {
+                wanted.extend(kind.map(|kind| (to, kind, is_report)));
+                wanted.extend(needs_output.then_some((to, NotificationKind::Output, true)));
+            }
+        }
+        let failures = || state.job_or_deleted(job).map_or(0, |job| RecentRuns::of(job).failures);
+        let notification = |(recipient, kind, is_report): (_, _, bool)| Notification {
+            job,
+            recipient,
+            kind,
+            at,
+            since: at,
+            count: if kind == NotificationKind::Failure { failures().max(1) } else { 1 },
+            run: Some(execution.id()),
+            report: is_report.then(|| Box::new(execution.report())),
+            first: None,
+        };
+        wanted.into_iter().map(notification).collect()
+    }
+}
+
+fn own_rules(job: &Job) -> Option<Vec<NotificationRule>> {
+    let [own] = peek(&job.spec, ["notify"]);
+    Some(stored_rules(own)).filter(|rules| !rules.is_empty())
+}
+
+/// A number that changes with the rules about runs; 0 if there are none.
+fn fingerprint(rules: &[NotificationRule]) -> u64 {
+    let mut bytes = Vec::new();
+    for rule in rules.iter().filter(|rule| rule.is_about_runs()) {
+        bytes.extend(recipients(rule).flat_map(|recipient| recipient.id().0.to_le_bytes()));
+        bytes.extend(rule.on.iter().map(|kind| kind.kind()));
+    }
+    if bytes.is_empty() { 0 } else { stable_hash(&bytes) | 1 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ident::NodeId;
+    use crate::store::{FireTrigger, Killed, Run};
+
+    #[test]
+    fn events_beyond_the_limit_are_counted() {
+        let mut events = RunEvents::new(&State::new(), &[]);
+        let run = Run {
+            node: NodeId::new(1).unwrap(),
+            attempt: 1,
+            state: RunState::Open,
+            record: Index(0),
+            retried: false,
+            not_before: None,
+            killed: Killed::No,
+        };
+        for group in (1..=RUN_EVENTS_MAX as u64 + 2).map(Index) {
+            let (due, claimed, trigger) = (None, Wall(0), FireTrigger::Manual);
+            let execution = Execution { group, due, claimed, trigger, run };
+            events.push(group, RunEvent::start(JobId(1), execution, claimed));
+        }
+        assert_eq!((events.queue.len(), events.dropped), (RUN_EVENTS_MAX, 2));
+    }
+}

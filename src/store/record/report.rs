@@ -1,0 +1,23 @@
+//! A run as a notification carries it, so that the message does not depend on the history.
+
+use super::{Ending, FireTrigger};
+use crate::codec::fields;
+use crate::ident::{Index, RunId};
+use crate::time::{Second, Wall};
+
+/// A run at the time of its start or its end.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RunReport {
+    /// Its id.
+    pub run: RunId,
+    /// The due time; `None` if the fire was started manually or by a parent job.
+    pub due: Option<Second>,
+    /// When the fire was claimed.
+    pub claimed: Wall,
+    /// What caused the fire.
+    pub trigger: FireTrigger,
+    /// How it has ended, and the record with the end of its output; `None` at its start.
+    pub ended: Option<(Ending, Index)>,
+}
+
+fields!(RunReport { run, due, claimed, trigger, ended });
