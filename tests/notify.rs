@@ -2,6 +2,8 @@
 //! servers on this host.
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
 
+#[path = "notify/alertmanager.rs"]
+mod alertmanager;
 mod common;
 
 use common::server::read_request;
@@ -152,6 +154,8 @@ fn each_script_sends_what_its_service_wants() {
             &notice("test", "отчёт", text),
             vec![("POST /key/-d0-be-d1-82-d1-87-d1-91-d1-82/log?create=1 ", text)],
         ),
+        ("healthchecks", "/k", &notice("output", "a", text), vec![("POST /k/a/log?", text)]),
+        ("healthchecks", "/k", &notice("resolved", "a", text), vec![("POST /k/a/log?", text)]),
         ("alertmanager", "/api/v2/alerts", &summary, vec![("POST /api/v2/alerts ", "b works")]),
     ] {
         let (address, requests) = serve();
@@ -217,7 +221,7 @@ fn alertmanager_learns_which_trouble_is_over() {
     let (address, requests) = serve();
     let config = format!("url = \"http://{address}/\"\n");
     let mut ends = Vec::new();
-    for event in ["failure", "recovery", "start", "test"] {
+    for event in ["failure", "recovery", "start", "output", "test"] {
         run_script("alertmanager", &config, &notice(event, "backup", "x"));
         let (_, body) = requests.recv_timeout(DEADLINE).expect("a request");
         let alerts: Vec<Value> = serde_json::from_str(&body).expect("JSON");
@@ -331,6 +335,56 @@ fn an_agent_mails_through_sendmail_and_sends_heartbeats() {
     assert!(mail.starts_with("To: ann@a.example\nSubject: [failing] backup on "), "{mail}");
     assert!(mail.ends_with("\n-i -t\n"), "{mail}");
     wait_until(DEADLINE, "a heartbeat was sent", || beat.exists().then_some(()));
+}
+
+#[test]
+fn dkrons_webhooks_get_the_facts_of_each_run() {
+    let (hook, requests) = serve();
+    let agent = Agent::builder()
+        .flag("--pre-webhook-endpoint", &format!("http://{hook}/pre"))
+        .flag("--pre-webhook-payload", "start {{.JobName}}")
+        .flag("--webhook-endpoint", &format!("http://{hook}/post"))
+        .flag("--webhook-payload", "end {{.JobName}} {{.Success}} {{.Output}}")
+        .start();
+    let runs = [("a", "false"), ("b", "false"), ("c", "true")];
+    for (name, result) in runs {
+        let command = format!("printf out-{name}; {result}");
+        let job =
+            json!({ "name": name, "schedule": "@manually", "command": command, "shell": true });
+        agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
+    }
+    let next = |_| requests.recv_timeout(DEADLINE).expect("a request").1;
+    let bodies: Vec<String> = (0..2 * runs.len()).map(next).collect();
+    for (name, result) in runs {
+        let place = |wanted: String| bodies.iter().position(|body| *body == wanted);
+        let start = place(format!("start {name}"));
+        let end = place(format!("end {name} {result} out-{name}"));
+        assert!(start.is_some() && start < end, "{name}: {bodies:?}");
+    }
+}
+
+#[test]
+fn the_output_of_each_run_is_mailed_and_a_missing_program_is_a_warning() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mails, sendmail) = (dir.path().join("mails"), dir.path().join("sendmail"));
+    let script = format!("#!/bin/sh\n/bin/cat >>'{}'\n", mails.display());
+    fs::write(&sendmail, script).expect("a script");
+    fs::set_permissions(&sendmail, fs::Permissions::from_mode(0o755)).expect("a program");
+    let path = format!("{}:/usr/bin:/bin", dir.path().display());
+    let agent = Agent::builder().env("PATH", &path).start();
+    let file = "[a]\nschedule = @manually\ncommand = seq 9999\n\
+                notify.mail = root\nnotify.on = output\n";
+    let job = agent.post("/v1/jobs?runoncreate=true", json!({ "file": file })).expect(201).json();
+    assert!(!job["warnings"].to_string().contains("notify"), "{job}");
+    agent.post("/v1/jobs/a", "").expect(200);
+    let mails = wait_until(DEADLINE, "both mails are there", || {
+        fs::read_to_string(&mails).ok().filter(|mails| mails.matches("\n9999\n").count() == 2)
+    });
+    assert!(mails.starts_with("To: root\nSubject: [output] a on "), "{mails}");
+    assert!(mails.contains("\n\n[This is the last 16384 of 48888 bytes. All output: "), "{mails}");
+    let typo = json!({ "notify": { "command": "/usr/bin/no-such" } });
+    let job = agent.patch("/v1/jobs/a", &typo).expect(201).json();
+    assert!(job["warnings"].to_string().contains("nothing reaches"), "{job}");
 }
 
 /// The first attempt gets no answer, the second one an error, and the third one is sent elsewhere.

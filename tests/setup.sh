@@ -52,6 +52,8 @@ need curl "curl" command -v curl
 need jq "jq" command -v jq
 need chromium "a browser" command -v chromium
 need prometheus "promtool" command -v promtool
+need prometheus-alertmanager "Alertmanager" command -v prometheus-alertmanager
+need faketime "faketime" command -v faketime
 need shellcheck "shellcheck" command -v shellcheck
 need eslint "eslint" command -v eslint
 component rustfmt "$cargo" fmt --version
