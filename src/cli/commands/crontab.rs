@@ -62,6 +62,7 @@ pub(in crate::cli) fn parse(line: &CommandLine) -> Result<ImportCommand, String>
         user: line.option("user").unwrap_or_default().to_owned(),
         takes_disabled: line.has("disabled"),
         takes_all: line.has("all"),
+        mails_output: line.has("mail-output"),
         ..ImportRules::new(dialect)
     };
     if line.args.is_empty() && !rules.is_system && rules.user.is_empty() {

@@ -365,6 +365,10 @@ The exit code is 1 if there is no recipient, or if a test was not delivered.",
                 "Also takes what belongs to the system: the lines for /etc/cron.daily and the \
                  like, and the files of packages in /etc/cron.d.",
             ),
+            Opt::flag("mail-output").help(
+                "Mails the output of each run that prints something, as cron does: to MAILTO, or \
+                 else to the owner.",
+            ),
             Opt::value("dialect", "CRON").kind(Kind::Choice(&["debian", "cronie"])).help(
                 "debian or cronie. They differ in syntax, in backslashes and in PATH. Only cronie \
                  knows CRON_TZ and RANDOM_DELAY. Default: the cron of this host.",

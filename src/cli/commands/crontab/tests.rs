@@ -196,6 +196,20 @@ fn mailto_says_who_is_notified() {
 }
 
 #[test]
+fn output_is_mailed_to_mailto_or_the_owner() {
+    let rules = ImportRules { is_system: true, mails_output: true, ..cronie() };
+    for (text, wanted) in [
+        ("@daily ann x", "notify.mail=ann | notify.on=output"),
+        ("@daily ann -n x", "notify.mail=ann"),
+        ("MAILTO=bob\n@daily ann x", "env.MAILTO=bob | notify.mail=bob | notify.on=output"),
+        ("MAILTO=\n@daily ann x", "env.MAILTO= | notify=none"),
+    ] {
+        let wanted = format!("[x] @daily | x | run_as_user=ann | {wanted}");
+        check(&rules, format!("{text}\n"), &wanted, &[]);
+    }
+}
+
+#[test]
 fn cron_and_the_crontab_override_the_variables_of_pam() {
     let given = [("A", "1"), ("B", "2"), ("HOME", "/h"), ("LANG", "de"), ("LOGNAME", "l")];
     let session_env = given.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();

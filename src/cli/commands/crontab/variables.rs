@@ -86,7 +86,7 @@ impl<'a> Variables<'a> {
             }
             Ok(_) if self.rules.mails_output => return None,
             Ok(_) => "cron mailed all output there; now a mail is sent when a job fails and when \
-                      it recovers"
+                      it recovers; --mail-output keeps cron's way"
                 .into(),
         })
     }
