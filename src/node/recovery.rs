@@ -10,6 +10,7 @@ use crate::cron::Zones;
 use crate::fault::{InjectedFault, is_injected};
 use crate::ident::{NodeId, RunId};
 use crate::journal::Hard;
+use crate::run::judge::judge;
 use crate::run::runs_log::RunsRecord;
 use crate::schedule::Scheduler;
 use crate::store::{
@@ -111,10 +112,10 @@ impl Recovery {
     /// Ends all open runs. Each end may need a retry, or take a run from a queue.
     fn end_runs(&mut self, why: Reason, runs_log: &[RunsRecord]) {
         let ends = runs_log.iter().filter_map(|record| match record {
-            RunsRecord::Exited { run, ending, .. } => Some((*run, *ending)),
+            RunsRecord::Exited { run, ending, tail } => Some((*run, (*ending, tail.clone()))),
             _ => None,
         });
-        let ends: BTreeMap<RunId, Ending> = ends.collect();
+        let mut ends: BTreeMap<RunId, (Ending, Vec<u8>)> = ends.collect();
         let lost = Ending::decided(FinalState::Lost, why, self.now.wall);
         loop {
             let owed = self.state.owed_retries().next();
@@ -123,10 +124,12 @@ impl Recovery {
                 continue;
             }
             let open = self.state.open_runs().find(|&(run, _)| !self.state.is_queued(run));
-            let Some((run, _)) = open else { return };
-            self.lost_runs += u64::from(!ends.contains_key(&run));
-            let ending = ends.get(&run).copied().unwrap_or(lost);
-            self.add(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+            let Some((run, job)) = open else { return };
+            let (ending, tail) = ends.remove(&run).unwrap_or((lost, Vec::new()));
+            let mut report = Finished { run, ending, tail };
+            judge(&self.state, self.state.fire(job, run.group), &mut report);
+            self.lost_runs += u64::from(report.ending.end == FinalState::Lost);
+            self.add(Record::Finished(report));
         }
     }
 
@@ -158,7 +161,8 @@ mod tests {
     use super::*;
     use crate::cron::Zone;
     use crate::ident::{ClusterId, Epoch, Index, JobId, Lineage, StoreId};
-    use crate::job::Spec;
+    use crate::job::fields::success_codes::SuccessCodes;
+    use crate::job::{Executor, Spec};
     use crate::node::testing::{at, every_second, node_id, records_of};
     use crate::store::{Claim, FireTrigger, Overlap};
 
@@ -177,9 +181,9 @@ mod tests {
         Record::Claim(Claim { job, version, due, clock_era, trigger, targets, parent })
     }
 
-    /// The state after a recovery ten seconds after the claim of [`run`] and the records `more`.
-    fn recovered(more: Vec<Record>, runs_log: &[RunsRecord]) -> State {
-        let mut records = records_of(&every_second());
+    /// The state after the claim of [`run`] and the records `more`.
+    fn claimed(spec: &Spec, more: Vec<Record>) -> State {
+        let mut records = records_of(spec);
         if let Some(Record::JobPut(put)) = records.last_mut() {
             (put.facts.retries, put.facts.overlap) = (2, Overlap::Queue(5));
         }
@@ -187,7 +191,12 @@ mod tests {
         records.extend(records_of(&child).pop().into_iter().chain([claim()]).chain(more));
         let mut before = Recovery::new(State::new(), at(0));
         records.into_iter().for_each(|record| before.add(record));
-        let mut recovery = Recovery::new(before.state, at(10));
+        before.state
+    }
+
+    /// The state after a recovery ten seconds after [`claimed`].
+    fn recovered(more: Vec<Record>, runs_log: &[RunsRecord]) -> State {
+        let mut recovery = Recovery::new(claimed(&every_second(), more), at(10));
         let zones = BTreeMap::from([("UTC".to_owned(), Zone::utc())]);
         recovery.give_up(Reason::NodeRemoved, runs_log, &zones);
         let node = NodeId::new(8).unwrap();
@@ -234,6 +243,33 @@ mod tests {
             assert_eq!(found, ends, "{what}");
             assert_eq!((b.counts().error_count, b.counts().missed_count), (children, 0), "{what}");
             assert_eq!(a.decided_until, at(due_times).wall.second(), "{what}");
+        }
+    }
+
+    #[test]
+    fn an_end_from_the_runs_log_is_judged_by_the_definition_of_its_job() {
+        use FinalState::{Failed, Succeeded};
+        let codes = |codes| SuccessCodes::parse(codes).unwrap();
+        let command = |list| Spec { success_codes: codes(list), ..every_second() };
+        let request = Spec {
+            executor: Executor::Http,
+            executor_config: [("url".to_owned(), "http://a/".to_owned())].into(),
+            command: String::new(),
+            ..every_second()
+        };
+        for (spec, (end, code), tail, wanted, output) in [
+            (command("0"), (Succeeded, 0), "done", Succeeded, "done"),
+            (command("24"), (Succeeded, 0), "", Failed, ""),
+            (command("24"), (Failed, 24), "", Succeeded, ""),
+            (request.clone(), (Succeeded, 0), "ok\nHTTP status 200\n", Succeeded, "ok"),
+            (request, (Succeeded, 0), "\nHTTP status 500\n", Failed, "\nHTTP status 500\n"),
+        ] {
+            let ending = Ending { exit_code: Some(code), ..ending(end) };
+            let exited = RunsRecord::Exited { run: run(), ending, tail: tail.into() };
+            let mut recovery = Recovery::new(claimed(&spec, vec![]), at(10));
+            recovery.end_runs(Reason::NodeRemoved, &[exited]);
+            let Record::Finished(found) = &recovery.entries[0].record else { panic!("{tail}") };
+            assert_eq!((found.ending.end, &found.tail[..]), (wanted, output.as_bytes()), "{tail}");
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::job::spec::RETRY_WAIT_MAX;
 use crate::job::{Concurrency, Executor, Shell, Spec};
 use crate::rng::stable_hash;
 use crate::schedule::{Scheduler, choose_other};
-use crate::store::{Ending, FinalState, Fire, Reason, Run, State};
+use crate::store::{Fire, Run, State};
 use crate::time::Wall;
 
 /// Most bytes of output that the runs of one fire write to the journal together.
@@ -133,17 +133,6 @@ pub(super) fn can_be_read(state: &State, order: &SpawnOrder) -> bool {
 /// The newest schema of records that the node reads.
 pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
     state.member(node).map_or(1, |member| member.schema)
-}
-
-/// The end of a run whose job has these `success_codes`.
-pub fn judge_exit(codes: &SuccessCodes, ending: Ending) -> Ending {
-    match ending.own_exit_code().filter(|_| ending.reason != Some(Reason::MemoryLimit)) {
-        None => ending,
-        Some(code) if codes.contains(code) => {
-            Ending { end: FinalState::Succeeded, reason: None, ..ending }
-        }
-        Some(_) => Ending { end: FinalState::Failed, ..ending },
-    }
 }
 
 /// How long the next attempt waits after `run`: `first` after the first attempt, and twice as long

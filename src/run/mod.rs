@@ -8,6 +8,7 @@
 
 pub mod blocked;
 pub mod dispatch;
+pub mod judge;
 pub mod launch;
 pub mod memory;
 mod rules;

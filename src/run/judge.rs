@@ -1,0 +1,59 @@
+//! Turns the end of a process, as its node reports it, into the end of its run.
+//!
+//! Only the definition of the job says which exit code, or which response to an HTTP request, is a
+//! success. Whoever records or logs the end of a run uses these rules.
+
+use super::launch::claimed_spec;
+use super::memory;
+use crate::job::fields::http;
+use crate::job::fields::success_codes::SuccessCodes;
+use crate::job::format::canonical::peek;
+use crate::job::{Executor, Spec};
+use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
+
+/// Changes `report` into the record of the run's end. Returns the definition that ran, if it has
+/// keys that concern the result or the output of a process.
+pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Option<Spec> {
+    let Finished { ending, tail, .. } = report;
+    *ending = memory::unpack(*ending, state.schema());
+    // Reading the whole definition takes longer than everything else here.
+    let is_special = |fire: &&Fire| {
+        let usual = [&b"{}"[..], b"\"shell\"", b"[0]"];
+        peek(&fire.spec, ["processors", "executor", "success_codes"]) != usual
+    };
+    // With another reason, there is no output of a process.
+    let has_run = ending.reason.is_none_or(Reason::is_memory);
+    let spec = fire.filter(|_| has_run).filter(is_special).and_then(claimed_spec)?;
+    match spec.executor {
+        Executor::Shell => *ending = judge_exit(&spec.success_codes, *ending),
+        Executor::Http => judge_response(&spec, ending, tail),
+    }
+    Some(spec)
+}
+
+/// The end of a run whose job has these `success_codes`.
+pub fn judge_exit(codes: &SuccessCodes, ending: Ending) -> Ending {
+    match ending.own_exit_code().filter(|_| ending.reason != Some(Reason::MemoryLimit)) {
+        None => ending,
+        Some(code) if codes.contains(code) => {
+            Ending { end: FinalState::Succeeded, reason: None, ..ending }
+        }
+        Some(_) => Ending { end: FinalState::Failed, ..ending },
+    }
+}
+
+/// Changes the end of a run with an HTTP request if the response is not as expected.
+fn judge_response(spec: &Spec, ending: &mut Ending, tail: &mut Vec<u8>) {
+    let Some(code) = ending.own_exit_code().filter(|_| ending.reason.is_none()) else { return };
+    if matches!(code, 0 | http::WRITE_FAILED) && !http::has_status(tail) {
+        // Nobody has read the whole response, because the launcher was killed.
+        let lost = Ending::decided(FinalState::Lost, Reason::LauncherGone, ending.finished);
+        *ending = Ending { started: ending.started, output_bytes: ending.output_bytes, ..lost };
+        return;
+    }
+    let (code, length) = http::judge(spec, code, tail);
+    ending.end = if code == 0 { FinalState::Succeeded } else { FinalState::Failed };
+    ending.exit_code = Some(code);
+    ending.output_bytes = ending.output_bytes.saturating_sub((tail.len() - length) as u64);
+    tail.truncate(length);
+}
