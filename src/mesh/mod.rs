@@ -215,6 +215,9 @@ pub struct Mesh {
     /// Servers that have closed their last stream with this one: how often this node has tried to
     /// open another one, and when it may try again.
     lost: BTreeMap<NodeId, (u32, Mono)>,
+    /// The registered addresses of the servers to which this node has sent frames. The gossip has
+    /// no address for a moment after the restart of either node.
+    registered: BTreeMap<NodeId, SocketAddr>,
     founding: Option<Founding>,
     /// The last [`MeshLogEvent::Waits`].
     waits: Option<MeshLogEvent>,
@@ -266,6 +269,7 @@ impl Mesh {
             connect_at: None,
             servers: Vec::new(),
             lost: BTreeMap::new(),
+            registered: BTreeMap::new(),
             founding,
             waits: None,
             has_begun: false,

@@ -62,6 +62,8 @@ impl Mesh {
         (role, known): (Option<&ProvenRole>, Option<SocketAddr>),
         now: Mono,
     ) {
+        self.registered
+            .extend(known.filter(|_| role == Some(&ProvenRole::Server)).map(|at| (to, at)));
         let mut current = self.current.get(&(to, lane)).copied();
         if let Some(id) = current.filter(|&id| !self.has_role(id, role)) {
             let why = "its key is that of another worker than the node whose number it uses";
@@ -169,6 +171,7 @@ impl Mesh {
         if let Some(StreamPurpose::Frames(_, node)) = self.links.get(&id).map(|link| &link.purpose)
         {
             self.lost.remove(node);
+            self.registered.remove(node);
             self.actions.push_back(MeshAction::Gone(*node));
         }
         self.ended(id);
@@ -227,9 +230,10 @@ impl Mesh {
                 continue;
             }
             let described = self.gossip.member(node).and_then(|member| member.meta);
-            if described.is_some_and(|meta| meta.server) {
+            let known = self.registered.get(&node).copied();
+            if described.map_or(known.is_some(), |meta| meta.server) {
                 self.tried.remove(&(node, Lane::Talk));
-                self.open(node, Lane::Talk, None, now);
+                self.open(node, Lane::Talk, known, now);
             }
             self.lost.insert(node, (tries + 1, now + REOPEN_AFTER * 2u32.pow(tries)));
         }

@@ -739,3 +739,27 @@ fn a_flood_of_refusals_is_reported_in_a_few_lines() {
     }
     assert_eq!(world.machines[0].news.len(), REFUSALS_REPORTED_MAX);
 }
+
+/// For a moment after a restart, the gossip has no address for a node.
+#[test]
+fn the_end_of_a_server_is_noticed_without_the_gossip() {
+    let mut world = World::new(1);
+    world.loss = 1;
+    for at in 0..4 {
+        world.add(0, true, 7, gossip_key());
+        // The others would join these two.
+        if at < 2 {
+            world.stop(at);
+        }
+    }
+    let (ended, now) = (world.machines[2].identity.node, world.now().mono);
+    let registered = (Some(&ProvenRole::Server), Some(address(2)));
+    let mesh = world.machines[3].mesh.as_mut().unwrap();
+    mesh.send(ended, Lane::Talk, numbered_frame(3, 1), registered, now);
+    world.act(3);
+    world.pass(100 * MS);
+    assert_eq!(world.received(2, 3), [1]);
+    world.stop(2);
+    world.pass(100 * MS);
+    assert_eq!(world.machines[3].gone, [ended]);
+}
