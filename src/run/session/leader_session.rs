@@ -6,7 +6,9 @@
 
 use std::time::Duration;
 
-use super::{BEAT_MIN, BEATS_UNTIL_OVER, RunReport, SessionBody, SessionMessage};
+use super::{
+    BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, RunReport, SessionBody, SessionMessage,
+};
 use crate::ident::{Epoch, NodeId, RunId};
 use crate::rng::Rng;
 use crate::run::rules;
@@ -136,7 +138,7 @@ impl LeaderSession {
                 None
             }
             SessionPhase::Open(at) if at <= now => {
-                self.phase = SessionPhase::Open(now + self.beat);
+                self.phase = SessionPhase::Open(self.next_beat(now));
                 self.message(SessionBody::Beat(now, self.beat))
             }
             SessionPhase::Away(_) | SessionPhase::Greeting(_) | SessionPhase::Open(_) => None,
@@ -179,9 +181,12 @@ impl LeaderSession {
             self.offset = Some(self.offset.map_or(offset, |least| least.min(offset)));
             self.beat = beat.clamp(BEAT_MIN, BEAT_MIN * 60);
         }
-        if let SessionBody::Welcome(..) = body {
-            self.phase = SessionPhase::Open(now + self.beat);
-            self.refusals = 0;
+        match body {
+            SessionBody::Welcome(..) => {
+                (self.phase, self.refusals) = (SessionPhase::Open(self.next_beat(now)), 0);
+            }
+            SessionBody::Beat(..) if self.is_open() => self.phase = SessionPhase::Open(now),
+            _ => {}
         }
         if let SessionBody::Order(order) = &mut body {
             order.deadline = self.local(order.deadline);
@@ -193,6 +198,11 @@ impl LeaderSession {
     pub(super) fn local(&self, time: Mono) -> Mono {
         let nanos = i128::from(time.0) + self.offset.unwrap_or(0);
         Mono(u64::try_from(nanos.max(0)).unwrap_or(u64::MAX))
+    }
+
+    /// When this node sends a beat unless one of the leader comes first.
+    fn next_beat(&self, now: Mono) -> Mono {
+        now + self.beat + self.beat / BEAT_SLACK_DIVISOR
     }
 
     fn close(&mut self, now: Mono) {

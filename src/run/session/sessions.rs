@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{BEAT_MIN, BEATS_UNTIL_OVER, SessionBody, SessionMessage};
+use super::{BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, SessionBody, SessionMessage};
 use crate::ident::{Epoch, NodeId};
 use crate::store::Member;
 use crate::time::Mono;
@@ -176,7 +176,8 @@ impl Sessions {
         let (epoch, beat) = (self.epoch, self.beat());
         let is_patient = self.age(now) < GRACE_AFTER_FAILOVER;
         let (mut beats, mut silent) = (Vec::new(), Vec::new());
-        let due = self.by_node.iter_mut().filter(|(_, session)| session.beat_at <= now);
+        let soon = now + beat / BEAT_SLACK_DIVISOR;
+        let due = self.by_node.iter_mut().filter(|(_, session)| session.beat_at <= soon);
         for (&node, session) in due {
             session.beat_at = now + beat;
             if !is_patient && now.since(session.received) >= beat * BEATS_UNTIL_OVER {

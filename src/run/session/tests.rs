@@ -121,6 +121,31 @@ fn a_silent_node_gets_no_new_work_after_three_beats_and_loses_its_session_after_
     assert_eq!(leader.tick(at(130)).1, [node(2)]);
 }
 
+/// Waking up costs an idle leader more than the beats themselves.
+#[test]
+fn the_beats_of_many_nodes_and_their_responses_come_together() {
+    let mut leader = Sessions::new(Epoch(2), Mono(0));
+    let began = |id: u32| Mono(u64::from(id) * SECOND / 50);
+    let mut nodes: Vec<LeaderSession> = (0..100).map(LeaderSession::new).collect();
+    for (id, session) in (2..).zip(&mut nodes) {
+        session.leader_is(Some((node(1), Epoch(2))), began(id));
+        leader.receive(node(id), session.tick(&member(id), true, began(id)).unwrap().1, began(id));
+        session.receive(node(1), leader.welcome(node(id), began(id)).unwrap(), began(id));
+    }
+    let mut wake_ups = 0;
+    while let Some(now) = leader.poll_timeout().filter(|at| at.0 < 22 * SECOND) {
+        wake_ups += 1;
+        assert!(nodes.iter().all(|session| session.poll_timeout() > Some(now)), "{now:?}");
+        for (to, beat) in leader.tick(now).0 {
+            let session = &mut nodes[to.get() as usize - 2];
+            session.receive(node(1), beat, now);
+            leader.receive(to, session.tick(&member(to.get()), true, now).unwrap().1, now);
+            assert_eq!(leader.last_received(to), Some(now));
+        }
+    }
+    assert!((10..=50).contains(&wake_ups), "{wake_ups} in ten beats");
+}
+
 /// A worker whose name was already in use greeted the leader again each second.
 #[test]
 fn a_refused_node_asks_less_and_less_often() {
