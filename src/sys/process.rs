@@ -233,6 +233,17 @@ pub fn stat(pid: Pid) -> io::Result<Option<Stat>> {
     parse_stat(text).map(Some).ok_or_else(unreadable)
 }
 
+/// The resident set of the process `pid` with this `stat`, in bytes. When its first thread has
+/// ended, only the other threads report it.
+pub fn resident(pid: Pid, found: &Stat) -> u64 {
+    let of_threads = || {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", pid.get())).ok()?.flatten();
+        let ids = threads.filter_map(|entry| Pid::new(entry.file_name().to_str()?.parse().ok()?));
+        ids.filter_map(|id| stat(id).ok()?).map(|it| it.resident_bytes).find(|bytes| *bytes > 0)
+    };
+    Some(found.resident_bytes).filter(|bytes| *bytes > 0).or_else(of_threads).unwrap_or(0)
+}
+
 /// Whether the process with that number, start time and boot is running. If one of the two boots is
 /// unknown, the number and the start time decide. If /proc hides the process, the number does.
 ///

@@ -130,9 +130,11 @@ impl Service {
                 (_, Some(cgroup)) => {
                     cgroup.counters("memory.stat", ["anon", "file_mapped"]).iter().sum()
                 }
-                (Some(list), None) if tracked.is_polled() && has_child => {
-                    tracked.find(list, true).iter().map(|it| it.stat.resident_bytes).sum()
-                }
+                (Some(list), None) if tracked.is_polled() && has_child => tracked
+                    .find(list, true)
+                    .iter()
+                    .map(|it| process::resident(it.pid, &it.stat))
+                    .sum(),
                 (_, None) => continue,
             };
             tracked.max_rss_bytes = tracked.max_rss_bytes.max(bytes);
