@@ -267,11 +267,18 @@ pub fn write(job: &Value, context: &Context<'_>) -> String {
     if let Some(keys) = by_config.as_object_mut() {
         keys.retain(|key, _| !FIELDS.iter().any(|field| field.key == key && in_config(field)));
     }
+    // Dkron has only one of the limits.
+    let mut with_limits = by_config.clone();
+    with_limits["limits"] = job["limits"].clone();
+    with_limits["limits"].as_object_mut().map(|limits| limits.remove("total_memory"));
     let same = |other: &&Value| {
         let again = shown_again(other, context);
         again.is_some_and(|again| FIELDS.iter().all(|field| again[field.key] == job[field.key]))
     };
-    text_of([&plain, &by_config].into_iter().find(same).unwrap_or(job), context.default_run_on)
+    text_of(
+        [&plain, &by_config, &with_limits].into_iter().find(same).unwrap_or(job),
+        context.default_run_on,
+    )
 }
 
 /// The job as the API would show it if it was created from these keys; `None` if it is not valid on
@@ -511,6 +518,11 @@ mod tests {
             (
                 r#""executor":"shell","executor_config":{"command":"true","timeout":"60s"}"#,
                 "executor_config.command = true\nexecutor_config.timeout = 60s\n",
+            ),
+            (
+                r#""executor_config":{"command":"true","mem_limit":"1GB"},"limits":{"nice":5}"#,
+                "executor_config.command = true\nexecutor_config.mem_limit = 1GB\n\
+                 limits.nice = 5\n",
             ),
         ] {
             let job = format!(r#"{{"name":"a","schedule":"@daily","timezone":"UTC",{keys}}}"#);
