@@ -137,7 +137,9 @@ fn follow_cluster(
 
 /// The setting `default-run-on` of the leader; `None` if it is too old to say it.
 fn default_run_on(cx: &Context<'_>) -> Result<Option<String>, Failure> {
-    let job = json!({"name": "default-run-on", "schedule": "@manually", "command": "true"});
+    // An existing job would keep its own value.
+    let name = format!("default-run-on-{}", cx.now.0);
+    let job = json!({"name": name, "schedule": "@manually", "command": "true"});
     let Some(response) = cx.client.preview(Request::post("/v1/jobs").json(&job))? else {
         return Ok(None);
     };
