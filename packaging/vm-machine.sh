@@ -18,7 +18,7 @@ set -euo pipefail
 cache=${MACHINE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/bellwether}
 suite=${MACHINE_SUITE:-bookworm}
 limit_s=${MACHINE_LIMIT:-2400}
-packages=systemd-sysv,dbus,libpam-systemd,tzdata,curl,man-db,iproute2,openssh-server,sudo
+packages=systemd-sysv,dbus,libpam-systemd,tzdata,curl,man-db,iproute2,openssh-server,sudo,cron
 
 # What process 1 starts at the end of each boot. The console ttyS0 leads to this host.
 write_service() {
@@ -89,9 +89,14 @@ if [ -n "${MACHINE_NUMBER:-}" ]; then
     host=("systemd.hostname=n$MACHINE_NUMBER" "eth0=mcast,02:00:00:00:00:0$MACHINE_NUMBER" net.ifnames=0)
 fi
 # In a PID namespace of its own, so that nothing of the machine outlives this script.
-timeout "$limit_s" unshare --pid --fork --kill-child linux.uml mem=768M uml_dir="$work" \
+timeout -k 1 "$limit_s" unshare --pid --fork --kill-child linux.uml mem=768M uml_dir="$work" \
     ubd0="$work/disk,$image" root=/dev/ubda rw hostfs="$work/host" con=null con0=null,fd:2 \
-    ssl=null quiet selinux=0 "${host[@]}" </dev/null >"$work/log" 2>&1 || :
+    ssl=null quiet selinux=0 "${host[@]}" </dev/null >"$work/log" 2>&1 &
+machine=$!
+# A kernel with a network can hang after it has halted.
+while kill -0 "$machine" 2>/dev/null && [ ! -s "$work/host/code" ]; do sleep 0.5; done
+kill "$machine" 2>/dev/null || :
+wait "$machine" || :
 sleep 0.2
 kill "$tail"
 if [ ! -s "$work/host/code" ]; then
