@@ -145,6 +145,7 @@ mod tests {
             (None, "a", None),
             (Some(&none), "", None),
             (Some(&none), "a", Some("has no policy file")),
+            (Some(&PolicyStatus { path: None, ..valid.clone() }), "a", None),
             (Some(&valid), "b", Some("/p: there is no user \"b\"")),
             (Some(&valid), "c", None),
             (Some(&valid), "d", Some("does not name \"d\"; add it to users in /p")),

@@ -16,7 +16,7 @@ pub struct PolicyStatus {
     pub errors: Vec<String>,
     /// The user of jobs that name none; `None` if the errors leave none.
     pub default_user: Option<String>,
-    /// All users that jobs may run as.
+    /// All users that jobs may run as; without a policy, the user of the launcher.
     pub users: Vec<(String, UserState)>,
 }
 
@@ -48,7 +48,8 @@ impl PolicyStatus {
         let Some(path) = &self.path else {
             let message = "run_as_user: the launcher of this node has no policy file; start it as \
                            root with --policy, see bellwether(8)";
-            return (!name.is_empty()).then(|| message.to_owned());
+            let is_own = name.is_empty() || self.users.iter().any(|(own, _)| own == name);
+            return (!is_own).then(|| message.to_owned());
         };
         let user = if name.is_empty() { self.default_user.as_deref() } else { Some(name) };
         let listed = self.users.iter().find(|(listed, _)| Some(listed.as_str()) == user);

@@ -191,8 +191,8 @@ job_fields! {
     /// The mail addresses of the owner. They get the notifications about a job without `notify`,
     /// if the agent has the setting `mail-host` and no `notify-mail`.
     owner_email: String = String::new(), 1_024, EMPTY, example = r#""shop@example.com""#;
-    /// The user that the job runs as. The launcher must run as root and have a policy file that
-    /// names the user, see bellwether(8).
+    /// The user that the job runs as. For another user than its own, the launcher must run as root
+    /// and have a policy file that names the user, see bellwether(8).
     run_as_user: String = String::new(), LABEL_MAX_BYTES, EMPTY, dkron = Some("su"),
         schema = |_| 3, example = r#""www-data""#;
     /// Whether the job is disabled; a disabled job has no due times, and none are caught up when

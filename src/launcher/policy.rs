@@ -156,7 +156,7 @@ impl Policy {
     pub(super) fn user(&self, order: &SpawnOrder) -> Result<JobUser, String> {
         let name = &order.extras.user;
         let user = match self {
-            Self::Own(user) => name.is_empty().then(|| user.clone()),
+            Self::Own(user) => (name.is_empty() || *name == user.name).then(|| user.clone()),
             Self::File(policy) => policy.user(order),
         };
         user.ok_or_else(|| {
@@ -167,7 +167,13 @@ impl Policy {
 
     /// What the agent learns about the policy.
     pub(super) fn status(&self) -> PolicyStatus {
-        self.watched().map(WatchedPolicy::status).unwrap_or_default()
+        match self {
+            Self::Own(user) => {
+                let users = vec![(user.name.clone(), UserState::Found)];
+                PolicyStatus { users, ..PolicyStatus::default() }
+            }
+            Self::File(policy) => policy.status(),
+        }
     }
 
     /// With whose rights this process accesses files.
