@@ -11,16 +11,16 @@ use crate::api::change::{Authorized, Change, Times};
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::response::etag::check_version;
 use crate::api::response::fields::Fields;
-use crate::api::router::params::{KILL, REASON, RUN_ON_CREATE};
+use crate::api::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE};
 use crate::api::{
     ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
 };
-use crate::cron;
+use crate::cron::{self, moment::Direction};
 use crate::http::Response;
 use crate::ident::{Index, check_job_name};
 use crate::job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
 use crate::store::{ChainError, JOBS_MAX, Job, JobPut, check_chain};
-use crate::time::Second;
+use crate::time::{Second, Wall};
 
 /// Most child jobs that an error message lists when they prevent the deletion of their parent job.
 const CHILDREN_SHOWN_MAX: usize = 10;
@@ -56,15 +56,16 @@ pub(in crate::api) fn delete(call: &Call<'_>) -> Handled {
 /// Enables a disabled job and disables an enabled one.
 pub(in crate::api) fn toggle(call: &Call<'_>) -> Handled {
     let disabled = call.job()?.facts.disabled;
-    set_disabled(call, !disabled)
+    set_disabled(call, !disabled, None)
 }
 
 pub(in crate::api) fn enable(call: &Call<'_>) -> Handled {
-    set_disabled(call, false)
+    let since = call.time(&OWED_SINCE, Direction::Past)?;
+    set_disabled(call, false, since.map(Wall::second))
 }
 
 pub(in crate::api) fn disable(call: &Call<'_>) -> Handled {
-    set_disabled(call, true)
+    set_disabled(call, true, None)
 }
 
 /// Clears the history of a job and its counts, except for runs that may be alive.
@@ -115,10 +116,12 @@ fn put(call: &Call<'_>, mode: Mode, draft: Draft, mut warnings: Vec<String>) -> 
         run_once,
         ..StoredJobResponse::default()
     };
-    store(call, old.as_ref(), job, then)
+    let times = times(old.as_ref(), job.spec(), view.now.wall.second());
+    store(call, job, times, then)
 }
 
-fn set_disabled(call: &Call<'_>, disabled: bool) -> Handled {
+/// A job that is enabled owes its due times after `since`, by default after now.
+fn set_disabled(call: &Call<'_>, disabled: bool, since: Option<Second>) -> Handled {
     let stored = call.job()?;
     check_version(call, Some(stored))?;
     let old = stored_spec(stored)?;
@@ -132,12 +135,14 @@ fn set_disabled(call: &Call<'_>, disabled: bool) -> Handled {
         error.code = ErrorCode::Malformed;
         error
     })?;
-    store(call, Some(&old), job, StoredJobResponse { status: 200, ..StoredJobResponse::default() })
+    let now = call.view.now.wall.second();
+    // The leader never moves the mark before a decided due time.
+    let times = times(Some(&old), job.spec(), since.map_or(now, |since| since.min(now)));
+    store(call, job, times, StoredJobResponse { status: 200, ..StoredJobResponse::default() })
 }
 
-/// Authorizes and stores `job`, which replaces the definition `old`.
-fn store(call: &Call<'_>, old: Option<&Spec>, job: ValidJob, then: StoredJobResponse) -> Handled {
-    let times = times(old, job.spec(), call.view.now.wall.second());
+/// Authorizes and stores `job`.
+fn store(call: &Call<'_>, job: ValidJob, times: Times, then: StoredJobResponse) -> Handled {
     let put = call.editor().put(call.view, &job, times)?;
     let warnings = [job.warnings, then.warnings].concat();
     let then =

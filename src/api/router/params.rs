@@ -200,6 +200,8 @@ pub(in crate::api) const EXPLAIN: Param =
 pub(in crate::api) const NAME: Param = text("name", "The name of the job, on which ~ depends");
 
 pub(in crate::api) const RUN_ON_CREATE: Param = flag("runoncreate", "Also run the job once");
+pub(in crate::api) const OWED_SINCE: Param =
+    time("since", "Catch up the undecided due times after this time, as after an outage");
 pub(in crate::api) const KILL: Param = flag("kill", "Also kill the open runs of the job");
 pub(in crate::api) const FORCE: Param = flag("force", "Run the job even if the cluster is paused");
 pub(in crate::api) const WAIT: Param = text(

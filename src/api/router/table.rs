@@ -9,9 +9,9 @@ use super::openapi;
 use super::params::{
     ACTION, ADD, ADOPT, APPLY, AT, BEFORE, CLUSTER, COUNT, DELETE_UP_TO, DUE_UNTIL, END, EXPLAIN,
     FIELDS, FOLLOW, FORCE, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE,
-    MEMBER_SORT, NAME, NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, PAGE, PARTIAL, PRUNE,
-    REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START,
-    STATE, STEP, SUBJECT, TIMEZONE, TO, UNTIL, WAIT, WHO,
+    MEMBER_SORT, NAME, NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL,
+    PRUNE, REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE,
+    START, STATE, STEP, SUBJECT, TIMEZONE, TO, UNTIL, WAIT, WHO,
 };
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
 use crate::api::auth::authorize::Role;
@@ -90,7 +90,9 @@ fn jobs_routes() -> Vec<Route> {
         runs("/v1/jobs/{job}/run").does("Run a job now"),
         sets("/v1/jobs/{job}/toggle", edit::toggle, &[REASON, JOB_NOTE])
             .does("Enable a disabled job, or disable an enabled one"),
-        sets("/v1/jobs/{job}/enable", edit::enable, &[JOB_NOTE]).does("Enable a job"),
+        sets("/v1/jobs/{job}/enable", edit::enable, &[JOB_NOTE])
+            .does("Enable a job")
+            .takes(&[OWED_SINCE, LOCAL_ZONE]),
         sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE]).does("Disable a job"),
         changes(Post, "/v1/jobs/{job}/notify-test", Role::Run, results, notify::test)
             .does("Send a test notification to each recipient of a job")

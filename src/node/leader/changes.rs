@@ -302,6 +302,35 @@ mod tests {
     }
 
     #[test]
+    fn a_job_that_is_enabled_as_of_a_past_time_catches_up_and_repeats_nothing() {
+        let all = Spec { catchup: Catchup::All, ..every_second() };
+        for (since, pauses, wanted) in [
+            (None, false, &[1, 2, 9][..]),
+            (Some(5), false, &[1, 2, 6, 7, 8, 9]),
+            (Some(0), false, &[1, 2, 3, 4, 5, 6, 7, 8, 9]),
+            (Some(3_600), false, &[1, 2, 9]),
+            (Some(0), true, &[1, 2, 7, 8, 9]),
+        ] {
+            let mut node = node_after(records_of(&all), 0);
+            sync(&mut node);
+            let time = |since| format!("?since={}", crate::cron::civil::format_utc(at(since).wall));
+            let enable = format!("/v1/jobs/a/enable{}", since.map_or_else(String::new, time));
+            let pause = [(4, "/v1/pause"), (6, "/v1/unpause")].into_iter().filter(|_| pauses);
+            let requests = [(2, "/v1/jobs/a/disable")].into_iter().chain(pause);
+            for (second, target) in requests.chain([(8, &*enable), (9, &*enable)]) {
+                node.handle(Input::Tick, at(second));
+                sync(&mut node);
+                ask(&mut node, Method::Post, target, "");
+                assert_eq!(sync(&mut node)[0].status, 200, "{target}");
+            }
+            let job = node.state().job_named("a").unwrap();
+            let seconds = |due: Second| due - at(0).wall.second();
+            let fired: Vec<i64> = job.executions().filter_map(|run| run.due).map(seconds).collect();
+            assert_eq!(fired, wanted, "{enable} {pauses}");
+        }
+    }
+
+    #[test]
     fn requests_that_change_nothing_are_answered_after_earlier_changes_and_without_a_record() {
         let mut node = node_after(records_of(&every_second()), 0);
         sync(&mut node);
