@@ -9,7 +9,7 @@
 # next number, on the same disk. The exit code is that of the last run.
 #
 # Needs root, and the packages mmdebstrap, user-mode-linux and e2fsprogs. The image with Debian is
-# kept in MACHINE_CACHE.
+# kept in MACHINE_CACHE. MACHINE_PACKAGES may add packages to it, separated by commas.
 #
 # With MACHINE_NUMBER, the machine has the host name nNUMBER and an eth0 that leads to the other
 # machines in the network namespace of this script. The user admin can log in to each with ssh(1).
@@ -18,7 +18,8 @@ set -euo pipefail
 cache=${MACHINE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/bellwether}
 suite=${MACHINE_SUITE:-bookworm}
 limit_s=${MACHINE_LIMIT:-2400}
-packages=systemd-sysv,dbus,libpam-systemd,tzdata,curl,man-db,iproute2,openssh-server,sudo,cron
+packages=systemd-sysv,dbus,libpam-systemd,tzdata,curl,man-db,iproute2,openssh-server,sudo
+packages+=${MACHINE_PACKAGES:+,$MACHINE_PACKAGES}
 
 # What process 1 starts at the end of each boot. The console ttyS0 leads to this host.
 write_service() {

@@ -14,7 +14,7 @@ cp "$built" "$work/test/new.deb"
 dpkg-deb -R "$built" "$work/old"
 sed -i 's/^Version: .*/Version: 0.0.1-1/' "$work/old/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$work/old" "$work/test/old.deb" >/dev/null
-cp packaging/vm-*.sh tests/testdata/witness.sh docs/clusters.md "$work/test"
+cp packaging/vm-*.sh tests/testdata/witness.sh docs/clusters.md docs/cron.md "$work/test"
 
 # The package of the last release. RELEASED_PROGRAM may name its program.
 build_released() {
@@ -37,11 +37,13 @@ run_cluster() {
         MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$1"
 }
 
-[ $# -gt 0 ] || set -- vm-inside.sh vm-cgroups.sh vm-cluster.sh
+[ $# -gt 0 ] || set -- vm-inside.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
         build_released
         run_cluster "$script"
+    elif [ "$script" = vm-cron.sh ]; then
+        MACHINE_PACKAGES=cron bash packaging/vm-machine.sh "$work/test" "$script"
     else
         bash packaging/vm-machine.sh "$work/test" "$script"
     fi

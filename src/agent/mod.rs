@@ -22,7 +22,7 @@ pub use net::dns::NodeAddress;
 pub use net::listener::{Guests, SocketUser};
 pub use secrets::{KeyFiles, KeySource, Secret};
 pub(crate) use startup::API_SOCKET;
-pub use timezone::system::system_zone;
+pub use timezone::system::{system_zone, zone_of_files};
 pub use timezone::{FileZones, ZONE_DIR};
 
 use std::fmt::Display;

@@ -19,6 +19,7 @@ pub mod datadir;
 mod format;
 mod help;
 mod parser;
+mod replace;
 mod table;
 #[cfg(test)]
 pub(crate) mod tests;

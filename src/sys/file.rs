@@ -277,6 +277,17 @@ impl Dir {
     }
 }
 
+/// Gives `to` the SELinux context of the file at `from`, if that has one.
+///
+/// # Errors
+/// Those of fsetxattr(2).
+pub fn copy_security_context(from: &Path, to: &File) -> io::Result<()> {
+    const ATTRIBUTE: &str = "security.selinux";
+    let mut context = [0; 4_096];
+    let Ok(length) = rustix::fs::getxattr(from, ATTRIBUTE, &mut context) else { return Ok(()) };
+    Ok(rustix::fs::fsetxattr(to, ATTRIBUTE, &context[..length], rustix::fs::XattrFlags::empty())?)
+}
+
 /// Takes the lock of a file for this process, until the process ends or closes any handle to that
 /// file. Does not wait; returns whether the lock is held, `false` when another process has it.
 ///

@@ -208,8 +208,8 @@ fn newcomer(directory: &Path) -> Agent {
 
 #[test]
 fn each_command_that_changes_something_has_an_example() {
-    // These need a service manager, and `tests/setup.rs` has their dry runs.
-    let is_setup = |name| ["cluster init", "cluster join"].contains(&name);
+    // These need a service manager or cron. `tests/setup.rs` and `migrate.rs` have their dry runs.
+    let is_setup = |name| ["cluster init", "cluster join", "migrate cron"].contains(&name);
     for command in commands().filter(|it| it.effect == Effect::Changes && !is_setup(it.name)) {
         let start = format!("{} ", command.name);
         let has_example = EXAMPLES.iter().any(|(line, _)| format!("{line} ").starts_with(&start));

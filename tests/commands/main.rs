@@ -5,6 +5,7 @@
 mod common;
 mod dry_run;
 mod examples;
+mod migrate;
 mod mistakes;
 
 use common::{Agent, DEADLINE, Net, make_key, wait_until};

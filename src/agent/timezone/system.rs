@@ -30,8 +30,7 @@ struct SystemFiles<'a> {
 /// # Errors
 /// When the system names a zone that can't be used; the message says why, and how to set another.
 pub fn system_zone(zones: &FileZones) -> Result<String, String> {
-    let (localtime, timezone) = ("/etc/localtime".into(), "/etc/timezone".into());
-    let files = SystemFiles { zones, localtime, timezone };
+    let files = SystemFiles::real(zones);
     let found = match std::env::var_os("TZ") {
         Some(value) => files.of_variable(&value.to_string_lossy()),
         None => files.of_files(),
@@ -39,7 +38,19 @@ pub fn system_zone(zones: &FileZones) -> Result<String, String> {
     found.map_err(|why| format!("{why}; {}", files.remedy()))
 }
 
-impl SystemFiles<'_> {
+/// Like [`system_zone`], for another daemon: `TZ` of this process does not count.
+///
+/// # Errors
+/// When the system names a zone that can't be used.
+pub fn zone_of_files(zones: &FileZones) -> Result<String, String> {
+    SystemFiles::real(zones).of_files()
+}
+
+impl<'a> SystemFiles<'a> {
+    fn real(zones: &'a FileZones) -> Self {
+        Self { zones, localtime: "/etc/localtime".into(), timezone: "/etc/timezone".into() }
+    }
+
     /// What to do if the system names a zone that can't be used.
     fn remedy(&self) -> &'static str {
         if fs::read_dir(self.zones.dir()).is_ok_and(|mut dir| dir.next().is_some()) {

@@ -14,6 +14,7 @@ pub(super) mod follow;
 pub(super) mod jobs;
 pub mod keygen;
 pub(super) mod lists;
+pub(super) mod migrate;
 pub(super) mod next;
 pub mod reload;
 mod selection;

@@ -3,7 +3,9 @@
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::cli::Invocation;
 use crate::cli::command::{Arg, DRY_RUN, Kind, Opt};
-use crate::cli::commands::{apply, cluster, crontab, edit, follow, jobs, lists, status, ui};
+use crate::cli::commands::{
+    apply, cluster, crontab, edit, follow, jobs, lists, migrate, status, ui,
+};
 
 const JOB: Arg = Arg::new("JOB", Kind::Job);
 const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::Job);
@@ -403,6 +405,37 @@ the host, and a hash of the line and its variables. Different lines therefore ne
 other. To replace the jobs of an earlier import, use job apply with --set and --prune.",
         )
         .local(|line| crontab::parse(line).map(Invocation::Import)),
+    changes("migrate cron", "move the lines of crontabs into jobs")
+        .args(&[Arg::new("FILE", Kind::File).optional().repeated()])
+        .takes(&[
+            Opt::value("user", "USER")
+                .short('u')
+                .kind(Kind::Name)
+                .excludes("all")
+                .help("Moves the crontab of this user. Needs root."),
+            Opt::flag("all").help(
+                "Moves all crontabs of this host. A file that belongs to a package stays, unless \
+                 it is named as FILE. Needs root.",
+            ),
+            Opt::flag("undo").help("Gives the lines back to cron, and deletes their jobs."),
+            Opt::value("node", "NODE").kind(Kind::Name).help(
+                "The name of this host in the cluster. Default: that of the agent at --addr.",
+            ),
+            Opt::value("save-dir", "DIR").kind(Kind::Directory).help(
+                "Where the old crontabs are saved. Default: /var/backups/bellwether for root, \
+                 otherwise ~/.local/state/bellwether",
+            ),
+            YES.help("Moves the lines without confirmation."),
+        ])
+        .help(
+            "Turns the lines of your crontab into jobs, and comments them out. FILE is /etc/crontab
+or a file in /etc/cron.d. The jobs keep the user, the host, the time zone, the environment and the
+mail of cron. No due time runs twice or is left out. Shows the plan and tries a run as each user
+before it moves a line. After an interruption, repeat the command:
+  bellwether migrate cron --dry-run
+  sudo bellwether migrate cron --all",
+        )
+        .remote(migrate::cron),
     reads("next", "show when a schedule is due")
         .args(&[Arg::new("SCHEDULE", Kind::Schedule)])
         .takes(&[

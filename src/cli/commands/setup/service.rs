@@ -1,9 +1,9 @@
 //! The files of the installed service, and its restart.
 
-use std::fs::{self, File, Permissions};
-use std::io::{self, Read, Write};
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::net::{IpAddr, SocketAddr};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -15,6 +15,7 @@ use crate::cli::commands::reload::SERVICE_DATA_DIR;
 use crate::cli::commands::{check_config, keygen};
 use crate::cli::context::Context;
 use crate::cli::datadir::shown;
+use crate::cli::replace::replace;
 use crate::config::load;
 use crate::key_value::FILE_MAX_BYTES;
 use crate::mesh::seal::{KeyPurpose, Keys};
@@ -174,7 +175,7 @@ impl Installation {
                 Reader::Myself | Reader::UnknownAgent => ((file.uid(), file.gid()), 0o600),
             };
             if is_real {
-                replace(&path, &format!("{}\n", key.trim_end()), owner, mode)?;
+                write(&path, &format!("{}\n", key.trim_end()), owner, mode)?;
             }
             cx.report(
                 &format!("Stored the key in {}.", shown(&path)),
@@ -183,12 +184,7 @@ impl Installation {
         }
         if has_changed {
             if is_real {
-                replace(
-                    &self.path,
-                    &self.settings.0,
-                    (file.uid(), file.gid()),
-                    file.mode() & 0o777,
-                )?;
+                write(&self.path, &self.settings.0, (file.uid(), file.gid()), file.mode() & 0o777)?;
             }
             let lines =
                 self.settings.0.lines().filter(|new| !self.stored.0.lines().any(|old| old == *new));
@@ -223,20 +219,8 @@ fn read_text(file: impl Read) -> io::Result<String> {
     if text.len() > FILE_MAX_BYTES { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(text) }
 }
 
-/// Replaces the file atomically and durably. A symbolic link stays one.
-fn replace(path: &Path, text: &str, (uid, gid): (u32, u32), mode: u32) -> Result<(), Failure> {
-    let target = path.canonicalize().unwrap_or_else(|_| path.into());
-    let dir = target.parent().unwrap_or(Path::new("/"));
-    let write = || {
-        let mut file = tempfile::NamedTempFile::new_in(dir)?;
-        file.write_all(text.as_bytes())?;
-        fchown(&file, Some(uid), Some(gid))?;
-        file.as_file().set_permissions(Permissions::from_mode(mode))?;
-        file.as_file().sync_all()?;
-        file.persist(&target)?;
-        File::open(dir)?.sync_all()
-    };
-    write().map_err(|error| failure(path, &error))
+fn write(path: &Path, text: &str, owner: (u32, u32), mode: u32) -> Result<(), Failure> {
+    replace(path, text.as_bytes(), owner, mode).map_err(|error| failure(path, &error))
 }
 
 fn run(systemctl: &mut Command) -> Result<(), Failure> {

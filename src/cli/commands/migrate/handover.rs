@@ -1,0 +1,127 @@
+//! The order of the steps that pass lines between cron and jobs.
+//!
+//! Cron reads its files and starts commands at the beginning of each minute. Replacing the crontab
+//! in the middle of a minute is therefore the commit point: cron has run all due times until then,
+//! and runs no later one. A job is enabled only while its line is a marker, so nothing runs twice.
+//! It is enabled as of the time in that marker, so it catches up after an interruption.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use super::marker;
+use super::plan::{Direction, JobState, MovedJob, NewJob, Plan};
+use crate::cli::client::failure::Failure;
+use crate::time::{Second, Wall};
+
+/// The seconds of a minute in which a handover begins. A busy cron wakes a few seconds late.
+const BEGIN_SECONDS: RangeInclusive<i64> = 10..=45;
+/// The last second of that minute in which the crontab may be replaced.
+const COMMIT_SECOND_MAX: i64 = 54;
+const MINUTE: i64 = 60;
+
+/// One crontab, the jobs that were made from it, and the clock.
+pub(super) trait Site {
+    fn now(&self) -> Wall;
+    /// Waits until `at`. From then on, a signal should not interrupt the handover.
+    fn begin_at(&mut self, at: Wall);
+    fn read(&mut self) -> Result<Vec<u8>, Failure>;
+    /// Saves `old`, and replaces the crontab atomically.
+    fn write(&mut self, old: &[u8], new: &[u8]) -> Result<(), Failure>;
+    fn jobs(&mut self) -> Result<Vec<MovedJob>, Failure>;
+    /// Stores all of `jobs` as staged, or none.
+    fn create(&mut self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure>;
+    fn stage(&mut self, job: &str) -> Result<(), Failure>;
+    /// Enables a job. Its due times after `since` are owed, unless they are decided.
+    fn enable(&mut self, job: &str, since: Wall) -> Result<(), Failure>;
+    fn delete(&mut self, job: &str) -> Result<(), Failure>;
+}
+
+/// The staged jobs whose lines cron no longer has, each with the time of its marker. Nothing runs
+/// these lines.
+pub(super) fn stranded(site: &mut dyn Site) -> Result<Vec<(String, Wall)>, Failure> {
+    let (jobs, crontab) = (site.jobs()?, site.read()?);
+    let markers = marker::lines(&crontab).filter_map(|(_, line)| marker::parse(line));
+    let since: BTreeMap<&str, Wall> = markers.map(|marker| (marker.job, marker.since)).collect();
+    let staged = jobs.into_iter().filter(|job| job.state == JobState::Staged);
+    Ok(staged.filter_map(|job| since.get(&*job.name).map(|since| (job.name, *since))).collect())
+}
+
+/// Enables the [`stranded`] jobs.
+pub(super) fn resume(site: &mut dyn Site) -> Result<(), Failure> {
+    stranded(site)?.iter().try_for_each(|(job, since)| site.enable(job, *since))
+}
+
+/// Carries out `plan`. After a failure, each line is run by cron or by its job, unless the message
+/// says otherwise.
+pub(super) fn hand_over(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
+    resume(site)?;
+    let committed = commit(site, plan);
+    if let Err(mut failure) = resume(site) {
+        failure = committed.err().unwrap_or(failure);
+        failure.message += "\nsome lines may now run neither in cron nor as jobs; repeat this \
+                            command, and the jobs catch up";
+        return Err(failure);
+    }
+    committed?;
+    plan.old_jobs.iter().try_for_each(|job| site.delete(job))
+}
+
+/// Stages the jobs, and replaces the crontab.
+fn commit(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
+    if !plan.new_jobs.is_empty() {
+        site.create(&plan.new_jobs)?;
+    }
+    if plan.lines.is_empty() {
+        return Ok(());
+    }
+    site.begin_at(next_begin(site.now()));
+    let began = site.now();
+    let new = match plan.direction {
+        Direction::FromCron => marker::comment_out(&plan.crontab, &plan.lines, began),
+        Direction::ToCron => {
+            let enabled = site.jobs()?.into_iter().filter(|job| job.state == JobState::Enabled);
+            for job in enabled.filter(|job| plan.old_jobs.contains(&job.name)) {
+                site.stage(&job.name)?;
+            }
+            marker::restore(&plan.crontab, |number| plan.lines.contains_key(&number))
+        }
+    };
+    if site.read()? != plan.crontab {
+        return Err(Failure::refused("it has changed meanwhile; repeat this command"));
+    }
+    let minute = minute_of(began);
+    let safe = *BEGIN_SECONDS.start()..=COMMIT_SECOND_MAX;
+    if ![began, site.now()].iter().all(|at| safe.contains(&(at.second() - minute))) {
+        return Err(Failure::refused("cron's next minute is too near; repeat this command"));
+    }
+    site.write(&plan.crontab, &new)?;
+    if minute_of(site.now()) != minute {
+        return ended_late(site, plan);
+    }
+    Ok(())
+}
+
+/// Handles a write that has lasted into another minute. Nobody knows which crontab cron has used
+/// then, so the jobs must not catch up.
+fn ended_late(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
+    if plan.direction == Direction::FromCron {
+        let now = site.now();
+        plan.new_jobs.keys().try_for_each(|job| site.enable(job, now))?;
+    }
+    Err(Failure::refused(
+        "it was replaced, but that has lasted into the next minute; see the log of cron for \
+         whether it has run the lines that were due then",
+    ))
+}
+
+fn minute_of(at: Wall) -> Second {
+    at.second().plus(-at.second().0.rem_euclid(MINUTE))
+}
+
+/// The first time from `now` on at which a handover may begin.
+fn next_begin(now: Wall) -> Wall {
+    let minute = minute_of(now);
+    let is_too_late = now.second() - minute > *BEGIN_SECONDS.end();
+    let first = minute.plus(BEGIN_SECONDS.start() + if is_too_late { MINUTE } else { 0 });
+    now.max(first.wall())
+}

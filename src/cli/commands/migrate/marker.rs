@@ -1,0 +1,93 @@
+//! The comment that replaces a moved line of a crontab:
+//!
+//! ```text
+//! #bellwether backup.ann.db1 2026-01-02T03:04:15Z 0 3 * * * /usr/local/bin/backup
+//! ```
+//!
+//! It names the job and the time after which cron no longer runs the line. A crontab need not be
+//! UTF-8, so all other bytes stay as they are.
+
+use std::collections::BTreeMap;
+
+use crate::cron::civil;
+use crate::ident::check_job_name;
+use crate::time::Wall;
+
+const PREFIX: &str = "#bellwether ";
+
+/// A line that was moved.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Marker<'a> {
+    pub(super) job: &'a str,
+    /// Later due times belong to the job.
+    pub(super) since: Wall,
+    /// The original line, with its newline.
+    pub(super) original: &'a [u8],
+}
+
+/// The lines of `crontab` with their newlines, and their numbers from 1.
+pub(super) fn lines(crontab: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+    (1..).zip(crontab.split_inclusive(|&byte| byte == b'\n'))
+}
+
+/// The marker that `line` is.
+pub(super) fn parse(line: &[u8]) -> Option<Marker<'_>> {
+    let mut parts = line.strip_prefix(PREFIX.as_bytes())?.splitn(3, |&byte| byte == b' ');
+    let job = str::from_utf8(parts.next()?).ok().filter(|job| check_job_name(job).is_ok())?;
+    let since = civil::parse_rfc3339(str::from_utf8(parts.next()?).ok()?)?;
+    Some(Marker { job, since, original: parts.next()? })
+}
+
+/// `crontab` with markers in place of the lines in `jobs`, which has names by line number.
+pub(super) fn comment_out(crontab: &[u8], jobs: &BTreeMap<usize, String>, since: Wall) -> Vec<u8> {
+    let since = civil::format_utc(since.second().wall());
+    let marked = lines(crontab).flat_map(|(number, line)| match jobs.get(&number) {
+        Some(job) => [format!("{PREFIX}{job} {since} ").as_bytes(), line].concat(),
+        None => line.to_vec(),
+    });
+    marked.collect()
+}
+
+/// `crontab` with the original lines in place of the markers whose number `is_wanted`.
+pub(super) fn restore(crontab: &[u8], is_wanted: impl Fn(usize) -> bool) -> Vec<u8> {
+    let restored = lines(crontab).flat_map(|(number, line)| {
+        parse(line).filter(|_| is_wanted(number)).map_or(line, |marker| marker.original)
+    });
+    restored.copied().collect()
+}
+
+/// `crontab` with empty lines in place of the markers, which are no notes for the lines below.
+pub(super) fn blanked(crontab: &[u8]) -> Vec<u8> {
+    let kept = lines(crontab).flat_map(|(_, line)| parse(line).map_or(line, |_| b"\n"));
+    kept.copied().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_chosen_lines_change_and_all_bytes_come_back() {
+        let crontab = b"A=\xfc\n  0 3 * * *  a \r\n#bellwether is nice\n@daily b\n@daily c";
+        let jobs = BTreeMap::from([(2, "a".to_owned()), (5, "c".to_owned())]);
+        let marked = comment_out(crontab, &jobs, Wall(15_500));
+        let wanted = b"A=\xfc\n#bellwether a 1970-01-01T00:00:15Z   0 3 * * *  a \r\n\
+            #bellwether is nice\n@daily b\n#bellwether c 1970-01-01T00:00:15Z @daily c";
+        assert_eq!(marked.escape_ascii().to_string(), wanted.escape_ascii().to_string());
+        assert_eq!(restore(&marked, |_| true), crontab);
+        assert_eq!(restore(&marked, |_| false), marked);
+        assert_eq!(blanked(&marked), b"A=\xfc\n\n#bellwether is nice\n@daily b\n\n");
+    }
+
+    #[test]
+    fn a_comment_that_only_looks_like_a_marker_is_none() {
+        for line in [
+            "#bellwether a 1970-01-01T00:00:15Z",
+            "#bellwether a today @daily a",
+            "#bellwether ../a 1970-01-01T00:00:15Z @daily a",
+            "##bellwether a 1970-01-01T00:00:15Z @daily a",
+        ] {
+            assert_eq!(parse(line.as_bytes()), None, "{line}");
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! `bellwether migrate cron`: moves the lines of crontabs into jobs, or back.
+//!
+//! `plan` and `handover` decide; `source` and `site` access the crontabs and the agent. The state
+//! of a migration is in the crontab (`marker`) and in the jobs, so the command can be repeated.
+
+mod handover;
+mod host;
+mod marker;
+mod plan;
+mod site;
+mod source;
+#[cfg(test)]
+mod testing;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::process::ExitCode;
+
+use super::crontab::{
+    Dialect, ImportRules, ImportedJob, JobNames, check_on_host, read_crontab, session_env,
+};
+use crate::api::types::Job;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::{Request, job_path};
+use crate::cli::context::{Context, confirm, named_jobs};
+use crate::cli::datadir::shown;
+use crate::cli::format::table::each;
+use crate::sys;
+use crate::sys::user::{self, User};
+use crate::text::escape_control;
+use handover::Site;
+use host::Host;
+use plan::{Direction, Plan};
+use site::RealSite;
+use source::Source;
+
+const STAYS: &str = "stays in the crontab: ";
+/// Comments by which configuration management marks its lines.
+const MANAGED: [&str; 3] =
+    ["#Ansible:", "# Puppet Name:", "# Lines below here are managed by Salt"];
+
+/// Moves the crontabs that the command line selects.
+pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let caller = user::look_up(user::uid()).ok().flatten();
+    let caller = caller.ok_or_else(|| Failure::refused("cannot look up the current user"))?;
+    let dialect = Dialect::installed(Path::new("/"));
+    let sources = select(cx, &caller, dialect)?;
+    let host = Host::find(cx, &caller)?;
+    let mut planner = Planner::new(cx, &host, dialect)?;
+    let mut work = Vec::new();
+    for source in sources {
+        let mut site = RealSite::new(cx, &host, source);
+        let plan = planner.prepare(&mut site).map_err(|failure| about(&site, failure))?;
+        work.extend(plan.map(|plan| (site, plan)));
+    }
+    if work.is_empty() {
+        cx.print(b"There is no line to move.\n")?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let new_jobs = work.iter().flat_map(|(_, plan)| plan.new_jobs.values());
+    let users: BTreeSet<&str> = new_jobs.map(|job| &*job.definition.user).collect();
+    for user in users {
+        let (name, node) = (escape_control(user), escape_control(&host.node));
+        if !cx.line.is_dry_run() {
+            host.try_user(cx, user).map_err(|mut failure| {
+                let why = &failure.message;
+                failure.message = format!("a trial run as {name} fails: {why}\nno line was moved");
+                failure
+            })?;
+        }
+        let (done, planned) = (format!("Tried a run as {name}"), format!("try a run as {name}"));
+        cx.report(&format!("{done} on {node}."), &format!("{planned} on {node}"))?;
+    }
+    if cx.must_confirm() {
+        confirm("move these lines").map_err(Failure::refused)?;
+    }
+    for (mut site, plan) in work {
+        if !cx.line.is_dry_run() {
+            handover::hand_over(&mut site, &plan).map_err(|failure| about(&site, failure))?;
+        }
+        report(cx, &site, &plan)?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The crontabs that the command line selects.
+fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Vec<Source>, Failure> {
+    let own = caller.name.to_string_lossy();
+    let mut sources = BTreeSet::new();
+    for path in &cx.line.args {
+        sources.insert(Source::named(Path::new(path)).map_err(Failure::usage)?);
+    }
+    if cx.line.has("user") || sources.is_empty() && !cx.line.has("all") {
+        let name = cx.line.option("user").unwrap_or(&own);
+        sources.insert(Source::User { name: name.to_owned(), is_caller: name == own });
+    }
+    let is_own = |source: &Source| matches!(source, Source::User { is_caller: true, .. });
+    if caller.uid != 0 && (cx.line.has("all") || !sources.iter().all(is_own)) {
+        return Err(Failure::refused("only root can move other crontabs than its own; use sudo"));
+    }
+    if cx.line.has("all") {
+        for source in Source::all(dialect).map_err(Failure::refused)? {
+            if !sources.contains(&source) && !cx.line.has("undo") && source.belongs_to_package() {
+                log::info!("{} belongs to a package, and stays unless it is named", source.label());
+            } else {
+                sources.insert(source);
+            }
+        }
+    }
+    Ok(sources.into_iter().collect())
+}
+
+/// Makes, shows and checks the plans.
+struct Planner<'a, 'b> {
+    cx: &'a Context<'b>,
+    host: &'a Host,
+    /// The names of all stored jobs.
+    stored: BTreeSet<String>,
+    names: JobNames,
+    rules: ImportRules,
+}
+
+impl<'a, 'b> Planner<'a, 'b> {
+    fn new(cx: &'a Context<'b>, host: &'a Host, dialect: Dialect) -> Result<Self, Failure> {
+        let mut stored = BTreeSet::new();
+        each(cx.client.open("/v1/jobs?consistent&fields=name")?, &mut |job: Job| {
+            stored.insert(job.name.to_string());
+            Ok(())
+        })?;
+        let rules = ImportRules {
+            is_system: false,
+            user: String::new(),
+            dialect,
+            takes_disabled: false,
+            takes_all: true,
+            mails_output: true,
+            session_env: session_env(Path::new("/"), dialect),
+        };
+        Ok(Self { cx, host, stored, names: JobNames::default(), rules })
+    }
+
+    /// The plan for `site`; `None` if there is nothing to do.
+    fn prepare(&mut self, site: &mut RealSite<'_, '_>) -> Result<Option<Plan>, Failure> {
+        let (cx, label) = (self.cx, site.source.label());
+        // This cannot wait for a confirmation, and no later failure may prevent it.
+        let stranded: Vec<String> = handover::stranded(site)?.into_iter().map(|it| it.0).collect();
+        if !stranded.is_empty() {
+            if !cx.line.is_dry_run() {
+                handover::resume(site)?;
+            }
+            let jobs = format!("{} of an interrupted migration", named_jobs(&stranded));
+            cx.report(&format!("Enabled {jobs}."), &format!("enable {jobs}"))?;
+        }
+        let (crontab, moved) = (site.read()?, site.jobs()?);
+        let plan = if cx.line.has("undo") {
+            Plan::to_cron(crontab, &moved, &|name| self.stored.contains(name))
+        } else if let Some(why) = site.source.why_ignored(self.rules.dialect) {
+            log::warn!("{label}: left out: {why}");
+            return Ok(None);
+        } else {
+            self.import(&site.source, crontab, &moved)
+        };
+        show(cx, &label, &plan)?;
+        if !plan.new_jobs.is_empty() {
+            site.validate(&plan.new_jobs)?;
+        }
+        for job in &plan.old_jobs {
+            let deletion = Request::change("DELETE", &job_path(job));
+            cx.client.preview(deletion).map_err(|failure| failure.about(job))?;
+        }
+        Ok(Some(plan).filter(|plan| !plan.is_empty()))
+    }
+
+    fn import(&mut self, source: &Source, crontab: Vec<u8>, moved: &[plan::MovedJob]) -> Plan {
+        (self.rules.is_system, self.rules.user) = match source {
+            Source::User { name, .. } => (false, name.clone()),
+            Source::System(_) => (true, String::new()),
+        };
+        let mut found = read_crontab(&marker::blanked(&crontab), &self.rules);
+        check_on_host(&mut found, Path::new("/"), &self.rules, true);
+        let (hostname, mut remarks) = (sys::hostname(), Vec::new());
+        found.jobs.retain(|job| {
+            let name = Some(job.full_name(&hostname)).filter(|name| self.stored.contains(name));
+            let text =
+                |name| format!("{STAYS}it was imported as the job {name}; delete that first");
+            remarks.extend(name.as_ref().map(|name| (job.line, text(name))));
+            name.is_none()
+        });
+        let lines: BTreeMap<usize, &[u8]> = marker::lines(&crontab).collect();
+        let is_comment =
+            |number| lines.get(&number).is_some_and(|it| it.trim_ascii().starts_with(b"#"));
+        for remark in found.remarks.into_iter().filter(|remark| !is_comment(remark.line)) {
+            let verdict = if remark.is_left_out { STAYS } else { "" };
+            remarks.push((remark.line, format!("{verdict}{}", remark.text)));
+        }
+        let is_managed = |line: &[u8]| MANAGED.iter().any(|it| line.starts_with(it.as_bytes()));
+        if let Some((number, _)) = lines.iter().find(|(_, line)| is_managed(line)) {
+            let text = "configuration management may write its lines again; remove them there";
+            remarks.push((*number, text.into()));
+        }
+        for job in &found.jobs {
+            if job.keys.iter().any(|(key, value)| key == "schedule" && value.contains('~')) {
+                let text = "within its range of random times, moving it can repeat or omit a run";
+                remarks.push((job.line, text.into()));
+            }
+        }
+        let mut plan = Plan::from_cron(crontab, found.jobs, moved, &mut |job| self.new_name(job));
+        plan.remarks.extend(remarks);
+        plan.remarks.sort();
+        plan
+    }
+
+    fn new_name(&mut self, job: &ImportedJob) -> String {
+        let base = self.host.qualified(&job.name, &job.user);
+        loop {
+            let name = self.names.reserve(&base);
+            if !self.stored.contains(&name) {
+                return name;
+            }
+        }
+    }
+}
+
+/// Prints the lines of `plan` with their jobs, and its remarks.
+fn show(cx: &Context<'_>, label: &str, plan: &Plan) -> Result<(), Failure> {
+    let width = plan.lines.values().map(|name| name.chars().count()).max();
+    let mut text = width.map_or_else(String::new, |_| format!("{label}:\n"));
+    for (number, line) in marker::lines(&plan.crontab) {
+        let Some((name, width)) = plan.lines.get(&number).zip(width) else { continue };
+        let line = marker::parse(line).map_or(line, |marker| marker.original);
+        let line = String::from_utf8_lossy(line.trim_ascii()).replace('\t', " ");
+        text += &format!("{number:>5}  {name:width$}  {}\n", escape_control(&line));
+    }
+    cx.print(text.as_bytes()).or_else(Failure::unless_closed_pipe)?;
+    plan.remarks.iter().for_each(|(number, text)| log::warn!("{label}, line {number}: {text}"));
+    Ok(())
+}
+
+/// Prints what has happened to one crontab.
+fn report(cx: &Context<'_>, site: &RealSite<'_, '_>, plan: &Plan) -> Result<(), Failure> {
+    if !plan.lines.is_empty() {
+        let (count, label) = (plan.lines.len(), site.source.label());
+        let lines = format!("{count} line{}", if count == 1 { "" } else { "s" });
+        let what = match plan.direction {
+            Direction::FromCron => format!("{lines} from {label} to the set {}", site.set),
+            Direction::ToCron => format!("{lines} back to {label}"),
+        };
+        let saved = site.saved.as_deref().map(shown).unwrap_or_default();
+        cx.report(
+            &format!("Moved {what}. Saved the old file as {saved}."),
+            &format!("move {what}"),
+        )?;
+    }
+    if !plan.old_jobs.is_empty() {
+        let jobs = named_jobs(&plan.old_jobs);
+        cx.report(&format!("Deleted {jobs}."), &format!("delete {jobs}"))?;
+    }
+    Ok(())
+}
+
+fn about(site: &RealSite<'_, '_>, mut failure: Failure) -> Failure {
+    failure.message = format!("{}: {}", site.source.label(), failure.message);
+    failure
+}

@@ -1,0 +1,197 @@
+//! Carries out the steps of a handover with the real crontab and the agent.
+
+use std::collections::BTreeMap;
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::handover::Site;
+use super::host::Host;
+use super::plan::{JobState, MovedJob, NewJob};
+use super::source::Source;
+use crate::api::ErrorCode;
+use crate::api::types::RestoredJob;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::{NO_RESPONSE, UNKNOWN};
+use crate::cli::client::{Request, in_path, job_path};
+use crate::cli::commands::apply::parse_file;
+use crate::cli::commands::follow::pause;
+use crate::cli::context::{Context, named_jobs};
+use crate::cli::datadir::shown;
+use crate::cli::format::table::each;
+use crate::cli::replace::replace;
+use crate::cron::civil::format_utc;
+use crate::schedule::NODE_TAG;
+use crate::sys::signal::{self, Blocked};
+use crate::sys::{clock, user};
+use crate::time::Wall;
+
+/// The `disabled_reason` of a staged job.
+const STAGED: &str = "bellwether migrate cron has not finished; repeat it";
+/// The keys in `metadata` that name the crontab and the line of a job.
+const CRONTAB_KEY: &str = "crontab";
+const LINE_KEY: &str = "crontab_line";
+/// How often a step is tried while there is no leader. There are five tries in a second.
+const TRIES: u32 = 100;
+
+/// A crontab of this host.
+pub(super) struct RealSite<'a, 'b> {
+    cx: &'a Context<'b>,
+    host: &'a Host,
+    pub(super) source: Source,
+    /// The set of its jobs.
+    pub(super) set: String,
+    /// The copy of the crontab from before the last change.
+    pub(super) saved: Option<PathBuf>,
+    /// Defers signals until the handover has ended.
+    pub(super) blocked: Option<Blocked>,
+}
+
+#[derive(Deserialize)]
+struct ListedJob {
+    name: String,
+    disabled: bool,
+    #[serde(default)]
+    disabled_reason: String,
+    metadata: BTreeMap<String, String>,
+}
+
+impl<'a, 'b> RealSite<'a, 'b> {
+    pub(super) fn new(cx: &'a Context<'b>, host: &'a Host, source: Source) -> Self {
+        let (kind, name) = source.set_name();
+        let set = host.qualified(kind, &name);
+        Self { cx, host, source, set, saved: None, blocked: None }
+    }
+
+    /// Has the agent validate `jobs`, and prints its warnings.
+    pub(super) fn validate(&self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure> {
+        let Some(response) = self.cx.client.preview(self.creation(jobs)?)? else {
+            return Err(Failure::refused("the leader has an older version; upgrade it first"));
+        };
+        let mut warnings: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        each(response, &mut |job: RestoredJob<'_>| {
+            for warning in &job.warnings {
+                let names = warnings.entry(warning.to_string()).or_default();
+                names.extend(job.name.as_ref().map(ToString::to_string));
+            }
+            Ok(())
+        })?;
+        warnings.iter().for_each(|(text, names)| log::warn!("{}: {text}", named_jobs(names)));
+        Ok(())
+    }
+
+    /// The value of [`CRONTAB_KEY`]. Unlike the name of the set, it is never shortened.
+    fn origin(&self) -> String {
+        format!("{}: {}", self.host.node, self.source.label())
+    }
+
+    fn creation(&self, jobs: &BTreeMap<String, NewJob>) -> Result<Request, Failure> {
+        let mut file = String::new();
+        for (name, NewJob { definition, fingerprint }) in jobs {
+            let mut job = definition.clone();
+            if !job.keys.iter().any(|(key, _)| key == "timezone") {
+                job.keys.push(("timezone".into(), self.host.zone.clone()));
+            }
+            job.keys.extend([
+                (format!("tags.{NODE_TAG}"), self.host.node.clone()),
+                (format!("metadata.{CRONTAB_KEY}"), self.origin()),
+                (format!("metadata.{LINE_KEY}"), fingerprint.clone()),
+                ("disabled".into(), "true".into()),
+                ("disabled_reason".into(), STAGED.into()),
+            ]);
+            job.write(name, &mut file);
+        }
+        let parsed = parse_file(&self.set, file.as_bytes()).map_err(Failure::refused)?;
+        let body: Value = parsed.into_iter().map(|job| job.keys).collect();
+        Ok(Request::post(&format!("/v1/restore?apply&set={}", in_path(&self.set))).json(&body))
+    }
+
+    /// Repeats an idempotent `step` during a failover.
+    fn persist<T>(mut step: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
+        for _ in 1..TRIES {
+            match step() {
+                Err(failure) if [NO_RESPONSE, UNKNOWN].contains(&failure.code) => pause(),
+                result => return result,
+            }
+        }
+        step()
+    }
+
+    fn save(&mut self, crontab: &[u8]) -> Result<(), Failure> {
+        let dir = &self.host.save_dir;
+        let path = dir.join(format!("{}.{}", self.set, format_utc(self.now())));
+        let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+        made.and_then(|()| replace(&path, crontab, (user::uid(), user::gid()), 0o600))
+            .map_err(|error| Failure::refused(format!("cannot save {}: {error}", shown(&path))))?;
+        self.saved = Some(path);
+        Ok(())
+    }
+}
+
+impl Site for RealSite<'_, '_> {
+    fn now(&self) -> Wall {
+        clock::now().wall
+    }
+
+    fn begin_at(&mut self, at: Wall) {
+        if let Ok(wait_ms @ 1..) = u64::try_from(at.ms_since(self.now())) {
+            log::info!("waiting {} s, until cron has begun its minute", wait_ms.div_ceil(1_000));
+        }
+        while self.now() < at {
+            pause();
+        }
+        self.blocked = signal::block_all().ok();
+    }
+
+    fn read(&mut self) -> Result<Vec<u8>, Failure> {
+        self.source.read().map_err(Failure::refused)
+    }
+
+    fn write(&mut self, old: &[u8], new: &[u8]) -> Result<(), Failure> {
+        self.save(old)?;
+        self.source.write(new).map_err(Failure::refused)
+    }
+
+    fn jobs(&mut self) -> Result<Vec<MovedJob>, Failure> {
+        let target = format!(
+            "/v1/jobs?consistent&fields=name,disabled,disabled_reason,metadata&\
+             metadata%5B{CRONTAB_KEY}%5D={}",
+            in_path(&self.origin())
+        );
+        let listed: Vec<ListedJob> = Self::persist(|| self.cx.client.get(&target))?;
+        let moved = listed.into_iter().map(|mut job| MovedJob {
+            fingerprint: job.metadata.remove(LINE_KEY).unwrap_or_default(),
+            state: match (job.disabled, &*job.disabled_reason) {
+                (false, _) => JobState::Enabled,
+                (true, STAGED) => JobState::Staged,
+                (true, _) => JobState::Disabled,
+            },
+            name: job.name,
+        });
+        Ok(moved.collect())
+    }
+
+    fn create(&mut self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure> {
+        each(self.cx.client.send(self.creation(jobs)?)?, &mut |_: RestoredJob<'_>| Ok(()))
+    }
+
+    fn stage(&mut self, job: &str) -> Result<(), Failure> {
+        let request = Request::post(&(job_path(job) + "/disable"));
+        self.cx.client.send(request.json(&json!({ "reason": STAGED }))).map(drop)
+    }
+
+    fn enable(&mut self, job: &str, since: Wall) -> Result<(), Failure> {
+        let target = format!("{}/enable?since={}", job_path(job), format_utc(since));
+        Self::persist(|| self.cx.client.send(Request::post(&target))).map(drop)
+    }
+
+    fn delete(&mut self, job: &str) -> Result<(), Failure> {
+        match Self::persist(|| self.cx.client.send(Request::change("DELETE", &job_path(job)))) {
+            Err(failure) if !failure.is(ErrorCode::NotFound) => Err(failure.about(job)),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Finds, reads and replaces the crontabs of this host.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+use crate::cli::commands::crontab::{
+    CrontabKind, Dialect, FILE_MAX_BYTES, ignored_by_cron, package_of, spool_dir,
+};
+use crate::cli::datadir::shown;
+use crate::cli::replace::replace;
+use crate::text::escape_control;
+
+const SYSTEM_FILE: &str = "/etc/crontab";
+const SYSTEM_DIR: &str = "/etc/cron.d";
+
+/// One crontab.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Source {
+    /// That of a user, which crontab(1) manages.
+    User { name: String, is_caller: bool },
+    /// A file whose lines name their users.
+    System(PathBuf),
+}
+
+impl Source {
+    /// The crontab at `path`.
+    ///
+    /// # Errors
+    /// If cron reads no such file.
+    pub(super) fn named(path: &Path) -> Result<Self, String> {
+        let parent = path.parent().map(|dir| Path::new(".").join(dir).canonicalize());
+        let whole = parent.and_then(Result::ok).zip(path.file_name());
+        match whole.map(|(dir, name)| dir.join(name)) {
+            Some(path) if path == Path::new(SYSTEM_FILE) => Ok(Self::System(path)),
+            Some(path) if path.parent() == Some(Path::new(SYSTEM_DIR)) => Ok(Self::System(path)),
+            _ => Err(format!(
+                "{} is neither {SYSTEM_FILE} nor a file in {SYSTEM_DIR}; see --user and --all",
+                shown(path)
+            )),
+        }
+    }
+
+    /// All crontabs of this host.
+    pub(super) fn all(dialect: Dialect) -> Result<Vec<Self>, String> {
+        let users = files_in(&spool_dir(Path::new("/"), dialect))?.into_iter().filter_map(|path| {
+            Some(Self::User { name: path.file_name()?.to_str()?.to_owned(), is_caller: false })
+        });
+        let main = Some(PathBuf::from(SYSTEM_FILE)).filter(|path| path.exists());
+        let system = main.into_iter().chain(files_in(Path::new(SYSTEM_DIR))?);
+        Ok(users.chain(system.map(Self::System)).collect())
+    }
+
+    /// Its name in messages.
+    pub(super) fn label(&self) -> String {
+        match self {
+            Self::User { name, .. } => format!("crontab of {}", escape_control(name)),
+            Self::System(path) => shown(path),
+        }
+    }
+
+    /// The parts of the name of its set, without the node.
+    pub(super) fn set_name(&self) -> (&'static str, String) {
+        match self {
+            Self::User { name, .. } => ("crontab", name.clone()),
+            Self::System(path) if path == Path::new(SYSTEM_FILE) => ("etc", "crontab".into()),
+            Self::System(path) => {
+                ("cron.d", path.file_name().unwrap_or_default().to_string_lossy().into_owned())
+            }
+        }
+    }
+
+    /// Why cron does not read it. Only root can tell that for the crontab of a user.
+    pub(super) fn why_ignored(&self, dialect: Dialect) -> Option<String> {
+        let (path, kind) = match self {
+            Self::User { name, .. } => {
+                (spool_dir(Path::new("/"), dialect).join(name), CrontabKind::Spool)
+            }
+            Self::System(path) => (path.clone(), CrontabKind::System),
+        };
+        let is_hidden =
+            kind == CrontabKind::Spool && (crate::sys::user::uid() != 0 || !path.exists());
+        if is_hidden { None } else { ignored_by_cron(&path, kind, dialect) }
+    }
+
+    /// Whether it is a file of an installed package, whose next upgrade may replace it.
+    pub(super) fn belongs_to_package(&self) -> bool {
+        matches!(self, Self::System(path) if package_of(path).is_some())
+    }
+
+    /// Its content. A user without a crontab has an empty one.
+    pub(super) fn read(&self) -> Result<Vec<u8>, String> {
+        let bytes = match self {
+            Self::User { .. } => match self.crontab("-l", Stdio::null()) {
+                Err(why) if why.contains("no crontab for") => Vec::new(),
+                result => result?,
+            },
+            Self::System(path) => {
+                let mut bytes = Vec::new();
+                let read = |file: File| file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes);
+                File::open(path).and_then(read).map_err(|error| error.to_string())?;
+                bytes
+            }
+        };
+        if bytes.len() as u64 > FILE_MAX_BYTES {
+            return Err(format!("it is larger than {FILE_MAX_BYTES} bytes"));
+        }
+        Ok(bytes)
+    }
+
+    /// Replaces its content atomically.
+    pub(super) fn write(&self, bytes: &[u8]) -> Result<(), String> {
+        let text = |error: io::Error| error.to_string();
+        match self {
+            Self::User { .. } => {
+                // From a pipe, crontab(1) would install a part if this process were killed.
+                let mut file = tempfile::tempfile().map_err(text)?;
+                file.write_all(bytes).and_then(|()| file.rewind()).map_err(text)?;
+                self.crontab("-", file.into()).map(drop)
+            }
+            Self::System(path) => {
+                let old = fs::metadata(path).map_err(text)?;
+                replace(path, bytes, (old.uid(), old.gid()), old.mode() & 0o777).map_err(text)
+            }
+        }
+    }
+
+    /// Runs crontab(1), and returns what it prints.
+    fn crontab(&self, argument: &str, input: Stdio) -> Result<Vec<u8>, String> {
+        let mut command = Command::new("crontab");
+        if let Self::User { name, is_caller: false } = self {
+            command.args(["-u", name]);
+        }
+        // With CRONTAB_NOHEADER=N, each round trip would add Debian's header once more.
+        command.arg(argument).env("LC_ALL", "C").env_remove("CRONTAB_NOHEADER").stdin(input);
+        let Output { status, stdout, stderr } =
+            command.output().map_err(|error| format!("cannot run crontab: {error}"))?;
+        if status.success() {
+            return Ok(stdout);
+        }
+        let said = String::from_utf8_lossy(&stderr);
+        Err(format!("crontab has failed ({status}): {}", escape_control(said.trim())))
+    }
+}
+
+/// The files in `dir` that are not hidden, in order; none if it does not exist.
+fn files_in(dir: &Path) -> Result<Vec<PathBuf>, String> {
+    let list = || fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect();
+    let mut files: Vec<PathBuf> = match list() {
+        io::Result::Ok(files) => files,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        Err(error) => return Err(format!("{}: {error}", shown(dir))),
+    };
+    let is_hidden = |name: &std::ffi::OsStr| name.as_encoded_bytes().starts_with(b".");
+    files.retain(|path| path.is_file() && !path.file_name().is_some_and(is_hidden));
+    files.sort();
+    Ok(files)
+}
