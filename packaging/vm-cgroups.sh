@@ -90,7 +90,7 @@ service() {
 limits() {
     step "limits and usage are those of the whole run"
     local five='for n in 1 2 3 4 5; do dd if=/dev/zero bs=20M count=1 2>/dev/null | sleep 5 & done; wait'
-    define hungry "$five" '"limits": {"total_memory": "50MiB"}'
+    define hungry "${five/sleep 5/sleep 600}" '"limits": {"total_memory": "50MiB"}'
     check "its own limit" prints 'out of memory: it reached its limits.total_memory' \
         bellwether run -f hungry
     define large "$five" '"limits": {"total_memory": "200MiB"}'
