@@ -49,7 +49,8 @@ fn serve_with(answers: &'static [&'static str]) -> (SocketAddr, Receiver<Request
     (address, requests)
 }
 
-/// Starts a mail server, and passes on what clients send in each connection.
+/// Starts a mail server, and passes on what clients send in each connection. It rejects addresses
+/// with the word `gone`.
 fn serve_mail() -> (SocketAddr, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
@@ -65,7 +66,9 @@ fn serve_mail() -> (SocketAddr, Receiver<String>) {
                     "." if in_data => "250 taken",
                     _ if in_data => continue,
                     "DATA" => "354 go on",
-                    "EHLO" => "250 AUTH PLAIN",
+                    "EHLO" => "250 AUTH GSSAPI NTLM PLAIN",
+                    "AUTH" if line != "AUTH PLAIN" => "535 not this way",
+                    "RCPT" if line.contains("gone") => "550 no such user",
                     "AUTH" => "334 ",
                     "QUIT" => "221 bye",
                     _ if said.contains("AUTH") && !said.contains("MAIL") => "235 welcome",
@@ -260,13 +263,16 @@ fn the_script_for_mails_sends_a_whole_mail() {
     let (address, mails) = serve_mail();
     let config = format!(
         "url = \"smtp://{address}\"\nuser = \"ann:secret\"\nmail-from = \"cron@a.example\"\n\
-         mail-rcpt = \"ann@a.example\"\nmail-rcpt = \"bob@a.example\"\n"
+         mail-rcpt = \"ann@a.example\"\nmail-rcpt = \"gone@a.example\"\n\
+         mail-rcpt = \"bob@a.example\"\n"
     );
-    run_script("mail", &config, &notice("failure", "backup", "backup failed."));
+    let output = output_of("mail", &config, &notice("failure", "backup", "backup failed."));
+    let said = (output.status.code(), String::from_utf8_lossy(&output.stdout));
+    assert_eq!(said, (Some(0), "not delivered: gone@a.example: 550 no such user\n".into()));
     let mail = mails.recv_timeout(DEADLINE).expect("a mail");
     for wanted in [
         "RCPT TO:<bob@a.example>",
-        "\nFrom: cron@a.example\nTo: ann@a.example,bob@a.example\n",
+        "\nFrom: cron@a.example\nTo: ann@a.example,gone@a.example,bob@a.example\n",
         "\nSubject: =?UTF-8?B?YmFja3VwIGZhaWw=?=\n =?UTF-8?B?ZWQu?=\nMessage-ID: <notice.17-",
         "\nDate: ",
     ] {
@@ -310,6 +316,42 @@ fn an_agent_tells_of_a_failure_by_mail_and_by_webhook() {
         "\n  Call Ann.\n",
     ] {
         assert!(mail.contains(wanted), "{wanted}: {mail}");
+    }
+}
+
+#[test]
+fn a_rejected_address_harms_no_other_and_is_named() {
+    let (server, mails) = serve_mail();
+    let mut agent = Agent::builder()
+        .flag("--mail-host", &server.to_string())
+        .flag("--mail-from", "Cron <cron@a.example>")
+        .start();
+    let job = |name: &str, to: &str| {
+        json!({
+            "name": name, "schedule": "@manually", "command": "false", "owner_email": to,
+        })
+    };
+    let both = job("both", "gone@a.example, Ann <ann@a.example>");
+    agent.post("/v1/jobs?runoncreate=true", &both).expect(201);
+    let mail = mails.recv_timeout(DEADLINE).expect("a mail");
+    for wanted in [
+        "\nMAIL FROM:<cron@a.example>",
+        "\nRCPT TO:<ann@a.example>\nDATA\n",
+        "\nFrom: Cron <cron@a.example>\n",
+    ] {
+        assert!(mail.contains(wanted), "{wanted}: {mail}");
+    }
+    let rejected = "gone@a.example: 550 no such user";
+    let line = agent.wait_for_log("has not reached all its addresses");
+    assert!(line.contains(rejected), "{line}");
+    let stored = agent.post("/v1/jobs", job("alone", "the team, gone@a.example")).expect(201);
+    let warning = "owner_email: \"the team\" is not a mail address; write ann@example.org";
+    assert_eq!(stored.json()["warnings"], json!([warning]));
+    for (name, others) in [("both", true), ("alone", false)] {
+        let tested = agent.post(&format!("/v1/jobs/{name}/notify-test"), "").expect(200).json();
+        let reason = tested[0]["reason"].as_str().expect("a reason");
+        assert!(tested[0]["delivered"] == false && reason.contains(rejected), "{tested}");
+        assert_eq!(reason.ends_with("the others have got it"), others, "{tested}");
     }
 }
 

@@ -22,7 +22,7 @@ impl Findings {
     /// The settings of the agent for notifications, without the password in `mail-password-file`.
     pub(super) fn notifications(&mut self, values: &Values, world: &World) -> NotificationSettings {
         let text = |name| values.text(name).unwrap_or_default();
-        let mail_server = self.mail_server(values);
+        let mail_server = self.mail_server(values, world);
         let mail_from = match values.text("mail-from") {
             None if mail_server.is_some() => format!("bellwether@{}", world.hostname),
             from => from.unwrap_or_default(),
@@ -97,7 +97,7 @@ impl Findings {
         }
     }
 
-    fn mail_server(&mut self, values: &Values) -> Option<MailServer> {
+    fn mail_server(&mut self, values: &Values, world: &World) -> Option<MailServer> {
         if let Some(given) = values.given("mail-password") {
             if values.given("mail-password-file").is_some() {
                 self.add_error(given, "is given beside mail-password-file");
@@ -107,6 +107,9 @@ impl Findings {
                      processes; mail-password-file keeps it in a file"
                 ));
             }
+        }
+        if let Some(given) = values.given("mail-ca-file").filter(|it| !it.text.starts_with('/')) {
+            self.add_error(given, "must be an absolute path");
         }
         let (given, host) = values.all("mail-host").next()?;
         // The port of a host with a port counts.
@@ -124,7 +127,8 @@ impl Findings {
         let port = if port == SMTP_PORT { values.count("mail-port") as u16 } else { port };
         let text = |name| values.text(name).unwrap_or_default();
         let (username, password) = (text("mail-username"), text("mail-password"));
-        Some(MailServer { host, port, username, password })
+        let (ca_file, client_name) = (values.text("mail-ca-file"), world.hostname.clone());
+        Some(MailServer { host, port, username, password, ca_file, client_name })
     }
 }
 

@@ -15,6 +15,9 @@ impl NotificationValue {
         let text = text.trim();
         let read = match self {
             Self::Addresses => addresses(text),
+            Self::Sender => {
+                addresses(text).map(|all| if all.is_empty() { all } else { text.into() })
+            }
             Self::Command => program(text),
             Self::Url | Self::UrlOrCommand if is_url(text) => url(text),
             Self::Url => Err(format!("{} is not an HTTP URL", quoted(text))),
@@ -31,6 +34,7 @@ impl NotificationValue {
     pub(crate) fn example(self) -> &'static str {
         match self {
             Self::Addresses => "ops@example.com",
+            Self::Sender => "Cron <cron@example.com>",
             Self::Command => "/usr/share/bellwether/notify/slack",
             Self::Url => "https://cron.example.com",
             Self::UrlOrCommand => "https://watch.example.com/ping/bellwether",

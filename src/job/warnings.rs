@@ -6,6 +6,7 @@
 use serde_json::{Map, Value};
 
 use super::fields::http;
+use super::fields::mailbox::mailboxes;
 use super::fields::policy::{Catchup, Concurrency, RunOn};
 use super::fields::process::{Executor, RUN_VARIABLES};
 use super::fields::value::Texts;
@@ -175,6 +176,8 @@ pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<St
         let (near, key) = (near(key, &mut known), shown_name(key));
         warnings.push(format!("executor_config.{key}: is kept, but has no effect{near}"));
     }
+    let unusable = mailboxes(&spec.owner_email).filter_map(Result::err);
+    warnings.extend(unusable.map(|why| format!("owner_email: {why}")));
     warnings
 }
 

@@ -8,7 +8,8 @@ use super::facts::NotificationFacts;
 use super::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
 use super::message::{MessageLimits, NotificationMessage, output_record, told};
 use super::payload::{Payload, payload};
-use super::settings::{Heartbeat, MailServer, NotificationSettings};
+use super::settings::{Heartbeat, NotificationSettings};
+use super::smtp;
 use super::template::Template;
 use crate::cron::civil::format_utc;
 use crate::exec::order::{INPUT_MAX_BYTES, Program, TAIL_MAX_BYTES};
@@ -97,7 +98,10 @@ fn deliver(
             };
             let mail = NotificationMail::new(message, addresses, text);
             let (program, input) = match &settings.mail_server {
-                Some(server) => curl(through(server, &mail, addresses, &settings.mail_from)),
+                Some(server) => {
+                    let limit = ("max-time", Some(SECONDS_MAX.into()));
+                    curl(smtp::options(server, &mail, addresses).into_iter().chain([limit]))
+                }
                 None => (words(&SENDMAIL), mail.to_message()),
             };
             (program, input, if is_output { INPUT_MAX_BYTES } else { MAIL_MAX_BYTES })
@@ -188,34 +192,6 @@ fn post(
     options.push(("max-redirs", Some("10".into())));
     options.extend(headers.into_iter().map(|header| ("header", Some(header))));
     options.push(("data-raw", Some(body.unwrap_or_else(|| payload(message, limits)))));
-    options
-}
-
-/// The options that send `mail` through a mail server.
-fn through(server: &MailServer, mail: &NotificationMail, to: &str, from: &str) -> Vec<CurlOption> {
-    let MailServer { host, port, username, password } = server;
-    let scheme = if *port == 465 { "smtps" } else { "smtp" };
-    let is_local = matches!(&**host, "localhost" | "127.0.0.1" | "[::1]");
-    // A password must not cross a network that anybody can read.
-    let needs_tls = !password.is_empty() && !is_local;
-    let mut options = vec![
-        ("url", Some(format!("{scheme}://{host}:{port}"))),
-        ("proto", Some("=smtp,smtps".into())),
-        ("silent", None),
-        ("show-error", None),
-        ("max-time", Some(SECONDS_MAX.into())),
-        (if needs_tls { "ssl-reqd" } else { "ssl" }, None),
-        ("mail-from", Some(from.to_owned())),
-    ];
-    options.extend(to.split(", ").map(|address| ("mail-rcpt", Some(address.to_owned()))));
-    if !username.is_empty() {
-        options.push(("user", Some(format!("{username}:{password}"))));
-    }
-    let headers = mail.headers().map(|header| header.replace('\n', "\r\n"));
-    options.extend(headers.map(|header| ("header", Some(header))));
-    let text = mail.text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\r\n");
-    let kind = "type=text/plain; charset=utf-8;encoder=quoted-printable";
-    options.push(("form", Some(format!("=\"{text}\";{kind}"))));
     options
 }
 

@@ -5,6 +5,7 @@ use super::message::{MessageLimits, NotificationMessage};
 use super::output::output_text;
 use super::readable::{indented, last_lines, mail_date};
 use crate::ident::NotificationId;
+use crate::job::fields::mailbox::{Mailbox, mailboxes};
 use crate::text::{escape_control, shortened, to_base64};
 
 /// Most bytes of a mail.
@@ -24,6 +25,8 @@ const WORD_MAX_BYTES: usize = 45;
 /// A mail. Its headers are in one line each.
 pub(super) struct NotificationMail {
     headers: Vec<(&'static str, String)>,
+    /// The address of the sender; empty if the mail program chooses it.
+    pub(super) sender: String,
     /// The text, with a line end after each line.
     pub(super) text: String,
 }
@@ -50,13 +53,16 @@ impl NotificationMail {
             ("Message-ID", id(message.id)),
             ("Auto-Submitted", "auto-generated".into()),
         ];
-        if !settings.mail_from.is_empty() {
-            headers.insert(0, ("From", settings.mail_from.clone()));
+        let senders: Vec<Mailbox<'_>> = mailboxes(&settings.mail_from).flatten().collect();
+        if !senders.is_empty() {
+            let all: Vec<String> = senders.iter().map(with_name).collect();
+            headers.insert(0, ("From", all.join(", ")));
         }
         if let Some(first) = message.single().and_then(|facts| facts.notification.first) {
             headers.push(("References", id(first)));
         }
-        Self { headers, text }
+        let sender = senders.first().map_or("", |sender| sender.address).to_owned();
+        Self { headers, sender, text }
     }
 
     /// The headers, some of which have several lines.
@@ -77,6 +83,19 @@ impl NotificationMail {
         message.push_str("MIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n");
         message.push_str(&format!("Content-Transfer-Encoding: {encoding}\n\n{text}"));
         message
+    }
+}
+
+/// A mailbox as a header has it.
+fn with_name(mailbox: &Mailbox<'_>) -> String {
+    let (name, address) = (mailbox.plain_name(), mailbox.address);
+    if name.is_empty() {
+        return address.to_owned();
+    }
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b" -_".contains(&byte));
+    match encoded_words(&name) {
+        words if words != name || is_plain => format!("{words} <{address}>"),
+        _ => format!("\"{}\" <{address}>", name.replace('\\', "\\\\").replace('"', "\\\"")),
     }
 }
 

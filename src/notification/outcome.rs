@@ -1,6 +1,7 @@
 //! Decides from the end of a delivery process whether its message was delivered, or why not.
 
 use super::settings::NotificationSettings;
+use super::smtp::SmtpLog;
 use crate::api::why_not_started;
 use crate::exec::order::{EndCause, Exit, ExitStatus, ListedRun};
 use crate::job::fields::http;
@@ -12,6 +13,17 @@ const QUOTE_MAX_BYTES: usize = 300;
 /// A word of a URL or of a header counts as a secret from this length on, in bytes.
 const SECRET_MIN_BYTES: usize = 8;
 const MASK: &str = "********";
+/// Begins each line in which a command that succeeds names what it could not deliver.
+const NOT_DELIVERED: &str = "not delivered: ";
+/// Most rejected recipients that one line names.
+const REJECTED_MAX: usize = 10;
+
+/// What people must know about a message that counts as delivered, in one line.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Caveat {
+    /// Some addresses did not get the message.
+    Partial(String),
+}
 
 /// Whether `process` has delivered its message to `recipient`, or else why not, in one line.
 /// `None` while it runs.
@@ -26,6 +38,7 @@ pub fn outcome(
         ListedRun::Explained(_, message) => Err(quote(&String::from_utf8_lossy(message))),
         ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _) => match recipient {
             Recipient::Webhook(url) => of_request(exit, url, settings),
+            Recipient::Mail(_) if settings.mail_server.is_some() => of_mail(exit),
             Recipient::Mail(_) | Recipient::Command(_) => of_process(exit, &exit.tail),
         },
     })
@@ -36,6 +49,42 @@ pub fn is_rejection(process: &ListedRun) -> bool {
     let (ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _)) = process else { return false };
     let status = http::status(&exit.tail).map_or(0, |(_, status)| status);
     status >= 400 && !matches!(status, 408 | 429 | 502..=504)
+}
+
+/// The caveat about a `process` whose [`outcome`] is a success, if there is one.
+pub fn caveat(
+    process: &ListedRun,
+    recipient: &Recipient,
+    settings: &NotificationSettings,
+) -> Option<Caveat> {
+    let (ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _)) = process else { return None };
+    let rejected = match recipient {
+        Recipient::Webhook(_) => return None,
+        Recipient::Mail(_) if settings.mail_server.is_some() => SmtpLog::new(&exit.tail).rejected(),
+        Recipient::Mail(_) | Recipient::Command(_) => {
+            let output = String::from_utf8_lossy(&exit.tail);
+            output
+                .lines()
+                .filter_map(|line| Some(line.strip_prefix(NOT_DELIVERED)?.into()))
+                .collect()
+        }
+    };
+    (!rejected.is_empty()).then(|| Caveat::Partial(listed(&rejected)))
+}
+
+fn of_mail(exit: &Exit) -> Result<(), String> {
+    let log = SmtpLog::new(&exit.tail);
+    of_process(exit, log.errors().as_bytes()).map_err(|why| match exit.status {
+        ExitStatus::Code(code) => listed(&[vec![why], log.details(code)].concat()),
+        ExitStatus::Signal(_) => why,
+    })
+}
+
+fn listed(clauses: &[String]) -> String {
+    let mut shown: Vec<String> = clauses.iter().take(REJECTED_MAX).map(|it| quote(it)).collect();
+    let left_out = clauses.len() - shown.len();
+    shown.extend((left_out > 0).then(|| format!("and {left_out} more")));
+    shown.join("; ")
 }
 
 /// The outcome of a request, for which curl has printed the body and then the status.
@@ -157,6 +206,20 @@ mod tests {
             (exit(7, "curl: (7) refused\n\nHTTP status 000\n"), "exit code 7: curl: (7) refused"),
         ] {
             check(&ListedRun::Ended(exit), &Recipient::Webhook(URL.into()), wanted);
+        }
+    }
+
+    #[test]
+    fn a_command_can_name_the_recipients_that_it_has_not_reached() {
+        let many = "not delivered: a\n".repeat(REJECTED_MAX + 2);
+        for (output, wanted) in [
+            ("sent; not delivered: none\n", None),
+            ("sent\nnot delivered: a: 550\nnot delivered: b\n", Some("a: 550; b".to_owned())),
+            (&many, Some("a; ".repeat(REJECTED_MAX) + "and 2 more")),
+        ] {
+            let (process, to) = (ListedRun::Ended(exit(0, output)), Recipient::Command("a".into()));
+            let found = caveat(&process, &to, &NotificationSettings::default());
+            assert_eq!(found, wanted.map(Caveat::Partial));
         }
     }
 

@@ -10,7 +10,8 @@ pub struct NotificationSettings {
     /// The rules for jobs that have none of their own. The address [`OWNER`](super::OWNER) stands
     /// for the owner of the job.
     pub rules: Vec<NotificationRule>,
-    /// The sender of mails; if empty, the mail program chooses it. A [`MailServer`] needs one.
+    /// The sender of mails, perhaps with a name; if empty, the mail program chooses it. A
+    /// [`MailServer`] needs one.
     pub mail_from: String,
     /// The beginning of the subject of each mail; may be empty.
     pub mail_subject_prefix: String,
@@ -34,7 +35,7 @@ pub struct NotificationSettings {
 }
 
 /// A server that takes mails over SMTP.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MailServer {
     /// Its name or address.
     pub host: String,
@@ -44,6 +45,10 @@ pub struct MailServer {
     pub username: String,
     /// The password of that user.
     pub password: String,
+    /// The absolute path of the certificates to trust.
+    pub ca_file: Option<String>,
+    /// The name with which this host greets the server.
+    pub client_name: String,
 }
 
 /// How a webhook wants its requests.

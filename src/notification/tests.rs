@@ -592,11 +592,13 @@ fn a_mail_server_gets_the_password_and_the_mail_on_the_standard_input() {
     world.settings.mail_from = "cron@example.org".into();
     for (host, port, password, wanted) in [
         ("mail.example.org", 587, "s\"ecret", &["ssl-reqd", r#"user = "ann:s\"ecret""#][..]),
-        ("localhost", 25, "a", &["ssl", r#"url = "smtp://localhost:25""#]),
-        ("mail.example.org", 465, "", &["ssl", r#"url = "smtps://mail.example.org:465""#]),
+        ("localhost", 25, "a", &["ssl", r#"url = "smtp://localhost:25/n1.example.org""#]),
+        ("mail.example.org", 465, "", &[r#"url = "smtps://mail.example.org:465/n1.example.org""#]),
     ] {
         let (host, username, password) = (host.into(), "ann".into(), password.into());
-        world.settings.mail_server = Some(MailServer { host, port, username, password });
+        let (ca_file, client_name) = (None, "n1.example.org".into());
+        world.settings.mail_server =
+            Some(MailServer { host, port, username, password, ca_file, client_name });
         let failure = notification(job, NotificationKind::Failure, "03:31", Some(run));
         let to = Recipient::Mail("ann@example.org, bob@example.org".into());
         let options = options(&world.compose(&to, &[failure], 0));
@@ -608,6 +610,22 @@ fn a_mail_server_gets_the_password_and_the_mail_on_the_standard_input() {
         for wanted in wanted.iter().chain(&always) {
             assert!(options.iter().any(|option| option == wanted), "{wanted}: {options:?}");
         }
+    }
+}
+
+#[test]
+fn a_sender_may_have_any_name() {
+    let mut world = World::new();
+    let job = world.job(named("backup"));
+    for (from, header) in [
+        ("cron", "cron"),
+        ("Cron Daemon <a@b>", "Cron Daemon <a@b>"),
+        (r#"Cron: "db" <a@b>"#, r#""Cron: \"db\"" <a@b>"#),
+        ("\"Jörg, Ops\" <a@b>", "=?UTF-8?B?SsO2cmcsIE9wcw==?= <a@b>"),
+    ] {
+        world.settings.mail_from = from.into();
+        let mail = world.mail(&[notification(job, NotificationKind::Late, "03:31", None)], 0);
+        assert!(mail.starts_with(&format!("From: {header}\n")), "{mail}");
     }
 }
 
@@ -708,7 +726,8 @@ fn the_rules_of_the_agent_can_name_the_owner_of_a_job() {
         ("ann@example.org", vec![], "ops, ann@example.org"),
         ("ann@example.org,bob", vec![], "ops, ann@example.org, bob"),
         ("", vec![], "ops"),
-        ("Ann <ann@example.org>", vec![], "ops"),
+        ("Ann <ann@example.org>", vec![], "ops, ann@example.org"),
+        ("the shop team, ann@example.org", vec![], "ops, ann@example.org"),
         ("ann@example.org", vec![rule("own")], "own"),
     ]
     .into_iter()

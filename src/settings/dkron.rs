@@ -41,9 +41,14 @@ pub(super) const DKRON: &[Setting] = &[
         "A file with that password. Only the user of the agent or root may have access to the \
          file, but the group of the agent may read a file of root. SIGHUP reads it again.",
     ),
-    Setting::new("mail-from", "ADDRESS", ValueKind::Notification(NotificationValue::Addresses))
+    Setting::new("mail-ca-file", "FILE", ValueKind::Path).help(
+        "Requires TLS, and trusts the certificates in FILE. FILE \
+         may hold the self-signed certificate of the server. The path must be absolute, and the \
+         default user of jobs must be able to read the file.",
+    ),
+    Setting::new("mail-from", "ADDRESS", ValueKind::Notification(NotificationValue::Sender))
         .or_else("what sendmail chooses, or bellwether at the host name if mail-host is set")
-        .help("The sender of mails."),
+        .help("The sender of mails, as in cron@example.com or Cron <cron@example.com>."),
     Setting::new("mail-subject-prefix", "TEXT", ValueKind::Text)
         .help("Begins the subject of each mail with TEXT."),
     Setting::new("mail-payload", "TEMPLATE", ValueKind::Notification(NotificationValue::Template))

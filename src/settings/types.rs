@@ -77,6 +77,8 @@ pub enum ValueKind {
 pub enum NotificationValue {
     /// Mail addresses, separated by commas.
     Addresses,
+    /// A mail address, perhaps with a name.
+    Sender,
     /// A program with its arguments.
     Command,
     /// A URL.

@@ -29,6 +29,7 @@ fn the_settings_make_rules_for_jobs_that_have_none() {
     for (flags, rules) in [
         (&[][..], vec![]),
         (&["--notify-mail", "ann@a.org,bob"], vec![rule("ann@a.org, bob")]),
+        (&["--notify-mail", "Ann <ann@a.org>"], vec![rule("ann@a.org")]),
         (&["--notify-webhook=http://a/"], vec![webhook("http://a/")]),
         (
             &["--notify-mail=a", "--notify-on=success,failure", "--notify-after=2"],
@@ -63,8 +64,8 @@ fn a_mail_server_has_an_address_a_port_and_perhaps_a_password() {
         (&["--mail-host=127.0.0.1", "--mail-port=2525"], "127.0.0.1", 2_525),
         (&["--mail-host=::1"], "[::1]", 25),
     ] {
-        let (host, username, password) = (host.to_owned(), String::new(), String::new());
-        let server = MailServer { host, port, username, password };
+        let (host, client_name) = (host.to_owned(), "alpha.example".to_owned());
+        let server = MailServer { host, port, client_name, ..MailServer::default() };
         let notifications = notifications(flags);
         assert_eq!(notifications.mail_server, Some(server), "{flags:?}");
         assert_eq!(notifications.mail_from, "bellwether@alpha.example");
@@ -99,7 +100,9 @@ fn links_and_heartbeats_are_read() {
 #[test]
 fn wrong_settings_for_notices_are_refused_with_a_reason() {
     for (flag, why) in [
-        ("--notify-mail=Ann <a@b>", "\"Ann <a@b>\" is not a mail address; write ann@example.org"),
+        ("--notify-mail=Ann a@b", "\"Ann a@b\" is not a mail address; write ann@example.org"),
+        ("--mail-from=Cron <>", "\"Cron <>\" is not a mail address"),
+        ("--mail-ca-file=ca.pem", "must be an absolute path"),
         ("--notify-mail=", "must not be empty"),
         ("--notify-on=failed", "must hold \"failure\", \"recovery\""),
         ("--notify-webhook=ftp://a", "\"ftp://a\" is not an HTTP URL"),

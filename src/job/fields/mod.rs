@@ -5,6 +5,7 @@
 
 pub mod http;
 pub mod limits;
+pub mod mailbox;
 pub mod notify;
 pub mod policy;
 pub mod process;

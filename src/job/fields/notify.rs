@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+use super::mailbox::mailboxes;
 use super::value::{
     FieldType, Invalid, MASK, OptionalDuration, Word, asks_for_nothing, check_text,
 };
@@ -226,18 +227,14 @@ pub(in crate::job) fn schema(json: &[u8]) -> u16 {
     if stored_rules(json).iter().any(has_output) { REPORTS_SCHEMA } else { 5 }
 }
 
-/// Mail addresses or names of local users, separated by `, `.
+/// Mail addresses or names of local users, separated by `, `. Display names are left out.
 ///
 /// # Errors
 /// What is wrong with `text`, as a clause.
 pub fn addresses(text: &str) -> Result<String, String> {
     check_text(text, RECIPIENT_MAX_BYTES)?;
-    let all: Vec<&str> = text.split(',').map(str::trim).filter(|one| !one.is_empty()).collect();
-    let is_strange = |c: char| c.is_control() || c.is_whitespace() || "<>()[]:;\"\\|".contains(c);
-    match all.iter().find(|one| one.contains(is_strange) || one.starts_with('-')) {
-        Some(one) => Err(format!("{} is not a mail address; write ann@example.org", quoted(one))),
-        None => Ok(all.join(", ")),
-    }
+    let all = mailboxes(text).map(|mailbox| Ok(mailbox?.address));
+    Ok(all.collect::<Result<Vec<_>, String>>()?.join(", "))
 }
 
 /// A program with its arguments, as it was written.

@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use super::notify::{addresses, stored_rules};
+use super::mailbox::mailboxes;
+use super::notify::stored_rules;
 use crate::ident::RecipientId;
 use crate::job::NotificationRule;
 use crate::job::format::canonical::peek;
@@ -73,9 +74,10 @@ fn names_owner(addresses: &str) -> bool {
     addresses.split(", ").any(|address| address == OWNER)
 }
 
-/// `rule` with the addresses of the owner of a job, if they are valid.
+/// `rule` with the valid addresses of the owner of a job.
 fn for_owner(rule: &NotificationRule, owner: &str) -> NotificationRule {
-    let owner = addresses(owner).unwrap_or_default();
+    let owner: Vec<&str> = mailboxes(owner).flatten().map(|mailbox| mailbox.address).collect();
+    let owner = owner.join(", ");
     let all = rule.mail.split(", ").map(|address| if address == OWNER { &*owner } else { address });
     let all: Vec<&str> = all.filter(|address| !address.is_empty()).collect();
     NotificationRule { mail: all.join(", "), ..rule.clone() }

@@ -15,7 +15,8 @@ use crate::node::effect::{Effect, Level};
 use crate::node::{BY_NODE, Core, Node};
 use crate::notification;
 use crate::notification::{
-    Delivery, DeliveryStep, DropCause, MESSAGE_MAX, MessageContext, OpenMessage, Outbox, Watch,
+    Caveat, Delivery, DeliveryStep, DropCause, MESSAGE_MAX, MessageContext, OpenMessage, Outbox,
+    Recipient, Watch,
 };
 use crate::store::{
     NODE_ALERTS_SCHEMA, NOTIFICATIONS_SCHEMA, Notification, NotificationChanges, Record,
@@ -272,7 +273,10 @@ impl Leader {
             let is_rejected = core.deliveries.get(&run).is_some_and(notification::is_rejection);
             let is_first = message.attempt == 1;
             let goes_on = message.attempted(result.is_ok(), now);
-            let Err(reason) = result else { continue };
+            let Err(reason) = result else {
+                core.log_caveat(run, &message.recipient);
+                continue;
+            };
             core.forget_delivery(run);
             let fields = vec![("to", message.recipient.label()), ("reason", reason)];
             if is_rejected && message.reject() {
@@ -444,6 +448,21 @@ impl Core {
         };
         let old = self.deliveries.iter().filter(is_old).map(|(run, _)| *run);
         old.collect::<Vec<_>>().into_iter().for_each(|run| self.forget_delivery(run));
+    }
+
+    /// The caveat about the process `run`, which has delivered its message.
+    pub(super) fn caveat(&self, run: RunId, recipient: &Recipient) -> Option<Caveat> {
+        notification::caveat(self.deliveries.get(&run)?, recipient, &self.settings.notifications)
+    }
+
+    fn log_caveat(&mut self, run: RunId, recipient: &Recipient) {
+        let (level, text, reason) = match self.caveat(run, recipient) {
+            None => return,
+            Some(Caveat::Partial(reason)) => {
+                (Level::Error, "a notification has not reached all its addresses", reason)
+            }
+        };
+        self.log(level, text, vec![("to", recipient.label()), ("reason", reason)]);
     }
 
     fn forget_delivery(&mut self, run: RunId) {

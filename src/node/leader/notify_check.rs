@@ -9,7 +9,7 @@ use crate::job::NotificationKind;
 use crate::node::Core;
 use crate::node::unavailable::overloaded_by;
 use crate::notification;
-use crate::notification::Recipient;
+use crate::notification::{Caveat, Recipient};
 use crate::store::Notification;
 use crate::time::Mono;
 
@@ -94,6 +94,12 @@ impl Leader {
                     notification::outcome(process, recipient, &core.settings.notifications)
                 };
                 message.result = core.deliveries.get(run).and_then(outcome);
+                match core.caveat(*run, recipient).filter(|_| message.result == Some(Ok(()))) {
+                    Some(Caveat::Partial(why)) => {
+                        message.result = Some(Err(format!("{why}; the others have got it")));
+                    }
+                    None => {}
+                }
                 if message.result.is_none() && running.until <= core.now.mono {
                     message.result = Some(Err("timed out".into()));
                 }
