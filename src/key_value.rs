@@ -1,8 +1,8 @@
 //! Reads files of `key = value` lines: the configuration of an agent, and the policy of a launcher.
 //!
-//! A `#` at the start of a line or after a blank begins a comment. A key that accepts several
-//! values may be repeated. Reading continues after an error, so that all errors are reported at
-//! once.
+//! A `#` at the start of a line or after a blank begins a comment, unless it is between double
+//! quotes. A key that accepts several values may be repeated. Reading continues after an error, so
+//! that all errors are reported at once.
 
 use crate::text::{self, quoted};
 
@@ -158,7 +158,16 @@ fn parse_line<K: Key>(
 
 /// Where the comment begins; the length of `line` if there is none.
 fn comment_start(line: &[u8]) -> usize {
-    let starts =
-        |at: &usize| line[*at] == b'#' && (*at == 0 || matches!(line[*at - 1], b' ' | b'\t'));
-    (0..line.len()).find(starts).unwrap_or(line.len())
+    // `start` is the first `#` after an open quote. It counts if that quote is never closed.
+    let (mut start, mut is_quoted, mut before) = (None, false, b' ');
+    for (at, &byte) in line.iter().enumerate() {
+        match byte {
+            b'#' if matches!(before, b' ' | b'\t') && !is_quoted => return at,
+            b'#' if matches!(before, b' ' | b'\t') => start = start.or(Some(at)),
+            b'"' if before != b'\\' => (start, is_quoted) = (None, !is_quoted),
+            _ => {}
+        }
+        before = if before == b'\\' && byte == b'\\' { 0 } else { byte };
+    }
+    start.unwrap_or(line.len())
 }

@@ -455,6 +455,28 @@ fn a_webhook_that_fails_at_first_gets_the_same_notice_again() {
 }
 
 #[test]
+fn a_webhook_that_redirects_to_a_page_has_the_message_and_a_test_names_the_page() {
+    let (hook, requests) = serve_with(&[
+        "303 See Other\r\nLocation: /page?key\r\nContent-Length: 0",
+        OK,
+        "302 Found\r\nLocation: /page\r\nContent-Length: 0",
+        "405 Method Not Allowed\r\n\r\nonly GET",
+    ]);
+    let agent = Agent::builder().flag("--notify-webhook", &format!("http://{hook}/hook")).start();
+    let job = json!({ "name": "backup", "schedule": "@manually", "command": "false" });
+    agent.post("/v1/jobs", &job).expect(201);
+    let reason = format!("the request was redirected to http://{hook}/page");
+    for second in ["GET /page?key ", "POST /page "] {
+        let tested = agent.post("/v1/jobs/backup/notify-test", "").expect(200).json();
+        assert_eq!((&tested[0]["delivered"], &tested[0]["reason"]), (&json!(true), &json!(reason)));
+        for wanted in ["POST /hook ", second] {
+            let (head, _) = requests.recv_timeout(DEADLINE).expect("a request");
+            assert!(head.starts_with(wanted), "{wanted}: {head}");
+        }
+    }
+}
+
+#[test]
 fn the_log_and_a_test_have_the_reason_of_a_webhook() {
     let (hook, _requests) = serve_with(&["400 Bad Request\r\n\r\nno channel\nat /hook/key"; 20]);
     let url = format!("http://{hook}/hook/key");

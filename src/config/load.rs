@@ -9,13 +9,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use super::given::{Findings, GivenSetting, SettingError, SettingSource};
+use super::notify_value::split_headers;
 use super::value::{Value, Values};
 use super::{World, file, listen, pass_env, value};
 use crate::agent::AgentSettings;
 use crate::api::{HostRule, Role};
 use crate::notification::NotificationSettings;
 use crate::settings::Settings;
-use crate::settings::types::{Setting, Support, VARIABLE_PREFIX, ValueKind};
+use crate::settings::types::{NotificationValue, Setting, Support, VARIABLE_PREFIX, ValueKind};
 use crate::text::{escape_control, quoted};
 use crate::{agent, ident, key_value, launcher, settings};
 
@@ -364,7 +365,9 @@ fn split(given: &GivenSetting) -> Vec<GivenSetting> {
     }
     let mut parts = Vec::new();
     let mut at = 0;
-    for part in given.text.split(',') {
+    let is_header = setting.kind == ValueKind::Notification(NotificationValue::Header);
+    for part in if is_header { split_headers(&given.text) } else { given.text.split(',').collect() }
+    {
         let text = part.trim();
         let blanks = part.len() - part.trim_start().len();
         let place = match &given.place {

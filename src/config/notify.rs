@@ -10,7 +10,7 @@ use super::value::{Address, Value, Values};
 use crate::job::fields::notify::kinds;
 use crate::job::{NotificationKind, NotificationRule};
 use crate::notification::{
-    Heartbeat, MailServer, NotificationSettings, OWNER, Template, WebhookFormat,
+    Heartbeat, MailServer, NotificationSettings, OWNER, Template, TemplateFlaw, WebhookFormat,
 };
 use crate::settings::dkron::SMTP_PORT;
 
@@ -27,10 +27,12 @@ impl Findings {
             None if mail_server.is_some() => format!("bellwether@{}", world.hostname),
             from => from.unwrap_or_default(),
         };
-        let webhook = format(values, ["webhook-endpoint", "webhook-payload", "webhook-headers"])
-            .or_else(|| format(values, ["webhook-url", "webhook-payload", "webhook-headers"]));
-        let start_webhook =
-            format(values, ["pre-webhook-endpoint", "pre-webhook-payload", "pre-webhook-headers"]);
+        let endpoint =
+            ["webhook-endpoint", "webhook-url"].into_iter().find(|url| values.text(url).is_some());
+        let webhook = endpoint
+            .and_then(|url| self.format(values, [url, "webhook-payload", "webhook-headers"]));
+        let start_webhook = self
+            .format(values, ["pre-webhook-endpoint", "pre-webhook-payload", "pre-webhook-headers"]);
         let owner = mail_server.as_ref().map(|_| OWNER.to_owned());
         let rule = NotificationRule {
             mail: values.text("notify-mail").or(owner).unwrap_or_default(),
@@ -130,13 +132,23 @@ impl Findings {
         let (ca_file, client_name) = (values.text("mail-ca-file"), world.hostname.clone());
         Some(MailServer { host, port, username, password, ca_file, client_name })
     }
-}
 
-/// The format of a webhook, from the settings with these names.
-fn format(values: &Values, [url, template, headers]: [&str; 3]) -> Option<WebhookFormat> {
-    let template = values.text(template).and_then(|text| Template::read(&text).ok());
-    let headers = values.texts(headers).collect();
-    Some(WebhookFormat { url: values.text(url)?, template, headers })
+    /// The format of a webhook, from the settings with these names.
+    fn format(
+        &mut self,
+        values: &Values,
+        [url, payload, headers]: [&str; 3],
+    ) -> Option<WebhookFormat> {
+        let url = values.text(url)?;
+        let template = values.text(payload).and_then(|text| Template::read(&text).ok());
+        let headers: Vec<String> = values.texts(headers).collect();
+        match values.given(payload).zip(template.as_ref().and_then(|it| it.flaw(&headers))) {
+            Some((given, TemplateFlaw::Broken(why))) => self.add_error(given, why),
+            Some((given, TemplateFlaw::Doubtful(why))) => self.warn(format!("{given}: {why}")),
+            None => {}
+        }
+        Some(WebhookFormat { url, template, headers })
+    }
 }
 
 /// `path` with the directory in which sendmail is.

@@ -50,3 +50,17 @@ pub(super) fn is_url(text: &str) -> bool {
     let scheme = text.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
     matches!(scheme.as_deref(), Some("http" | "https"))
 }
+
+/// Splits `text` at each comma before the name of a header. Other commas belong to a value.
+pub(super) fn split_headers(text: &str) -> Vec<&str> {
+    let (mut parts, mut start) = (Vec::new(), 0);
+    for (at, _) in text.match_indices(',') {
+        let next = text[at + 1..].split(',').next().unwrap_or_default().trim();
+        if http::header(next).is_some() && !is_url(next) {
+            parts.push(&text[start..at]);
+            start = at + 1;
+        }
+    }
+    parts.push(&text[start..]);
+    parts
+}

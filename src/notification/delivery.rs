@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 
 use super::context::MessageContext;
+use super::escaping::{BodyType, TemplateValue};
 use super::facts::NotificationFacts;
 use super::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
 use super::message::{MessageLimits, NotificationMessage, output_record, told};
 use super::payload::{Payload, payload};
 use super::settings::{Heartbeat, NotificationSettings};
-use super::smtp;
-use super::template::Template;
+use super::template::content_type;
+use super::{redirect, smtp};
 use crate::cron::civil::format_utc;
 use crate::exec::order::{INPUT_MAX_BYTES, Program, TAIL_MAX_BYTES};
 use crate::ident::{Index, NotificationId};
@@ -93,7 +94,9 @@ fn deliver(
         Recipient::Mail(addresses) => {
             let is_output = message.about_output().is_some();
             let text = match &settings.mail_template {
-                Some(template) if !is_output => template.fill_plain(values(message, limits)),
+                Some(template) if !is_output => {
+                    template.fill(BodyType::Plain, values(message, limits))
+                }
                 _ => mail_text(message, limits),
             };
             let mail = NotificationMail::new(message, addresses, text);
@@ -123,7 +126,7 @@ pub fn heartbeat(settings: &NotificationSettings) -> Option<Delivery> {
     let (program, input) = match settings.heartbeat.as_ref()? {
         Heartbeat::Command(command) => (program(command), String::new()),
         Heartbeat::Url(url) => {
-            let follow = [("location", None), ("max-redirs", Some("10".into()))];
+            let follow = [("location", None), ("max-redirs", Some(redirect::REDIRECTS_MAX.into()))];
             curl(request(url).into_iter().chain(follow))
         }
     };
@@ -172,47 +175,53 @@ fn post(
     let format = starts.into_iter().chain(&settings.webhook).find(|format| format.url == url);
     let mut headers = format.map_or(Vec::new(), |format| format.headers.clone());
     let template = format.and_then(|format| format.template.as_ref());
-    let body = template.map(|template| template.fill(values(message, limits)));
-    let has_type = headers.iter().any(|header| {
-        header
-            .split([':', ';'])
-            .next()
-            .is_some_and(|name| name.eq_ignore_ascii_case("content-type"))
-    });
-    if !has_type {
-        let kind = template.map_or("application/json", Template::content_type);
-        headers.push(format!("Content-Type: {kind}"));
+    let body_type = template.map_or(BodyType::Json, |template| template.body_type(&headers));
+    let body = template.map(|template| template.fill(body_type, values(message, limits)));
+    if content_type(&headers).is_none() {
+        headers.push(format!("Content-Type: {}", body_type.name()));
     }
     headers.push(format!("Idempotency-Key: {}", message.unique_id()));
     // Without this, curl may wait for a permission to send a long body.
     headers.push("Expect:".into());
     let mut options = request(url);
-    // A redirection must not turn the request into one without a body.
-    options.extend(["location", "post301", "post302", "post303"].map(|flag| (flag, None)));
-    options.push(("max-redirs", Some("10".into())));
+    options.extend(redirect::options());
     options.extend(headers.into_iter().map(|header| ("header", Some(header))));
     options.push(("data-raw", Some(body.unwrap_or_else(|| payload(message, limits)))));
     options
 }
 
 /// The function that gives a template its values.
-fn values(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> impl Fn(&str) -> String {
-    let value_max = limits.output.max(limits.note);
-    move |name| shortened(&value(message, name, limits), value_max).to_owned()
+fn values(
+    message: &NotificationMessage<'_, '_>,
+    limits: MessageLimits,
+) -> impl Fn(&str) -> TemplateValue {
+    let text_max = limits.output.max(limits.note);
+    move |name| {
+        let TemplateValue { text, json } = value(message, name, limits);
+        TemplateValue { text: shortened(&text, text_max).to_owned(), json }
+    }
 }
 
 /// The value of a name in a template.
-fn value(message: &NotificationMessage<'_, '_>, name: &str, limits: MessageLimits) -> String {
+fn value(
+    message: &NotificationMessage<'_, '_>,
+    name: &str,
+    limits: MessageLimits,
+) -> TemplateValue {
     let single = message.single();
     let ending = single.and_then(NotificationFacts::ending);
-    match name {
+    let text = match name {
         "Report" => mail_text(message, limits),
         "JobName" => {
             let names: Vec<&str> = message.facts.iter().map(|facts| &*facts.name).collect();
             names.join(", ")
         }
         "ReportingNode" => message.context.settings.node_name.clone(),
-        "StartTime" => ending.map_or(ZERO_TIME.into(), |ending| format_utc(ending.started)),
+        "StartTime" => {
+            let run = single.and_then(|facts| facts.execution);
+            let ordered = run.map(|run| run.run.not_before.unwrap_or(run.claimed));
+            ending.map(|ending| ending.started).or(ordered).map_or(ZERO_TIME.into(), format_utc)
+        }
         "FinishedAt" => ending.map_or(ZERO_TIME.into(), |ending| format_utc(ending.finished)),
         "Success" => {
             let is_good = |facts: &NotificationFacts<'_>| match facts.notification.kind {
@@ -227,6 +236,7 @@ fn value(message: &NotificationMessage<'_, '_>, name: &str, limits: MessageLimit
             let start = output.len().saturating_sub(limits.output);
             String::from_utf8_lossy(&output[start..]).into_owned()
         }
-        key => Payload::new(message, limits).value(key),
-    }
+        key => return Payload::new(message, limits).value(key),
+    };
+    TemplateValue { json: (name == "Success").then(|| text.clone()), text }
 }

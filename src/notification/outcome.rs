@@ -1,5 +1,6 @@
 //! Decides from the end of a delivery process whether its message was delivered, or why not.
 
+use super::redirect::Exchange;
 use super::settings::NotificationSettings;
 use super::smtp::SmtpLog;
 use crate::api::why_not_started;
@@ -23,6 +24,8 @@ const REJECTED_MAX: usize = 10;
 pub enum Caveat {
     /// Some addresses did not get the message.
     Partial(String),
+    /// The webhook has sent the request elsewhere, perhaps to a page that ignores it.
+    Redirected(String),
 }
 
 /// Whether `process` has delivered its message to `recipient`, or else why not, in one line.
@@ -59,7 +62,10 @@ pub fn caveat(
 ) -> Option<Caveat> {
     let (ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _)) = process else { return None };
     let rejected = match recipient {
-        Recipient::Webhook(_) => return None,
+        Recipient::Webhook(url) => {
+            let output = String::from_utf8_lossy(&exit.tail);
+            return redirection(&Exchange::read(&output), url, settings).map(Caveat::Redirected);
+        }
         Recipient::Mail(_) if settings.mail_server.is_some() => SmtpLog::new(&exit.tail).rejected(),
         Recipient::Mail(_) | Recipient::Command(_) => {
             let output = String::from_utf8_lossy(&exit.tail);
@@ -87,14 +93,37 @@ fn listed(clauses: &[String]) -> String {
     shown.join("; ")
 }
 
-/// The outcome of a request, for which curl has printed the body and then the status.
 fn of_request(exit: &Exit, url: &str, settings: &NotificationSettings) -> Result<(), String> {
-    let (body, status) = http::status(&exit.tail).unwrap_or((&exit.tail, 0));
-    let body = masked(&String::from_utf8_lossy(body), url, settings);
-    if status < 400 {
-        return of_process(exit, body.as_bytes());
-    }
-    Err(with_body(format!("HTTP status {status}"), &body, exit))
+    let output = String::from_utf8_lossy(&exit.tail);
+    let exchange = Exchange::read(&output);
+    let body = masked(exchange.body, url, settings);
+    let result = match exchange.status {
+        _ if exchange.was_handled() => Ok(()),
+        // These lack a location, unless curl has failed.
+        status @ (301 | 307 | 308) if exit.status == ExitStatus::Code(0) => {
+            Err(format!("HTTP status {status}"))
+        }
+        ..400 => of_process(exit, body.as_bytes()),
+        status => Err(with_body(format!("HTTP status {status}"), &body, exit)),
+    };
+    result.map_err(|why| match redirection(&exchange, url, settings) {
+        Some(redirection) => format!("{why}; {redirection}"),
+        None => why,
+    })
+}
+
+/// Where the request to `url` has ended, as a clause; `None` if it was not redirected.
+fn redirection(
+    exchange: &Exchange<'_>,
+    url: &str,
+    settings: &NotificationSettings,
+) -> Option<String> {
+    let target = exchange.target?;
+    let path = format!("/{}", target.splitn(4, '/').nth(3).unwrap_or_default());
+    let server = Recipient::Webhook(target.to_owned()).label();
+    let parts = server.split_inclusive("://").chain([&*path]);
+    let target = quote(&parts.map(|part| masked(part, url, settings)).collect::<String>());
+    Some(format!("the request was redirected to {target}"))
 }
 
 fn of_process(exit: &Exit, output: &[u8]) -> Result<(), String> {
@@ -206,6 +235,29 @@ mod tests {
             (exit(7, "curl: (7) refused\n\nHTTP status 000\n"), "exit code 7: curl: (7) refused"),
         ] {
             check(&ListedRun::Ended(exit), &Recipient::Webhook(URL.into()), wanted);
+        }
+    }
+
+    #[test]
+    fn a_redirect_is_named_and_may_say_that_the_message_was_handled() {
+        let (to, named) = (Recipient::Webhook(URL.into()), "the request was redirected to ");
+        for (statuses, target, shown, error) in [
+            (&[302, 200][..], "https://b:c@d/?key", "https://d/", ""),
+            (&[100, 301, 204], "https://d/hook/x", "https://d********", ""),
+            (&[302, 405], "https://d/a", "https://d/a", ""),
+            (&[303, 404], "https://d/a", "https://d/a", ""),
+            (&[302, 404], "https://d/a", "https://d/a", "HTTP status 404: HTTP/1.1 303 no"),
+            (&[302, 301, 405], "https://d/a", "https://d/a", "HTTP status 405: HTTP/1.1 303 no"),
+            (&[301, 308], "https://d/a", "https://d/a", "HTTP status 308"),
+        ] {
+            let heads = statuses.iter().map(|status| format!("HTTP/2 {status} \r\nA: b\r\n\r\n"));
+            let end = format!("\nHTTP status {} 1 {target}\n", statuses[statuses.len() - 1]);
+            let body = if error.ends_with("no") { "HTTP/1.1 303 no\n\n" } else { "" };
+            let process = ListedRun::Ended(exit(0, &(heads.collect::<String>() + body + &end)));
+            let wanted = format!("{error}; {named}{shown}");
+            check(&process, &to, if error.is_empty() { "" } else { &wanted });
+            let found = caveat(&process, &to, &NotificationSettings::default());
+            assert_eq!(found, Some(Caveat::Redirected(format!("{named}{shown}"))));
         }
     }
 

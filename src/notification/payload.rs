@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::escaping::TemplateValue;
 use super::facts::{NotificationFacts, text_of};
 use super::message::{MessageLimits, NotificationMessage};
 use crate::api::execution_object;
@@ -60,13 +61,14 @@ impl<'a> Payload<'a> {
         Self { id: message.unique_id(), content, cluster: message.cluster() }
     }
 
-    /// The value under `key` for a template: a string as it is, any other value as JSON.
-    pub(super) fn value(&self, key: &str) -> String {
-        match serde_json::to_value(self).unwrap_or_default().get(key) {
-            Some(serde_json::Value::String(string)) => string.clone(),
-            Some(other) => other.to_string(),
-            None => String::new(),
-        }
+    /// The value under `key`, for a template.
+    pub(super) fn value(&self, key: &str) -> TemplateValue {
+        let (text, json) = match serde_json::to_value(self).unwrap_or_default().get(key) {
+            Some(serde_json::Value::String(string)) => (string.clone(), None),
+            Some(other) => (other.to_string(), Some(other.to_string())),
+            None => (String::new(), Some("null".into())),
+        };
+        TemplateValue { text, json }
     }
 }
 

@@ -3,9 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::readable::visible;
-use crate::json::write::push_text;
-use crate::text::{escape_control, percent_encoded, shortened};
+use super::escaping::{BodyType, SLOT, TemplateFlaw, TemplateValue};
+use crate::text::{escape_control, shortened};
 
 /// Longest template, in bytes.
 pub const TEMPLATE_MAX_BYTES: usize = 8 * 1024;
@@ -44,23 +43,9 @@ const PAYLOAD_KEYS: [&str; 13] = [
 /// A text with names, each of which stands for a value.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Template {
-    /// Texts, each followed by a name.
-    parts: Vec<(String, &'static str)>,
-    end: String,
-    quoting: Quoting,
-}
-
-/// How values are written, so that they stay texts.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Quoting {
-    /// As they are, in a text for people.
-    Plain,
-    /// As a part of a JSON string.
-    Json,
-    /// As a part of a form.
-    Form,
-    /// As a part of a JSON string in a form, as in `payload={"text":"{{.Report}}"}`.
-    JsonInForm,
+    /// The text with [`SLOT`] for each name.
+    skeleton: String,
+    names: Vec<&'static str>,
 }
 
 impl Template {
@@ -73,66 +58,51 @@ impl Template {
             let length = text.len();
             return Err(format!("has {length} bytes, at most {TEMPLATE_MAX_BYTES} are allowed"));
         }
-        let (mut parts, mut rest) = (Vec::new(), text);
+        if text.contains(SLOT) {
+            return Err("has a NUL character".into());
+        }
+        let (mut skeleton, mut names, mut rest) = (String::new(), Vec::new(), text);
         while let Some((before, after)) = rest.split_once("{{") {
             let Some((inside, after)) = after.split_once("}}") else {
                 return Err("has {{ without }}".into());
             };
-            parts.push((before.to_owned(), name(inside)?));
+            skeleton.extend(before.chars().chain([SLOT]));
+            names.push(name(inside)?);
             rest = after;
         }
-        match parts.len() {
-            ..=TEMPLATE_NAMES_MAX => Ok(Self { parts, end: rest.into(), quoting: quoting(text) }),
+        match names.len() {
+            ..=TEMPLATE_NAMES_MAX => Ok(Self { skeleton: skeleton + rest, names }),
             count => Err(format!("has {count} names, at most {TEMPLATE_NAMES_MAX} are allowed")),
         }
     }
 
-    /// The body of a request with the values that `value` returns for the names. They are escaped
-    /// for the format that the template begins like.
-    pub fn fill(&self, value: impl Fn(&str) -> String) -> String {
-        self.fill_quoted(self.quoting, value)
+    /// What is wrong with the template as the body of a request with these headers.
+    pub fn flaw(&self, headers: &[String]) -> Option<TemplateFlaw> {
+        self.body_type(headers).flaw(&self.skeleton)
     }
 
-    /// The text of a mail, which is plain however it begins.
-    pub fn fill_plain(&self, value: impl Fn(&str) -> String) -> String {
-        self.fill_quoted(Quoting::Plain, value)
+    /// The type of the body of a request with these headers.
+    pub fn body_type(&self, headers: &[String]) -> BodyType {
+        BodyType::of(content_type(headers).filter(|value| !value.is_empty()), &self.skeleton)
     }
 
-    fn fill_quoted(&self, quoting: Quoting, value: impl Fn(&str) -> String) -> String {
-        let (mut out, mut known) = (String::new(), BTreeMap::new());
-        for (text, name) in &self.parts {
-            out.push_str(text);
-            let quoted = known.entry(*name).or_insert_with(|| quoting.quote(&value(name)));
-            out.push_str(quoted);
+    /// The text with the values that `value` returns for the names, escaped for `body_type`.
+    pub fn fill(&self, body_type: BodyType, value: impl Fn(&str) -> TemplateValue) -> String {
+        let mut texts = self.skeleton.split(SLOT);
+        let (mut out, mut known) = (texts.next().unwrap_or_default().to_owned(), BTreeMap::new());
+        let slots = self.names.iter().zip(body_type.places(&self.skeleton));
+        for ((name, place), text) in slots.zip(texts) {
+            out += &place.escape(known.entry(*name).or_insert_with(|| value(name)));
+            out += text;
         }
-        out + &self.end
-    }
-
-    /// The type of the text, for a header.
-    pub fn content_type(&self) -> &'static str {
-        match self.quoting {
-            Quoting::Plain => "text/plain; charset=utf-8",
-            Quoting::Json => "application/json",
-            Quoting::Form | Quoting::JsonInForm => "application/x-www-form-urlencoded",
-        }
+        out
     }
 }
 
-impl Quoting {
-    fn quote(self, value: &str) -> String {
-        let json = || {
-            let mut out = Vec::new();
-            push_text(&mut out, value);
-            let text = String::from_utf8(out).unwrap_or_default();
-            text.get(1..text.len().saturating_sub(1)).unwrap_or_default().to_owned()
-        };
-        match self {
-            Self::Plain => visible(value),
-            Self::Json => json(),
-            Self::Form => percent_encoded(value),
-            Self::JsonInForm => percent_encoded(&json()),
-        }
-    }
+/// The value of the header `Content-Type` among `headers`, which are as curl wants them.
+pub(super) fn content_type(headers: &[String]) -> Option<&str> {
+    let mut pairs = headers.iter().filter_map(|header| header.split_once([':', ';']));
+    pairs.find(|(name, _)| name.eq_ignore_ascii_case("content-type")).map(|(_, value)| value.trim())
 }
 
 /// The name between two pairs of braces. As in Go, a dash removes blanks outside, which matters
@@ -149,16 +119,81 @@ fn name(inside: &str) -> Result<&'static str, String> {
     })
 }
 
-fn quoting(text: &str) -> Quoting {
-    let text = text.trim_start();
-    let is_json = |text: &str| text.starts_with(['{', '[']) && !text.starts_with("{{");
-    let key = text.split_once('=').filter(|(key, _)| {
-        !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-    });
-    match key {
-        _ if is_json(text) => Quoting::Json,
-        Some((_, value)) if is_json(value) => Quoting::JsonInForm,
-        Some(_) => Quoting::Form,
-        None => Quoting::Plain,
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const JSON: &str = "application/json";
+    const FORM: &str = "application/x-www-form-urlencoded";
+    const PLAIN: &str = "text/plain; charset=utf-8";
+    const XML: &str = "application/xml";
+
+    /// `O` stands for the output, and `E` for the execution.
+    fn read(text: &str, declared: &str) -> (Template, Vec<String>) {
+        let text = text.replace('O', "{{.Output}}").replace('E', "{{ .execution }}");
+        let headers = (!declared.is_empty()).then(|| format!("content-TYPE: {declared}"));
+        (Template::read(&text).unwrap(), Vec::from_iter(headers))
+    }
+
+    #[test]
+    fn a_value_is_escaped_for_the_type_of_the_body_and_its_place() {
+        let value = |name: &str| match name {
+            "Output" => TemplateValue { text: "<\"'&]]>\n".into(), json: None },
+            _ => TemplateValue { text: "[\"a\"]".into(), json: Some("[\"a\"]".into()) },
+        };
+        let (plain, json, xml) = ("<\"'&]]>\n", "<\\\"'&]]>\\n", "&lt;&quot;&#39;&amp;]]&gt;\n");
+        let (form, both) = ("%3C%22%27%26%5D%5D%3E%0A", "%3C%5C%22%27%26%5D%5D%3E%5Cn");
+        for (text, declared, kind, output) in [
+            (r#"{"a": "\"O\\", "b": "it's O"}"#, "", JSON, json),
+            (r#"[{"a": "O"}]"#, "", JSON, json),
+            (r#"["O"]"#, "", JSON, json),
+            (r#"{"a": O}"#, "", JSON, &format!("\"{json}\"")),
+            ("{'a': 'O'}", "", JSON, &json.replace('\'', "\\u0027")),
+            ("\"O\"", "application/vnd.api+json; charset=utf-8", JSON, json),
+            (r#"{"a": "O"}"#, "text/plain", PLAIN, plain),
+            (r#"{"a": "O"}"#, FORM, FORM, json),
+            ("[O] failed: \"O\"", "", PLAIN, plain),
+            ("{ O }", "", PLAIN, plain),
+            ("<O> failed", "", PLAIN, plain),
+            ("a=O", "text/plain", PLAIN, plain),
+            ("a[b]=O&text=[O] failed", "", FORM, form),
+            ("O", FORM, FORM, form),
+            (r#"a=1&payload={"text": "O"}"#, "", FORM, both),
+            ("payload=%7B%22text%22%3A+%22O%22%7D", "", FORM, both),
+            ("<m a='O'>O</m>", "", XML, xml),
+            ("a <b>O</b>", "text/html", XML, xml),
+            ("<m><![CDATA[a]]>O</m>", "application/soap+xml", XML, xml),
+            ("<m><![CDATA[O]]></m>", "text/xml", XML, "<\"'&]]]]><![CDATA[>\n"),
+        ] {
+            let (template, headers) = read(text, declared);
+            let body_type = template.body_type(&headers);
+            let found = (body_type.name(), template.fill(body_type, value));
+            assert_eq!(found, (kind, text.replace('O', output)), "{text}");
+        }
+        let filled = read(r#"{"a": E, "b": "E"}"#, "").0.fill(BodyType::Json, value);
+        assert_eq!(filled, r#"{"a": ["a"], "b": "[\"a\"]"}"#);
+    }
+
+    #[test]
+    fn a_template_that_gives_no_valid_json_has_a_flaw() {
+        for (text, declared, wanted) in [
+            (r#"{"a": "O", "b": E}"#, "", ""),
+            ("{\"a\": O}\n{\"b\": O}", "application/x-ndjson", ""),
+            (r#"{"a": "O"#, "text/plain", ""),
+            (r#"{"a": "O failed, see"#, "", "error: is not valid JSON: a string or a bracket"),
+            (r#"{\"a\": \"O\"}"#, "", "error: has a backslash"),
+            (r#"payload={\"a\": \"O\"}"#, "", "error: has a backslash"),
+            (r#"payload={"a": "O & O"}"#, "", "error: is not valid JSON: a string"),
+            ("{'a': 'O'}", "", "warning: is not valid JSON: key must be a string"),
+            ("job O", JSON, "warning: is not valid JSON"),
+        ] {
+            let (template, headers) = read(text, declared);
+            let found = match template.flaw(&headers) {
+                None => String::new(),
+                Some(TemplateFlaw::Broken(why)) => format!("error: {why}"),
+                Some(TemplateFlaw::Doubtful(why)) => format!("warning: {why}"),
+            };
+            assert!(found.starts_with(wanted) && found.is_empty() == wanted.is_empty(), "{found}");
+        }
     }
 }

@@ -551,6 +551,11 @@ fn a_webhook_gets_a_request_with_a_key() {
             r#"{\"job\":\"backup\",\"ok\":false}"#,
         ),
         ("payload={\"text\":\"{{.text}}\"}", vec![], "payload={\\\"text\\\":\\\"backup%20failed"),
+        (
+            r#"{"run":{{.execution}},"job":{{.JobName}},"node":{{.node_name}}}"#,
+            vec![],
+            r#"{\"run\":null,\"job\":\"backup\",\"node\":null}"#,
+        ),
         ("a b {{ .event }}", vec!["Content-Type: text/plain".to_owned()], "a b failure"),
     ] {
         let template = Some(Template::read(template).unwrap());
@@ -576,9 +581,10 @@ fn starts_have_a_webhook_format_of_their_own() {
         Some(WebhookFormat { url: url.clone(), template, headers: Vec::new() })
     };
     world.settings.webhook = format("end");
-    world.settings.start_webhook = format("start");
-    for (kind, body) in [(NotificationKind::Start, "start"), (NotificationKind::Failure, "end")] {
-        let one = notification(job, kind, "03:00", None);
+    world.settings.start_webhook = format("start {{.StartTime}}");
+    let (run, start) = (world.run(job, "03:00", None), "start 2026-12-17T03:00:00Z");
+    for (kind, body) in [(NotificationKind::Start, start), (NotificationKind::Failure, "end")] {
+        let one = notification(job, kind, "03:00", Some(run));
         let delivery = world.compose(&Recipient::Webhook(url.clone()), &[one], 0);
         assert!(delivery.input.ends_with(&format!("data-raw = \"{body}\"\n")), "{kind:?}");
     }

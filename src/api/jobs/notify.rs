@@ -25,6 +25,8 @@ pub struct NotificationTestResult {
     pub to: String,
     /// Whether the message was delivered, or why not. `None` if nothing was sent.
     pub result: Option<Result<(), String>>,
+    /// What casts doubt on a delivery; usually empty.
+    pub remark: String,
 }
 
 impl NotificationTestResult {
@@ -33,7 +35,7 @@ impl NotificationTestResult {
         NotifyResult {
             to: self.to.as_str().into(),
             delivered: self.result.as_ref().map(Result::is_ok),
-            reason: reason.map_or("", String::as_str).into(),
+            reason: reason.unwrap_or(&self.remark).as_str().into(),
         }
     }
 }

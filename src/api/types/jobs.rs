@@ -88,7 +88,7 @@ json_struct! {
         pub to: JsonStr<'a>,
         /// Whether the test was delivered; null if none was sent.
         pub delivered: Option<bool>,
-        /// Why it was not delivered.
+        /// Why it was not delivered, or where a webhook has redirected it.
         pub reason: JsonStr<'a>,
     }
 }

@@ -208,7 +208,10 @@ pub(in crate::cli) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure>
         }
         for NotifyResult { to, delivered, reason } in results {
             let outcome = if delivered == Some(true) || cx.line.is_dry_run() {
-                "delivered".to_owned()
+                match reason.to_string() {
+                    remark if remark.is_empty() => "delivered".to_owned(),
+                    remark => format!("sent, but {remark}; check that it has arrived"),
+                }
             } else {
                 code = REFUSED;
                 format!("not delivered: {reason}")

@@ -5,7 +5,7 @@ use std::io::Write;
 use super::*;
 use crate::config::load;
 use crate::job::{NotificationKind, NotificationRule};
-use crate::notification::{Heartbeat, MailServer, NotificationSettings};
+use crate::notification::{Heartbeat, MailServer, NotificationSettings, Template};
 
 fn notifications(flags: &[&str]) -> NotificationSettings {
     load(flags, &[]).unwrap().notifications
@@ -133,4 +133,41 @@ fn a_key_of_a_job_works_in_the_file() {
     file.write_all(b"notify.mail = ann@example.org\n").unwrap();
     let settings = load::load_file(file.path(), &world(&[])).unwrap();
     assert_eq!(settings.notifications.rules, [rule("ann@example.org")]);
+}
+
+/// The settings in a file with the line `webhook-endpoint` and then `line`.
+fn with_webhook(line: &str) -> Result<AgentSettings, Vec<String>> {
+    let text = format!("webhook-endpoint = http://a/\n{line}\n");
+    load::load_text(Path::new("f"), text.as_bytes(), &world(&[]))
+}
+
+#[test]
+fn a_template_in_the_file_is_taken_whole_or_rejected() {
+    let whole = r#"{"text": "a \" #b \\", "to": " #ops"}"#;
+    for (value, wanted) in [
+        (whole, whole),
+        (&format!("{whole} # a \"comment\""), whole),
+        ("a 5\" disk # a comment", "a 5\" disk"),
+    ] {
+        let settings = with_webhook(&format!("webhook-payload = {value}")).unwrap();
+        assert_eq!(settings.notifications.webhook.unwrap().template, Template::read(wanted).ok());
+        assert_eq!(settings.warnings, [""; 0]);
+    }
+    let errors = with_webhook(r#"webhook-payload = payload={\"a\": 1}"#).unwrap_err();
+    assert!(errors[0].starts_with("f:2:19: webhook-payload: has a backslash"), "{errors:?}");
+    let warnings = with_webhook("webhook-payload = {'a': 1}").unwrap().warnings;
+    assert!(warnings[0].starts_with("f:2:19: webhook-payload: is not valid JSON"), "{warnings:?}");
+}
+
+#[test]
+fn a_comma_separates_headers_only_before_a_name() {
+    for (value, wanted) in [
+        ("Accept: a/b, c/d", &["Accept: a/b, c/d"][..]),
+        ("A:b,c, D: e,F:g", &["A: b,c", "D: e", "F: g"]),
+        ("Date: Tue, 15 Nov 1994 08:12:31 GMT", &["Date: Tue, 15 Nov 1994 08:12:31 GMT"]),
+        ("A: http://b, http://c", &["A: http://b, http://c"]),
+    ] {
+        let settings = with_webhook(&format!("webhook-headers = {value}")).unwrap();
+        assert_eq!(settings.notifications.webhook.unwrap().headers, wanted);
+    }
 }

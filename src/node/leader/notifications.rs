@@ -461,6 +461,7 @@ impl Core {
             Some(Caveat::Partial(reason)) => {
                 (Level::Error, "a notification has not reached all its addresses", reason)
             }
+            Some(Caveat::Redirected(reason)) => (Level::Info, "a webhook has redirected", reason),
         };
         self.log(level, text, vec![("to", recipient.label()), ("reason", reason)]);
     }

@@ -61,7 +61,11 @@ impl Leader {
         for recipient in recipients {
             self.notification_tests.sent = self.notification_tests.sent.wrapping_add(1);
             let run = notification::test_run(core.identity.node, self.notification_tests.sent);
-            let mut result = NotificationTestResult { to: recipient.label(), result: None };
+            let mut result = NotificationTestResult {
+                to: recipient.label(),
+                result: None,
+                remark: String::new(),
+            };
             if test.sends && !core.worker.has_launcher() {
                 result.result = Some(Err("the launcher of the leader does not respond".into()));
             } else if test.sends {
@@ -98,6 +102,7 @@ impl Leader {
                     Some(Caveat::Partial(why)) => {
                         message.result = Some(Err(format!("{why}; the others have got it")));
                     }
+                    Some(Caveat::Redirected(remark)) => message.remark = remark,
                     None => {}
                 }
                 if message.result.is_none() && running.until <= core.now.mono {

@@ -3,7 +3,8 @@
 use super::checks::{check_message, split_once};
 use bellwether::exec::order::{EndCause, Exit, ExitStatus, ListedRun};
 use bellwether::notification::{
-    NotificationSettings, Recipient, TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template, outcome,
+    BodyType, NotificationSettings, Recipient, TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template,
+    TemplateValue, outcome,
 };
 use bellwether::time::Wall;
 use serde_json::Value;
@@ -13,7 +14,7 @@ const ESCAPED_MAX_BYTES: usize = 8;
 const SECRET: &str = "s3cr3t-t0k3n";
 
 /// The input is a template, a NUL and a value, such as the output of a job. The value cannot change
-/// the structure of JSON or of a form, and puts no terminal command into a mail.
+/// the structure of JSON, XML or a form, and puts no terminal command into a mail.
 pub(crate) fn template_fill(bytes: &[u8]) {
     let (text, value) = split_once(bytes, 0);
     let (text, value) = (String::from_utf8_lossy(text), String::from_utf8_lossy(value));
@@ -21,25 +22,33 @@ pub(crate) fn template_fill(bytes: &[u8]) {
         Ok(template) => template,
         Err(error) => return check_message(&error),
     };
-    let (plain, filled) = (template.fill(|_| "x".into()), template.fill(|_| value.to_string()));
+    let fill = |body_type, text: &str| {
+        template.fill(body_type, |_| TemplateValue { text: text.into(), json: None })
+    };
+    let body_type = template.body_type(&[]);
+    let (plain, filled) = (fill(body_type, "x"), fill(body_type, &value));
     assert!(text.len() <= TEMPLATE_MAX_BYTES);
     assert!(filled.len() <= text.len() + TEMPLATE_NAMES_MAX * ESCAPED_MAX_BYTES * value.len());
     assert!(text.contains("{{") || filled == text);
     let count = |text: &str, is_special: fn(char) -> bool| text.matches(is_special).count();
-    match template.content_type() {
-        "application/json" => {
+    match body_type {
+        BodyType::Json => {
             if serde_json::from_str::<Value>(&plain).is_ok() {
                 assert!(serde_json::from_str::<Value>(&filled).is_ok(), "{filled:?}");
                 assert_eq!(structure(&filled), structure(&plain), "{filled:?}");
             }
         }
-        "application/x-www-form-urlencoded" => {
+        BodyType::Form => {
             let is_special = |c: char| !c.is_ascii_graphic() || "&=+;\"".contains(c);
             assert_eq!(count(&filled, is_special), count(&plain, is_special), "{filled:?}");
         }
-        _ => assert_eq!(filled, template.fill_plain(|_| value.to_string())),
+        BodyType::Markup if !text.contains("<![CDATA[") => {
+            let is_special = |c: char| "<>\"'".contains(c);
+            assert_eq!(count(&filled, is_special), count(&plain, is_special), "{filled:?}");
+        }
+        BodyType::Markup | BodyType::Plain => {}
     }
-    let mail = template.fill_plain(|_| value.to_string());
+    let mail = fill(BodyType::Plain, &value);
     let is_special = |c: char| c.is_control() && c != '\n' && c != '\t';
     assert!(count(&mail, is_special) <= count(&text, is_special), "{mail:?}");
 }
@@ -62,10 +71,11 @@ pub(crate) fn webhook_outcome(bytes: &[u8]) {
         };
         let result = outcome(&ListedRun::Ended(exit), &recipient, &NotificationSettings::default());
         match result.expect("the process has ended") {
-            Ok(()) => assert_eq!(code, 0),
+            // After a redirect, the message may have arrived although curl fails.
+            Ok(()) => assert!(code == 0 || bytes.starts_with(b"HTTP/")),
             Err(why) => {
                 assert!(!why.contains(['\n', '\r']), "{why:?}");
-                assert!(why.len() < 700 && !why.contains(SECRET), "{why}");
+                assert!(why.len() < 1_100 && !why.contains(SECRET), "{why}");
             }
         }
     }

@@ -1,0 +1,67 @@
+//! Redirects of a webhook: the options for curl, and what its output says about them.
+//!
+//! A 303 says that the request was handled (RFC 9110, section 15.4.4). A 302 may say the same, or
+//! that the webhook has moved. So curl posts again after each redirect but a 303, and a 405 to that
+//! request shows that a 302 has led to a mere page.
+
+use crate::job::fields::http::{CurlOption, STATUS};
+
+/// Most redirects that curl follows.
+pub(super) const REDIRECTS_MAX: &str = "10";
+
+/// The options with which curl posts a message. They replace an earlier `write-out`.
+pub(super) fn options() -> impl Iterator<Item = CurlOption> {
+    let flags = ["location", "post301", "post302", "suppress-connect-headers"];
+    let values = [
+        ("max-redirs", REDIRECTS_MAX.to_owned()),
+        ("dump-header", "-".to_owned()),
+        ("write-out", format!("{STATUS}%{{http_code}} %{{num_redirects}} %{{url_effective}}\n")),
+    ];
+    let values = values.map(|(name, value)| (name, Some(value)));
+    flags.map(|flag| (flag, None)).into_iter().chain(values)
+}
+
+/// What curl has printed about a request.
+#[derive(Default)]
+pub(super) struct Exchange<'a> {
+    /// The statuses of the redirects; empty if the start of the output is missing.
+    redirects: Vec<u16>,
+    /// The last URL without its query, if curl has followed a redirect.
+    pub(super) target: Option<&'a str>,
+    /// The last status; 0 if there was no response.
+    pub(super) status: u16,
+    /// The last body or its end, and the messages of curl.
+    pub(super) body: &'a str,
+}
+
+impl<'a> Exchange<'a> {
+    pub(super) fn read(output: &'a str) -> Self {
+        let (body, end) = output.rsplit_once(STATUS).unwrap_or((output, ""));
+        let mut words = end.split_whitespace();
+        let status = words.next().and_then(|word| word.parse().ok()).unwrap_or(0);
+        let target = words.next().filter(|count| *count != "0").and_then(|_| words.next());
+        let target = target.and_then(|url| url.split(['?', '#']).next());
+        let mut exchange = Self { status, target, body, ..Self::default() };
+        while let Some((status, rest)) = head(exchange.body) {
+            exchange.body = rest;
+            match status {
+                100..200 => {}
+                300..400 => exchange.redirects.push(status),
+                _ => break,
+            }
+        }
+        exchange
+    }
+
+    /// Whether a redirect has said that the message was handled, whatever followed.
+    pub(super) fn was_handled(&self) -> bool {
+        self.redirects.contains(&303) || self.redirects.last() == Some(&302) && self.status == 405
+    }
+}
+
+/// The status in the head at the start of `output`, and what follows that head.
+fn head(output: &str) -> Option<(u16, &str)> {
+    let status = output.strip_prefix("HTTP/")?.split_whitespace().nth(1)?.parse().ok()?;
+    let ends = ["\n\r\n", "\n\n"].into_iter().filter_map(|end| Some(output.find(end)? + end.len()));
+    Some((status, &output[ends.min()?..]))
+}
