@@ -95,7 +95,7 @@ pub fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// The error for a file in YAML or JSON, which Dkron reads. It has no line with `key = value`.
-fn format_of_dkron(bytes: &[u8]) -> Option<&'static str> {
+pub fn format_of_dkron(bytes: &[u8]) -> Option<&'static str> {
     let has_key_before = |separator: u8| {
         lines(bytes).any(|line| {
             let is_of_key = |byte: &&u8| byte.is_ascii_alphanumeric() || b"-_.".contains(byte);

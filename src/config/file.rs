@@ -1,5 +1,6 @@
 //! The configuration file: `key = value` lines, where keys are the names of the flags.
 
+use super::dkron;
 use super::given::{GivenSetting, SettingError, SettingSource};
 use crate::settings::types::Setting;
 use crate::text::quoted;
@@ -7,7 +8,13 @@ use crate::{key_value, settings, text};
 
 /// The settings in the file `name`, which contains `bytes`, and all errors in it.
 pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {
-    let (entries, errors) = key_value::parse(name, bytes, setting);
+    let (entries, mut errors) = key_value::parse(name, bytes, setting);
+    let content = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
+    if let Some((why, error)) = key_value::format_of_dkron(content).zip(errors.first_mut()) {
+        if error.message.ends_with(why) {
+            error.message += &dkron::translation(&String::from_utf8_lossy(content));
+        }
+    }
     let place = |line, column| SettingSource::File(name.into(), line, column);
     let given = entries.into_iter().map(|entry| GivenSetting {
         setting: entry.key,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::notify_value::split_headers;
 use super::value::{Value, Values};
-use super::{World, file, listen, pass_env, value};
+use super::{World, dkron, file, listen, pass_env, value};
 use crate::agent::AgentSettings;
 use crate::api::{HostRule, Role};
 use crate::notification::NotificationSettings;
@@ -146,9 +146,13 @@ impl Sum {
         // Flags come before variables in this list, so the first match has the highest priority.
         let named = sum.given.iter().find(|given| given.setting.name == "config");
         match named.map(|given| given.text.clone()).filter(|path| !path.is_empty()) {
-            Some(path) => sum.add_file(Path::new(&path), world, true),
+            Some(path) => {
+                sum.add_file(Path::new(&path), world, true);
+            }
             None => {
-                sum.add_file(Path::new(settings::CONFIG_FILE), world, false);
+                if !sum.add_file(Path::new(settings::CONFIG_FILE), world, false) {
+                    sum.found.warnings.extend(dkron::file_warning(world));
+                }
                 if sum.found.errors.is_empty() {
                     sum.add_defaults(world);
                 }
@@ -173,7 +177,7 @@ impl Sum {
         let in_a_job = variables.iter().any(|(name, _)| name == RUN_MARK);
         for (name, text) in variables {
             let name = name.to_string_lossy();
-            self.found.warnings.extend(dkron_warning(&name).filter(|_| !text.is_empty()));
+            self.found.warnings.extend(dkron::variable_warning(&name).filter(|_| !text.is_empty()));
             let Some(short) = name.strip_prefix(VARIABLE_PREFIX) else { continue };
             // A run gets the name of its node in a variable. An agent that a job starts must not
             // use this name.
@@ -203,8 +207,8 @@ impl Sum {
         }
     }
 
-    /// Adds the settings in a file. It may be missing unless it `must_exist`.
-    fn add_file(&mut self, path: &Path, world: &World, must_exist: bool) {
+    /// Adds the settings in a file. It may be missing unless it `must_exist`; returns false then.
+    fn add_file(&mut self, path: &Path, world: &World, must_exist: bool) -> bool {
         self.file = path.into();
         let name = escape_control(&path.to_string_lossy());
         match (world.read_file)(path, key_value::FILE_MAX_BYTES as u64 + 1) {
@@ -213,7 +217,7 @@ impl Sum {
                 self.given.extend(given);
                 self.found.errors.extend(errors);
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound && !must_exist => {}
+            Err(error) if error.kind() == io::ErrorKind::NotFound && !must_exist => return false,
             Err(error) => {
                 let text = format!("{name}: cannot be read: {error}");
                 self.found
@@ -221,6 +225,7 @@ impl Sum {
                     .push(SettingError { place: SettingSource::File(name, 0, 0), text });
             }
         }
+        true
     }
 
     /// The settings, and the values that they are made from.
@@ -331,21 +336,6 @@ impl Sum {
         }
         tags.into_iter().collect()
     }
-}
-
-/// The warning for an environment variable that would configure Dkron. It does not show the value,
-/// which may be a secret.
-fn dkron_warning(name: &str) -> Option<String> {
-    let setting =
-        settings::suggest(name.strip_prefix("DKRON_")?, settings::all()).and_then(settings::find);
-    let advice = match setting.map(|setting| (setting, setting.status)) {
-        Some((setting, Support::Works)) => {
-            format!("; set {}, or {} in the configuration file", setting.variable(), setting.name)
-        }
-        Some((_, Support::Ignored(why) | Support::Refused(why))) => format!(": {why}"),
-        None => ": variables of Dkron are not read".to_owned(),
-    };
-    Some(format!("{}: has no effect{advice}", escape_control(name)))
 }
 
 fn sorted(texts: impl Iterator<Item = String>) -> Vec<String> {

@@ -3,8 +3,9 @@
 //!
 //! [`load`] combines the sources, `value` parses each value as its row in [`crate::settings`] says,
 //! and `fields` puts it into the struct of settings. `listen`, `peers`, `notify` and `pass_env`
-//! check and combine the settings that depend on each other.
+//! check and combine the settings that depend on each other. `dkron` translates those of Dkron.
 
+mod dkron;
 mod fields;
 pub(crate) mod file;
 pub mod given;

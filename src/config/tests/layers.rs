@@ -573,9 +573,22 @@ fn a_configuration_file_of_dkron_gets_one_error_that_names_its_format() {
         ("---\n# a = b\nserver: true\nencrypt: a2V5==\ntags:\n  dc: a\njoin:\n- x=y\n", "is YAML"),
         ("\u{feff}mail-payload: |\r\n  a = b\r\n", "is YAML"),
         ("{\n  \"server\": true\n}\n", "is JSON"),
+        ("bootstrap-expect: 3\n", "KEY=VALUE. The translation is:\n    bootstrap-expect = 3"),
         ("tag = a=b\nserver: true\n", ":2:1: \"server: true\" has no \"=\""),
     ] {
         let (_, errors) = file::parse("f", text.as_bytes());
         assert!(errors.len() == 1 && errors[0].text.contains(error), "{errors:?}");
     }
+}
+
+#[test]
+fn the_file_of_dkron_is_named_if_the_agent_has_none() {
+    let mut world = world(&[]);
+    world.read_file = |path, _| match path.to_str() {
+        Some("/etc/dkron/dkron.yml" | "own.conf") => Ok(Vec::new()),
+        _ => Err(io::ErrorKind::NotFound.into()),
+    };
+    let warnings = load_in(&[], &world).unwrap().warnings;
+    assert!(warnings[0].starts_with("/etc/dkron/dkron.yml: is not read; "), "{warnings:?}");
+    assert_eq!(load_in(&["--config=own.conf"], &world).unwrap().warnings, [""; 0]);
 }

@@ -1,0 +1,213 @@
+//! Says what to write in place of Dkron's variables and of its configuration file.
+//!
+//! Of YAML, this reads what such a file needs: keys with scalars, and lists or maps of scalars. The
+//! result is only shown. It goes to logs, so it has no secrets.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::{World, value};
+use crate::settings::types::{Setting, Support};
+use crate::text::{escape_control, quoted};
+use crate::{key_value, settings};
+
+/// Most lines of a translation.
+const LINES_MAX: usize = 100;
+/// The files that Dkron reads without being told.
+const FILES: [&str; 3] = ["/etc/dkron/dkron.yml", "/etc/dkron/dkron.yaml", "/etc/dkron/dkron.json"];
+/// The ends of the names of settings whose values may be secret.
+const SECRETS: [&str; 5] = ["encrypt", "-password", "-headers", "-endpoint", "webhook-url"];
+
+/// A key of the file and its values. The entry of a map is `KEY=VALUE`. `None` is a value that
+/// could not be read.
+type Item = (String, Vec<Option<String>>);
+
+/// The warning for an environment variable that would configure Dkron. It does not show the value.
+pub(super) fn variable_warning(name: &str) -> Option<String> {
+    let advice = match equivalent(name.strip_prefix("DKRON_")?).map(|it| (it, it.status)) {
+        Some((setting, _)) if setting.name == "config" => format!("; set {}", setting.variable()),
+        Some((setting, Support::Works)) => {
+            format!("; set {}, or {} in the configuration file", setting.variable(), setting.name)
+        }
+        Some((_, Support::Ignored(why) | Support::Refused(why))) => format!(": {why}"),
+        None => ": variables of Dkron are not read".to_owned(),
+    };
+    Some(format!("{}: has no effect{advice}", escape_control(name)))
+}
+
+/// The warning for a file that Dkron would read on this host.
+pub(super) fn file_warning(world: &World) -> Option<String> {
+    let path = FILES.iter().find(|path| (world.read_file)(Path::new(path), 0).is_ok())?;
+    Some(format!("{path}: is not read; bellwether check-config {path} shows its translation"))
+}
+
+/// The settings in the YAML or JSON `text` as lines of our configuration file. They continue a
+/// message. Empty if nothing could be read.
+pub(super) fn translation(text: &str) -> String {
+    let items = if text.trim_start().starts_with('{') { json(text) } else { yaml(text) };
+    let mut lines: Vec<String> = items.iter().flat_map(translated).collect();
+    if lines.len() > LINES_MAX {
+        let left_out = lines.split_off(LINES_MAX - 1).len();
+        lines.push(format!("# and {left_out} more lines"));
+    }
+    let lines: String = lines.iter().map(|line| format!("\n    {line}")).collect();
+    if lines.is_empty() { lines } else { format!(". The translation is:{lines}") }
+}
+
+fn equivalent(name: &str) -> Option<&'static Setting> {
+    settings::suggest(name, settings::all()).and_then(settings::find)
+}
+
+fn translated((key, values): &Item) -> Vec<String> {
+    let Some(setting) = equivalent(key) else {
+        return vec![format!("# {} is not a setting", quoted(key))];
+    };
+    let Setting { name, value: placeholder, .. } = setting;
+    if let Support::Ignored(why) | Support::Refused(why) = setting.status {
+        return vec![format!("# {name} is left out: {why}")];
+    }
+    let line = |text: Option<&str>| match text {
+        _ if SECRETS.iter().any(|end| name.ends_with(end)) => {
+            format!("# {name} = {placeholder}: copy the value, which may be secret")
+        }
+        Some(text) if !is_writable(text) => {
+            format!("# {name} does not fit into a line; set {}", setting.variable())
+        }
+        Some(text) if value::read(&setting.kind, text).is_ok() => format!("{name} = {text}"),
+        _ => format!("# {name} = {placeholder}: the value has no translation"),
+    };
+    let texts = values.iter().map(|text| text.as_deref().map(str::trim));
+    texts.filter(|text| *text != Some("")).map(line).collect()
+}
+
+/// Whether a line of the configuration file can have `text` as its value.
+fn is_writable(text: &str) -> bool {
+    let line = format!("mail-subject-prefix = {text}");
+    let find = |key: &str| settings::find(key).ok_or_else(String::new);
+    let (entries, _) = key_value::parse("", line.as_bytes(), find);
+    escape_control(text) == text && entries.first().is_some_and(|entry| entry.value == text)
+}
+
+fn json(text: &str) -> Vec<Item> {
+    let scalar = |value: &Value| match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Null => Some(String::new()),
+        Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
+        Value::Array(_) | Value::Object(_) => None,
+    };
+    let values = |value: &Value| match value {
+        Value::Array(values) => values.iter().map(scalar).collect(),
+        Value::Object(pairs) => {
+            pairs.iter().map(|(key, value)| Some(format!("{key}={}", scalar(value)?))).collect()
+        }
+        other => vec![scalar(other)],
+    };
+    let object = serde_json::from_str::<serde_json::Map<String, Value>>(text).unwrap_or_default();
+    object.iter().map(|(key, value)| (key.clone(), values(value))).collect()
+}
+
+fn yaml(text: &str) -> Vec<Item> {
+    let (mut items, mut lines) = (Vec::new(), text.lines().peekable());
+    while let Some(line) = lines.next() {
+        let is_key = line.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '"');
+        let Some((key, first)) = line.split_once(':').filter(|_| is_key) else { continue };
+        let belongs = |line: &&str| line.is_empty() || line.starts_with([' ', '\t', '-', '#']);
+        let below = std::iter::from_fn(|| lines.next_if(belongs));
+        let below: Vec<&str> = below.filter(|line| !line.starts_with('#')).map(str::trim).collect();
+        let key = key.trim().trim_matches('"');
+        let is_list = equivalent(key).is_some_and(|setting| setting.values_max > 1);
+        items.push((key.to_owned(), yaml_values(first.trim(), &below, is_list)));
+    }
+    items
+}
+
+/// The values in `first`, which follows a key, and in the lines `below` it.
+fn yaml_values(first: &str, below: &[&str], is_list: bool) -> Vec<Option<String>> {
+    if first.starts_with(['|', '>']) {
+        return vec![Some(below.join(if first.starts_with('|') { "\n" } else { " " }))];
+    }
+    let lines = [first].into_iter().chain(below.iter().copied());
+    let lines: Vec<&str> =
+        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    let pair = |text: &str| {
+        let (key, value) = text.split_once(':')?;
+        Some(format!("{}={}", scalar(key)?, scalar(value)?))
+    };
+    let whole = lines.join(" ");
+    let within = |open, close| Some(whole.strip_prefix(open)?.rsplit_once(close)?.0.split(','));
+    let is_block = lines.first() != Some(&first);
+    match (within('[', ']'), within('{', '}')) {
+        _ if !is_list => vec![scalar(&whole)],
+        (Some(values), _) => values.map(scalar).collect(),
+        (_, Some(pairs)) => pairs.filter(|text| !text.trim().is_empty()).map(pair).collect(),
+        _ if is_block => {
+            let item = |line: &&str| line.strip_prefix("- ").map_or_else(|| pair(line), scalar);
+            lines.iter().map(item).collect()
+        }
+        _ => vec![scalar(&whole)],
+    }
+}
+
+/// The scalar in `text`, without its quotes and without a comment.
+fn scalar(text: &str) -> Option<String> {
+    let text = text.trim();
+    let (value, rest) = match text.chars().next() {
+        Some('"') => {
+            let mut strings = serde_json::Deserializer::from_str(text).into_iter::<String>();
+            (strings.next()?.ok()?, text.get(strings.byte_offset()..)?.to_owned())
+        }
+        Some('\'') => {
+            let inside = text[1..].replace("''", "\0");
+            let (value, rest) = inside.split_once('\'')?;
+            (value.replace('\0', "'"), rest.to_owned())
+        }
+        // Anchors, aliases and tags.
+        Some('&' | '*' | '!') => return None,
+        _ => (text.split(" #").next()?.trim_end().to_owned(), String::new()),
+    };
+    (rest.is_empty() || rest.trim_start().starts_with('#')).then_some(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_setting_of_dkron_becomes_lines_without_secrets() {
+        let none = |name: &str| format!("# {name}: the value has no translation");
+        let secret = |name: &str| format!("# {name}: copy the value, which may be secret");
+        for (text, wanted) in [
+            ("---\n# a: b\nserver: true # why\nnode_name: 'n1'\n", "server = true|node-name = n1"),
+            ("tags:\n  dc: a\n# b\n\n  role: \"web\"\njoin:\n", "tag = dc=a|tag = role=web"),
+            ("tags: {dc: a}\njoin: [a, \"b:1\"]", "tag = dc=a|join = a|join = b:1"),
+            ("join:\n- a\n- b # c\nretry-join: d", "join = a|join = b|retry-join = d"),
+            ("mail-subject-prefix: [Dkron]", "mail-subject-prefix = [Dkron]"),
+            ("mail-payload: >\n  a\n  b\n", "mail-payload = a b"),
+            ("mail-payload: 'it''s'", "mail-payload = it's"),
+            (
+                r#"webhook-payload: "payload={\"text\": \"{{.Report}} #a\"}""#,
+                r#"webhook-payload = payload={"text": "{{.Report}} #a"}"#,
+            ),
+            (
+                "mail-payload: |\n  a\n  b\n",
+                "# mail-payload does not fit into a line; set BELLWETHER_MAIL_PAYLOAD",
+            ),
+            ("bind-addr: \"{{ GetPrivateIP }}:8946\"", &none("bind-addr = ADDRESS:PORT")),
+            ("retry-join:\n  - provider=aws key=secret", &none("retry-join = ADDRESS:PORT")),
+            ("encrypt: secret", &secret("encrypt = KEY")),
+            ("webhook-headers:\n  - A:secret", &secret("webhook-headers = HEADER")),
+            ("ui: true", "# ui is left out: the dashboard is always there"),
+            ("wings: 2", "# \"wings\" is not a setting"),
+            (
+                r#"{"join": ["a"], "server": true, "tags": {"b": 1}}"#,
+                "join = a|server = true|tag = b=1",
+            ),
+        ] {
+            let found = translation(text);
+            assert_eq!(found.split("\n    ").skip(1).collect::<Vec<_>>().join("|"), wanted);
+        }
+        let long = translation(&"server: true\n".repeat(LINES_MAX + 1));
+        assert!(long.ends_with("\n    # and 2 more lines"), "{long}");
+    }
+}
