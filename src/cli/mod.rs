@@ -20,6 +20,7 @@ mod format;
 mod help;
 mod parser;
 mod replace;
+mod request;
 mod table;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -35,7 +36,7 @@ use log::{Level, LevelFilter, Log, Metadata, Record, error, warn};
 use crate::config::given::GivenSetting;
 use crate::config::{World, load};
 use crate::text::{escape_control, quoted};
-use crate::{launcher, logger, settings};
+use crate::{exec, launcher, logger, settings};
 pub use client::http::ClientResponse;
 use command::{Command, CommandLine};
 use commands::{check_config, crontab, keygen, next, reload};
@@ -86,6 +87,8 @@ pub enum Invocation {
     Completion(InteractiveShell),
     /// Print the names of jobs, for the completion.
     JobNames(CommandLine),
+    /// Send the request of an HTTP job.
+    JobRequest,
     /// Print the version.
     Version,
     /// Print the help of a command or a family; the overview when `None`.
@@ -112,6 +115,9 @@ pub fn try_parse_from(args: impl IntoIterator<Item = OsString>) -> Result<Invoca
             let shown = escape_control(&arg.to_string_lossy());
             UsageError::of(None, format!("\"{shown}\" is not UTF-8"))
         })?);
+    }
+    if words == exec::REQUEST[1..] {
+        return Ok(Invocation::JobRequest);
     }
     let Some((first, rest)) = words.split_first() else {
         return Err(UsageError::of(None, "a command is missing, such as agent or jobs"));
@@ -202,6 +208,7 @@ pub fn run(
         Invocation::ExampleConfig => Ok(print(&help::example_config(), out)),
         Invocation::Completion(shell) => Ok(print(&completion::text(shell), out)),
         Invocation::JobNames(line) => Ok(commands::print_names(line, world, out)),
+        Invocation::JobRequest => Ok(request::run(out)),
         Invocation::Version => {
             Ok(print(concat!("bellwether ", env!("CARGO_PKG_VERSION"), "\n"), out))
         }

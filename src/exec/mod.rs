@@ -18,6 +18,10 @@ pub const NICE_MAX: u64 = 19;
 pub const OUTPUT_FILE: &str = "BELLWETHER_OUTPUT_FILE";
 /// Marks the ids of the processes that deliver notifications. No record has such a high index.
 pub const DELIVERY: u64 = 1 << 63;
+/// curl, with its options on the standard input. `-q` ignores the file with a user's own options.
+pub const CURL: [&str; 4] = ["curl", "-q", "-K", "-"];
+/// The launcher's own program as a wrapper of [`CURL`], with the same input.
+pub const REQUEST: [&str; 2] = ["/proc/self/exe", "job-request"];
 /// Commands that only a shell has. On some systems a few of them are also programs, but these can't
 /// change the shell that the author of the command has in mind.
 pub const SHELL_COMMANDS: [&str; 38] = [

@@ -31,6 +31,18 @@ pub enum Program {
     Shell(String),
 }
 
+impl Program {
+    /// The program with these words.
+    pub fn of(words: &[&str]) -> Self {
+        Self::Words(words.iter().map(|word| (*word).to_owned()).collect())
+    }
+
+    /// Whether it is [`REQUEST`](super::REQUEST), which older versions lack.
+    pub fn is_request(&self) -> bool {
+        matches!(self, Self::Words(words) if *words == super::REQUEST)
+    }
+}
+
 /// One process to start.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SpawnOrder {

@@ -6,7 +6,7 @@ use super::error::DefinitionError;
 use super::fields::http::{URL, get};
 use super::fields::process::Executor;
 use super::fields::value::{MASK, check_text};
-use super::spec::{FIELDS, Spec, VALUE_MAX_BYTES};
+use super::spec::{FIELDS, PAYLOAD_MAX_BYTES, Spec};
 
 impl Spec {
     /// The definition with [`MASK`] instead of secrets, for clients that may not see them. A client
@@ -50,7 +50,7 @@ pub(super) fn unmask_password(spec: &mut Spec, stored: &Spec) -> Result<(), Defi
         return Err(invalid(detail));
     };
     let unmasked = [&url[..mask.start], &old_url[old], &url[mask.end..]].concat();
-    check_text(&unmasked, VALUE_MAX_BYTES).map_err(invalid)?;
+    check_text(&unmasked, PAYLOAD_MAX_BYTES).map_err(invalid)?;
     spec.executor_config.insert(URL.into(), unmasked);
     Ok(())
 }

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
+use super::fields::expression::config_schema;
 use super::fields::limits::Limits;
 use super::fields::notify::{self, NotificationRule};
 use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
@@ -42,8 +43,10 @@ pub(super) const DISABLED_REASON_SCHEMA: u16 = 6;
 pub const KEYS_MAX: usize = 64;
 /// Longest key in `tags`, `metadata` and `executor_config`, in bytes.
 pub const KEY_MAX_BYTES: usize = 128;
-/// Longest value in `tags`, `metadata` and `executor_config`, in bytes.
+/// Longest value in `tags` and `metadata`, in bytes.
 pub const VALUE_MAX_BYTES: usize = 4_096;
+/// Longest `payload`, and longest value in `executor_config`, in bytes.
+pub const PAYLOAD_MAX_BYTES: usize = 32_000;
 /// The longest wait before a retry.
 pub const RETRY_WAIT_MAX: Duration = Duration::from_secs(300);
 
@@ -52,6 +55,7 @@ const LABELS: TextsLimits = TextsLimits {
     key_max_bytes: KEY_MAX_BYTES,
     value_max_bytes: VALUE_MAX_BYTES,
 };
+const CONFIG: TextsLimits = TextsLimits { value_max_bytes: PAYLOAD_MAX_BYTES, ..LABELS };
 const VARIABLES: TextsLimits =
     TextsLimits { count_max: 256, key_max_bytes: 256, value_max_bytes: 16_384 };
 
@@ -220,7 +224,8 @@ job_fields! {
         schema = |json| if json == b"\"http\"" { 3 } else { 1 }, example = r#""http""#;
     /// Dkron's form of `command`, `shell`, `env`, `payload`, `cwd`, `timeout` and the limit
     /// `total_memory`, and with `"executor": "http"` the request; other keys are stored unchanged.
-    executor_config: Texts = Texts::new(), LABELS, "{}", is_secret = true,
+    executor_config: Texts = Texts::new(), CONFIG, "{}", is_secret = true,
+        schema = |json| config_schema(json, VALUE_MAX_BYTES),
         texts = |spec| secret_headers(spec.executor, &mut spec.executor_config),
         example = r#"{"command": "true", "timeout": "60s"}"#;
     /// Whether the job is deleted after its first success, together with its history.
@@ -234,8 +239,8 @@ job_fields! {
     env: Texts = Texts::new(), VARIABLES, "{}", dkron = Some("env"), is_secret = true,
         example = r#"{"DB_HOST": "db1"}"#;
     /// The standard input of the process; by default it is empty.
-    payload: String = String::new(), 32_000, EMPTY, dkron = Some("payload"), schema = |_| 2,
-        example = r#""SELECT 1;\n""#;
+    payload: String = String::new(), PAYLOAD_MAX_BYTES, EMPTY, dkron = Some("payload"),
+        schema = |_| 2, example = r#""SELECT 1;\n""#;
     /// The working directory, an absolute path; by default the user's home.
     cwd: String = String::new(), PATH_MAX_BYTES, EMPTY, dkron = Some("cwd"),
         example = r#""/srv/shop""#;

@@ -12,7 +12,7 @@ use super::spool::SpoolLimits;
 use crate::buffer::Buffer;
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use crate::exec::Tracking;
-use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun};
+use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder};
 use crate::exec::policy::PolicyStatus;
 use crate::ident::{Instance, RunId};
 
@@ -244,7 +244,15 @@ pub fn encode_command(
     if version < oldest {
         return Err(ProtocolError::Extras);
     }
-    let bytes = command.to_bytes();
+    let bytes = match command {
+        LauncherCommand::Spawn(order)
+            if version < TRACKING_VERSION && order.program.is_request() =>
+        {
+            let program = Program::of(&crate::exec::CURL);
+            LauncherCommand::Spawn(SpawnOrder { program, ..order.clone() }).to_bytes()
+        }
+        _ => command.to_bytes(),
+    };
     match bytes.len() - 1 {
         length if length > PAYLOAD_MAX_BYTES => Err(ProtocolError::TooLong(length)),
         _ => {

@@ -105,7 +105,7 @@ fn deliver(
                     let limit = ("max-time", Some(SECONDS_MAX.into()));
                     curl(smtp::options(server, &mail, addresses).into_iter().chain([limit]))
                 }
-                None => (words(&SENDMAIL), mail.to_message()),
+                None => (Program::of(&SENDMAIL), mail.to_message()),
             };
             (program, input, if is_output { INPUT_MAX_BYTES } else { MAIL_MAX_BYTES })
         }
@@ -133,10 +133,6 @@ pub fn heartbeat(settings: &NotificationSettings) -> Option<Delivery> {
     Some(Delivery { program, env: settings.env(), input })
 }
 
-fn words(words: &[&str]) -> Program {
-    Program::Words(words.iter().map(|word| (*word).to_owned()).collect())
-}
-
 /// The program in a setting or a definition, which was checked when it was read.
 fn program(command: &str) -> Program {
     let words = command_words(command).map(|words| words.into_argv());
@@ -144,7 +140,7 @@ fn program(command: &str) -> Program {
 }
 
 fn curl(options: impl IntoIterator<Item = CurlOption>) -> (Program, String) {
-    (words(&CURL), config(options))
+    (Program::of(&CURL), config(options))
 }
 
 /// The options of each request over HTTP.

@@ -9,6 +9,7 @@ use crate::exec::OUTPUT_FILE;
 use crate::exec::order::{
     INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
+use crate::exec::{CURL, REQUEST};
 use crate::ident::{Instance, JobId, NodeId, RunId};
 use crate::job::fields::http;
 use crate::job::fields::process::RUN_VARIABLES;
@@ -95,7 +96,10 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
     let fire = state.fire(job, run.group)?;
     let (program, input) = match (spec.executor, &spec.shell) {
         (Executor::Http, _) => {
-            (Program::Words(http::CURL.map(str::to_owned).into()), http::options(spec).ok()?)
+            let is_new = schema_of(state, run.node) >= http::REQUEST_SCHEMA;
+            let wraps =
+                http::needs_more_than_curl(spec) && (is_new || !http::works_with_curl(spec));
+            (Program::of(if wraps { &REQUEST } else { &CURL }), http::options(spec).ok()?)
         }
         (Executor::Shell, Shell::Standard) => {
             (Program::Shell(spec.command.clone()), spec.payload.clone())
@@ -127,7 +131,8 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
 
 /// Whether the node of the run can read the order.
 pub(super) fn can_be_read(state: &State, order: &SpawnOrder) -> bool {
-    order.extras.schema() <= schema_of(state, order.run.node)
+    let of_program = if order.program.is_request() { http::REQUEST_SCHEMA } else { 1 };
+    order.extras.schema().max(of_program) <= schema_of(state, order.run.node)
 }
 
 /// The newest schema of records that the node reads.

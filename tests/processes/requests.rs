@@ -13,6 +13,10 @@ use std::thread;
 /// A part of a header that no command line may have.
 const SECRET: &str = "c2VjcmV0IGluIGEgaGVhZGVy";
 
+/// `ok`, compressed.
+const GZIP_OK: &[u8] =
+    b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\xcb\xcf\x06\x00\x47\xdd\xdc\x79\x02\x00\x00\x00";
+
 /// Starts a server that answers until the test ends. The path of a request is the status and the
 /// body of the response: `/404/gone`.
 fn serve() -> SocketAddr {
@@ -27,21 +31,33 @@ fn serve() -> SocketAddr {
     address
 }
 
-/// With the path `/200/echo`, the body of the response is the request.
+/// With the path `/200/echo`, the body of the response is the request. `/308/200/echo` redirects
+/// there.
 fn answer(client: TcpStream) -> std::io::Result<()> {
     let (head, body) = read_request(&client)?;
     let path = head.split(' ').nth(1).unwrap_or_default();
     let (status, wanted) = path[1..].split_once('/').unwrap_or_default();
+    let location =
+        if wanted.starts_with(|c: char| c.is_ascii_digit()) { wanted } else { "200/moved" };
+    let (mut location, mut more) = (format!("/{location}"), "");
     let answer = match wanted {
-        "echo" => head.replace('\r', "") + &String::from_utf8_lossy(&body),
-        "processes" => format!("{} processes show it", processes_with(SECRET)),
-        other => other.to_owned(),
+        "again" => {
+            location = path.to_owned();
+            "again".into()
+        }
+        "long" => format!("<title>UP</title>{}", "x".repeat(40_000)).into_bytes(),
+        "gzip" => {
+            more = "Content-Encoding: gzip\r\n";
+            GZIP_OK.into()
+        }
+        "echo" => [head.replace('\r', "").into_bytes(), body].concat(),
+        "processes" => format!("{} processes show it", processes_with(SECRET)).into(),
+        other => other.into(),
     };
     let length = answer.len();
-    write!(
-        &client,
-        "HTTP/1.1 {status} X\r\nContent-Length: {length}\r\nLocation: /200/moved\r\n\r\n{answer}"
-    )
+    let fields = format!("Content-Length: {length}\r\nLocation: {location}\r\n{more}");
+    (&client)
+        .write_all(&[format!("HTTP/1.1 {status} X\r\n{fields}\r\n").into_bytes(), answer].concat())
 }
 
 /// How many processes have `text` in their command line or their environment.
@@ -80,7 +96,17 @@ fn a_job_sends_a_request_and_checks_the_response() {
             json!({"expectBody": "^go+d$"}),
             "failed",
             "bad\nHTTP status 200\n",
-            "expectBody does not match the end of the response",
+            "expectBody does not match the response",
+        ),
+        ("/200/gzip", json!({}), "succeeded", "ok", ""),
+        ("/302/200/gzip", json!({"expectBody": "^ok$"}), "succeeded", "ok", ""),
+        ("/303/200/gzip", json!({"expectBody": "^ok$", "method": "PUT"}), "succeeded", "ok", ""),
+        (
+            "/307/again",
+            json!({"method": "PUT"}),
+            "failed",
+            "curl: (47) more than 10 redirects\n",
+            "curl: (47) more than 10 redirects",
         ),
         ("/200/processes", json!({"headers": secret}), "succeeded", "0 processes show it", ""),
     ] {
@@ -134,10 +160,54 @@ fn a_request_has_exactly_the_texts_of_its_job() {
         let config =
             json!({"method": method, "url": url, "headers": headers.to_string(), "body": body});
         let run = run_with(&agent, &json!({"executor": "http", "executor_config": config}));
-        let is_of_curl =
-            |line: &&str| line.starts_with("User-Agent: curl") || *line == "Accept: */*\n";
+        let is_of_curl = |line: &&str| {
+            line.starts_with("User-Agent: curl")
+                || ["Accept: */*\n", "Accept-Encoding: gzip\n"].contains(line)
+        };
         let lines = text(&run, "output").split_inclusive('\n');
         let sent: String = lines.filter(|line| !is_of_curl(line)).collect();
         assert_eq!(sent, wanted.replace("Host: X", &format!("Host: {address}")));
+    }
+}
+
+#[test]
+fn a_request_is_redirected_as_in_dkron() {
+    let (agent, server) = (Agent::start(), serve());
+    let long = "b".repeat(5_000);
+    for (method, status, wanted, keeps_body) in [
+        ("PUT", 308, "PUT", true),
+        ("PATCH", 307, "PATCH", true),
+        ("PUT", 301, "GET", false),
+        ("DELETE", 303, "GET", false),
+        ("GET", 301, "GET", false),
+        ("POST", 302, "GET", false),
+        ("POST", 307, "POST", true),
+    ] {
+        let url = format!("http://{server}/{status}/200/echo");
+        let config = json!({"method": method, "url": url, "body": long});
+        let run = run_with(&agent, &json!({"executor": "http", "executor_config": config}));
+        let output = text(&run, "output");
+        assert!(output.starts_with(&format!("{wanted} /200/echo ")), "{method} {status}: {run}");
+        assert_eq!((text(&run, "state"), output.ends_with(&long)), ("succeeded", keeps_body));
+    }
+}
+
+#[test]
+fn the_whole_body_is_searched_and_a_failure_keeps_its_reason() {
+    let (agent, server) = (Agent::start(), serve());
+    let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
+    let closed = closed.expect("a port");
+    for (address, expected, path, reason) in [
+        (server, "title.{0,100}UP", "/usr/bin:/bin", ""),
+        (server, "^x", "/usr/bin:/bin", "expectBody does not match the response"),
+        (closed, "x", "/usr/bin:/bin", "curl: (7) Failed to connect"),
+        (server, "x", "/none", "curl: (127) No such file or directory (os error 2); install curl"),
+    ] {
+        let url = format!("http://{address}/200/long");
+        let config = json!({"method": "PUT", "url": url, "expectBody": expected});
+        let keys = json!({"executor": "http", "executor_config": config, "env": {"PATH": path}});
+        let run = run_with(&agent, &keys);
+        assert!(text(&run, "reason").starts_with(reason), "{expected}: {}", run["reason"]);
+        assert_eq!(text(&run, "state") == "succeeded", reason.is_empty(), "{expected}");
     }
 }

@@ -64,7 +64,7 @@ const CRATES: [(&str, &[&str]); 7] = [
     ("jiff", &["src/cron/"]),
     ("libc", &["src/sys/"]),
     ("mio", &["src/agent/", "src/launcher/"]),
-    ("regex_lite", &["src/job/fields/http.rs"]),
+    ("regex_lite", &["src/job/fields/expression.rs"]),
     ("rustix", &["src/sys/"]),
     ("ring", &["src/mesh/seal/crypto.rs", "src/api/auth/tokens.rs", "src/journal/snapshot.rs"]),
 ];

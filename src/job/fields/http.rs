@@ -3,11 +3,11 @@
 //! Its process is curl(1). It reads all its options from its standard input, so that neither the
 //! list of processes nor a shell ever has a text of the user. After the body of the response, it
 //! prints the status. The leader compares both with what the job expects, see [`judge`].
+//! For some requests, another process runs curl, see [`request`](super::request).
 
 use std::ops::Range;
 
-use regex_lite::{Regex, RegexBuilder};
-
+use super::expression;
 use super::process::HEADERS;
 use super::value;
 use crate::job::error::DefinitionError;
@@ -32,22 +32,27 @@ pub(in crate::job) const KEYS: [&str; 11] = [
 /// The key in `executor_config` with the URL.
 pub(in crate::job) const URL: &str = "url";
 
-/// The program and its arguments. `-q` ignores the file in which a user has other options.
-pub const CURL: [&str; 4] = ["curl", "-q", "-K", "-"];
+pub use crate::exec::CURL;
+
 /// Most bytes of options for curl.
 pub const OPTIONS_MAX_BYTES: usize = 64 * 1024;
 /// How long a request may take if the job has no `timeout`, in seconds. Dkron has the same limit.
 const SECONDS_MAX: &str = "30";
 /// Like Dkron, curl follows so many redirections.
-const REDIRECTIONS_MAX: &str = "10";
-/// Most memory that a compiled expression takes. The leader searches the kept output of each run,
-/// which could take longer than a tenth of a second with a larger expression.
-const EXPRESSION_MAX_BYTES: usize = 4 * 1024;
+pub const REDIRECTIONS_MAX: u32 = 10;
+/// The oldest schema of records whose nodes have [`REQUEST`](crate::exec::REQUEST).
+pub const REQUEST_SCHEMA: u16 = 7;
 /// The exit code of a run with an unexpected response. With its option `--fail`, curl has the same.
 pub const UNEXPECTED: i32 = 22;
 /// The exit code of curl when nobody reads its output.
 pub const WRITE_FAILED: i32 = 23;
-const OTHER_BODY: &str = "expectBody does not match the end of the response";
+const OTHER_BODY: &str = "expectBody does not match the response";
+/// The option with `expectBody`, which is a comment to curl.
+pub(super) const EXPECT_BODY: &str = "#expect-body";
+/// The line after the status if the node has found `expectBody` in the body.
+pub const BODY_MATCHES: &str = "expectBody matches\n";
+/// The line after the status if the node has searched the body in vain.
+pub const BODY_DIFFERS: &str = "expectBody does not match\n";
 
 /// What curl prints after the body of the response, before its status.
 pub const STATUS: &str = "\nHTTP status ";
@@ -71,11 +76,22 @@ pub fn options(spec: &Spec) -> Result<String, DefinitionError> {
     }
 }
 
+/// Whether curl alone would not treat the response as Dkron does.
+pub fn needs_more_than_curl(spec: &Spec) -> bool {
+    !get(spec, "expectBody").is_empty()
+        || request(spec).is_ok_and(|options| options.iter().any(|(name, _)| *name == "request"))
+}
+
+/// Whether the leader can judge the end of the response in place of the node.
+pub fn works_with_curl(spec: &Spec) -> bool {
+    expression::small(get(spec, "expectBody")).is_some()
+}
+
 /// An option of curl without its dashes, and its value. An option without a value is a flag.
 pub type CurlOption = (&'static str, Option<String>);
 
 /// `options` as the configuration file of curl has them.
-pub fn config(options: impl IntoIterator<Item = CurlOption>) -> String {
+pub fn config<'a>(options: impl IntoIterator<Item = (&'a str, Option<String>)>) -> String {
     let mut text = String::new();
     for (name, value) in options {
         text.push_str(name);
@@ -137,21 +153,26 @@ fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
         "" | "GET" if !has_body => {}
         "POST" => {}
         "" => options.push(("request", Some("GET".into()))),
-        _ => options.push(("request", Some(method))),
+        _ => options.push(("request", Some(method.clone()))),
     }
     // After a redirection, curl would repeat a method that it was told, even where HTTP wants GET.
     if options.iter().all(|(name, _)| *name != "request") {
-        options.extend([("location", None), ("max-redirs", Some(REDIRECTIONS_MAX.into()))]);
+        options.extend([("location", None), ("max-redirs", Some(REDIRECTIONS_MAX.to_string()))]);
     }
     let headers = headers(get(spec, HEADERS))?;
+    let has = |name: &str| {
+        let mut names = headers.iter().filter_map(|header| header.split([':', ';']).next());
+        names.any(|known| known.eq_ignore_ascii_case(name))
+    };
+    // Like Go, leave the encoding alone if the job cares about it.
+    if method != "HEAD" && !has("accept-encoding") && !has("range") {
+        options.extend([("compressed", None), ("header", Some("Accept-Encoding: gzip".into()))]);
+    }
     if has_body {
         options.push(("data-raw", Some(body.to_owned())));
-        let is_type = |header: &String| {
-            header.get(..13).is_some_and(|name| name.eq_ignore_ascii_case("content-type:"))
-        };
         // Without these, curl adds a type that the body probably does not have, and may wait.
         let unwanted = ["Content-Type:", "Expect:"];
-        let unwanted = unwanted.into_iter().skip(usize::from(headers.iter().any(is_type)));
+        let unwanted = unwanted.into_iter().skip(usize::from(has("content-type")));
         options.extend(unwanted.map(|header| ("header", Some(header.to_owned()))));
     }
     options.extend(headers.into_iter().map(|header| ("header", Some(header))));
@@ -224,6 +245,8 @@ fn response(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     }
     let details = if has_debug(spec) { DETAILS } else { "" };
     options.push(("write-out", Some(format!("{STATUS}%{{http_code}}{details}\n"))));
+    let expected = get(spec, "expectBody");
+    options.extend((!expected.is_empty()).then(|| (EXPECT_BODY, Some(expected.to_owned()))));
     Ok(options)
 }
 
@@ -247,7 +270,13 @@ fn has_debug(spec: &Spec) -> bool {
 pub(in crate::job) fn check(spec: &Spec) -> Result<(), DefinitionError> {
     options(spec)?;
     expected_status(spec)?;
-    expected_body(spec).map(|_| ())
+    match get(spec, "expectBody") {
+        "" => Ok(()),
+        text => expression::compile(text).map(drop).map_err(|error| {
+            let text = quoted(text);
+            invalid("expectBody", format!("{text} is not a valid regular expression: {error}"))
+        }),
+    }
 }
 
 /// The status codes that the job expects; empty if it names none.
@@ -261,23 +290,17 @@ fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
     })
 }
 
-/// The expression that the body must match, if there is one.
-fn expected_body(spec: &Spec) -> Result<Option<Regex>, DefinitionError> {
-    let text = get(spec, "expectBody");
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let built = RegexBuilder::new(text).size_limit(EXPRESSION_MAX_BYTES).build();
-    built.map(Some).map_err(|error| {
-        let text = quoted(text);
-        invalid("expectBody", format!("{text} is not a valid regular expression: {error}"))
-    })
-}
-
 /// The exit code of a run whose curl has exited with `code` and printed `output`, and how many
 /// bytes of that output to show. The status is shown only if it matters.
 pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
-    let is_unexpected = code == 0 && !is_expected(spec, output);
+    let verdicts = [(BODY_MATCHES, true), (BODY_DIFFERS, false)];
+    let mut verdicts = verdicts.into_iter().filter(|_| has_status(output));
+    let searched =
+        verdicts.find_map(|(line, it)| Some((output.strip_suffix(line.as_bytes())?, it)));
+    let (output, matches) = searched.map_or((output, None), |(rest, it)| (rest, Some(it)));
+    let is_unexpected = code == 0
+        && (unexpected_status(spec, output).is_some()
+            || !matches.unwrap_or_else(|| end_matches(spec, output)));
     match status(output) {
         Some((body, _)) if !is_unexpected && !has_debug(spec) => (code, body.len()),
         Some(_) | None => (if is_unexpected { UNEXPECTED } else { code }, output.len()),
@@ -326,12 +349,11 @@ pub fn status(output: &[u8]) -> Option<(&[u8], u16)> {
     Some((&output[..at], std::str::from_utf8(code).ok()?.parse().ok()?))
 }
 
-/// Whether the response is what the job expects.
-fn is_expected(spec: &Spec, output: &[u8]) -> bool {
+/// Whether `expectBody` is in the end of the body, for a run whose process was plain curl.
+fn end_matches(spec: &Spec, output: &[u8]) -> bool {
     let body = status(output).map(|(body, _)| String::from_utf8_lossy(body)).unwrap_or_default();
-    unexpected_status(spec, output).is_none()
-        && expected_body(spec)
-            .is_ok_and(|expression| expression.is_none_or(|expression| expression.is_match(&body)))
+    let text = get(spec, "expectBody");
+    text.is_empty() || expression::small(text).is_some_and(|expression| expression.is_match(&body))
 }
 
 /// Says which other status the job expects, as a clause; `None` if it expects this one.
@@ -352,6 +374,7 @@ fn unexpected_status(spec: &Spec, output: &[u8]) -> Option<String> {
 mod tests {
     use super::*;
     use crate::job::Executor;
+    use crate::job::spec::VALUE_MAX_BYTES;
 
     fn spec(config: &[(&str, &str)]) -> Spec {
         let config = config.iter().map(|(key, value)| ((*key).into(), (*value).into()));
@@ -374,6 +397,7 @@ mod tests {
         "max-time = \"30\"",
         "write-out = \"\\nHTTP status %{http_code}\\n\"",
     ];
+    const GZIP: [&str; 2] = ["compressed", "header = \"Accept-Encoding: gzip\""];
     const FOLLOWS: &str = "location|max-redirs = \"10\"";
     const UNWANTED: &str = "header = \"Content-Type:\"|header = \"Expect:\"";
 
@@ -418,10 +442,42 @@ mod tests {
             let text = options(&with(config)).unwrap();
             let lines: Vec<&str> = text.lines().collect();
             assert_eq!(lines[0], "url = \"http://a/\"");
-            let is_own = |line: &&str| !ALWAYS.contains(line);
+            let is_own = |line: &&str| !ALWAYS.contains(line) && !GZIP.contains(line);
             assert!(ALWAYS.iter().all(|line| lines.contains(line)), "{text}");
             let own: Vec<&str> = lines[1..].iter().copied().filter(is_own).collect();
             assert_eq!(own.join("|"), wanted, "{config:?}");
+        }
+    }
+
+    #[test]
+    fn a_response_is_unpacked_unless_the_job_cares_about_its_encoding() {
+        for (config, is_unpacked) in [
+            (("method", "PUT"), true),
+            (("method", "HEAD"), false),
+            (("headers", r#"["accept-encoding: br"]"#), false),
+            (("headers", r#"["Range: bytes=0-9"]"#), false),
+        ] {
+            let text = options(&with(&[config])).unwrap();
+            assert_eq!(GZIP.map(|line| text.contains(line)), [is_unpacked; 2], "{text}");
+        }
+    }
+
+    #[test]
+    fn only_what_older_nodes_cannot_do_needs_newer_ones() {
+        let (longest, long) = ("x".repeat(VALUE_MAX_BYTES), "x".repeat(VALUE_MAX_BYTES + 1));
+        for (config, needed, is_more, works) in [
+            (("body", &*longest), 3, true, true),
+            (("body", &long), REQUEST_SCHEMA, true, true),
+            (("method", "POST"), 3, false, true),
+            (("method", "DELETE"), 3, true, true),
+            (("expectBody", "ok"), 3, true, true),
+            (("expectBody", "{\"a\""), REQUEST_SCHEMA, true, false),
+            (("expectBody", ".{1,100}"), REQUEST_SCHEMA, true, false),
+        ] {
+            let spec = with(&[config]);
+            let schema = crate::job::format::canonical::schema(&spec.to_bytes());
+            let found = (schema, needs_more_than_curl(&spec), works_with_curl(&spec));
+            assert_eq!(found, (needed, is_more, works), "{config:?}");
         }
     }
 
@@ -462,7 +518,7 @@ mod tests {
                 "executor_config.expectCode: must be status codes, such as \"200,204\", not \"2xx",
             ),
             ("expectBody", "(", "executor_config.expectBody: \"(\" is not a valid regular "),
-            ("expectBody", "(a{9}){99}", "executor_config.expectBody: \"(a{9}){99}\" is not "),
+            ("expectBody", "(a{99}){99}", "executor_config.expectBody: \"(a{99}){99}\" is not "),
             ("tlsNoVerifyPeer", "x", "executor_config.tlsNoVerifyPeer: must be true or false"),
             ("tlsRootCAsFile", "ca", "executor_config.tlsRootCAsFile: \"ca\" is not an absolute "),
             ("body", &"\"".repeat(40_000), "executor_config: the request has 80"),
@@ -495,7 +551,9 @@ mod tests {
             (&[("expectCode", "200, 500,")], 0, bad, "no\n", Ok(())),
             (&[("expectCode", "201")], 0, good, good, Err(not(200, "201"))),
             (&[("expectBody", "^[a-o]k$")], 0, good, "ok", Ok(())),
-            (&[("expectBody", "HTTP")], 0, good, good, Err(other_body)),
+            (&[("expectBody", "HTTP")], 0, good, good, Err(other_body.clone())),
+            (&[("expectBody", "x")], 0, &format!("{good}{BODY_MATCHES}"), "ok", Ok(())),
+            (&[("expectBody", "ok")], 0, &format!("{good}{BODY_DIFFERS}"), good, Err(other_body)),
             (&[("debug", "yes")], 0, good, good, Ok(())),
             // The body can't say another status than curl.
             (&[], 0, "\nHTTP status 200\n\nHTTP status 404\n", "", Err(not(404, "200-299"))),

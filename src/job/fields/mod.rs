@@ -3,6 +3,7 @@
 //! [`value`] says what each type must do, and has the simple ones. The other files have the types
 //! of one field or of a few related ones.
 
+pub mod expression;
 pub mod http;
 pub mod limits;
 pub mod mailbox;
@@ -11,5 +12,6 @@ pub mod policy;
 pub mod process;
 pub mod processors;
 pub mod recipient;
+pub mod request;
 pub mod success_codes;
 pub mod value;

@@ -248,3 +248,15 @@ fn a_reader_gives_its_memory_back() {
     assert_eq!(reader.buffered(), 0);
     assert!(reader.bytes.capacity() <= KEEP_MAX_BYTES);
 }
+
+#[test]
+fn an_older_launcher_gets_plain_curl_for_a_request() {
+    use crate::exec::{CURL, REQUEST};
+    let frame = |words: &[&str], version| {
+        let mut out = Vec::new();
+        let command = LauncherCommand::Spawn(order(1, Program::of(words)));
+        encode_command(&command, version, &mut out).map(|()| out).unwrap()
+    };
+    assert_eq!(frame(&REQUEST, TRACKING_VERSION - 1), frame(&CURL, TRACKING_VERSION));
+    assert_ne!(frame(&REQUEST, TRACKING_VERSION), frame(&CURL, TRACKING_VERSION));
+}

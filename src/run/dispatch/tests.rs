@@ -561,6 +561,29 @@ fn a_request_whose_response_nobody_has_read_is_lost() {
 }
 
 #[test]
+fn an_older_node_sends_a_request_with_plain_curl_if_that_can_do() {
+    use crate::exec::order::Program;
+    use crate::exec::{CURL, REQUEST};
+    for (expected, schema, wanted) in [
+        ("", 7, Some(&CURL[..])),
+        ("ok", 7, Some(&REQUEST)),
+        ("ok", 5, Some(&CURL)),
+        (".{1,100}", 5, None),
+    ] {
+        let config = [("url", "http://localhost/"), ("expectBody", expected)];
+        let config = config.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let spec = Spec { executor: Executor::Http, executor_config: config, ..spec() };
+        let Leader { mut state, job, run, .. } = leader(&spec);
+        let mut member = state.member(run.node).unwrap().clone();
+        member.schema = schema;
+        apply(&mut state, Record::Node(member), at(11));
+        let order = launch::spawn_order(&state, job, run, &spec);
+        let order = order.filter(|order| launch::can_be_read(&state, order));
+        assert_eq!(order.map(|order| order.program), wanted.map(Program::of), "{expected}");
+    }
+}
+
+#[test]
 fn a_run_that_ended_with_its_nodes_directory_is_settled_and_not_ordered() {
     let Leader { mut state, mut dispatch, job, run } = leader(&spec());
     dispatch.claimed(&state, &Scheduler::default(), job, at(10));

@@ -1111,7 +1111,7 @@ fn each_count_limit_is_enforced() {
     for (key, limits) in [
         ("tags", (spec::KEYS_MAX, spec::KEY_MAX_BYTES, spec::VALUE_MAX_BYTES)),
         ("metadata", (spec::KEYS_MAX, spec::KEY_MAX_BYTES, spec::VALUE_MAX_BYTES)),
-        ("executor_config", (spec::KEYS_MAX, spec::KEY_MAX_BYTES, spec::VALUE_MAX_BYTES)),
+        ("executor_config", (spec::KEYS_MAX, spec::KEY_MAX_BYTES, spec::PAYLOAD_MAX_BYTES)),
         ("env", (256, 256, 16_384)),
     ] {
         let (count, name, value) = limits;

@@ -1,0 +1,185 @@
+//! An HTTP request for which curl alone is not enough.
+//!
+//! After a redirect, curl repeats a method such as `DELETE` even where HTTP wants `GET`. And the
+//! leader gets only the end of a response, in which `expectBody` may not be. The process of such a
+//! job is therefore this program, which runs curl once for each URL and searches the whole body.
+//! Its input is the options of curl, so that plain curl can replace it on an older node.
+
+use std::time::Duration;
+
+use super::http::{EXPECT_BODY, REDIRECTIONS_MAX, STATUS, config};
+
+/// What curl prints before the URL of a redirect.
+const LOCATION: &str = "\nHTTP location ";
+/// Stands for the number of redirects that curl has followed itself.
+const REDIRECTS: &str = "%{num_redirects}";
+/// The headers that only the server in the job's URL gets.
+const PRIVATE_HEADERS: [&str; 3] = ["authorization", "cookie", "host"];
+/// The headers that describe a body.
+const BODY_HEADERS: [&str; 4] =
+    ["content-type", "content-length", "content-encoding", "transfer-encoding"];
+
+/// A request, as the options of curl.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HttpRequest {
+    options: Vec<(String, Option<String>)>,
+    redirects: u32,
+}
+
+/// What curl has printed on its standard error after the head of a response.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CurlReport<'a> {
+    /// Its error message; may be empty.
+    pub error: &'a str,
+    /// The URL in the header `Location`, made absolute; may be empty.
+    pub location: &'a str,
+    /// What the job's own `write-out` has made.
+    pub status_line: &'a str,
+}
+
+impl HttpRequest {
+    /// Reads what [`options`](super::http::options) has written.
+    pub fn read(text: &str) -> Self {
+        let option = |line: &str| match line.split_once(" = \"") {
+            Some((name, value)) => (name.to_owned(), value.strip_suffix('"').map(unescaped)),
+            None => (line.to_owned(), None),
+        };
+        Self { options: text.lines().map(option).collect(), redirects: 0 }
+    }
+
+    /// The expression that the body must match.
+    pub fn expected_body(&self) -> Option<&str> {
+        self.get(EXPECT_BODY)
+    }
+
+    /// Whether the caller must follow redirects. curl then prints each head on its standard error.
+    pub fn needs_heads(&self) -> bool {
+        self.options.iter().all(|(name, _)| name != "location")
+    }
+
+    /// Whether the caller must follow a response with this status, if it has a location.
+    pub fn is_redirect(&self, status: u16) -> bool {
+        self.needs_heads() && matches!(status, 301..=303 | 307 | 308)
+    }
+
+    /// The input of curl, after earlier requests have taken the time `spent`.
+    pub fn config(&self, spent: Duration) -> String {
+        let options = self.options.iter().map(|(name, value)| match (&**name, value) {
+            ("write-out", Some(text)) => {
+                let own = if self.needs_heads() { &self.redirects.to_string() } else { REDIRECTS };
+                let text = text.replace(REDIRECTS, own);
+                (&**name, Some(format!("%{{stderr}}{LOCATION}%{{redirect_url}}{text}")))
+            }
+            ("max-time", Some(seconds)) => {
+                let seconds: u64 = seconds.parse().unwrap_or_default();
+                // For curl, 0 is no limit.
+                (&**name, Some(seconds.saturating_sub(spent.as_secs()).max(1).to_string()))
+            }
+            (name, value) => (name, value.clone()),
+        });
+        let heads =
+            [("dump-header", Some("/dev/stderr".into())), ("suppress-connect-headers", None)];
+        config(options.chain(heads.into_iter().filter(|_| self.needs_heads())))
+    }
+
+    /// Becomes the request that follows a redirect, as in Go's package `net/http`. Returns false if
+    /// there were too many.
+    pub fn follow(&mut self, status: u16, location: &str) -> bool {
+        let is_same_server = origin(self.get("url").unwrap_or_default()) == origin(location);
+        let keeps_body = matches!(status, 307 | 308);
+        self.options.retain(|(name, value)| match (&**name, value) {
+            ("url", _) => false,
+            ("request" | "data-raw", _) => keeps_body,
+            ("header", Some(header)) => {
+                let name = header.split([':', ';']).next().unwrap_or_default().to_ascii_lowercase();
+                (is_same_server || !PRIVATE_HEADERS.contains(&&*name))
+                    && (keeps_body || !BODY_HEADERS.contains(&&*name))
+            }
+            _ => true,
+        });
+        self.options.push(("url".into(), Some(location.into())));
+        self.redirects += 1;
+        self.redirects <= REDIRECTIONS_MAX
+    }
+
+    fn get(&self, name: &str) -> Option<&str> {
+        self.options.iter().find(|(known, _)| known == name)?.1.as_deref()
+    }
+}
+
+impl<'a> CurlReport<'a> {
+    /// Finds the parts in `text`, which may begin with the trailers of the response.
+    pub fn read(text: &'a str) -> Self {
+        let (before, status_line) = text.split_at(text.rfind(STATUS).unwrap_or(text.len()));
+        let (messages, location) = before.rsplit_once(LOCATION).unwrap_or((before, ""));
+        let error = messages.find("curl: ").map_or("", |at| &messages[at..]);
+        Self { error, location, status_line }
+    }
+}
+
+/// The scheme, the host and the port of `url`.
+fn origin(url: &str) -> String {
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    format!("{scheme}://{}", authority.rsplit('@').next().unwrap_or_default()).to_ascii_lowercase()
+}
+
+/// The value that [`config`] has written as `text`.
+fn unescaped(text: &str) -> String {
+    let mut chars = text.chars();
+    let next = || match chars.next()? {
+        '\\' => match chars.next()? {
+            'n' => Some('\n'),
+            'r' => Some('\r'),
+            c => Some(c),
+        },
+        c => Some(c),
+    };
+    std::iter::from_fn(next).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn put() -> HttpRequest {
+        let options = [
+            ("url", "http://ann:x@A:1/a"),
+            ("request", "PUT"),
+            ("data-raw", "a = \"\\n\"\r\n"),
+            ("header", "Content-Type: a/b"),
+            ("header", "authorization: c"),
+            ("header", "X: d"),
+            ("max-time", "30"),
+        ];
+        HttpRequest::read(&config(options.map(|(name, value)| (name, Some(value.into())))))
+    }
+
+    #[test]
+    fn only_307_and_308_keep_the_body_and_only_the_same_server_gets_credentials() {
+        let body = "PUT|a = \"\\n\"\r\n|Content-Type: a/b|";
+        for (status, location, wanted) in [
+            (308, "http://a:1/b", format!("{body}authorization: c|X: d")),
+            (307, "http://a:2/b", format!("{body}X: d")),
+            (303, "http://a:1?b", "authorization: c|X: d".into()),
+            (302, "http://a:1@b/", "X: d".into()),
+            (301, "https://a:1/", "X: d".into()),
+        ] {
+            let mut request = put();
+            assert!(request.is_redirect(status) && request.follow(status, location));
+            let values: Vec<_> = request.options.into_iter().filter_map(|(_, it)| it).collect();
+            assert_eq!(values.join("|"), format!("{wanted}|30|{location}"));
+        }
+    }
+
+    #[test]
+    fn redirects_are_limited_in_number_and_share_one_time_limit() {
+        let mut request = put();
+        let followed = (0..).take_while(|_| request.follow(307, "http://a/")).count();
+        assert_eq!(followed, REDIRECTIONS_MAX as usize);
+        for (spent, left) in [(0, 30), (12, 18), (31, 1)] {
+            let text = request.config(Duration::from_secs(spent));
+            assert!(text.contains(&format!("max-time = \"{left}\"\n")), "{text}");
+        }
+    }
+}
