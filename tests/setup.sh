@@ -50,6 +50,7 @@ need iproute2 "ip" sh -c "command -v ip || test -x /usr/sbin/ip"
 need coreutils "mkfifo" command -v mkfifo
 need curl "curl" command -v curl
 need jq "jq" command -v jq
+need nginx-light "nginx" sh -c "command -v nginx || test -x /usr/sbin/nginx"
 need chromium "a browser" command -v chromium
 need prometheus "promtool" command -v promtool
 need prometheus-alertmanager "Alertmanager" command -v prometheus-alertmanager

@@ -8,6 +8,7 @@
 mod common;
 mod container;
 mod logging;
+mod proxy;
 
 use common::{Agent, DEADLINE, wait_until};
 use std::net::TcpListener;

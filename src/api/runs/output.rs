@@ -102,6 +102,8 @@ fn as_text(response: Response) -> Response {
         .header("Content-Type", "text/plain; charset=utf-8")
         .header("Accept-Ranges", "bytes")
         .header("X-Content-Type-Options", "nosniff")
+        // Otherwise nginx holds live output back until its buffer is full.
+        .header("X-Accel-Buffering", "no")
 }
 
 /// The range in the request. `None` if there is none, or one that a server may ignore: several
