@@ -37,13 +37,15 @@ run_cluster() {
         MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$1"
 }
 
-[ $# -gt 0 ] || set -- vm-inside.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh
+[ $# -gt 0 ] || set -- vm-inside.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
         build_released
         run_cluster "$script"
     elif [ "$script" = vm-cron.sh ]; then
         MACHINE_PACKAGES=cron bash packaging/vm-machine.sh "$work/test" "$script"
+    elif [ "$script" = vm-mail.sh ]; then
+        MACHINE_PACKAGES=postfix,jq bash packaging/vm-machine.sh "$work/test" "$script"
     else
         bash packaging/vm-machine.sh "$work/test" "$script"
     fi
