@@ -7,8 +7,8 @@ INSTALL ?= install
 # Where cargo puts what it builds; the same variable that cargo reads.
 CARGO_TARGET_DIR ?= target
 
-.PHONY: all build release test compat check lint run bench fuzz fuzz-api sim soak install install-files \
-        install-service deb rpm dist package-test vm-test vm-bench static image image-test setup clean
+.PHONY: all build release test compat check lint run bench fuzz fuzz-api client-test sim soak install \
+        install-files install-service deb rpm dist package-test vm-test vm-bench static image image-test setup clean
 
 all: build
 
@@ -74,6 +74,11 @@ SCHEMATHESIS ?= schemathesis
 fuzz-api: build
 	BELLWETHER="$(abspath $(CARGO_TARGET_DIR))/debug/bellwether" SCHEMATHESIS="$(SCHEMATHESIS)" \
 		SECONDS_MAX=$(FUZZ_SECONDS) unshare -rn sh fuzz/api.sh
+
+# A client that is generated from the same document. PYTHON needs `pip install openapi-python-client`.
+PYTHON ?= python3
+client-test: build
+	BELLWETHER="$(abspath $(CARGO_TARGET_DIR))/debug/bellwether" PYTHON="$(PYTHON)" sh tests/client/run.sh
 
 # Simulated worlds with faults at any step: servers that elect and replicate, whole clusters, one
 # node, and the gossip of many. SEEDS worlds of each, but GOSSIPS of the gossip; FAILOVERS failovers

@@ -170,3 +170,17 @@ fn the_document_says_which_requests_need_a_token_and_how_it_is_sent() {
         assert_eq!(own, route.role.is_none().then_some(true), "{}", route.path);
     }
 }
+
+/// Generators of clients leave out an object with an array that has none.
+#[test]
+fn each_array_has_items() {
+    let mut values = vec![table::document()];
+    while let Some(value) = values.pop() {
+        assert!(!is_of_type(&value["type"], &json!([])) || value["items"].is_object(), "{value}");
+        match value {
+            Value::Object(object) => values.extend(object.into_values()),
+            Value::Array(array) => values.extend(array),
+            _ => {}
+        }
+    }
+}

@@ -55,5 +55,9 @@ fn shown_schema(given: &Value) -> Value {
     if let Some(kind) = given["additionalProperties"].get("type") {
         shown["additionalProperties"] = json!({ "type": kind });
     }
+    // Generators of clients reject an array without this.
+    if given.get("items").is_some() {
+        shown["items"] = json!({});
+    }
     shown
 }
