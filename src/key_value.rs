@@ -150,7 +150,8 @@ fn parse_line<K: Key>(
         let what = format!("{key}: has no value; write {key} = {}", known.placeholder());
         return Err((key_column, what));
     }
-    if text.starts_with(['"', '\'', '“', '”', '„', '‘', '’']) {
+    let is_named_address = text.contains("\" <") && text.ends_with('>');
+    if text.starts_with(['"', '\'', '“', '”', '„', '‘', '’']) && !is_named_address {
         return Err((column, format!("{key}: a value is written without quotes")));
     }
     Ok(Some((Entry { key: known, value: text, line: number, column }, key_column)))

@@ -171,3 +171,11 @@ fn a_comma_separates_headers_only_before_a_name() {
         assert_eq!(settings.notifications.webhook.unwrap().headers, wanted);
     }
 }
+
+#[test]
+fn the_name_before_an_address_may_have_quotes_in_the_file() {
+    let from = "\"Cron, db\" <a@b>";
+    let settings = with_webhook(&format!("mail-from = {from}")).unwrap();
+    assert_eq!(settings.notifications.mail_from, from);
+    assert!(with_webhook("mail-from = \"Cron <a@b>\"").unwrap_err()[0].ends_with("without quotes"));
+}
