@@ -49,6 +49,8 @@ TABLE
     printf '%s\n' PATH=/usr/local/bin:/usr/bin HOME=/srv '* * * * * alice witness system' \
         '* * * * * root witness tick' >/etc/cron.d/shop
     echo '* * * * * root /usr/local/bin/witness old' >/etc/cron.d/shop.dpkg-old
+    # The crontab of a deleted user.
+    echo '* * * * * /usr/local/bin/witness old' | install -m 600 /dev/stdin /var/spool/cron/crontabs/gone
 }
 
 crontabs() { crontab -l; crontab -u alice -l; cat /etc/crontab /etc/cron.d/*; stat -c %a /etc/cron.d/*; }
@@ -88,7 +90,7 @@ check "the originals are saved" cmp <(sed -n '/^PATH=.usr.local.bin:.usr.bin$/,+
 check "again" prints 'no line to move' bellwether migrate cron --all
 next_minute
 for line in $lines; do check "the job does as cron did" diff "$seen/$line.cron" "$seen/$line.job"; done
-until_true 90 "the output is mailed" sh -c "grep -l ops@example.org $seen/mail.* | xargs -r cat | grep 'by a job'"
+until_true 90 "the output is mailed" sh -c "grep -l ops@example.org $seen/mail.* | xargs -r cat | grep '^printed by a job'"
 once_per_minute
 
 follow cron.md 'Go back to cron'

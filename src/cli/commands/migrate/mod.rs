@@ -142,6 +142,10 @@ impl<'a, 'b> Planner<'a, 'b> {
     /// The plan for `site`; `None` if there is nothing to do.
     fn prepare(&mut self, site: &mut RealSite<'_, '_>) -> Result<Option<Plan>, Failure> {
         let (cx, label) = (self.cx, site.source.label());
+        if let Some(why) = site.source.why_ignored(self.rules.dialect) {
+            log::warn!("{label}: left out: {why}");
+            return Ok(None);
+        }
         // This cannot wait for a confirmation, and no later failure may prevent it.
         let stranded: Vec<String> = handover::stranded(site)?.into_iter().map(|it| it.0).collect();
         if !stranded.is_empty() {
@@ -154,9 +158,6 @@ impl<'a, 'b> Planner<'a, 'b> {
         let (crontab, moved) = (site.read()?, site.jobs()?);
         let plan = if cx.line.has("undo") {
             Plan::to_cron(crontab, &moved, &|name| self.stored.contains(name))
-        } else if let Some(why) = site.source.why_ignored(self.rules.dialect) {
-            log::warn!("{label}: left out: {why}");
-            return Ok(None);
         } else {
             self.import(&site.source, crontab, &moved)
         };
