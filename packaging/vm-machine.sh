@@ -97,7 +97,7 @@ machine=$!
 # A kernel with a network can hang after it has halted.
 while kill -0 "$machine" 2>/dev/null && [ ! -s "$work/host/code" ]; do sleep 0.5; done
 kill "$machine" 2>/dev/null || :
-wait "$machine" || :
+wait "$machine" 2>/dev/null || :
 sleep 0.2
 kill "$tail"
 if [ ! -s "$work/host/code" ]; then
