@@ -61,12 +61,12 @@ fn own_name() -> String {
 #[test]
 fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
     let (host, user) = (Host::new(), own_name());
-    check_command(&mut host.migrate(&[]), 0, &["There is no line to move."], &[]);
+    check_command(&mut host.migrate(&[]), 0, &["There is no line to move from crontab of"], &[]);
     fs::write(host.file("table"), CRONTAB).expect("room");
     let taken = format!("backup.{user}.n1");
     let other = json!({"name": taken, "schedule": "@manually", "command": "true"});
     host.agent.unix().post("/v1/jobs", other).expect(201);
-    let (before, name) = (host.jobs(), format!("{taken}-2"));
+    let (before, name) = (host.jobs(), format!("backup-2.{user}.n1"));
     let plan = [&format!("2  {name}  0 3 1 1 * backup --all\n"), "would move 1 line from crontab"];
     check_command(&mut host.migrate(&["--dry-run"]), 0, &plan, &["line 3: stays in the crontab"]);
     assert_eq!((&*host.table(), &host.jobs()), (CRONTAB, &before));
@@ -87,7 +87,12 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
     let saved = fs::read_dir(host.file("saved")).expect("a directory").flatten();
     assert!(saved.map(|file| fs::read_to_string(file.path()).expect("text")).eq([CRONTAB]));
 
-    check_command(&mut host.migrate(&["--undo"]), 0, &["Moved 1 line back", "Deleted 1 job"], &[]);
+    fs::write(host.file("table"), "").expect("room");
+    let stays = format!("no crontab has a line for 1 job ({name})");
+    check_command(&mut host.migrate(&["--undo"]), 0, &["no line to move back"], &[&stays]);
+    fs::write(host.file("table"), table).expect("room");
+    let done = ["Moved 1 line back", "Deleted 1 job"];
+    check_command(&mut host.migrate(&["--undo"]), 0, &done, &["will be lost"]);
     assert_eq!((&*host.table(), &host.jobs()), (CRONTAB, &before));
 }
 

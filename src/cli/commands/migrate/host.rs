@@ -46,6 +46,11 @@ impl Host {
         Ok(Self { node, zone, save_dir })
     }
 
+    /// How the origin of each job from a crontab of this host begins.
+    pub(super) fn origin_prefix(&self) -> String {
+        format!("{}: ", self.node)
+    }
+
     /// The name of a job or a set: `base`, followed by `owner` and the node.
     pub(super) fn qualified(&self, base: &str, owner: &str) -> String {
         let part = |text: &str| -> String {

@@ -16,10 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
+use serde::Deserialize;
+
 use super::crontab::{
     Dialect, ImportRules, ImportedJob, JobNames, check_on_host, read_crontab, session_env,
 };
-use crate::api::types::Job;
+use crate::api::ErrorCode;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
 use crate::cli::context::{Context, confirm, named_jobs};
@@ -31,7 +33,7 @@ use crate::text::escape_control;
 use handover::Site;
 use host::Host;
 use plan::{Direction, Plan};
-use site::RealSite;
+use site::{CRONTAB_KEY, RealSite};
 use source::Source;
 
 const STAYS: &str = "stays in the crontab: ";
@@ -45,16 +47,22 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let caller = caller.ok_or_else(|| Failure::refused("cannot look up the current user"))?;
     let dialect = Dialect::installed(Path::new("/"));
     let sources = select(cx, &caller, dialect)?;
-    let host = Host::find(cx, &caller)?;
-    let mut planner = Planner::new(cx, &host, dialect)?;
-    let mut work = Vec::new();
-    for source in sources {
-        let mut site = RealSite::new(cx, &host, source);
-        let plan = planner.prepare(&mut site).map_err(|failure| about(&site, failure))?;
-        work.extend(plan.map(|plan| (site, plan)));
-    }
+    let advise = |mut failure: Failure| {
+        if failure.is(ErrorCode::Forbidden) && caller.uid != 0 {
+            let name = escape_control(&caller.name.to_string_lossy());
+            failure.message += &format!("\nuse: sudo bellwether migrate cron --user {name}");
+        }
+        failure
+    };
+    let host = Host::find(cx, &caller).map_err(advise)?;
+    let place = match &sources[..] {
+        [only] => only.label(),
+        _ => "these crontabs".into(),
+    };
+    let work = Planner::new(cx, &host, dialect)?.prepare_all(sources).map_err(advise)?;
     if work.is_empty() {
-        cx.print(b"There is no line to move.\n")?;
+        let back = if cx.line.has("undo") { "back to" } else { "from" };
+        cx.print(format!("There is no line to move {back} {place}.\n").as_bytes())?;
         return Ok(ExitCode::SUCCESS);
     }
     let new_jobs = work.iter().flat_map(|(_, plan)| plan.new_jobs.values());
@@ -69,10 +77,15 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             })?;
         }
         let (done, planned) = (format!("Tried a run as {name}"), format!("try a run as {name}"));
-        cx.report(&format!("{done} on {node}."), &format!("{planned} on {node}"))?;
+        cx.report(
+            &format!("{done} on {node}."),
+            &format!("{planned} on {node}, and stop if it fails"),
+        )?;
     }
     if cx.must_confirm() {
-        confirm("move these lines").map_err(Failure::refused)?;
+        let undo = "give these lines back to cron, and delete their jobs";
+        confirm(if cx.line.has("undo") { undo } else { "move these lines" })
+            .map_err(Failure::refused)?;
     }
     for (mut site, plan) in work {
         if !cx.line.is_dry_run() {
@@ -110,21 +123,35 @@ fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Vec<Sourc
     Ok(sources.into_iter().collect())
 }
 
+#[derive(Deserialize)]
+struct LabelledJob {
+    name: String,
+    metadata: BTreeMap<String, String>,
+}
+
 /// Makes, shows and checks the plans.
 struct Planner<'a, 'b> {
     cx: &'a Context<'b>,
     host: &'a Host,
     /// The names of all stored jobs.
     stored: BTreeSet<String>,
+    /// The origins of the jobs that are from crontabs of this host, by their names.
+    origins: BTreeMap<String, String>,
+    /// The warnings of the agent, each with the names of its jobs.
+    warnings: BTreeMap<String, Vec<String>>,
     names: JobNames,
     rules: ImportRules,
 }
 
 impl<'a, 'b> Planner<'a, 'b> {
     fn new(cx: &'a Context<'b>, host: &'a Host, dialect: Dialect) -> Result<Self, Failure> {
-        let mut stored = BTreeSet::new();
-        each(cx.client.open("/v1/jobs?consistent&fields=name")?, &mut |job: Job| {
-            stored.insert(job.name.to_string());
+        let (mut stored, mut origins) = (BTreeSet::new(), BTreeMap::new());
+        let (jobs, prefix) =
+            (cx.client.open("/v1/jobs?consistent&fields=name,metadata")?, host.origin_prefix());
+        each(jobs, &mut |LabelledJob { name, mut metadata }| {
+            let origin = metadata.remove(CRONTAB_KEY).filter(|it| it.starts_with(&prefix));
+            origins.extend(origin.map(|origin| (name.clone(), origin)));
+            stored.insert(name);
             Ok(())
         })?;
         let rules = ImportRules {
@@ -136,7 +163,37 @@ impl<'a, 'b> Planner<'a, 'b> {
             mails_output: true,
             session_env: session_env(Path::new("/"), dialect),
         };
-        Ok(Self { cx, host, stored, names: JobNames::default(), rules })
+        let warnings = BTreeMap::new();
+        Ok(Self { cx, host, stored, origins, warnings, names: JobNames::default(), rules })
+    }
+
+    /// The plans for those of `sources` that have something to do.
+    fn prepare_all(
+        mut self,
+        sources: Vec<Source>,
+    ) -> Result<Vec<(RealSite<'a, 'b>, Plan)>, Failure> {
+        let (mut work, mut selected) = (Vec::new(), BTreeSet::new());
+        for source in sources {
+            let mut site = RealSite::new(self.cx, self.host, source);
+            selected.insert(site.origin());
+            let plan = self.prepare(&mut site).map_err(|failure| about(&site, failure))?;
+            work.extend(plan.map(|plan| (site, plan)));
+        }
+        self.warnings.iter().for_each(|(text, names)| log::warn!("{}: {text}", named_jobs(names)));
+        if self.cx.line.has("undo") {
+            let mut left = self.origins;
+            left.retain(|_, origin| self.cx.line.has("all") || selected.contains(origin));
+            let count = left.len();
+            work.iter().flat_map(|(_, plan)| &plan.old_jobs).for_each(|job| drop(left.remove(job)));
+            if left.len() < count {
+                log::warn!("the history of the jobs and all changes to them will be lost");
+            }
+            if !left.is_empty() {
+                let jobs = named_jobs(&Vec::from_iter(left.into_keys()));
+                log::warn!("no crontab has a line for {jobs}; to stop that, use job delete");
+            }
+        }
+        Ok(work)
     }
 
     /// The plan for `site`; `None` if there is nothing to do.
@@ -163,7 +220,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         };
         show(cx, &label, &plan)?;
         if !plan.new_jobs.is_empty() {
-            site.validate(&plan.new_jobs)?;
+            site.validate(&plan.new_jobs, &mut self.warnings)?;
         }
         for job in &plan.old_jobs {
             let deletion = Request::change("DELETE", &job_path(job));
@@ -212,10 +269,12 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     fn new_name(&mut self, job: &ImportedJob) -> String {
-        let base = self.host.qualified(&job.name, &job.user);
+        // The number of a repeated name must not look like a part of the node's name.
+        let base = format!("{}\0{}", job.user, job.name);
         loop {
-            let name = self.names.reserve(&base);
-            if !self.stored.contains(&name) {
+            let reserved = self.names.reserve(&base);
+            let name = self.host.qualified(&reserved[job.user.len() + 1..], &job.user);
+            if self.stored.insert(name.clone()) {
                 return name;
             }
         }

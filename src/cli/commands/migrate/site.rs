@@ -19,7 +19,7 @@ use crate::cli::client::http::{NO_RESPONSE, UNKNOWN};
 use crate::cli::client::{Request, in_path, job_path};
 use crate::cli::commands::apply::parse_file;
 use crate::cli::commands::follow::pause;
-use crate::cli::context::{Context, named_jobs};
+use crate::cli::context::Context;
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
 use crate::cli::replace::replace;
@@ -32,7 +32,7 @@ use crate::time::Wall;
 /// The `disabled_reason` of a staged job.
 const STAGED: &str = "bellwether migrate cron has not finished; repeat it";
 /// The keys in `metadata` that name the crontab and the line of a job.
-const CRONTAB_KEY: &str = "crontab";
+pub(super) const CRONTAB_KEY: &str = "crontab";
 const LINE_KEY: &str = "crontab_line";
 /// How often a step is tried while there is no leader. There are five tries in a second.
 const TRIES: u32 = 100;
@@ -66,26 +66,27 @@ impl<'a, 'b> RealSite<'a, 'b> {
         Self { cx, host, source, set, saved: None, blocked: None }
     }
 
-    /// Has the agent validate `jobs`, and prints its warnings.
-    pub(super) fn validate(&self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure> {
+    /// Has the agent validate `jobs`, and adds their names to each of its `warnings`.
+    pub(super) fn validate(
+        &self,
+        jobs: &BTreeMap<String, NewJob>,
+        warnings: &mut BTreeMap<String, Vec<String>>,
+    ) -> Result<(), Failure> {
         let Some(response) = self.cx.client.preview(self.creation(jobs)?)? else {
             return Err(Failure::refused("the leader has an older version; upgrade it first"));
         };
-        let mut warnings: BTreeMap<String, Vec<String>> = BTreeMap::new();
         each(response, &mut |job: RestoredJob<'_>| {
             for warning in &job.warnings {
                 let names = warnings.entry(warning.to_string()).or_default();
                 names.extend(job.name.as_ref().map(ToString::to_string));
             }
             Ok(())
-        })?;
-        warnings.iter().for_each(|(text, names)| log::warn!("{}: {text}", named_jobs(names)));
-        Ok(())
+        })
     }
 
     /// The value of [`CRONTAB_KEY`]. Unlike the name of the set, it is never shortened.
-    fn origin(&self) -> String {
-        format!("{}: {}", self.host.node, self.source.label())
+    pub(super) fn origin(&self) -> String {
+        self.host.origin_prefix() + &self.source.label()
     }
 
     fn creation(&self, jobs: &BTreeMap<String, NewJob>) -> Result<Request, Failure> {
