@@ -21,6 +21,8 @@ pub(super) const HANDOVER_WAIT: Duration = Duration::from_secs(5);
 
 /// How long a leader that has handed over because of a time zone does not do so again.
 const ZONES_TRIED: Duration = Duration::from_secs(3_600);
+/// When all live voters have responded to a new leader. Before that, it could skip one of them.
+const VOTERS_HEARD_AFTER: Duration = Duration::from_millis(500);
 
 /// How long a node that leaves the cluster waits until the registry has recorded this.
 const LEAVE_WAIT: Duration = Duration::from_secs(15);
@@ -81,7 +83,7 @@ impl Leader {
         let is_tried = core.zones_tried.is_some_and(|at| now.since(at) < ZONES_TRIED);
         let is_free = core.leaving == Leaving::No && core.handover.is_none();
         let stuck = core.scheduler.waiting_for_zone() + core.scheduler.unreadable_jobs();
-        if stuck == 0 || is_tried || !is_free {
+        if stuck == 0 || is_tried || !is_free || self.sessions.age(now) < VOTERS_HEARD_AFTER {
             return;
         }
         if let Some(to) = core.consensus.next_voter() {
