@@ -1,7 +1,7 @@
 //! Warnings about rules that can never deliver a notification.
 
 use crate::api::ApiView;
-use crate::job::fields::recipient::{OWNER, Recipient, recipients, rules};
+use crate::job::fields::recipient::{OWNER, Recipient, recipients};
 use crate::job::shell_words::command_words;
 use crate::job::{NotificationKind, NotificationRule, Spec};
 use crate::json::quoted;
@@ -44,16 +44,6 @@ pub(in crate::api) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<St
     let own = !spec.notify.is_empty();
     if spec.notify.iter().any(names_owner) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
-    }
-    if !own
-        && !spec.owner_email.trim().is_empty()
-        && view.notification_rules.iter().any(names_owner)
-    {
-        let only_owner = [NotificationRule { mail: OWNER.into(), ..NotificationRule::default() }];
-        if rules(&spec.to_bytes(), &only_owner).iter().all(|rule| rule.mail.is_empty()) {
-            let owner = quoted(&spec.owner_email);
-            warnings.push(format!("{OWNER}: {owner} is not a mail address, and gets no mail"));
-        }
     }
     let rules = if own { &spec.notify } else { view.notification_rules };
     let alerts = rules.iter().filter(|rule| !rule.each_run);

@@ -156,7 +156,6 @@ fn a_rule_that_can_never_deliver_is_a_warning() {
         (r#""notify":{"command":"curl x","webhook":"http://a/"}"#, false, ""),
         (r#""notify":{"mail":"owner_email"}"#, true, "stands for the owner only in notify-mail"),
         (r#""owner_email":"ask Ann""#, true, r#"owner_email: "ask Ann" is not a mail address"#),
-        (r#""owner_email":"ask Ann","notify":"none""#, true, ""),
         (r#""owner_email":"ann@example.org","keep":0"#, true, ""),
         (r#""keep":2,"notify":{"mail":"a","after":3}"#, true, "waits for 3 in a row"),
         (r#""keep":3,"notify":{"mail":"a","after":3}"#, true, ""),
