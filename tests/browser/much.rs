@@ -28,14 +28,16 @@ fn every_view_stays_small_with_many_jobs() {
     let agent = Agent::start();
     let wanted = std::env::var("BROWSER_JOBS").ok().and_then(|jobs| jobs.parse().ok());
     let jobs = wanted.unwrap_or(JOBS);
+    // No job may become due during the test.
+    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 12) % 24;
     for first in (0..jobs).step_by(SENT_AT_ONCE) {
         let jobs = (first..first + SENT_AT_ONCE).map(|number| {
-            let schedule = format!("0 {} 4 * * *", number % 60);
+            let schedule = format!("0 {} {hour} * * *", number % 60);
             json!({"name": format!("job-{number}"), "schedule": schedule, "command": "true"})
         });
         agent.unix().post("/v1/restore", Value::from_iter(jobs)).expect(200);
     }
-    let run = make_history(&agent);
+    let run = make_history(&agent, hour);
     let tab = browser.tab();
     let others = match jobs.div_ceil(60) {
         few @ ..1_000 => few.to_string(),
@@ -67,10 +69,10 @@ fn every_view_stays_small_with_many_jobs() {
 }
 
 /// Adds a job as people have it, with a long history. Returns the id of its newest run.
-fn make_history(agent: &Agent) -> String {
+fn make_history(agent: &Agent, hour: i64) -> String {
     let mut job = json!({
         "name": "nightly-backup", "displayname": "Nightly database backup", "owner": "operations",
-        "schedule": "0 0 4 * * *", "timezone": "UTC", "shell": true,
+        "schedule": format!("0 0 {hour} * * *"), "timezone": "UTC", "shell": true,
         "command": "echo pg_dump --format=custom --file=/srv/backup/shop.dump; echo finished",
         "timeout": "2h", "expect": "26h", "metadata": {"team": "platform", "tier": "1"},
     });
