@@ -109,7 +109,7 @@ fn script(agent: &Agent, text: &str) -> String {
 fn a_second_import_replaces_no_job_and_an_unusable_owner_gets_a_warning() {
     let agent = Agent::start();
     for line in ["0 1 * * * backup.sh --first", "0 1 * * * backup.sh --second"] {
-        let import = format!("echo '{line}' | \"$0\" import crontab -u root -");
+        let import = format!("echo '{line}' | \"$0\" import crontab -u games -");
         let printed = script(&agent, &format!("{import} | \"$0\" job apply -f - --disabled"));
         assert!(printed.contains("the launcher of this node has no policy file"), "{printed}");
     }
