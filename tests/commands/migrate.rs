@@ -74,9 +74,9 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
 
     fs::write(host.file("kill"), "").expect("room");
     assert_eq!(host.migrate(&[]).output().expect("it starts").status.code(), None);
-    assert_eq!(host.jobs()[1]["disabled"], true);
+    assert_eq!(host.jobs()[0]["disabled"], true);
     check_command(&mut host.migrate(&[]), 0, &[&format!("Enabled 1 job ({name})")], &[]);
-    let [unchanged, job] = &host.jobs()[..] else { panic!("{:?}", host.jobs()) };
+    let [job, unchanged] = &host.jobs()[..] else { panic!("{:?}", host.jobs()) };
     assert_eq!(*unchanged, before[0]);
     let found = ["name", "disabled", "run_as_user", "tags", "command"].map(|key| &job[key]);
     assert_eq!(json!(found), json!([name, false, user, {"node": "n1"}, "backup --all"]));

@@ -30,7 +30,7 @@ use crate::sys::user;
 use crate::text::{escape_control, quoted};
 pub(in crate::cli) use files::{ignored_by_cron, package_of, spool_dir};
 pub(in crate::cli) use host::check_on_host;
-pub(in crate::cli) use names::JobNames;
+use names::JobNames;
 pub(in crate::cli) use read::FILE_MAX_BYTES;
 pub use read::read_crontab;
 pub(in crate::cli) use session::session_env;

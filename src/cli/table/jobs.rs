@@ -432,7 +432,7 @@ other. To replace the jobs of an earlier import, use job apply with --set and --
 or a file in /etc/cron.d. The jobs keep the user, the host, the time zone, the environment and the
 mail of cron. No due time runs twice or is left out. Shows the plan and tries a run as each user
 before it moves a line. After an interruption, repeat the command:
-  bellwether migrate cron --dry-run
+  sudo bellwether migrate cron --all --dry-run
   sudo bellwether migrate cron --all",
         )
         .remote(migrate::cron),

@@ -18,9 +18,7 @@ use std::process::ExitCode;
 
 use serde::Deserialize;
 
-use super::crontab::{
-    Dialect, ImportRules, ImportedJob, JobNames, check_on_host, read_crontab, session_env,
-};
+use super::crontab::{Dialect, ImportRules, ImportedJob, check_on_host, read_crontab, session_env};
 use crate::api::ErrorCode;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
@@ -133,13 +131,14 @@ struct LabelledJob {
 struct Planner<'a, 'b> {
     cx: &'a Context<'b>,
     host: &'a Host,
-    /// The names of all stored jobs.
+    /// The names of all stored and planned jobs.
     stored: BTreeSet<String>,
     /// The origins of the jobs that are from crontabs of this host, by their names.
     origins: BTreeMap<String, String>,
     /// The warnings of the agent, each with the names of its jobs.
     warnings: BTreeMap<String, Vec<String>>,
-    names: JobNames,
+    /// The last number that each name has got.
+    numbers: BTreeMap<String, usize>,
     rules: ImportRules,
 }
 
@@ -164,7 +163,7 @@ impl<'a, 'b> Planner<'a, 'b> {
             session_env: session_env(Path::new("/"), dialect),
         };
         let warnings = BTreeMap::new();
-        Ok(Self { cx, host, stored, origins, warnings, names: JobNames::default(), rules })
+        Ok(Self { cx, host, stored, origins, warnings, numbers: BTreeMap::new(), rules })
     }
 
     /// The plans for those of `sources` that have something to do.
@@ -268,16 +267,15 @@ impl<'a, 'b> Planner<'a, 'b> {
         plan
     }
 
+    /// Reserves a name for `job`. A number comes before the user, where it is no part of the node.
     fn new_name(&mut self, job: &ImportedJob) -> String {
-        // The number of a repeated name must not look like a part of the node's name.
-        let base = format!("{}\0{}", job.user, job.name);
-        loop {
-            let reserved = self.names.reserve(&base);
-            let name = self.host.qualified(&reserved[job.user.len() + 1..], &job.user);
-            if self.stored.insert(name.clone()) {
-                return name;
-            }
+        let mut name = self.host.qualified(&job.name, &job.user);
+        let number = self.numbers.entry(name.clone()).or_insert(1);
+        while !self.stored.insert(name.clone()) {
+            *number += 1;
+            name = self.host.qualified(&format!("{}-{number}", job.name), &job.user);
         }
+        name
     }
 }
 
