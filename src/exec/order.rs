@@ -37,8 +37,13 @@ impl Program {
         Self::Words(words.iter().map(|word| (*word).to_owned()).collect())
     }
 
+    /// Whether it is one of the programs of an HTTP job.
+    pub fn sends_request(&self) -> bool {
+        self.wraps_curl() || matches!(self, Self::Words(words) if *words == super::CURL)
+    }
+
     /// Whether it is [`REQUEST`](super::REQUEST), which older versions lack.
-    pub fn is_request(&self) -> bool {
+    pub fn wraps_curl(&self) -> bool {
         matches!(self, Self::Words(words) if *words == super::REQUEST)
     }
 }

@@ -246,7 +246,7 @@ pub fn encode_command(
     }
     let bytes = match command {
         LauncherCommand::Spawn(order)
-            if version < TRACKING_VERSION && order.program.is_request() =>
+            if version < TRACKING_VERSION && order.program.wraps_curl() =>
         {
             let program = Program::of(&crate::exec::CURL);
             LauncherCommand::Spawn(SpawnOrder { program, ..order.clone() }).to_bytes()

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::Core;
 use super::effect::{Effect, Level, LogRecord};
 use crate::api::{Cause, is_failed_start};
-use crate::exec::order::{LauncherCommand, Program, SpawnOrder};
+use crate::exec::order::{LauncherCommand, SpawnOrder};
 use crate::exec::policy::PolicyStatus;
 use crate::ident::RunId;
 use crate::job::Spec;
@@ -64,7 +64,7 @@ impl RunLabels {
             execution: order.variable("BELLWETHER_EXECUTION_ID").unwrap_or_default().to_owned(),
             awaits_user: user.is_none(),
             user,
-            is_request: matches!(&order.program, Program::Words(words) if *words == http::CURL),
+            is_request: order.program.sends_request(),
             success_codes: order
                 .variable(SUCCESS_CODES)
                 .map_or(Some(SuccessCodes::default()), SuccessCodes::parse),
@@ -294,6 +294,28 @@ mod tests {
         let line = end_line(&RunLabels::default(), "n", &exit(Succeeded, 0), None);
         assert_eq!(line.message, "run ended");
         assert!(line.fields.iter().all(|(key, _)| *key != "result"));
+    }
+
+    /// A worker took the wrapper of curl for a command, and logged a 500 as a success.
+    #[test]
+    fn a_node_without_the_job_knows_each_program_of_a_request() {
+        use crate::exec::order::Program;
+        use crate::exec::{CURL, REQUEST};
+        use crate::ident::{Index, Instance};
+        for (words, wanted) in [(&CURL[..], true), (&REQUEST, true), (&["curl"], false)] {
+            let order = SpawnOrder {
+                run: RunId { group: Index(1), node: crate::node::testing::node_id(), attempt: 1 },
+                instance: Instance(1),
+                program: Program::of(words),
+                env: Vec::new(),
+                cwd: None,
+                timeout_ms: 0,
+                kill_grace_ms: 0,
+                tail_max_bytes: 0,
+                extras: Box::default(),
+            };
+            assert_eq!(RunLabels::of_order(&order).is_request, wanted, "{words:?}");
+        }
     }
 
     #[test]

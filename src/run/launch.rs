@@ -131,7 +131,7 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
 
 /// Whether the node of the run can read the order.
 pub(super) fn can_be_read(state: &State, order: &SpawnOrder) -> bool {
-    let of_program = if order.program.is_request() { http::REQUEST_SCHEMA } else { 1 };
+    let of_program = if order.program.wraps_curl() { http::REQUEST_SCHEMA } else { 1 };
     order.extras.schema().max(of_program) <= schema_of(state, order.run.node)
 }
 
