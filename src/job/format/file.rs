@@ -267,18 +267,17 @@ pub fn write(job: &Value, context: &Context<'_>) -> String {
     if let Some(keys) = by_config.as_object_mut() {
         keys.retain(|key, _| !FIELDS.iter().any(|field| field.key == key && in_config(field)));
     }
-    // Dkron has only one of the limits.
-    let mut with_limits = by_config.clone();
-    with_limits["limits"] = job["limits"].clone();
-    with_limits["limits"].as_object_mut().map(|limits| limits.remove("total_memory"));
     let same = |other: &&Value| {
         let again = shown_again(other, context);
         again.is_some_and(|again| FIELDS.iter().all(|field| again[field.key] == job[field.key]))
     };
-    text_of(
-        [&plain, &by_config, &with_limits].into_iter().find(same).unwrap_or(job),
-        context.default_run_on,
-    )
+    if let Some(keys) = [&plain, &by_config].into_iter().find(same) {
+        return text_of(keys, context.default_run_on);
+    }
+    // Dkron has only one of the limits.
+    by_config["limits"] = job["limits"].clone();
+    by_config["limits"].as_object_mut().map(|limits| limits.remove("total_memory"));
+    text_of(Some(&by_config).filter(same).unwrap_or(job), context.default_run_on)
 }
 
 /// The job as the API would show it if it was created from these keys; `None` if it is not valid on
