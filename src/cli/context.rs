@@ -128,7 +128,12 @@ pub(super) fn ask(question: &str) -> Option<bool> {
 
 /// `1 job` or `2 jobs`.
 pub(super) fn count_of_jobs(count: usize) -> String {
-    format!("{count} job{}", if count == 1 { "" } else { "s" })
+    counted(count, "job")
+}
+
+/// `count` and `noun`, in the plural with `s` unless `count` is 1.
+pub(super) fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// The number of jobs and the first of their names, as in `2 jobs (a, b)`.

@@ -1,7 +1,7 @@
 //! Warnings about rules that can never deliver a notification.
 
 use crate::api::ApiView;
-use crate::job::fields::recipient::{OWNER, Recipient, recipients};
+use crate::job::fields::recipient::{OWNER, Recipient, names_owner, recipients};
 use crate::job::shell_words::command_words;
 use crate::job::{NotificationKind, NotificationRule, Spec};
 use crate::json::quoted;
@@ -40,12 +40,10 @@ impl DeliveryTools<'_> {
 /// The warnings about the recipients of the job `spec`.
 pub(in crate::api) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     let mut warnings = view.delivery.warnings(&spec.notify, view.node_name);
-    let names_owner = |rule: &NotificationRule| rule.mail.split(", ").any(|to| to == OWNER);
-    let own = !spec.notify.is_empty();
-    if spec.notify.iter().any(names_owner) {
+    if spec.notify.iter().any(|rule| names_owner(&rule.mail)) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
     }
-    let rules = if own { &spec.notify } else { view.notification_rules };
+    let rules = if spec.notify.is_empty() { view.notification_rules } else { &spec.notify };
     let alerts = rules.iter().filter(|rule| !rule.each_run);
     let afters = alerts.filter(|rule| rule.on.contains(&NotificationKind::Failure));
     if let Some(after) = afters.map(|rule| rule.after).find(|after| *after > spec.keep.max(1)) {

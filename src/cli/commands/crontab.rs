@@ -25,6 +25,7 @@ use std::path::{Path, PathBuf};
 
 use super::check_config::POLICY_FILE;
 use crate::cli::command::CommandLine;
+use crate::cli::context::counted;
 use crate::config::World;
 use crate::sys::user;
 use crate::text::{escape_control, quoted};
@@ -222,10 +223,6 @@ impl Imported {
 
     /// How many jobs were found, and what to do next.
     pub(in crate::cli) fn summary(&self) -> String {
-        let counted = |count: usize, what: &str| match count {
-            1 => format!("1 {what}"),
-            count => format!("{count} {what}s"),
-        };
         let mut left_out = counted(self.lines_left_out, "line");
         if self.files_left_out > 0 {
             left_out += &format!(" and {}", counted(self.files_left_out, "file"));

@@ -70,7 +70,8 @@ pub fn node_rules(defaults: &[NotificationRule]) -> Vec<NotificationRule> {
     defaults.iter().map(|rule| for_owner(rule, "")).collect()
 }
 
-fn names_owner(addresses: &str) -> bool {
+/// Whether [`OWNER`] is among `addresses`.
+pub fn names_owner(addresses: &str) -> bool {
     addresses.split(", ").any(|address| address == OWNER)
 }
 

@@ -27,7 +27,7 @@ const OPTIONS_WITH_VALUE: [&str; 5] = ["-u", "-g", "-s", "-t", "-p"];
 
 /// The names of the imported jobs.
 #[derive(Debug, Default)]
-pub(in crate::cli) struct JobNames {
+pub(super) struct JobNames {
     used: BTreeSet<String>,
     /// The last number that was appended to each name.
     suffixes: BTreeMap<String, usize>,
@@ -35,7 +35,7 @@ pub(in crate::cli) struct JobNames {
 
 impl JobNames {
     /// Reserves the first unused name of `base`, `base-2`, `base-3` and so on.
-    pub(in crate::cli) fn reserve(&mut self, base: &str) -> String {
+    pub(super) fn reserve(&mut self, base: &str) -> String {
         let suffix = self.suffixes.entry(base.to_owned()).or_insert(1);
         let mut name = base.to_owned();
         while !self.used.insert(name.clone()) {

@@ -89,7 +89,7 @@ impl ImportedJob {
     }
 
     /// The value of `key`.
-    pub(super) fn get(&self, key: &str) -> Option<&str> {
+    pub(in crate::cli) fn get(&self, key: &str) -> Option<&str> {
         self.keys.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 }

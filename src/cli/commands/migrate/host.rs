@@ -10,7 +10,7 @@ use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
 use crate::cli::context::Context;
 use crate::schedule::NODE_TAG;
-use crate::sys::{self, user};
+use crate::sys::user;
 use crate::text::{escape_control, quoted};
 
 /// Where root's copies of crontabs go.
@@ -78,7 +78,7 @@ impl Host {
         let run = runs?.pop().unwrap_or_default();
         let (reason, output) = (run.reason.to_string(), run.output.raw().trim());
         let why = match run.success {
-            true if output == sys::hostname() => return Ok(()),
+            true if output == cx.world.hostname => return Ok(()),
             true => format!(
                 "the node {} is the host {}, not this one; name this one with --node",
                 escape_control(&self.node),

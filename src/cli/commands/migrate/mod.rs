@@ -22,10 +22,9 @@ use super::crontab::{Dialect, ImportRules, ImportedJob, check_on_host, read_cron
 use crate::api::ErrorCode;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
-use crate::cli::context::{Context, confirm, named_jobs};
+use crate::cli::context::{Context, confirm, counted, named_jobs};
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
-use crate::sys;
 use crate::sys::user::{self, User};
 use crate::text::escape_control;
 use handover::Site;
@@ -154,13 +153,10 @@ impl<'a, 'b> Planner<'a, 'b> {
             Ok(())
         })?;
         let rules = ImportRules {
-            is_system: false,
-            user: String::new(),
-            dialect,
-            takes_disabled: false,
             takes_all: true,
             mails_output: true,
             session_env: session_env(Path::new("/"), dialect),
+            ..ImportRules::new(dialect)
         };
         let warnings = BTreeMap::new();
         Ok(Self { cx, host, stored, origins, warnings, numbers: BTreeMap::new(), rules })
@@ -235,9 +231,9 @@ impl<'a, 'b> Planner<'a, 'b> {
         };
         let mut found = read_crontab(&marker::blanked(&crontab), &self.rules);
         check_on_host(&mut found, Path::new("/"), &self.rules, true);
-        let (hostname, mut remarks) = (sys::hostname(), Vec::new());
+        let (hostname, mut remarks) = (&self.cx.world.hostname, Vec::new());
         found.jobs.retain(|job| {
-            let name = Some(job.full_name(&hostname)).filter(|name| self.stored.contains(name));
+            let name = Some(job.full_name(hostname)).filter(|name| self.stored.contains(name));
             let text =
                 |name| format!("{STAYS}it was imported as the job {name}; delete that first");
             remarks.extend(name.as_ref().map(|name| (job.line, text(name))));
@@ -256,7 +252,7 @@ impl<'a, 'b> Planner<'a, 'b> {
             remarks.push((*number, text.into()));
         }
         for job in &found.jobs {
-            if job.keys.iter().any(|(key, value)| key == "schedule" && value.contains('~')) {
+            if job.get("schedule").is_some_and(|schedule| schedule.contains('~')) {
                 let text = "within its range of random times, moving it can repeat or omit a run";
                 remarks.push((job.line, text.into()));
             }
@@ -297,8 +293,7 @@ fn show(cx: &Context<'_>, label: &str, plan: &Plan) -> Result<(), Failure> {
 /// Prints what has happened to one crontab.
 fn report(cx: &Context<'_>, site: &RealSite<'_, '_>, plan: &Plan) -> Result<(), Failure> {
     if !plan.lines.is_empty() {
-        let (count, label) = (plan.lines.len(), site.source.label());
-        let lines = format!("{count} line{}", if count == 1 { "" } else { "s" });
+        let (lines, label) = (counted(plan.lines.len(), "line"), site.source.label());
         let what = match plan.direction {
             Direction::FromCron => format!("{lines} from {label} to the set {}", site.set),
             Direction::ToCron => format!("{lines} back to {label}"),

@@ -93,7 +93,7 @@ impl<'a, 'b> RealSite<'a, 'b> {
         let mut file = String::new();
         for (name, NewJob { definition, fingerprint }) in jobs {
             let mut job = definition.clone();
-            if !job.keys.iter().any(|(key, _)| key == "timezone") {
+            if job.get("timezone").is_none() {
                 job.keys.push(("timezone".into(), self.host.zone.clone()));
             }
             job.keys.extend([
