@@ -71,6 +71,8 @@ pub mod json;
 pub mod job;
 pub mod journal;
 pub mod store;
+// The audit log.
+pub mod audit;
 // Which due times are claimed, and what happens to the runs.
 pub mod schedule;
 

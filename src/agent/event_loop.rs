@@ -22,6 +22,7 @@ use mio::event::Event;
 use mio::{Events, Poll, Token};
 
 use super::ChangedSettings;
+use super::disk::audit::AuditWriter;
 use super::disk::read::Read;
 use super::disk::{Disk, DiskTask};
 use super::metrics::Meter;
@@ -92,6 +93,7 @@ pub(super) struct Agent<'a> {
     link_has_more: bool,
     watches: Watches,
     disk: Disk,
+    audit: AuditWriter,
     meter: Meter,
     node: Node,
     /// The connections to other nodes; `None` for a cluster of one node.
@@ -139,9 +141,9 @@ impl Agent<'_> {
             }
             self.turn();
         }
-        let Self { disk, dir, lock, peers, failed, .. } = self;
+        let Self { disk, audit, dir, lock, peers, failed, .. } = self;
         // After this, nothing writes to the directory.
-        drop(disk);
+        drop((disk, audit));
         match peers.and_then(|peers| peers.beginning) {
             Some(beginning) if !failed => AgentExit::Begin(dir, lock, beginning),
             Some(_) | None => {
@@ -185,6 +187,7 @@ impl Agent<'_> {
             peers.turn(self.poll.registry(), self.now);
         }
         self.take_disk();
+        self.audit.take().into_iter().for_each(|news| self.input(Input::Audit(news)));
         self.take_measures();
         if self.accounts.poll() {
             self.apply_socket_roles();
@@ -231,6 +234,7 @@ impl Agent<'_> {
                 }
                 Effect::Commit(batch) => self.disk.push(DiskTask::Commit(batch)),
                 Effect::Snapshot(index, work) => self.disk.push(DiskTask::Snapshot(index, work)),
+                Effect::Audit(task) => self.audit.push(task),
                 Effect::ReadOutputs(id, list) => self.read(Read::Outputs(id, list)),
                 Effect::ReadSpool(to, question) => self.read(Read::Spool(to, question)),
                 Effect::Send(to, message) => self.send_message(to, &message),

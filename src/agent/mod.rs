@@ -15,6 +15,7 @@ mod startup;
 mod systemd;
 mod timezone;
 
+pub(crate) use disk::audit::{AUDIT, hand_over_audit_log};
 pub(crate) use disk::datadir::{AGREED, GENESIS, LOCK, UNFINISHED, journal_settings};
 pub(crate) use disk::storage::{FileStorage, ReadStorage};
 pub use net::accounts::Account;

@@ -128,6 +128,8 @@ error_codes! {
     NotUpgraded = "not_upgraded", 503;
     /// A node that the request needs is unreachable.
     Unreachable = "unreachable", 503;
+    /// The files of the audit log cannot be read.
+    AuditLog = "audit_log", 503;
     /// The node is a worker.
     NotAServer = "not_a_server", 503;
     /// The commit timed out; the change may still be made.

@@ -36,6 +36,7 @@ pub enum ProblemKind {
     NoMajority,
     Superseded,
     NotJoined,
+    AuditLog,
 }
 
 impl HostStatus {
@@ -105,6 +106,7 @@ impl ProblemKind {
             Self::NoMajority => "no_leader",
             Self::Superseded => "superseded",
             Self::NotJoined => "not_joined",
+            Self::AuditLog => "audit_log",
         }
     }
 
@@ -125,6 +127,7 @@ impl ProblemKind {
             Self::NoMajority => "no majority of the voters responds",
             Self::Superseded => "the cluster was recovered without this node; see its log",
             Self::NotJoined => "this node has a cluster of its own, and does not join another",
+            Self::AuditLog => "the audit log of this node is not complete",
         }
     }
 }

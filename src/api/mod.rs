@@ -34,6 +34,7 @@ pub use auth::tokens::{ApiToken, TokenCheck, TokenFileError, read_tokens, token_
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, streamed};
+pub use cluster::audit::{LAST_FIELD, NEXT_FIELD, PENDING_FIELD, audit_page};
 pub use cluster::health::{NODE_FAILED, Quorum, REDUNDANCY_LOST, listed};
 pub use cluster::members_by_status;
 pub use dashboard::dashboard_page;
@@ -62,6 +63,7 @@ use std::time::Duration;
 
 use router::route::ReplyBody;
 
+use crate::audit::AuditQuery;
 use crate::cron::Zones;
 use crate::http::{Body, Request, Response};
 use crate::ident::{Epoch, Index, JobId, NodeId};
@@ -172,6 +174,8 @@ pub enum ApiAction {
     Stream(Response, Box<ResponseStream>),
     /// The output of a run, which the node has to read first. See [`output_head`].
     Output(OutputRequest),
+    /// A page of the audit log, which the node has to search first. See [`audit_page`].
+    Audit(Box<AuditQuery>),
     /// The metrics of this node, which the node has to collect first.
     Metrics,
     /// The metrics of the leader, which is another node.
@@ -450,6 +454,7 @@ fn attach_key(action: &mut ApiAction, key: Option<RequestKey>) {
         ApiAction::Now(_)
         | ApiAction::Stream(..)
         | ApiAction::Output(_)
+        | ApiAction::Audit(_)
         | ApiAction::Metrics
         | ApiAction::LeaderMetrics
         | ApiAction::Leave

@@ -214,6 +214,7 @@ impl World {
                 head
             }
             ApiAction::Output(wanted) => return self.output(&wanted),
+            ApiAction::Audit(_) => return audit_page(Ok(crate::audit::AuditPage::default())),
             ApiAction::Metrics => {
                 Response::new(200, Body::Bytes(b"0".into())).header("Content-Type", "text/plain")
             }

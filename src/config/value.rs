@@ -444,7 +444,7 @@ fn whole(text: &str) -> Option<u64> {
 }
 
 fn time(text: &str, range: &RangeInclusive<Duration>) -> Result<Duration, String> {
-    match duration::parse(text) {
+    match duration::parse(text).or_else(|error| duration::parse_with_days(text).ok_or(error)) {
         Ok(time) if range.contains(&time) => Ok(time),
         Ok(_) => {
             let [from, to] = [range.start(), range.end()].map(|bound| duration::format(*bound));

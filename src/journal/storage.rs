@@ -56,6 +56,9 @@ pub trait Storage {
     /// Removes `file`.
     fn remove(&mut self, file: &str) -> Stored<()>;
 
+    /// Says that `file` is not written for some time, so that it need not stay open.
+    fn close(&mut self, _file: &str) {}
+
     /// Releases a part of the disk space of files that were replaced. Returns true when nothing is
     /// left to release. If that costs nothing on a disk, the rename already does it.
     fn free_step(&mut self) -> bool {

@@ -28,7 +28,9 @@ impl Node {
             if let Some(leader) = &mut self.leader {
                 leader.metrics.prepare(&core.state, &entry);
             }
-            if let Some(change) = core.state.begin(entry, core.settings.restored_at_once) {
+            let change = core.state.begin(entry, core.settings.restored_at_once);
+            core.audit_changes();
+            if let Some(change) = change {
                 if !matches!(change, StateChange::Void(_) | StateChange::Skipped(_)) {
                     core.effects.extend(notes.into_iter().map(Effect::Log));
                 }
@@ -58,7 +60,9 @@ impl Node {
     /// Continues with a record that takes more than one turn, and then with the records after it.
     pub(super) fn continue_applying(&mut self) {
         let core = &mut self.core;
-        if let Some(change) = core.state.step(core.settings.restored_at_once) {
+        let change = core.state.step(core.settings.restored_at_once);
+        core.audit_changes();
+        if let Some(change) = change {
             self.applied(change);
             self.apply_up_to(self.core.committed);
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::api::Caller;
 use crate::api::host::ProblemKind;
+use crate::audit::{AuditNews, AuditTask, Excerpt, LogName};
 use crate::cluster::{Envelope, Promise};
 use crate::exec::Tracking;
 use crate::exec::order::{LauncherCommand, LauncherEvent, OrphanEnd, Process};
@@ -54,6 +55,8 @@ pub enum Input {
     Spool(NodeId, u64, OutputPart),
     /// What [`Effect::Measure`] has requested for this request.
     Measured(RequestId, Box<SystemMeasures>),
+    /// A report of the audit log.
+    Audit(AuditNews),
     /// A message from the launcher, or the end of the connection to it.
     Launcher(LauncherEvent),
     /// The watched process of this run has ended, or can't be watched. `None` if nobody knows how
@@ -168,6 +171,9 @@ pub enum Effect {
     /// Take this step of the snapshot at this index, between batches, and report the result with
     /// [`Input::Snapshot`].
     Snapshot(Index, SnapshotWork),
+    /// Pass this to the archive of the audit log, and return its news with [`Input::Audit`]. A
+    /// snapshot of this node must not replace records whose entries are not durable there.
+    Audit(AuditTask),
     /// Ask the launcher to end its runs and itself. The second time, it kills them.
     StopLauncher,
     /// Send a message to another node. It may get lost.
@@ -251,6 +257,10 @@ pub enum PeerMessage {
     ReadOutput(OutputQuestion),
     /// The answer to [`PeerMessage::ReadOutput`], with the number of the question.
     OutputPart(u64, OutputPart),
+    /// A server asks for the entries of the audit log after this number.
+    AuditWanted(LogName, u64),
+    /// The answer to [`PeerMessage::AuditWanted`].
+    AuditExcerpt(LogName, u64, Excerpt),
 }
 
 /// A part of a snapshot.

@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod apply;
+mod audit;
 mod checkpoint;
 mod clock;
 mod consensus;
@@ -48,7 +49,7 @@ use crate::api::{Caller, HostRule, ResponseStream};
 use crate::cluster::{Consensus, Promise};
 use crate::cron::Zones;
 use crate::exec::order::{LauncherEvent, ListedRun};
-use crate::http::Request;
+use crate::http::{BodyPiece, Request};
 use crate::ident::{Index, NodeId, RequestId, RunId, StreamId, Ticket};
 use crate::mesh::Starts;
 use crate::metrics::Histogram;
@@ -61,6 +62,7 @@ use crate::settings::Settings;
 use crate::store::{State, Unapplied};
 use crate::time::{Mono, Now, Wall};
 
+use audit::Auditor;
 use checkpoint::Checkpoints;
 use clock::{ClockGuard, newest_wall};
 use consensus::consensus_start;
@@ -178,6 +180,7 @@ struct Core {
     host: crate::api::HostStatus,
     /// How the last launcher has found the processes of runs; `None` before the first one.
     tracking: Option<crate::exec::Tracking>,
+    auditor: Auditor,
     forwards: Forwards,
     reads: Reads,
     searches: Searches,
@@ -297,6 +300,7 @@ impl Node {
             deliveries: BTreeMap::new(),
             host: crate::api::HostStatus::default(),
             tracking: None,
+            auditor: Auditor::default(),
             forwards: Forwards::new(seed),
             reads: Reads::new(seed.rotate_left(21)),
             searches: Searches::default(),
@@ -323,6 +327,7 @@ impl Node {
             effects: VecDeque::new(),
         };
         let mut node = Self { core, leader: None };
+        node.core.expect_audit();
         node.core.consensus.tick(now);
         node.end_turn();
         node
@@ -336,20 +341,14 @@ impl Node {
         match input {
             Input::Tick | Input::ClockSet => {}
             Input::Request { id, peer, request } => {
+                core.auditor.watch(id, &peer, &request);
                 // No other work waits for such an answer, and what is due has its tick.
                 if core.handle_request(leader, ClientRequest { id, peer, request }) && is_calm {
                     return;
                 }
             }
-            Input::Body(id, piece) => match leader {
-                Some(leader) if leader.restores(id) => {
-                    leader.receive_restore_piece(core, id, piece);
-                }
-                _ => {
-                    core.stop_waiting(id);
-                    core.pass_body(id, piece);
-                }
-            },
+            Input::Body(id, piece) => core.receive_body(leader, id, piece),
+            Input::Audit(news) => core.audit_news(news),
             Input::StreamClosed(id) => core.close_stream(id),
             Input::Durable(durable) => self.batch_durable(durable),
             Input::Snapshot(index, news) => core.snapshot_news(index, news),
@@ -439,6 +438,7 @@ impl Node {
         core.serve_reads(self.leader.as_mut());
         core.answer_ended();
         core.read_outputs_on();
+        core.tend_audit(self.leader.as_ref());
         self.continue_results();
         if self.leads() && !rules::claims_wait_for_commit() {
             self.apply_up_to(Index(u64::MAX));
@@ -472,6 +472,7 @@ impl Node {
             core.reads.poll_timeout(),
             core.run_waits.poll_timeout(),
             core.outputs.poll_timeout(),
+            core.auditor.poll_timeout(),
         ];
         waits.into_iter().flatten().min()
     }
@@ -514,6 +515,24 @@ impl Node {
 }
 
 impl Core {
+    fn receive_body(
+        &mut self,
+        leader: Option<&mut Leader>,
+        id: RequestId,
+        piece: Option<BodyPiece>,
+    ) {
+        if piece.is_none() {
+            self.audit_response(id, None);
+        }
+        match leader {
+            Some(leader) if leader.restores(id) => leader.receive_restore_piece(self, id, piece),
+            _ => {
+                self.stop_waiting(id);
+                self.pass_body(id, piece);
+            }
+        }
+    }
+
     fn launcher_event(&mut self, event: LauncherEvent, now: Now) {
         if event == LauncherEvent::Gone {
             self.host.any_writer.clear();

@@ -14,8 +14,8 @@ use crate::run::judge::judge;
 use crate::run::runs_log::RunsRecord;
 use crate::schedule::Scheduler;
 use crate::store::{
-    Ending, Entry, FinalState, Finished, Member, MemberState, Operation, Reason, Record, Retry,
-    RunState, SCHEMA, Servers, Skip, SkipReason, State,
+    AuditCounts, Ending, Entry, FinalState, Finished, Member, MemberState, Operation, Reason,
+    Record, Retry, RunState, SCHEMA, Servers, Skip, SkipReason, State,
 };
 use crate::time::Now;
 
@@ -30,6 +30,8 @@ pub struct Recovery {
     pub lost_runs: u64,
     /// How many due times are recorded as lost, at least.
     pub lost_due_times: u64,
+    /// The entries of the audit log that the records before `entries` have added.
+    audited: AuditCounts,
     now: Now,
 }
 
@@ -37,7 +39,16 @@ impl Recovery {
     /// Begins after the last record that is left, which has led to `state`.
     pub fn new(state: State, now: Now) -> Self {
         let now = Now { wall: now.wall.max(state.newest_wall()), ..now };
-        Self { state, entries: Vec::new(), lost_runs: 0, lost_due_times: 0, now }
+        let audited = state.audit_counts();
+        Self { state, entries: Vec::new(), lost_runs: 0, lost_due_times: 0, audited, now }
+    }
+
+    /// Lets the new cluster continue an audit log whose files end at `written`. Call this last.
+    pub fn continue_audit_log(&mut self, written: AuditCounts) {
+        self.state.continue_audit_log(AuditCounts {
+            changes: written.changes.max(self.audited.changes),
+            runs: written.runs.max(self.audited.runs),
+        });
     }
 
     /// Records everything as lost that the missing records may have started, runs with the reason

@@ -100,6 +100,7 @@ impl Core {
                 vec![("request", id.to_string())],
             );
         }
+        self.audit_response(id, Some(response.status));
         self.effects.push_back(Effect::Reply(id, response));
     }
 }

@@ -37,6 +37,7 @@ impl Core {
             }
             (ApiAction::Stream(head, stream), _) => self.reply_stream(id, head, *stream),
             (ApiAction::Output(wanted), _) => self.begin_output(id, wanted),
+            (ApiAction::Audit(query), _) => self.search_audit(id, query),
             (ApiAction::Metrics, _) => self.effects.push_back(Effect::Measure(id)),
             (ApiAction::LeaderMetrics, _) => self.forward_streamed(asked),
             (ApiAction::Consistent, leader) => self.read(leader.as_deref(), asked),

@@ -94,6 +94,10 @@ impl Node {
                 core.effects.push_back(Effect::ReadSpool(from, question));
             }
             PeerMessage::OutputPart(number, part) => core.output_received(from, number, part),
+            PeerMessage::AuditWanted(log, after) => core.excerpt_wanted(from, (log, after)),
+            PeerMessage::AuditExcerpt(log, after, excerpt) => {
+                core.excerpt_received(from, (log, after), excerpt);
+            }
         }
     }
 }

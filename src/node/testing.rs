@@ -138,6 +138,7 @@ pub(super) fn sync_one(node: &mut Node, answers: &mut Vec<Response>) -> bool {
             }
             Effect::Reply(_, response) => answers.push(response),
             Effect::Snapshot(..)
+            | Effect::Audit(_)
             | Effect::ReadOutputs(..)
             | Effect::ReadSpool(..)
             | Effect::ReadRecords(_)

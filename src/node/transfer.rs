@@ -195,6 +195,7 @@ impl Core {
         self.checkpoints.replaced(position.index, digest);
         if self.state.applied() < position.index {
             self.state = state;
+            self.expect_audit();
             self.searches.overview = Overview::default();
             self.has_commit = true;
             if self.is_scheduled {

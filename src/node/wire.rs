@@ -32,7 +32,7 @@ const _: () =
     assert!(PART_HEAD_BYTES + PART_BYTES + CHUNK_BYTES + CHUNK_MAX_BYTES <= BODY_MAX_BYTES);
 
 /// The kinds of the messages that are listed below.
-const KINDS: RangeInclusive<u8> = 32..=45;
+const KINDS: RangeInclusive<u8> = 32..=47;
 
 variants!(PeerMessage "kind" {
     // These two messages have their own formats and kinds, see `PeerMessage::frame`.
@@ -52,6 +52,8 @@ variants!(PeerMessage "kind" {
     ResponsePiece = 43 (number, at, piece),
     ReadOutput = 44 (question),
     OutputPart = 45 (number, part),
+    AuditWanted = 46 (log, after),
+    AuditExcerpt = 47 (log, after, excerpt),
 });
 
 mod elsewhere {
@@ -118,6 +120,8 @@ impl FrameContent {
             | PeerMessage::BodyPiece(..)
             | PeerMessage::ResponseWanted(..)
             | PeerMessage::ResponsePiece(..)
+            | PeerMessage::AuditWanted(..)
+            | PeerMessage::AuditExcerpt(..)
             | PeerMessage::ReadOutput(_) => false,
         }
     }
@@ -147,6 +151,8 @@ impl PeerMessage {
             | Self::BodyPiece(..)
             | Self::ResponseWanted(..)
             | Self::ResponsePiece(..)
+            | Self::AuditWanted(..)
+            | Self::AuditExcerpt(..)
             | Self::OutputPart(..) => Some(ProvenRole::Server),
         }
     }

@@ -300,6 +300,14 @@ settings! {
          is full. Changes are rejected while less than SIZE is free in addition to it. 0 turns \
          both off.",
     ) => ballast_bytes: u64;
+    Setting::new("audit-age", "DURATION", ValueKind::Duration(DAY..=DAY.saturating_mul(36_500)))
+        .or("366d")
+        .help("Keeps the entries of the audit log for at least DURATION, unless it is full.")
+        => audit_age: Duration;
+    Setting::new("audit-size", "SIZE", ValueKind::Size(64 * KIB..=TIB)).or("256MiB").help(
+        "Keeps at most SIZE of each part of the audit log: changes, runs and refusals. The \
+         oldest entries of that part are removed first.",
+    ) => audit_bytes: u64;
     Setting::new("spool-bytes", "SIZE", ValueKind::Size(0..=SPOOL_MAX_BYTES))
         .or_else("a tenth of the file system, at most 32GiB")
         .help(

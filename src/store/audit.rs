@@ -1,9 +1,9 @@
 //! The audit trail: who changed what, and when.
 //!
 //! Each change that a client requested adds an entry. Decisions of the scheduler and reports of
-//! nodes add none. The log of the agent is the archive; the state has the newest entries, so that
-//! every server can show them. A cluster keeps them only if all of its servers can read them,
-//! because they must all have the same state.
+//! nodes add none. The state keeps the newest entries without their details. It also numbers all
+//! entries, and hands them to the node for the audit log. A cluster does each of these only if all
+//! of its servers can, because they must all have the same state.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -15,8 +15,11 @@ use crate::ident::{Index, NodeId, RunId};
 use crate::text::shortened;
 use crate::time::Wall;
 
-/// Maximum number of entries. Beyond it, the oldest is forgotten.
+/// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
+/// Before [`AUDIT_LOG_SCHEMA`], this limits their sum.
 pub const AUDIT_MAX: usize = 10_000;
+/// The oldest schema with which servers number the entries, and add one for each job of a restore.
+pub const AUDIT_LOG_SCHEMA: u16 = 7;
 /// Maximum length of the note of a pause in an entry, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
 
@@ -38,37 +41,169 @@ pub struct AuditEntry {
 
 fields!(AuditEntry { index, wall, actor, action, subject });
 
-/// The newest entries, oldest first.
-pub(super) type AuditTrail = VecDeque<Rc<AuditEntry>>;
+/// How many entries were numbered.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct AuditCounts {
+    /// Entries that are not about runs.
+    pub changes: u64,
+    /// Entries about runs: see [`AuditAction::is_about_run`].
+    pub runs: u64,
+}
+
+fields!(AuditCounts { changes, runs });
+
+/// A new entry with its details.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AuditEvent {
+    /// Its number among the entries of its kind in [`AuditCounts`], from 1.
+    pub number: u64,
+    /// The entry.
+    pub entry: Rc<AuditEntry>,
+    /// The definition that a changed or deleted job had.
+    pub before: Option<Rc<[u8]>>,
+    /// The definition that a created or changed job has.
+    pub after: Option<Rc<[u8]>>,
+}
+
+/// What a record is going to do, if it has an effect.
+#[derive(Debug)]
+pub(super) struct Audited {
+    action: AuditAction,
+    subject: String,
+    before: Option<Rc<[u8]>>,
+}
+
+/// The newest entries. Each list is oldest first.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct AuditTrail {
+    changes: VecDeque<Rc<AuditEntry>>,
+    runs: VecDeque<Rc<AuditEntry>>,
+    pub(super) counts: AuditCounts,
+}
+
+impl AuditAction {
+    /// Whether the role `run` can cause it. Such entries never displace others.
+    pub fn is_about_run(self) -> bool {
+        matches!(self, Self::Run | Self::Kill)
+    }
+
+    fn defines_job(self) -> bool {
+        matches!(self, Self::Create | Self::Change | Self::Enable | Self::Disable)
+    }
+}
+
+impl AuditTrail {
+    /// Adds an entry, and forgets the oldest one of its kind if there are too many.
+    pub(super) fn push(&mut self, entry: Rc<AuditEntry>) {
+        let list = if entry.action.is_about_run() { &mut self.runs } else { &mut self.changes };
+        if list.len() >= AUDIT_MAX {
+            list.pop_front();
+        }
+        list.push_back(entry);
+    }
+
+    /// Removes and returns the oldest entry.
+    pub(super) fn pop(&mut self) -> Option<Rc<AuditEntry>> {
+        let is_run = is_first(self.runs.front(), self.changes.front());
+        if is_run { self.runs.pop_front() } else { self.changes.pop_front() }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.changes.len() + self.runs.len()
+    }
+
+    pub(super) fn newest(&self) -> Option<Index> {
+        [self.changes.back(), self.runs.back()].into_iter().flatten().map(|last| last.index).max()
+    }
+}
+
+/// Whether there is an entry `one`, and no `other` that is older.
+fn is_first(one: Option<&Rc<AuditEntry>>, other: Option<&Rc<AuditEntry>>) -> bool {
+    one.is_some_and(|one| other.is_none_or(|other| one.index < other.index))
+}
 
 impl State {
-    /// The audit trail, oldest entry first; at most [`AUDIT_MAX`] entries.
-    pub fn audit(&self) -> impl ExactSizeIterator<Item = &AuditEntry> + DoubleEndedIterator {
-        self.audit.iter().map(|entry| &**entry)
+    /// The audit trail, oldest entry first; at most twice [`AUDIT_MAX`] entries.
+    pub fn audit(&self) -> impl ExactSizeIterator<Item = &AuditEntry> {
+        let (mut changes, mut runs) =
+            (self.audit.changes.iter().peekable(), self.audit.runs.iter().peekable());
+        (0..self.audit.len()).map(move |_| {
+            let is_run = is_first(runs.peek().copied(), changes.peek().copied());
+            let Some(entry) = (if is_run { runs.next() } else { changes.next() }) else {
+                unreachable!("the entries were counted")
+            };
+            &**entry
+        })
+    }
+
+    /// Whether the entries are numbered. Once that has begun, it continues.
+    pub fn has_audit_log(&self) -> bool {
+        self.audit.counts != AuditCounts::default() || self.schema() >= AUDIT_LOG_SCHEMA
+    }
+
+    /// The numbers of the newest entries.
+    pub fn audit_counts(&self) -> AuditCounts {
+        self.audit.counts
+    }
+
+    /// Lets the numbers continue after `counts`. Only for the first state of a recovered cluster,
+    /// whose audit log may know records that are lost.
+    pub fn continue_audit_log(&mut self, counts: AuditCounts) {
+        self.audit.counts = counts;
+    }
+
+    /// The numbered entries that were added since the last call. The next record discards them.
+    pub fn take_audit_events(&mut self) -> Vec<AuditEvent> {
+        std::mem::take(&mut self.news.audit_events)
     }
 
     /// When a user killed `run`, which has not ended. `None` if the audit trail has forgotten that.
     pub fn killed_at(&self, run: RunId) -> Option<Wall> {
         let subject = self.run_text(run);
         let is_meant =
-            |entry: &&AuditEntry| entry.action == AuditAction::Kill && entry.subject == subject;
-        self.audit().rev().find(is_meant).map(|entry| entry.wall)
+            |entry: &&Rc<AuditEntry>| entry.action == AuditAction::Kill && entry.subject == subject;
+        self.audit.runs.iter().rev().find(is_meant).map(|entry| entry.wall)
     }
 
-    /// The action and the subject of `record`, which is about to be applied. `None` if nobody asked
-    /// for it.
-    pub(super) fn audited(&self, record: &Record) -> Option<(AuditAction, String)> {
+    /// What `record`, which is about to be applied, does. `None` if nobody asked for it.
+    pub(super) fn audited(&self, record: &Record) -> Option<Audited> {
+        let (action, subject) = self.action_of(record)?;
+        Some(self.about_to(action, subject))
+    }
+
+    /// What storing the job `name` does, as a part of a restore. `None` if the definition `spec` is
+    /// the stored one, or the restore has only one entry.
+    pub(super) fn audited_put(&self, name: &str, spec: &[u8], disabled: bool) -> Option<Audited> {
+        let is_same = self.job_named(name).is_some_and(|job| *job.spec == *spec);
+        let is_audited = self.has_audit_log() && !is_same;
+        is_audited.then(|| self.about_to(self.put_action(name, disabled), name.to_owned()))
+    }
+
+    /// The same for deleting the job `name`.
+    pub(super) fn audited_removal(&self, name: &str) -> Option<Audited> {
+        self.has_audit_log().then(|| self.about_to(AuditAction::Delete, name.to_owned()))
+    }
+
+    fn about_to(&self, action: AuditAction, subject: String) -> Audited {
+        let is_definition = action.defines_job() || action == AuditAction::Delete;
+        let job = is_definition.then(|| self.job_named(&subject)).flatten();
+        Audited { action, before: job.map(|job| Rc::clone(&job.spec)), subject }
+    }
+
+    fn put_action(&self, name: &str, disabled: bool) -> AuditAction {
+        match (self.job_named(name).map(|job| job.facts.disabled), disabled) {
+            (None, _) => AuditAction::Create,
+            (Some(true), false) => AuditAction::Enable,
+            (Some(false), true) => AuditAction::Disable,
+            (Some(_), _) => AuditAction::Change,
+        }
+    }
+
+    fn action_of(&self, record: &Record) -> Option<(AuditAction, String)> {
         match record {
-            Record::Keyed(keyed) => self.audited(&keyed.record),
+            Record::Keyed(keyed) => self.action_of(&keyed.record),
             Record::JobPut(put) => {
-                let before = self.job_named(&put.name).map(|job| job.facts.disabled);
-                let action = match (before, put.facts.disabled) {
-                    (None, _) => AuditAction::Create,
-                    (Some(true), false) => AuditAction::Enable,
-                    (Some(false), true) => AuditAction::Disable,
-                    (Some(_), _) => AuditAction::Change,
-                };
-                Some((action, put.name.clone()))
+                Some((self.put_action(&put.name, put.facts.disabled), put.name.clone()))
             }
             Record::JobDelete { job, .. } => {
                 Some((AuditAction::Delete, self.job(*job)?.name.to_string()))
@@ -111,15 +246,33 @@ impl State {
     /// Adds the record that was just applied to the audit trail, if a client requested it and it
     /// has had an effect.
     pub(super) fn keep_audit(&mut self, change: &StateChange, index: Index, wall: Wall) {
-        let Some((action, subject)) = self.news.audited.take() else { return };
-        if matches!(change, StateChange::Void(_) | StateChange::Unlinked(_)) || !self.keeps_past() {
+        let audited = self.news.audited.take();
+        if !matches!(change, StateChange::Void(_) | StateChange::Unlinked(_)) {
+            self.add_audit(audited, index, wall);
+        }
+    }
+
+    /// Adds the entry for what was just done.
+    pub(super) fn add_audit(&mut self, audited: Option<Audited>, index: Index, wall: Wall) {
+        let Some(Audited { action, subject, before }) = audited else { return };
+        let has_log = self.has_audit_log();
+        if !has_log && !self.keeps_past() {
             return;
         }
-        let actor = std::mem::take(&mut self.news.actor);
-        self.audit.push_back(Rc::new(AuditEntry { index, wall, actor, action, subject }));
-        if self.audit.len() > AUDIT_MAX {
-            self.audit.pop_front();
+        let job = action.defines_job().then(|| self.job_named(&subject)).flatten();
+        let after = job.map(|job| Rc::clone(&job.spec));
+        let actor = self.news.actor.clone();
+        let entry = Rc::new(AuditEntry { index, wall, actor, action, subject });
+        if has_log {
+            let AuditCounts { changes, runs } = &mut self.audit.counts;
+            let count = if action.is_about_run() { runs } else { changes };
+            *count = count.saturating_add(1);
+            let (number, entry) = (*count, Rc::clone(&entry));
+            self.news.audit_events.push(AuditEvent { number, entry, before, after });
+        } else if self.audit.len() >= AUDIT_MAX {
+            self.audit.pop();
         }
+        self.audit.push(entry);
     }
 
     fn node_text(&self, node: NodeId) -> String {

@@ -25,7 +25,7 @@ mod snapshot;
 mod unapplied;
 
 pub use crate::job::{Counts, Status};
-pub use audit::{AUDIT_MAX, AuditEntry};
+pub use audit::{AUDIT_LOG_SCHEMA, AUDIT_MAX, AuditCounts, AuditEntry, AuditEvent};
 pub use idempotency::{ANSWERS_MAX, KEY_MAX_BYTES, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
@@ -467,7 +467,7 @@ impl State {
         let deletions =
             self.deleted.values().filter_map(|job| Some((job.deletion()?.index, job.id)));
         assert_eq!(self.deletions, deletions.collect(), "the newest deletions are kept");
-        assert!(self.deletions.len() <= DELETED_MAX && self.audit.len() <= AUDIT_MAX);
+        assert!(self.deletions.len() <= DELETED_MAX && self.audit.len() <= 2 * AUDIT_MAX);
         self.answers.check();
         self.staged.check();
         assert!(self.jobs.keys().all(|id| !self.deleted.contains_key(id)));

@@ -4,10 +4,11 @@
 //!
 //! `cargo bench --bench agent [-- [--runs N] [single] [thousand] [idle] [posts] [large]
 //! [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
-//! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]]`
+//! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers] [audit]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
+mod audit;
 mod cluster;
 #[path = "../common/mod.rs"]
 mod common;
@@ -45,6 +46,7 @@ const NAMES: &[&str] = &[
     "stalls",
     "failover",
     "workers",
+    "audit",
 ];
 
 fn main() {
@@ -109,6 +111,9 @@ fn main() {
     }
     if wanted("stalls") {
         stalls::measure(runs);
+    }
+    if wanted("audit") {
+        audit::measure(runs);
     }
     if wanted("failover") {
         cluster::failover();

@@ -89,7 +89,7 @@ fn switches(pid: Pid) -> u64 {
 }
 
 /// The number behind `name` at the start of a line.
-fn field(text: &str, name: &str) -> u64 {
+pub(crate) fn field(text: &str, name: &str) -> u64 {
     let line = text.lines().find_map(|line| line.strip_prefix(name));
     let number = line.and_then(|rest| rest.split_whitespace().next());
     number.and_then(|number| number.parse().ok()).unwrap_or_else(|| panic!("no {name} in {text}"))

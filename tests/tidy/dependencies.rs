@@ -6,7 +6,7 @@ use crate::{Complaint, complain};
 /// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
 /// operating system, 3 the programs. In layers 1 and 3 a module uses only those above it in this
 /// list.
-const MODULES: [(&str, u8); 32] = [
+const MODULES: [(&str, u8); 33] = [
     ("time", 0),
     ("timer", 0),
     ("ident", 0),
@@ -22,6 +22,7 @@ const MODULES: [(&str, u8); 32] = [
     ("job", 1),
     ("journal", 1),
     ("store", 1),
+    ("audit", 1),
     ("schedule", 1),
     ("run", 1),
     ("metrics", 1),
@@ -66,7 +67,15 @@ const CRATES: [(&str, &[&str]); 7] = [
     ("mio", &["src/agent/", "src/launcher/"]),
     ("regex_lite", &["src/job/fields/expression.rs"]),
     ("rustix", &["src/sys/"]),
-    ("ring", &["src/mesh/seal/crypto.rs", "src/api/auth/tokens.rs", "src/journal/snapshot.rs"]),
+    (
+        "ring",
+        &[
+            "src/mesh/seal/crypto.rs",
+            "src/api/auth/tokens.rs",
+            "src/journal/snapshot.rs",
+            "src/audit/chain.rs",
+        ],
+    ),
 ];
 
 /// Access to the system, which layers 0 and 1 do not have.

@@ -1,4 +1,4 @@
-//! The disk thread: the only thread that waits for fsync.
+//! The disk thread: the only thread that syncs the journal.
 //!
 //! The thread takes the node's tasks from a queue, in order. All waiting batches form one group,
 //! which needs one write and one fdatasync for each log. Batches that arrive in the meantime form
@@ -7,8 +7,10 @@
 //! and so does the process: the next start determines which data is durable.
 //!
 //! `datadir` opens or creates the data directory, and `storage` gives the journal its files. The
-//! thread writes with `group_commit`, serves `read`, and watches the free `space`.
+//! thread writes with `group_commit`, serves `read`, and watches the free `space`. `audit` is
+//! a thread of its own, which a snapshot waits for.
 
+pub(super) mod audit;
 pub(super) mod datadir;
 mod group_commit;
 pub(super) mod read;
@@ -46,6 +48,9 @@ const ROOM_PAUSE: Duration = Duration::from_secs(1);
 /// so by itself.
 const SPACE_KNOWN: Duration = Duration::from_millis(20);
 
+/// How long a snapshot waits for the audit log between two groups.
+const AUDIT_PAUSE: Duration = Duration::from_millis(1);
+
 /// A task for the disk thread.
 #[derive(Debug)]
 pub(super) enum DiskTask {
@@ -76,13 +81,19 @@ pub(super) struct Disk {
 impl Disk {
     /// Starts the thread, which writes to `files` and monitors the free disk space with `room`. It
     /// wakes the event loop through `waker` when it has results.
-    pub(super) fn start(files: Files, room: Room, waker: &Arc<Waker>) -> std::io::Result<Self> {
+    pub(super) fn start(
+        files: Files,
+        room: Room,
+        audit: audit::Queue,
+        waker: &Arc<Waker>,
+    ) -> std::io::Result<Self> {
         let (tasks, tasks_in) = unbounded();
         let (done_out, done) = unbounded();
         let (taken_out, taken) = bounded(1);
         let mut thread = Thread {
             files,
             room,
+            audit,
             looked_at: None,
             done: done_out,
             taken: taken_out,
@@ -165,6 +176,7 @@ impl DiskWait {
 struct Thread {
     files: Files,
     room: Room,
+    audit: audit::Queue,
     /// When the free space was last looked at.
     looked_at: Option<Mono>,
     done: Sender<DiskResult>,
@@ -182,6 +194,9 @@ struct Snapshot {
     /// Set once all chunks are written. Of the records before the index in the second field, only
     /// those in the first field keep their output.
     ending: Option<(Vec<Index>, Index)>,
+    /// Receives whether the audit log has the changes in the records that the snapshot replaces.
+    /// `None` once it has said so, and for a snapshot from the leader.
+    audited: Option<Receiver<bool>>,
 }
 
 impl Thread {
@@ -307,11 +322,12 @@ impl Thread {
         let is_ours = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.index == index);
         let done = match work {
             SnapshotWork::Begin => {
-                self.snapshot = Some(Snapshot { index, ending: None });
+                let audited = Some(self.audit.confirm());
+                self.snapshot = Some(Snapshot { index, ending: None, audited });
                 journal.snapshot_begin(storage, index)
             }
             SnapshotWork::BeginFrom(position) => {
-                self.snapshot = Some(Snapshot { index, ending: None });
+                self.snapshot = Some(Snapshot { index, ending: None, audited: None });
                 journal.snapshot_begin_from_peer(storage, position)
             }
             // The thread has abandoned this snapshot, and the node did not know that yet.
@@ -326,7 +342,9 @@ impl Thread {
                 written
             }
             SnapshotWork::End(chunks, keep, keep_before) => {
-                self.snapshot = Some(Snapshot { index, ending: Some((keep, keep_before)) });
+                let audited = self.snapshot.take().and_then(|snapshot| snapshot.audited);
+                let ending = Some((keep, keep_before));
+                self.snapshot = Some(Snapshot { index, ending, audited });
                 chunks.iter().try_for_each(|c| journal.snapshot_chunk(storage, c))
             }
             SnapshotWork::Abort => {
@@ -338,10 +356,22 @@ impl Thread {
     }
 
     fn step_snapshot(&mut self) -> Result<(), WriteError> {
-        let Some(Snapshot { index, ending: Some((keep, keep_before)) }) = &self.snapshot else {
+        let Some(Snapshot { index, ending: Some((keep, keep_before)), audited }) =
+            &mut self.snapshot
+        else {
             return Ok(());
         };
         let (index, keep_before) = (*index, *keep_before);
+        match audited.as_ref().map_or(Ok(true), |audited| audited.recv_timeout(AUDIT_PAUSE)) {
+            Ok(true) => *audited = None,
+            Err(error) if error.is_timeout() => return Ok(()),
+            Ok(false) | Err(_) => {
+                warn!(why = "the audit log is not complete"; "snapshot aborted");
+                self.snapshot = None;
+                self.report(Ok(Input::Snapshot(index, SnapshotNews::GivenUp)));
+                return self.files.journal.snapshot_abort(&mut self.files.storage);
+            }
+        }
         let outputs = Outputs { extract: &read::output_of, keep, keep_before };
         let Files { storage, journal, .. } = &mut self.files;
         match journal.snapshot_finish_step(storage, &outputs) {
@@ -443,8 +473,10 @@ fn next_group(pulled: &mut VecDeque<DiskTask>) -> Vec<Batch> {
 
 #[cfg(test)]
 mod tests {
+    use super::audit::AuditWriter;
     use super::datadir::Birth;
     use super::{datadir, *};
+    use crate::audit::{Archive, Retention};
     use crate::ident::{Epoch, Ticket};
     use crate::journal::RawRecord;
 
@@ -456,7 +488,10 @@ mod tests {
         let room = Room::open(&mut files.storage, 0);
         let poll = mio::Poll::new().unwrap();
         let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).unwrap());
-        let disk = Disk::start(files, room, &waker).unwrap();
+        let retention = Retention { age: Duration::MAX, bytes: u64::MAX };
+        let dir = (files.storage.top().try_clone().unwrap(), files.hard.store);
+        let audit = AuditWriter::start(dir, Archive::new("n".into(), retention), &waker).unwrap();
+        let disk = Disk::start(files, room, audit.queue(), &waker).unwrap();
         let done = disk.done.clone();
         // More than the queue holds, so that the sender has to wait.
         let count = QUEUE_MAX as u64 + 100;

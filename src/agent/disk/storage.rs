@@ -40,6 +40,11 @@ impl FileStorage {
         Ok(Self { top, folder, open: BTreeMap::new(), replaced: Vec::new() })
     }
 
+    /// The storage in the directory `top`, which has no directory of segments.
+    pub(super) fn flat(top: Dir) -> io::Result<Self> {
+        Ok(Self { folder: top.try_clone()?, top, open: BTreeMap::new(), replaced: Vec::new() })
+    }
+
     /// The data directory.
     pub(crate) fn top(&self) -> &Dir {
         &self.top
@@ -150,6 +155,10 @@ impl Storage for FileStorage {
             Ok(false) => Err(StorageError::NotFound),
             Err(error) => Err(failed("remove", file, &error)),
         }
+    }
+
+    fn close(&mut self, file: &str) {
+        self.open.remove(file);
     }
 
     fn free_step(&mut self) -> bool {

@@ -66,7 +66,9 @@ impl Agent<'_> {
         let whom = message.is_for(member);
         let known = member.and_then(|member| member.address.parse().ok());
         let lane = match message {
-            PeerMessage::SnapshotPart(_) | PeerMessage::OutputPart(..) => Lane::Bulk,
+            PeerMessage::SnapshotPart(_)
+            | PeerMessage::OutputPart(..)
+            | PeerMessage::AuditExcerpt(..) => Lane::Bulk,
             _ => Lane::Talk,
         };
         match message.frame(peers.me, self.node.config_at()) {

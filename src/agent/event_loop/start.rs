@@ -12,7 +12,8 @@ use mio::{Interest, Poll, Token, Waker};
 use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
-use crate::agent::disk::datadir::OpenDirectory;
+use crate::agent::disk::audit::AuditWriter;
+use crate::agent::disk::datadir::{Files, OpenDirectory};
 use crate::agent::disk::space::Room;
 use crate::agent::metrics::Meter;
 use crate::agent::net::accounts::SocketAccounts;
@@ -27,6 +28,7 @@ use crate::agent::timezone::FileZones;
 use crate::agent::{programs, startup};
 use crate::api::TokenCheck;
 use crate::api::host::ProblemKind;
+use crate::audit::{Archive, Retention};
 use crate::http;
 use crate::launcher::SpoolLimits;
 use crate::node::{Input, Node};
@@ -63,9 +65,8 @@ impl<'a> Agent<'a> {
             sockets.names = names.map_err(failed("start a thread"))?;
         }
         let join_problem = startup::join_problem(settings, &opened);
-        let mut files = opened.files;
-        let room = Room::open(&mut files.storage, settings.values.ballast_bytes);
-        let disk = Disk::start(files, room, &waker).map_err(failed("start a thread"))?;
+        let (disk, audit) =
+            disk_threads(settings, opened.files, &waker).map_err(failed("start a thread"))?;
         let zones = Rc::new(FileZones::system());
         let seed = random::u64().map_err(failed("draw a random number"))?;
         let node_settings = startup::node_settings(settings, &zones, seed, opened.warnings)?;
@@ -92,6 +93,7 @@ impl<'a> Agent<'a> {
             link_has_more: false,
             watches: Watches::default(),
             disk,
+            audit,
             meter: Meter::new(&dir, waker),
             node,
             peers,
@@ -130,6 +132,21 @@ fn failed(what: &'static str) -> impl Fn(io::Error) -> StartupError {
 fn watch(poll: &Poll, token: Token, source: &impl AsFd) -> io::Result<()> {
     let fd = source.as_fd().as_raw_fd();
     poll.registry().register(&mut SourceFd(&fd), token, Interest::READABLE)
+}
+
+/// Starts the threads that write the journal and the audit log.
+fn disk_threads(
+    settings: &AgentSettings,
+    mut files: Files,
+    waker: &Arc<Waker>,
+) -> io::Result<(Disk, AuditWriter)> {
+    let values = &settings.values;
+    let retention = Retention { age: values.audit_age, bytes: values.audit_bytes };
+    let archive = Archive::new(settings.node_name.clone(), retention);
+    let dir = (files.storage.top().try_clone()?, files.hard.store);
+    let audit = AuditWriter::start(dir, archive, waker)?;
+    let room = Room::open(&mut files.storage, values.ballast_bytes);
+    Ok((Disk::start(files, room, audit.queue(), waker)?, audit))
 }
 
 /// The link to the launcher that serves `dir`.

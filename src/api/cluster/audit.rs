@@ -1,22 +1,36 @@
-//! The audit trail: who changed what.
+//! Who changed what: the newest changes from the state, and searches of the audit log.
 
 use crate::api::response::paging::Page;
-use crate::api::router::params::{ACTION, SUBJECT, WHO};
+use crate::api::router::params::{
+    ACTION, AFTER_ENTRY, BEFORE_ENTRY, ENTRIES, JOB, LOGGED_SINCE, LOGGED_UNTIL, SUBJECT, WHO,
+};
 use crate::api::types::AuditItem;
-use crate::api::{ApiAction, Call, Handled};
+use crate::api::{ApiAction, ApiError, Call, ErrorCode, Handled};
+use crate::audit::{Actor, AuditFilter, AuditPage, AuditQuery, Bound, LogName};
+use crate::cron::moment::Direction;
+use crate::http::{Body, Response};
 use crate::json::object::ToJson;
 use crate::store::AuditEntry;
 
-/// Most entries in one answer.
+/// The header field with the value of `after` or `before` that continues a search. A complete
+/// search has none.
+pub const NEXT_FIELD: &str = "X-Audit-Next";
+/// The header field with the number of the newest entry in the files of a log.
+pub const LAST_FIELD: &str = "X-Audit-Last";
+/// The header field with the number of newer entries that are not in the files yet.
+pub const PENDING_FIELD: &str = "X-Audit-Pending";
+
+/// Most entries in one response.
 const SHOWN_MAX: usize = 1_000;
 
 /// Lists the changes that somebody asked for, newest first.
 pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+    call.refuse_unknown_keys()?;
     let page = Page::of(call, true)?;
-    let (who, subject) = (call.text(&WHO), call.text(&SUBJECT));
-    let action = call.word(&ACTION)?;
+    let (who, subject, action) = (call.text(&WHO), subject(call)?, call.word(&ACTION)?);
     let is_wanted = |entry: &&AuditEntry| {
-        who.is_none_or(|who| split(&entry.actor).0 == who)
+        let is_by = |actor: Actor<'_>, who| actor.who == who || actor.user == who;
+        who.is_none_or(|who| is_by(Actor::of(&entry.actor), who))
             && subject.is_none_or(|name| entry.subject.split('/').next() == Some(name))
             && action.is_none_or(|action| entry.action.name() == action)
     };
@@ -32,26 +46,85 @@ pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
     Ok(ApiAction::Now(response.header("X-Total-Count", total.to_string())))
 }
 
+pub(in crate::api) fn changes(call: &Call<'_>) -> Handled {
+    search(call, LogName::Changes)
+}
+
+pub(in crate::api) fn runs(call: &Call<'_>) -> Handled {
+    search(call, LogName::Runs)
+}
+
+pub(in crate::api) fn refusals(call: &Call<'_>) -> Handled {
+    search(call, LogName::Refusals)
+}
+
+/// The response to a search of the audit log, which has found `page` or could not read the files.
+pub fn audit_page(page: Result<AuditPage, String>) -> Response {
+    let AuditPage { lines, next, last, pending } = match page {
+        Ok(page) => page,
+        Err(why) => {
+            let message = format!("the audit log cannot be read: {why}");
+            return ApiError::new(ErrorCode::AuditLog, message).into();
+        }
+    };
+    let mut response = Response::new(200, Body::Bytes(lines))
+        .header("Content-Type", "application/x-ndjson")
+        .header(LAST_FIELD, last.to_string())
+        .header(PENDING_FIELD, pending.to_string());
+    response.headers.extend(next.map(|next| (NEXT_FIELD, next.to_string())));
+    response
+}
+
+fn search(call: &Call<'_>, log: LogName) -> Handled {
+    call.refuse_unknown_keys()?;
+    let bound = match (call.number(&AFTER_ENTRY)?, call.number(&BEFORE_ENTRY)?) {
+        (None, None) => Bound::Oldest,
+        (Some(after), None) => Bound::After(after as u64),
+        (None, Some(before)) => Bound::Before(before as u64),
+        (Some(_), Some(_)) => return Err(BEFORE_ENTRY.invalid("cannot be combined with after")),
+    };
+    let count = call.number(&ENTRIES)?.unwrap_or(SHOWN_MAX);
+    if count == 0 {
+        return Err(ENTRIES.invalid("must be at least 1"));
+    }
+    let since = call.time(&LOGGED_SINCE, Direction::Past)?;
+    let filter = AuditFilter {
+        who: call.text(&WHO).map(str::to_owned),
+        name: subject(call)?.map(str::to_owned),
+        action: call.word(&ACTION)?,
+        since,
+        until: call.end_time(&LOGGED_UNTIL, Direction::Past, since)?,
+    };
+    if log != LogName::Refusals && !call.view.state.has_audit_log() {
+        let message = "the audit log begins when all servers have version 0.2.0 or later";
+        return Err(ApiError::new(ErrorCode::NotUpgraded, message));
+    }
+    Ok(ApiAction::Audit(Box::new(AuditQuery { log, bound, count, filter })))
+}
+
+/// The job or node that the query names.
+fn subject<'a>(call: &Call<'a>) -> Result<Option<&'a str>, ApiError> {
+    match (call.text(&SUBJECT), call.text(&JOB)) {
+        (Some(_), Some(_)) => Err(JOB.invalid("cannot be combined with name")),
+        (name, job) => Ok(name.or(job)),
+    }
+}
+
 fn item(entry: &AuditEntry) -> AuditItem<'_> {
-    let (who, from) = split(&entry.actor);
+    let Actor { who, user, from } = Actor::of(&entry.actor);
     AuditItem {
         version: entry.index.0,
         time: entry.wall,
         who: who.into(),
+        user: user.into(),
         from: from.into(),
         action: entry.action.name().into(),
         name: (&*entry.subject).into(),
     }
 }
 
-/// The name of a caller, and the address that the request came from; empty for a local socket.
-fn split(actor: &str) -> (&str, &str) {
-    actor.split_once(" from ").unwrap_or((actor, ""))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::split;
     use crate::api::router::params::ACTIONS;
     use crate::codec::Codec as _;
     use crate::store::AuditAction;
@@ -60,16 +133,5 @@ mod tests {
     fn each_action_can_be_asked_for() {
         let all = (0..=u8::MAX).filter_map(|kind| AuditAction::from_bytes(&[kind]).ok());
         assert_eq!(all.map(|action| action.name()).collect::<Vec<_>>(), ACTIONS);
-    }
-
-    #[test]
-    fn a_caller_is_split_into_who_and_from_where() {
-        for (actor, wanted) in [
-            ("ann from 10.0.0.3", ("ann", "10.0.0.3")),
-            ("uid 1000", ("uid 1000", "")),
-            ("uid 0 from ::1", ("uid 0", "::1")),
-        ] {
-            assert_eq!(split(actor), wanted);
-        }
     }
 }

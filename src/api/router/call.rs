@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::idempotency::has_own_key;
-use super::params::{LOCAL_ZONE, Param, ParamKind};
+use super::params::{CONSISTENT, LOCAL_ZONE, PRETTY, Param, ParamKind};
 use crate::api::auth::authorize::Caller;
 use crate::api::change::{Change, Editor};
 use crate::api::error::{ApiError, ErrorCode};
@@ -17,6 +17,7 @@ use crate::cron::moment::{self, Direction, Form, Moment};
 use crate::cron::{Zone, duration};
 use crate::http::{Headers, Request, Response};
 use crate::store::Job;
+use crate::text::quoted;
 use crate::time::Wall;
 
 /// A request whose route is known.
@@ -56,6 +57,22 @@ impl<'a> Call<'a> {
     /// Whether the query has `param`, with any value.
     pub(in crate::api) fn has(&self, param: &Param) -> bool {
         self.values(param).next().is_some()
+    }
+
+    /// Refuses a query with a key that the route does not name, for routes where a filter without
+    /// effect would mislead. Keys that begin with `_` are left to clients that defeat caches.
+    ///
+    /// # Errors
+    /// 400 for the first such key.
+    pub(in crate::api) fn refuse_unknown_keys(&self) -> Result<(), ApiError> {
+        let known = self.params.iter().chain(&[PRETTY, CONSISTENT]).map(|param| param.key);
+        let is_unknown =
+            |key: &&String| !key.starts_with('_') && !known.clone().any(|it| it == *key);
+        let Some(key) = self.request.query.iter().map(|(key, _)| key).find(is_unknown) else {
+            return Ok(());
+        };
+        let known: Vec<&str> = self.params.iter().map(|param| param.key).collect();
+        Err(bad_query(&format!("this path takes {}, not {}", known.join(", "), quoted(key))))
     }
 
     /// The text of `param`; `None` if it is missing or empty.

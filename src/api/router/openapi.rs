@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::route::{BodyKind, ReplyBody, Route};
 use crate::api::types::{ErrorBody, Execution, JsonStr, Member, Readiness, SchedulePreview};
+use crate::audit::LogEntry;
 use crate::job::{definition_schema, job_schema};
 use crate::json::object::{JsonSchema, described};
 use crate::time::Wall;
@@ -30,6 +31,7 @@ pub(in crate::api) fn document(routes: &[Route]) -> Value {
                 "Job": job_schema(),
                 "JobDefinition": definition_schema(),
                 "Execution": Execution::schema(),
+                "AuditLogEntry": LogEntry::schema(),
                 "Member": Member::schema(),
                 "Error": ErrorBody::schema(),
             },
@@ -134,7 +136,7 @@ fn responses(route: &Route) -> Value {
     let (description, schema) = success(route.reply);
     let media = match route.reply {
         ReplyBody::Output | ReplyBody::Metrics => "text/plain",
-        ReplyBody::Backup => "application/x-ndjson",
+        ReplyBody::Backup | ReplyBody::AuditLog => "application/x-ndjson",
         _ => JSON,
     };
     let success = json!({ "description": description, "content": { media: { "schema": schema } } });
@@ -183,6 +185,7 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
         ReplyBody::Members => ("the nodes", list(reference("Member"))),
         ReplyBody::Leads => ("whether this node is the leader, as a message", JsonStr::schema()),
         ReplyBody::Backup => ("a first line, each job, and a last line", JsonStr::schema()),
+        ReplyBody::AuditLog => ("an AuditLogEntry on each line", JsonStr::schema()),
         ReplyBody::Readiness => ("whether the node is ready, and why not", Readiness::schema()),
         ReplyBody::Metrics => ("the metrics", JsonStr::schema()),
         ReplyBody::Document => ("this description", json!({ "type": "object" })),

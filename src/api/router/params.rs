@@ -189,6 +189,17 @@ pub(in crate::api) const WHO: Param = text("who", "Only changes by this user or 
 pub(in crate::api) const SUBJECT: Param = text("name", "Only changes of this job or node");
 pub(in crate::api) const ACTION: Param = word("action", &ACTIONS, "Only changes of this kind");
 
+pub(in crate::api) const AUDIT_FILTERS: [Param; 4] = [WHO, SUBJECT, JOB, ACTION];
+pub(in crate::api) const LOGGED_SINCE: Param = time("since", "Only entries of this time or later");
+pub(in crate::api) const LOGGED_UNTIL: Param =
+    time("until", "Only entries of this time or earlier");
+pub(in crate::api) const AFTER_ENTRY: Param =
+    number("after", "Begin after the entry with this number; by default with the oldest one");
+pub(in crate::api) const BEFORE_ENTRY: Param =
+    number("before", "Begin before the entry with this number, and list the newest first");
+pub(in crate::api) const ENTRIES: Param =
+    number("count", "How many entries to show at most; 1,000 by default");
+
 pub(in crate::api) const SCHEMA: Param =
     text("schema", "Only the schema of this name, such as JobDefinition");
 

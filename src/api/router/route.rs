@@ -88,6 +88,8 @@ pub(in crate::api) enum ReplyBody {
     /// Whether this node leads, as a sentence.
     Leads,
     Backup,
+    /// Entries of the audit log, one on each line.
+    AuditLog,
     Readiness,
     Metrics,
     /// The description of the API.

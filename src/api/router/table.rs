@@ -7,11 +7,12 @@ use serde_json::Value;
 
 use super::openapi;
 use super::params::{
-    ACTION, ADD, ADOPT, APPLY, AT, BEFORE, CLUSTER, COUNT, DELETE_UP_TO, DUE_UNTIL, END, EXPLAIN,
-    FIELDS, FOLLOW, FORCE, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE,
-    MEMBER_SORT, NAME, NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL,
-    PRUNE, REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE,
-    START, STATE, STEP, SUBJECT, TIMEZONE, TO, UNTIL, WAIT, WHO,
+    ADD, ADOPT, AFTER_ENTRY, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER, COUNT,
+    DELETE_UP_TO, DUE_UNTIL, END, ENTRIES, EXPLAIN, FIELDS, FOLLOW, FORCE, FREQUENT, FROM, JOB,
+    JOB_FILTERS, JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT,
+    NAME, NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE,
+    REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START,
+    STATE, STEP, TIMEZONE, TO, UNTIL, WAIT,
 };
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
 use crate::api::auth::authorize::Role;
@@ -46,7 +47,7 @@ impl RouteMatch {
 
 /// All routes. A request for a listed path with an unlisted method gets the response 405.
 pub(in crate::api) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
-    [jobs_routes(), execution_routes(), cluster_routes(), data_routes()]
+    [jobs_routes(), execution_routes(), cluster_routes(), data_routes(), audit_routes()]
         .into_iter()
         .flatten()
         .collect()
@@ -225,7 +226,6 @@ fn cluster_routes() -> Vec<Route> {
 
 fn data_routes() -> Vec<Route> {
     let restored = json::<Vec<RestoredJob<'_>>>("what was done with each job");
-    let audit = json::<Vec<AuditItem<'_>>>("the changes");
     let restore = |path, handler| Route {
         is_streamed: true,
         ..changes(Method::Post, path, Role::Write, restored, handler)
@@ -238,11 +238,6 @@ fn data_routes() -> Vec<Route> {
         Route { role: Some(Role::Admin), ..reads("/v1/backup", ReplyBody::Backup, backup::backup) }
             .does("Download all jobs")
             .served_by(Source::Copy),
-        Route { role: Some(Role::Write), ..reads("/v1/audit", audit, audit::list) }
-            .does("List the last changes, and who requested them")
-            .served_by(Source::Copy)
-            .takes(&PAGE)
-            .takes(&[WHO, SUBJECT, ACTION]),
         reads("/v1/openapi.json", ReplyBody::Document, describe)
             .does("Describe this API")
             .served_by(Source::Node)
@@ -255,6 +250,35 @@ fn data_routes() -> Vec<Route> {
             .does("Check that the agent is running"),
         open("/ready", ReplyBody::Readiness, cluster::ready)
             .does("Check whether this node is ready"),
+    ]
+}
+
+fn audit_routes() -> Vec<Route> {
+    let audits = |path, reply, handler| {
+        let route = Route { role: Some(Role::Write), ..reads(path, reply, handler) };
+        route.served_by(Source::Copy).takes(&AUDIT_FILTERS)
+    };
+    let searches = |path, handler| {
+        audits(path, ReplyBody::AuditLog, handler).takes(&[
+            AFTER_ENTRY,
+            BEFORE_ENTRY,
+            ENTRIES,
+            LOGGED_SINCE,
+            LOGGED_UNTIL,
+            LOCAL_ZONE,
+        ])
+    };
+    vec![
+        audits("/v1/audit", json::<Vec<AuditItem<'_>>>("the changes"), audit::list)
+            .does("List the last changes, and who requested them")
+            .takes(&PAGE),
+        searches("/v1/audit/changes", audit::changes)
+            .does("Search the audit log for changes of jobs and of the cluster"),
+        searches("/v1/audit/runs", audit::runs)
+            .does("Search the audit log for runs that were started or killed on request"),
+        Route { on_worker: true, ..searches("/v1/audit/refusals", audit::refusals) }
+            .does("Search the audit log for requests that this node has refused")
+            .served_by(Source::Node),
     ]
 }
 

@@ -55,6 +55,9 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
     ("POST /v1/restore\n\n[]", "write", 200, "POST"),
     ("GET /v1/backup", "admin", 200, "GET, HEAD"),
     ("GET /v1/audit", "write", 200, "GET, HEAD"),
+    ("GET /v1/audit/changes", "write", 200, "GET, HEAD"),
+    ("GET /v1/audit/runs", "write", 200, "GET, HEAD"),
+    ("GET /v1/audit/refusals", "write", 200, "GET, HEAD"),
     ("GET /v1/voters", "read", 200, "GET, HEAD, POST"),
     ("POST /v1/voters", "admin", 400, ""),
     ("DELETE /v1/voters/n2", "admin", 404, "DELETE"),
@@ -70,6 +73,7 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
 pub(super) fn world() -> World {
     let mut world = World::new();
     world.talk(&[(&put("a", ""), "201"), ("POST /v1/jobs/a/run", "200 | X-Execution-Group: 4")]);
+    world.state.continue_audit_log(store::AuditCounts { changes: 1, runs: 1 });
     world
 }
 

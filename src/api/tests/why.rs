@@ -244,6 +244,11 @@ fn the_audit_trail_says_who_changed_what() {
         ("GET /v1/audit?name=a&action=disable", "200 | X-Total-Count: 1 | ~ \"who\":\"test\""),
         ("GET /v1/audit?who=bob", "200 | X-Total-Count: 0 | ~ []"),
         ("GET /v1/audit?_start=1&_end=2", "200 | X-Total-Count: 3 | ~ \"name\":\"a\""),
+        ("GET /v1/audit?job=a&action=disable&_=1", "200 | X-Total-Count: 1"),
+        ("GET /v1/audit?jobs=a", "400 | ~ this path takes who, name, job, action"),
+        ("GET /v1/audit?job=a&name=b", "400 | ~ cannot be combined"),
+        ("GET /v1/audit/runs?after=1&before=3", "400 | ~ cannot be combined"),
+        ("GET /v1/audit/runs?count=0", "400 | ~ at least 1"),
         ("GET /v1/audit?action=steal", "400 | ~ action must be create, change"),
     ]);
 }

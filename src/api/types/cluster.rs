@@ -191,6 +191,8 @@ json_struct! {
         pub time: Wall,
         /// Who requested it: the name of a token, or the number of a user of the host.
         pub who: JsonStr<'a>,
+        /// The name of that token or user; empty for an anonymous client.
+        pub user: JsonStr<'a>,
         /// The address that the request came from; empty for a local socket.
         pub from: JsonStr<'a>,
         /// What was done.

@@ -5,6 +5,7 @@
 
 pub(super) mod api;
 pub(super) mod apply;
+pub(super) mod audit;
 pub(super) mod backup;
 pub(super) mod check_config;
 pub(super) mod cluster;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::lists::last_failure;
 use super::voters;
+use crate::api::host::ProblemKind;
 use crate::api::types::{
     AgentStatus, AttentionItem, Execution, ExecutionState, JsonStr, Member, MemberRole,
     MemberStatus, NodeStatus, PauseState, Readiness, SkippedCount, Summary, UpcomingJob, VoterList,
@@ -48,8 +49,8 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     cx.client.timeout.set(TIMEOUT);
     let ready: Readiness<'_> = read_json(cx.client.exchange(Request::get("/ready"))?)?;
     let is_ready = ready.ready;
-    let is_healthy =
-        is_ready && !ready.warnings.iter().any(|code| code.raw().ends_with("_invalid"));
+    let is_fault = |code: &str| code.ends_with("_invalid") || code == ProblemKind::AuditLog.code();
+    let is_healthy = is_ready && !ready.warnings.iter().any(|code| is_fault(code.raw()));
     let code = if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(REFUSED) };
     if is_healthy && cx.line.has("quiet") {
         return Ok(code);

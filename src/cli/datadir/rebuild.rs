@@ -9,7 +9,7 @@ use std::io::{self, Read};
 
 use super::inspect::Survey;
 use super::quarantine;
-use crate::agent::{FileStorage, UNFINISHED, journal_settings};
+use crate::agent::{AUDIT, FileStorage, UNFINISHED, hand_over_audit_log, journal_settings};
 use crate::ident::{ClusterId, Index, Lineage, NodeId, StoreId};
 use crate::journal::{
     Hard, HardFile, Journal, LogPosition, Outputs, RawRecord, RunsLog, SnapshotProgress,
@@ -35,8 +35,10 @@ pub(super) fn replace(
     prefix: &str,
     hard: &Hard,
     kept: LogPosition,
-    recovery: &Recovery,
+    recovery: &mut Recovery,
 ) -> Result<String, String> {
+    let written = hand_over_audit_log(dir);
+    recovery.continue_audit_log(written.map_err(|why| format!("cannot read {AUDIT}: {why}"))?);
     let built = build(dir, hard, kept, recovery);
     built.map_err(|error| format!("cannot build the new files: {error}"))?;
     let folder = quarantine::folder_name(dir, prefix).map_err(|error| error.to_string())?;

@@ -63,7 +63,7 @@ pub(in crate::cli) fn run(path: &Path, consent: Consent) -> Result<ExitCode, Str
         recovery.give_up(Reason::StoreReplaced, &[], &FileZones::system());
     }
     recovery.leave(&recovery.state.members().cloned().collect::<Vec<_>>(), &hard);
-    let folder = rebuild::replace(&dir, rebuild::DAMAGED, &hard, kept, &recovery)?;
+    let folder = rebuild::replace(&dir, rebuild::DAMAGED, &hard, kept, &mut recovery)?;
     let last = recovery.state.applied();
     info!(
         "{name}: recovered up to the record at index {last}, as a new cluster; the damaged files \

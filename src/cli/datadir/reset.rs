@@ -10,7 +10,7 @@ use log::info;
 use super::inspect::{shown, survey};
 use super::quarantine::Consent;
 use super::{quarantine, rebuild};
-use crate::agent::{AGREED, GENESIS, UNFINISHED};
+use crate::agent::{AGREED, AUDIT, GENESIS, UNFINISHED};
 use crate::cli::command::CommandLine;
 use crate::ident::{ClusterId, Index};
 use crate::sys::file::Dir;
@@ -124,7 +124,7 @@ fn disagree(path: &Path, consent: Consent) -> Result<ExitCode, String> {
 /// moving is interrupted.
 fn to_move(dir: &Dir) -> Result<Vec<String>, String> {
     let mut names = quarantine::ours(dir).map_err(|error| format!("cannot list it: {error}"))?;
-    for name in [AGREED, rebuild::BUILT, UNFINISHED, GENESIS] {
+    for name in [AUDIT, AGREED, rebuild::BUILT, UNFINISHED, GENESIS] {
         if dir.metadata(name).map_err(|error| error.to_string())?.is_some() {
             names.push(name.to_owned());
         }

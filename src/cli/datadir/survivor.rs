@@ -85,8 +85,8 @@ fn recover(command: &RecoverCommand, name: &str) -> Result<ExitCode, String> {
         return Ok(code);
     }
     let folder = match plan {
-        Some(Plan { hard, kept, recovery, .. }) => {
-            rebuild::replace(&dir, rebuild::SUPERSEDED, &hard, kept, &recovery)?
+        Some(Plan { hard, kept, mut recovery, .. }) => {
+            rebuild::replace(&dir, rebuild::SUPERSEDED, &hard, kept, &mut recovery)?
         }
         None => rebuild::put_in_place(&dir)?,
     };

@@ -5,6 +5,7 @@
 //! bellwether(1).
 
 mod admin;
+mod audit;
 mod cluster;
 mod jobs;
 mod setup;
@@ -31,10 +32,11 @@ pub(super) enum Action {
 }
 
 /// The headings of the help and the manual, each with its commands.
-pub(super) static GROUPS: [(&str, &[Row]); 9] = [
+pub(super) static GROUPS: [(&str, &[Row]); 10] = [
     ("Inspect jobs and runs", jobs::INSPECT),
     ("Start and stop runs", jobs::CONTROL),
     ("Define jobs", jobs::DEFINE),
+    ("Audit", audit::AUDIT),
     ("Create a cluster", setup::SETUP),
     ("Manage the cluster", admin::CLUSTER),
     ("Recover a cluster", cluster::RECOVER),

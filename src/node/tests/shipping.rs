@@ -185,6 +185,7 @@ impl Group {
                 | Effect::StopLauncher
                 | Effect::Watch(..)
                 | Effect::Publish(..)
+                | Effect::Audit(_)
                 | Effect::Log(_)
                 | Effect::LogRunEnd(_)
                 | Effect::Exit => {}

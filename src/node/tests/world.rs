@@ -471,7 +471,7 @@ impl World {
                     self.launcher.kill_all(&mut self.rng, now);
                 }
                 Effect::Watch(run, process) => self.launcher.watch(run, process),
-                Effect::Log(_) | Effect::LogRunEnd(_) | Effect::Publish(..) => {}
+                Effect::Log(_) | Effect::LogRunEnd(_) | Effect::Publish(..) | Effect::Audit(_) => {}
                 Effect::Exit => self.exiting = true,
             }
             if self.faults.agent && self.rng.chance(1, 2_000) {
@@ -778,6 +778,7 @@ impl World {
             ) => u64::from(process.pid),
             Effect::Log(note) | Effect::LogRunEnd(note) => stable_hash(note.message.as_bytes()),
             Effect::Publish(_, lines) => lines.len() as u64,
+            Effect::Audit(_) => 2,
             Effect::Exit => 1,
         };
         self.trace = crate::rng::mix(self.trace ^ word ^ self.mono.rotate_left(32));

@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::api::{Caller, Role};
+use crate::audit::{Excerpt, Gap, LogName};
 use crate::cluster::Message;
 use crate::codec::Codec;
 use crate::exec::order::{
@@ -286,6 +287,23 @@ fn all() -> Vec<(PeerMessage, u8, u8, &'static str)> {
             0,
             "0300000000000000 0400000000000000 0500000000000000 01000000 63 02000000 \
              0000000000000000 0200000000000000 0500000000000000 0600000000000000 01",
+        ),
+        (PeerMessage::AuditWanted(LogName::Runs, 3), 46, 0, "01 0300000000000000"),
+        (
+            PeerMessage::AuditExcerpt(LogName::Changes, 3, Excerpt::Lines(b"c".to_vec())),
+            47,
+            0,
+            "00 0300000000000000 00 01000000 63",
+        ),
+        (
+            PeerMessage::AuditExcerpt(
+                LogName::Runs,
+                3,
+                Excerpt::Gap(Gap { last: 4, is_expired: true }),
+            ),
+            47,
+            0,
+            "01 0300000000000000 01 0400000000000000 01",
         ),
         (
             PeerMessage::Consensus(Envelope { epoch: Epoch(5), message: Message::Transfer }),
@@ -603,7 +621,7 @@ fn only_listed_header_names_are_forwarded() {
         (0, 15, WireError::Kind(15)),
         (0, 26, WireError::Kind(26)),
         (0, 31, WireError::Kind(31)),
-        (0, 46, WireError::Kind(46)),
+        (0, 48, WireError::Kind(48)),
         (1, 2, WireError::Version(2)),
         (8, 1, WireError::Header(DecodeError::Invalid("epoch"))),
     ] {

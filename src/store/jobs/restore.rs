@@ -300,7 +300,9 @@ impl State {
                     Some((name, &id)) => {
                         *last = Rc::clone(name);
                         if self.job(id).is_some_and(|job| job.version != index.0) {
+                            let audited = self.audited_removal(last);
                             self.remove_job(id, *wall);
+                            self.add_audit(audited, *index, *wall);
                             restored.push((Rc::clone(last), id, Restored::Removed));
                         }
                     }
@@ -364,7 +366,9 @@ impl State {
         }
         let start = definition.timing.starts.map(|starts| starts.plus(-1));
         definition.mark = [Some(now), definition.mark, start, decided].into_iter().flatten().max();
+        let audited = self.audited_put(&name, &definition.spec, definition.facts.disabled);
         let id = self.put_job_as(new, Rc::clone(&name), definition, index, wall);
+        self.add_audit(audited, index, wall);
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the job was just stored") };
         if result == Restored::Created {
             job.created = created.unwrap_or(wall);

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use crate::codec::variants;
 use crate::ident::{Index, JobId, NodeId, RunId};
+use crate::store::audit::{AuditEvent, Audited};
 use crate::store::runs::fires::Execution;
 
 /// What a record changed, so that the caller can react to it.
@@ -87,7 +88,9 @@ pub(in crate::store) struct News {
     /// Who requested the record.
     pub(in crate::store) actor: String,
     /// What the audit trail says about the record if that has an effect.
-    pub(in crate::store) audited: Option<(AuditAction, String)>,
+    pub(in crate::store) audited: Option<Audited>,
+    /// The numbered entries that the record has added to the audit trail.
+    pub(in crate::store) audit_events: Vec<AuditEvent>,
     pub(in crate::store) dequeued: Vec<(JobId, RunId)>,
     pub(in crate::store) followers: Vec<JobId>,
 }

@@ -6,13 +6,13 @@ use std::fmt;
 use std::rc::Rc;
 
 use super::{
-    ANSWER, AUDIT, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS, OPEN_FIRE, REVISIONS,
-    SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY,
+    ANSWER, AUDIT, AUDIT_COUNTS, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS, OPEN_FIRE,
+    REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY,
 };
 use crate::codec::{DecodeError, Decoder};
 use crate::ident::{Index, JobId, NodeId};
 use crate::store::State;
-use crate::store::audit::{AUDIT_MAX, AuditEntry};
+use crate::store::audit::{AuditCounts, AuditEntry};
 use crate::store::idempotency::{ANSWERS_MAX, StoredResponse};
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
 use crate::store::jobs::revisions::DELETED_MAX;
@@ -101,6 +101,7 @@ impl SnapshotLoader {
             }
             match tag {
                 HEADER => self.header(&mut input)?,
+                AUDIT_COUNTS => self.add_audit_counts(input.get()?)?,
                 FORMER_NAME => self.add_name((input.get()?, input.get()?), input.get()?)?,
                 INTERRUPTION => self.add_interruption(input.get()?)?,
                 NOTIFICATIONS => self.add_notification(input.get()?)?,
@@ -292,12 +293,24 @@ impl SnapshotLoader {
         }
     }
 
+    fn add_audit_counts(&mut self, counts: AuditCounts) -> Result<(), SnapshotError> {
+        let (before, none) = (self.state.audit.counts, AuditCounts::default());
+        self.state.audit.counts = counts;
+        let is_first = self.place == LoadPosition::Header && self.state.former.is_empty();
+        if is_first && before == none && counts != none {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("the counts of the audit trail out of order"))
+        }
+    }
+
     fn add_audit(&mut self, entry: AuditEntry) -> Result<(), SnapshotError> {
         let State { audit, applied, .. } = &mut self.state;
-        let follows = audit.back().is_none_or(|last| last.index < entry.index);
-        let is_valid = follows && entry.index <= *applied && audit.len() < AUDIT_MAX;
-        audit.push_back(Rc::new(entry));
-        if is_valid {
+        // The entries of a restore have the same index.
+        let is_in_order = audit.newest() <= Some(entry.index) && entry.index <= *applied;
+        let before = audit.len();
+        audit.push(Rc::new(entry));
+        if is_in_order && audit.len() > before {
             Ok(())
         } else {
             Err(SnapshotError::Order("an audit trail out of order, or too long"))

@@ -1,12 +1,12 @@
 //! Encodes a snapshot of the state piece by piece, while the state continues to change.
 //!
-//! A snapshot is a sequence of entries: a header; the former names of nodes; the interruptions; the
-//! notifications; each job in order of id, followed by its open fires, the summaries of its ended
-//! fires, its skips and its former schedules; the stored responses; the staged jobs of a restore;
-//! the audit trail. A chunk ends with the entry that reaches [`CHUNK_BYTES`]. Equal states
-//! therefore have equal chunks on every node, however many calls it takes to create them. If a job
-//! changes before the cursor reaches it, the old version is encoded at once, so the snapshot shows
-//! the state as it was at the start.
+//! A snapshot is a sequence of entries: a header; the counts of the audit trail; the former names
+//! of nodes; the interruptions; the notifications; each job in order of id, followed by its open
+//! fires, the summaries of its ended fires, its skips and its former schedules; the stored
+//! responses; the staged jobs of a restore; the audit trail. A chunk ends with the entry that
+//! reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however many
+//! calls it takes to create them. If a job changes before the cursor reaches it, the old version is
+//! encoded at once, so the snapshot shows the state as it was at the start.
 //!
 //! `walk` visits the jobs as they were at the start, and `load` reads a snapshot back.
 
@@ -16,7 +16,7 @@ pub(super) mod walk;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use super::audit::{AuditEntry, AuditTrail};
+use super::audit::{AuditCounts, AuditEntry, AuditTrail};
 use super::idempotency::StoredResponse;
 use super::jobs::Job;
 use super::record::RestorePart;
@@ -44,6 +44,7 @@ pub(super) const INTERRUPTION: u8 = 9;
 pub(super) const REVISIONS: u8 = 10;
 pub(super) const AUDIT: u8 = 11;
 pub(super) const NOTIFICATIONS: u8 = 12;
+pub(super) const AUDIT_COUNTS: u8 = 13;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -244,7 +245,7 @@ impl Cursor {
     /// Encodes the audit trail until a chunk is complete.
     fn take_audit(&mut self) {
         while self.out.full.is_empty() {
-            let Some(entry) = self.audit.pop_front() else {
+            let Some(entry) = self.audit.pop() else {
                 self.place = SnapshotPosition::End;
                 return;
             };
@@ -307,7 +308,9 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let notifications =
         state.notifications.entries().map(|one| Encoder::new().u8(NOTIFICATIONS).put(&one).take());
     let header = std::iter::once(Encoder::new().u8(HEADER).put(state).take());
-    header.chain(names).chain(interruptions).chain(notifications)
+    let counts = Some(state.audit.counts).filter(|counts| *counts != AuditCounts::default());
+    let counts = counts.map(|counts| Encoder::new().u8(AUDIT_COUNTS).put(&counts).take());
+    header.chain(counts).chain(names).chain(interruptions).chain(notifications)
 }
 
 /// The entries of one job, in order.

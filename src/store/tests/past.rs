@@ -175,29 +175,50 @@ fn the_audit_trail_has_what_somebody_asked_for() {
             "18 drain b",
             "19 undrain b",
             "20 remove_node b",
-        ],
-        "the voters changed to a server that can't read the trail"
+            "21 change_voters a, node 3",
+        ]
     );
     let first = world.state.audit().next().unwrap();
     assert_eq!((first.wall.second(), &*first.actor), (Second(104), "test"));
 }
 
 #[test]
-fn the_audit_trail_is_limited() {
-    let mut world = world(SCHEMA);
-    for _ in 0..=AUDIT_MAX {
-        let entry = Entry {
-            index: Index(world.state.applied().0 + 1),
-            epoch: Epoch(1),
-            wall: Wall(0),
-            actor: "test".into(),
-            record: Record::Operation(Operation::Unpause),
-        };
-        world.state.apply(entry);
+fn runs_do_not_displace_changes_unless_an_older_server_would_disagree() {
+    for (schema, first, counts) in [(SCHEMA, 4, (1, AUDIT_MAX as u64 + 1)), (5, 7, (0, 0))] {
+        let mut world = world(schema);
+        run(&mut world, &["put a keep=1"]);
+        for _ in 0..=AUDIT_MAX {
+            let group = world.state.applied().0 + 1;
+            for line in ["claim 4 hand", &format!("end {group}.1 succeeded")] {
+                let record = world.record(&line.split(' ').collect::<Vec<_>>());
+                let (index, actor) = (world.state.applying(), "test".into());
+                world.state.apply(Entry { index, epoch: Epoch(1), wall: Wall(0), actor, record });
+            }
+        }
+        world.state.check();
+        assert_eq!(world.state.audit().len(), AUDIT_MAX + counts.0 as usize);
+        assert_eq!(world.state.audit().next().unwrap().index, Index(first));
+        assert_eq!(world.state.audit_counts(), AuditCounts { changes: counts.0, runs: counts.1 });
+        assert!(load(&chunks(&world.state)).unwrap() == world.state);
     }
-    world.state.check();
-    assert_eq!(world.state.audit().len(), AUDIT_MAX);
-    assert!(load(&chunks(&world.state)).unwrap() == world.state);
+}
+
+#[test]
+fn a_restore_has_an_entry_for_each_job_that_it_changes() {
+    for (schema, wanted) in
+        [(SCHEMA, "4 disable b <>, 5 create d >, 6 delete c <, 7 restore 3 jobs "), (5, "")]
+    {
+        let mut world = world(schema);
+        let parts = ["part put a", "part put b off", "part put d", "restore 3 replace"];
+        run(&mut world, &[&["put a", "put b", "put c"], &parts[..]].concat());
+        let shown = world.state.take_audit_events().into_iter().map(|event| {
+            let AuditEvent { number, entry, before, after } = event;
+            let (before, after) = (before.map_or("", |_| "<"), after.map_or("", |_| ">"));
+            format!("{number} {} {} {before}{after}", entry.action.name(), entry.subject)
+        });
+        assert_eq!(shown.collect::<Vec<_>>().join(", "), wanted);
+        assert!(load(&chunks(&world.state)).unwrap() == world.state);
+    }
 }
 
 #[test]
@@ -218,7 +239,7 @@ fn a_past_that_contradicts_itself_is_refused() {
     run(&mut world, &["put a", "put a off", "put b", "delete 6", "pause", "unpause"]);
     let good = entries(&world.state);
     let at = |tag: u8| good.iter().position(|entry| entry[0] == tag).expect("there is one");
-    for tag in [snapshot::REVISIONS, snapshot::AUDIT] {
+    for tag in [snapshot::REVISIONS, snapshot::AUDIT_COUNTS] {
         let mut twice = good.clone();
         twice.insert(at(tag), good[at(tag)].clone());
         assert!(load(&twice).is_err(), "two entries with the tag {tag}");

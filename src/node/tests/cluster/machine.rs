@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use super::super::disk::Disk;
 use super::super::launcher::{Launcher, Launchers};
 use super::super::world::BEGIN;
+use super::audit::AuditLog;
 use crate::ident::{ClusterId, Epoch, NodeId, RunId, StoreId};
 use crate::journal::RawRecord;
+use crate::journal::sim::SimStorage;
 use crate::mesh::seal;
 use crate::node::{DirectoryIdentity, Node};
 use crate::rng::Rng;
@@ -69,6 +71,7 @@ pub(super) struct Machine {
     pub(super) server: bool,
     pub(super) work: bool,
     pub(super) disk: Disk,
+    pub(super) audit: AuditLog,
     pub(super) launcher: Launcher,
     pub(super) node: Option<Node>,
     pub(super) clock: Clock,
@@ -123,6 +126,7 @@ impl Machine {
             server: true,
             work: true,
             disk: Disk::new(id, StoreId(u64::from(number) + 100), first),
+            audit: AuditLog::on(SimStorage::new()),
             launcher: Launcher::new(),
             node: None,
             clock,

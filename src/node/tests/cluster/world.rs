@@ -491,6 +491,7 @@ impl World {
             encrypted: false,
         };
         machine.exiting = false;
+        machine.audit.restart();
         let found = machine.disk.open();
         if self.told {
             let (snapshot, last) = (found.state.applied(), found.records.last());
@@ -658,7 +659,14 @@ impl World {
                 return;
             }
             Effect::Commit(batch) => Work::Commit(batch),
-            Effect::Snapshot(index, work) => Work::Snapshot(index, work),
+            Effect::Audit(task) => {
+                let news = self.machines[at].audit.carry_out(task);
+                return news.into_iter().for_each(|news| self.input(at, Input::Audit(news)));
+            }
+            Effect::Snapshot(index, work) => {
+                self.machines[at].audit.flush();
+                Work::Snapshot(index, work)
+            }
             Effect::ReadOutputs(id, list) => Work::ReadOutputs(id, list),
             Effect::ReadRecords(from) => Work::ReadRecords(from),
             Effect::ReadSnapshot(to, index, part) => Work::ReadSnapshot(to, index, part),
@@ -829,7 +837,8 @@ impl World {
         let servers = state.servers();
         assert_eq!(servers.voters, servers.wanted, "the voters are those that are wanted");
         let keeps = |node| servers.voters.contains(&node) || servers.learners.contains(&node);
-        for machine in &self.machines {
+        let mut audited = None;
+        for machine in &mut self.machines {
             let id = machine.id;
             if machine.is_gone {
                 continue;
@@ -842,6 +851,8 @@ impl World {
             assert_eq!(node.state().applied(), state.applied(), "{id} lags");
             assert!(*node.state() == *state, "{id} has made another state of the same");
             assert!(node.state().snapshot() == bytes, "{id} would write another snapshot");
+            let log = machine.audit.whole(state.audit_counts());
+            assert!(*audited.get_or_insert(log.clone()) == log, "{id} has another audit log");
         }
         let kept = |machine: &Machine| !machine.is_gone && (keeps(machine.id) || !machine.server);
         let kept: Vec<bool> = self.machines.iter().map(kept).collect();

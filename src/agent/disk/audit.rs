@@ -1,0 +1,278 @@
+//! The thread that writes and searches the audit log.
+//!
+//! No response waits for it: the journal has each change, and keeps it until the thread confirms
+//! that its entry is durable. The thread therefore collects entries for a moment, and syncs them
+//! together. A failed write does not stop the agent; the node reports it, and the thread repeats it.
+
+use std::io::{self, Read};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
+use log::warn;
+use mio::Waker;
+
+use super::storage::FileStorage;
+use crate::audit::{Archive, ArchiveStatus, AuditNews, AuditTask};
+use crate::ident::StoreId;
+use crate::journal::{Storage, StorageError};
+use crate::store::AuditCounts;
+use crate::sys::clock;
+use crate::sys::file::{Access, Dir};
+use crate::time::Mono;
+
+/// The directory of the audit log in a data directory.
+pub(crate) const AUDIT: &str = "audit";
+/// The file in it with the ID of the data directory whose journal has numbered the entries.
+const OWNER: &str = "store";
+
+/// Maximum number of tasks in the queue. Beyond it, the event loop waits for the thread.
+const QUEUE_MAX: usize = 16_384;
+/// How long entries are collected, and how long the thread waits after a failed write.
+const FLUSH_AFTER: Duration = Duration::from_secs(1);
+/// Entries are written at once if they have this many bytes.
+const FLUSH_BYTES: usize = 256 * 1024;
+/// The thread is woken early if this many tasks wait.
+const WAKE_AT: usize = 512;
+/// When old entries first expire after the start, and how often then. One segment goes at a time,
+/// so that a clock that is wrong for a while does not empty the log.
+const EXPIRE_FIRST: Duration = Duration::from_secs(600);
+const EXPIRE_EVERY: Duration = Duration::from_secs(3_600);
+
+/// The event loop's side of the thread.
+#[derive(Debug)]
+pub(in crate::agent) struct AuditWriter {
+    queue: Queue,
+    /// Has a message if the thread has taken tasks since the last one was received.
+    taken: Receiver<()>,
+    news: Receiver<AuditNews>,
+    /// Whether the thread waits without a flush ahead, and must be woken for the next entry.
+    is_idle: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// A way to ask whether the entries so far are durable.
+#[derive(Clone, Debug)]
+pub(in crate::agent) struct Queue {
+    work: Sender<Work>,
+    /// The thread waits for this channel, so that an entry need not wake it.
+    wake: Sender<()>,
+}
+
+#[derive(Debug)]
+enum Work {
+    Task(AuditTask),
+    Confirm(Sender<bool>),
+    Stop,
+}
+
+struct Worker {
+    dir: Dir,
+    store: StoreId,
+    storage: Result<FileStorage, StorageError>,
+    archive: Archive,
+    status: ArchiveStatus,
+    flush_at: Option<Mono>,
+    news: Sender<AuditNews>,
+    waker: Arc<Waker>,
+}
+
+impl AuditWriter {
+    /// Starts the thread for the data directory `dir` with the ID `store`. It wakes the event loop
+    /// through `waker` when it has news.
+    pub(in crate::agent) fn start(
+        (dir, store): (Dir, StoreId),
+        archive: Archive,
+        waker: &Arc<Waker>,
+    ) -> io::Result<Self> {
+        let ((work, work_in), (news_out, news)) = (unbounded(), unbounded());
+        let ((taken_out, taken), (wake, woken)) = (bounded(1), bounded(1));
+        let is_idle = Arc::new(AtomicBool::new(false));
+        let mut worker = Worker {
+            dir,
+            store,
+            storage: Err(StorageError::NotFound),
+            archive,
+            status: ArchiveStatus::default(),
+            flush_at: None,
+            news: news_out,
+            waker: Arc::clone(waker),
+        };
+        let idle = Arc::clone(&is_idle);
+        let builder = thread::Builder::new().name("audit".into()).stack_size(512 * 1024);
+        let thread = builder.spawn(move || worker.run((&work_in, &woken), &taken_out, &idle))?;
+        let queue = Queue { work, wake };
+        Ok(Self { queue, taken, news, is_idle, thread: Some(thread) })
+    }
+
+    /// Queues a task, and waits for that while the queue is full.
+    pub(in crate::agent) fn push(&self, task: AuditTask) {
+        let Queue { work, wake } = &self.queue;
+        while work.len() >= QUEUE_MAX && self.taken.recv().is_ok() {}
+        let can_wait = matches!(task, AuditTask::Append(_) | AuditTask::Refuse(_));
+        let _ = work.send(Work::Task(task));
+        if self.is_idle.swap(false, Ordering::SeqCst) || !can_wait || work.len() >= WAKE_AT {
+            let _ = wake.try_send(());
+        }
+    }
+
+    /// The handle for the disk thread.
+    pub(in crate::agent) fn queue(&self) -> Queue {
+        self.queue.clone()
+    }
+
+    /// The news that are there by now.
+    pub(in crate::agent) fn take(&self) -> Vec<AuditNews> {
+        self.news.try_iter().collect()
+    }
+}
+
+impl Drop for AuditWriter {
+    fn drop(&mut self) {
+        self.queue.send(Work::Stop);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Queue {
+    /// Returns a channel that receives whether the entries of all changes so far are durable.
+    pub(super) fn confirm(&self) -> Receiver<bool> {
+        let (sender, receiver) = bounded(1);
+        self.send(Work::Confirm(sender));
+        receiver
+    }
+
+    fn send(&self, work: Work) {
+        let _ = self.work.send(work);
+        let _ = self.wake.try_send(());
+    }
+}
+
+impl Worker {
+    fn run(
+        &mut self,
+        (work, woken): (&Receiver<Work>, &Receiver<()>),
+        taken: &Sender<()>,
+        is_idle: &AtomicBool,
+    ) {
+        let mut expire_at = clock::mono() + EXPIRE_FIRST;
+        self.flush();
+        loop {
+            for next in work.try_iter() {
+                // A message that was not received yet says the same.
+                let _ = taken.try_send(());
+                match next {
+                    Work::Task(task) => self.carry_out(task),
+                    Work::Confirm(sender) => {
+                        self.flush();
+                        let _ = sender.send(self.archive.is_complete());
+                    }
+                    Work::Stop => return self.flush(),
+                }
+            }
+            let now = clock::now();
+            if self.flush_at.is_some_and(|at| at <= now.mono) {
+                self.flush();
+            }
+            if expire_at <= now.mono {
+                expire_at = now.mono + EXPIRE_EVERY;
+                if let Ok(storage) = &mut self.storage
+                    && let Err(error) = self.archive.expire(storage, now.wall)
+                {
+                    warn!(why:% = error; "old entries of the audit log cannot be removed");
+                }
+            }
+            is_idle.store(self.flush_at.is_none(), Ordering::SeqCst);
+            if work.is_empty() {
+                let _ = woken.recv_timeout(self.flush_at.unwrap_or(expire_at).since(clock::mono()));
+            }
+        }
+    }
+
+    fn carry_out(&mut self, task: AuditTask) {
+        let is_entry = matches!(task, AuditTask::Append(_) | AuditTask::Refuse(_));
+        if matches!(task, AuditTask::Search(..) | AuditTask::Share(_)) {
+            self.flush();
+        }
+        let storage = self.storage.as_ref().map(|storage| storage as &dyn Storage);
+        if let Some(news) = self.archive.handle(task, storage.map_err(Clone::clone)) {
+            return self.report(news);
+        }
+        let is_much = self.archive.waiting_bytes() >= FLUSH_BYTES && self.archive.can_write();
+        if !is_entry || (is_much && self.status.error.is_none()) {
+            self.flush();
+        } else if self.flush_at.is_none() {
+            self.flush_at = Some(clock::mono() + FLUSH_AFTER);
+        }
+    }
+
+    /// Writes what can be written, and reports a new status.
+    fn flush(&mut self) {
+        // The directory may have been replaced since the last error.
+        if self.storage.is_err() || self.status.error.is_some() {
+            self.storage = open(&self.dir, self.store).map_err(|error| StorageError::Other {
+                op: "open",
+                file: AUDIT.to_owned(),
+                detail: error.to_string(),
+            });
+        }
+        let storage = self.storage.as_mut().map_err(|error| error.clone());
+        let error = storage.and_then(|storage| self.archive.flush(storage)).err();
+        self.flush_at = error.is_some().then(|| clock::mono() + FLUSH_AFTER);
+        let status = self.archive.status(error.map(|error| error.to_string()));
+        if status != self.status {
+            self.status = status.clone();
+            self.report(AuditNews::Status(Box::new(status)));
+        }
+    }
+
+    fn report(&self, news: AuditNews) {
+        let _ = self.news.send(news);
+        let _ = self.waker.wake();
+    }
+}
+
+/// Lets the next data directory in `dir` continue the audit log that is there, and returns the
+/// numbers of its newest entries.
+///
+/// # Errors
+/// If the log cannot be read or changed.
+pub(crate) fn hand_over_audit_log(dir: &Dir) -> Result<AuditCounts, Box<dyn std::error::Error>> {
+    let audit = match dir.open_dir(AUDIT) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(AuditCounts::default()),
+        audit => audit?,
+    };
+    audit.unlink(OWNER)?;
+    audit.sync()?;
+    Ok(Archive::counts(&mut FileStorage::flat(audit)?)?)
+}
+
+/// Opens the directory of the audit log, or creates it. One that belongs to an earlier data
+/// directory is renamed, because the numbers of its entries are used again.
+fn open(dir: &Dir, store: StoreId) -> io::Result<FileStorage> {
+    match dir.make_dir(AUDIT) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+        made => made.and_then(|()| dir.sync())?,
+    }
+    let (audit, id) = (dir.open_dir(AUDIT)?, format!("{:016x}\n", store.0));
+    let mut owner = Vec::new();
+    match audit.file(OWNER, Access::Read) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            audit.replace(OWNER, id.as_bytes())?
+        }
+        file => {
+            file?.take(id.len() as u64).read_to_end(&mut owner)?;
+            if owner != id.as_bytes() {
+                let aside = format!("{AUDIT}-{}", clock::now().wall.0);
+                dir.rename(AUDIT, &aside)?;
+                warn!(to:% = aside; "the audit log of an earlier cluster was moved");
+                return open(dir, store);
+            }
+        }
+    }
+    FileStorage::flat(audit)
+}

@@ -1,0 +1,74 @@
+//! A position in each log of one node, as text: the cursor of an export, or the head of a chain.
+//!
+//! ```text
+//! node alpha
+//! changes 12 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
+//! runs 3
+//! ```
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+use super::LogName;
+use super::chain::{from_hex, to_hex};
+use crate::ident::Digest;
+
+/// The positions in the logs of one node.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Positions {
+    /// The name of the node, to which the log of refusals belongs; empty if it is not known.
+    pub node: String,
+    /// The logs that have a position.
+    pub logs: BTreeMap<LogName, Position>,
+}
+
+/// One entry of a log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Position {
+    /// Its number.
+    pub number: u64,
+    /// The hash of its line, in a head.
+    pub hash: Option<Digest>,
+}
+
+impl fmt::Display for Positions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}", format!("node {}", self.node).trim_end())?;
+        for (log, Position { number, hash }) in &self.logs {
+            let hash = hash.map(|hash| format!(" {}", to_hex(&hash))).unwrap_or_default();
+            writeln!(f, "{} {number}{hash}", log.name())?;
+        }
+        Ok(())
+    }
+}
+
+impl FromStr for Positions {
+    /// The number of the first invalid line, from 1.
+    type Err = usize;
+
+    fn from_str(text: &str) -> Result<Self, usize> {
+        let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1..);
+        let (first, _) = lines.next().ok_or(1_usize)?;
+        let node =
+            first.strip_prefix("node ").or((first == "node").then_some("")).ok_or(1_usize)?;
+        let mut logs = BTreeMap::new();
+        for (line, at) in lines.filter(|(line, _)| !line.is_empty()) {
+            let (log, position) = position(line).ok_or(at)?;
+            if logs.insert(log, position).is_some() {
+                return Err(at);
+            }
+        }
+        Ok(Self { node: node.to_owned(), logs })
+    }
+}
+
+fn position(line: &str) -> Option<(LogName, Position)> {
+    let mut words = line.split_whitespace();
+    let (log, number) = (LogName::from_name(words.next()?)?, words.next()?.parse().ok()?);
+    let hash = match words.next() {
+        Some(hex) => Some(from_hex(hex.as_bytes())?),
+        None => None,
+    };
+    words.next().is_none().then_some((log, Position { number, hash }))
+}

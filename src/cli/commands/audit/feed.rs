@@ -1,0 +1,87 @@
+//! Reads one part of the audit log from the agent, page by page.
+
+use std::io::Read as _;
+
+use crate::api::{ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD};
+use crate::audit::{Bound, LogName, PAGE_BYTES};
+use crate::cli::client::Request;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::NO_RESPONSE;
+use crate::cli::client::in_path;
+use crate::cli::context::Context;
+
+/// Most bytes of a page: the agent ends it with the line that reaches [`PAGE_BYTES`].
+const RESPONSE_MAX_BYTES: u64 = 4 * PAGE_BYTES as u64;
+
+/// One response.
+pub(super) struct Page {
+    /// The lines, without their newlines.
+    pub(super) lines: Vec<Vec<u8>>,
+    /// Where the search continues; `None` if it is complete.
+    pub(super) next: Option<Bound>,
+    /// The newest entry in the files.
+    pub(super) last: u64,
+    /// How many newer entries are not in the files.
+    pub(super) pending: u64,
+    /// The name of the node that has responded.
+    pub(super) node: String,
+}
+
+/// The logs that the command line selects.
+pub(super) fn selected(cx: &Context<'_>) -> Vec<LogName> {
+    let wanted = cx.line.option("log");
+    LogName::ALL.into_iter().filter(|log| wanted.is_none_or(|name| name == log.name())).collect()
+}
+
+/// Requests at most `count` entries, with the filters of the command line.
+pub(super) fn page(
+    cx: &Context<'_>,
+    log: LogName,
+    bound: Bound,
+    count: u64,
+) -> Result<Page, Failure> {
+    let mut target = cx.with_options(&format!("/v1/audit/{}?count={count}", log.name()));
+    match bound {
+        Bound::Oldest => {}
+        Bound::After(number) => target += &format!("&after={number}"),
+        Bound::Before(number) => target += &format!("&before={number}"),
+    }
+    if cx.line.options.iter().any(|(option, _)| ["since", "until"].contains(&option.name)) {
+        target += &format!("&timezone={}", in_path(cx.zone().name()));
+    }
+    let response = cx.client.send(Request::get(&target)).map_err(|failure| {
+        if failure.is(ErrorCode::NotFound) {
+            Failure::refused("the agent has no audit log; it needs version 0.2.0 or later")
+        } else {
+            failure
+        }
+    })?;
+    let field = |name: &str| {
+        let found = response.fields.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
+        found.map(|(_, value)| value.clone())
+    };
+    let number = |name: &str| field(name).and_then(|value| value.parse().ok());
+    let invalid = |what: String| Failure::new(NO_RESPONSE, format!("invalid response: {what}"));
+    let last = number(LAST_FIELD).ok_or_else(|| invalid(format!("it has no {LAST_FIELD}")))?;
+    let next = match (bound, number(NEXT_FIELD)) {
+        (_, None) => None,
+        (Bound::Oldest, Some(next)) => Some(Bound::After(next)),
+        (Bound::After(after), Some(next)) if next > after => Some(Bound::After(next)),
+        (Bound::Before(before), Some(next)) if next < before => Some(Bound::Before(next)),
+        (_, Some(_)) => return Err(invalid(format!("{NEXT_FIELD} does not advance"))),
+    };
+    let (pending, node) = (number(PENDING_FIELD).unwrap_or(0), field("X-Whom").unwrap_or_default());
+    let mut body = Vec::new();
+    let read = response.body.take(RESPONSE_MAX_BYTES).read_to_end(&mut body);
+    if read.map_err(|error| invalid(error.to_string()))? as u64 == RESPONSE_MAX_BYTES {
+        return Err(invalid("it is too long".into()));
+    }
+    let lines = body.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+    Ok(Page { lines: lines.map(<[u8]>::to_vec).collect(), next, last, pending, node })
+}
+
+/// The message about entries that the agent has not written yet.
+pub(super) fn pending(log: LogName, count: u64) -> String {
+    let log = log.name();
+    format!("{log}: this node has not written the newest entries ({count}); see: bellwether status")
+}

@@ -1,0 +1,254 @@
+//! `bellwether audit`: shows, follows and exports the audit log. `verify` checks it.
+
+mod feed;
+mod verify;
+
+pub(in crate::cli) use verify::verify;
+
+use std::collections::VecDeque;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::process::ExitCode;
+
+use serde_json::Value;
+
+use super::follow::pause;
+use crate::audit::{Bound, KeyChange, LogEntry, LogName, Position, Positions};
+use crate::cli::client::failure::Failure;
+use crate::cli::client::http::NO_RESPONSE;
+use crate::cli::context::Context;
+use crate::cli::format::table::Format;
+use crate::cli::replace::replace;
+use crate::cron::civil;
+use crate::sys::user;
+use crate::text::{escape_control, quoted};
+use feed::Page;
+
+/// How many entries are shown unless the command line says otherwise, and at most with `--count`.
+const COUNT: u64 = 50;
+const COUNT_MAX: u64 = 100_000;
+/// How many entries are requested at once.
+const PAGE_ENTRIES: u64 = 1_000;
+/// Most bytes of a file with a cursor or a head.
+const POSITIONS_MAX_BYTES: u64 = 4_096;
+
+/// An entry, and its line.
+type Item = (LogEntry, Vec<u8>);
+
+/// The entries of one log that are still to be shown.
+struct Feed {
+    log: LogName,
+    items: VecDeque<Item>,
+    /// Where the next request begins.
+    bound: Bound,
+    /// Whether the agent had no more entries at the last request.
+    is_at_end: bool,
+    /// How many entries the agent had not written then.
+    pending: u64,
+}
+
+pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let count = cx.line.number("count", COUNT_MAX).map_err(Failure::usage)?;
+    let path = cx.line.option("cursor-file");
+    let mut cursor = path.map(|path| read_cursor(cx, path)).transpose()?;
+    let is_whole = cursor.is_some() || cx.line.has("all") || cx.line.has("since");
+    let count = count.or((!is_whole).then_some(COUNT));
+    let mut feeds = Vec::new();
+    for log in feed::selected(cx) {
+        feeds.push(match count {
+            Some(count) => Feed::of_last(cx, log, count)?,
+            None => Feed::after(log, cursor.as_ref().and_then(|cursor| cursor.logs.get(&log))),
+        });
+    }
+    if let Some(count) = count {
+        let all: usize = feeds.iter().map(|feed| feed.items.len()).sum();
+        (count as usize..all).for_each(|_| drop(take_oldest(&mut feeds)));
+    }
+    let mut shown = 0;
+    loop {
+        let before = cursor.clone();
+        shown += print_new(cx, &mut feeds, cursor.as_mut())?;
+        if let Some((path, cursor)) = path.zip(cursor.as_ref()).filter(|_| cursor != before) {
+            write_cursor(path, cursor)?;
+        }
+        if !cx.line.has("follow") {
+            break;
+        }
+        pause();
+        feeds.iter_mut().for_each(|feed| feed.is_at_end = false);
+    }
+    if shown == 0 && cx.is_terminal {
+        log::info!("there is no such entry");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+impl Feed {
+    fn after(log: LogName, position: Option<&Position>) -> Self {
+        let bound = position.map_or(Bound::Oldest, |position| Bound::After(position.number));
+        Self { log, items: VecDeque::new(), bound, is_at_end: false, pending: 0 }
+    }
+
+    /// A feed that begins with the last `count` entries.
+    fn of_last(cx: &Context<'_>, log: LogName, count: u64) -> Result<Self, Failure> {
+        let mut feed = Self { is_at_end: true, ..Self::after(log, None) };
+        let mut next = Some(Bound::Before(u64::MAX));
+        while let Some(bound) = next.filter(|_| (feed.items.len() as u64) < count) {
+            let page = feed::page(cx, log, bound, count - feed.items.len() as u64)?;
+            if feed.bound == Bound::Oldest {
+                feed.bound = Bound::After(page.last);
+            }
+            next = page.next;
+            feed.items_of(page)?.into_iter().for_each(|item| feed.items.push_front(item));
+        }
+        Ok(feed)
+    }
+
+    /// Requests pages until there is an entry, or the agent has no more.
+    fn fill(
+        &mut self,
+        cx: &Context<'_>,
+        mut cursor: Option<&mut Positions>,
+    ) -> Result<(), Failure> {
+        while self.items.is_empty() && !self.is_at_end {
+            let page = feed::page(cx, self.log, self.bound, PAGE_ENTRIES)?;
+            if let Some(cursor) = cursor.as_deref_mut() {
+                check_node(cursor, &page)?;
+            }
+            if let Bound::After(after) = self.bound
+                && after > page.last.saturating_add(page.pending)
+            {
+                return Err(Failure::refused(format!(
+                    "{}: the log ends at entry {}, but entry {after} was shown before; see: \
+                     bellwether help audit verify",
+                    self.log.name(),
+                    page.last
+                )));
+            }
+            let end = match self.bound {
+                Bound::After(after) => after.max(page.last),
+                Bound::Oldest | Bound::Before(_) => page.last,
+            };
+            (self.bound, self.is_at_end) =
+                (page.next.unwrap_or(Bound::After(end)), page.next.is_none());
+            self.items = self.items_of(page)?.into();
+        }
+        Ok(())
+    }
+
+    fn items_of(&mut self, page: Page) -> Result<Vec<Item>, Failure> {
+        if std::mem::replace(&mut self.pending, page.pending) == 0 && page.pending > 0 {
+            log::warn!("{}", feed::pending(self.log, page.pending));
+        }
+        let item = |line: Vec<u8>| match serde_json::from_slice(&line) {
+            Ok(entry) => Ok((entry, line)),
+            Err(error) => Err(Failure::new(NO_RESPONSE, format!("invalid entry: {error}"))),
+        };
+        page.lines.into_iter().map(item).collect()
+    }
+}
+
+/// Prints what the agent has by now, moves `cursor` behind it, and returns the number of entries.
+fn print_new(
+    cx: &Context<'_>,
+    feeds: &mut [Feed],
+    mut cursor: Option<&mut Positions>,
+) -> Result<usize, Failure> {
+    let mut shown = 0;
+    loop {
+        feeds.iter_mut().try_for_each(|feed| feed.fill(cx, cursor.as_deref_mut()))?;
+        let Some((entry, mut line)) = take_oldest(feeds) else { break };
+        if Format::of(cx) != Format::Json {
+            line = text(cx, &entry).into_bytes();
+        } else if entry.is_gap() {
+            log::warn!("{}", gap(&entry));
+        }
+        line.push(b'\n');
+        cx.print(&line)?;
+        shown += 1;
+    }
+    for feed in feeds {
+        if let (Some(cursor), Bound::After(number)) = (cursor.as_deref_mut(), feed.bound) {
+            cursor.logs.insert(feed.log, Position { number, hash: None });
+        }
+    }
+    Ok(shown)
+}
+
+fn take_oldest(feeds: &mut [Feed]) -> Option<Item> {
+    let waiting = feeds.iter_mut().filter(|feed| !feed.items.is_empty());
+    waiting.min_by_key(|feed| feed.items[0].0.time)?.items.pop_front()
+}
+
+/// Each node numbers its own refusals, so a cursor belongs to one node.
+fn check_node(cursor: &mut Positions, page: &Page) -> Result<(), Failure> {
+    if cursor.node != page.node && cursor.logs.contains_key(&LogName::Refusals) {
+        let (ours, theirs) = (quoted(&cursor.node), quoted(&page.node));
+        return Err(Failure::refused(format!(
+            "the cursor is for the refusals of the node {ours}, but this is {theirs}; use one \
+             file for each node"
+        )));
+    }
+    cursor.node.clone_from(&page.node);
+    Ok(())
+}
+
+/// The positions in the file `path`; `None` if it does not exist.
+fn read_positions(cx: &Context<'_>, path: &str) -> Result<Option<Positions>, Failure> {
+    let failed = |why: String| Failure::refused(format!("{}: {why}", escape_control(path)));
+    let bytes = match (cx.world.read_file)(Path::new(path), POSITIONS_MAX_BYTES) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        bytes => bytes.map_err(|error| failed(error.to_string()))?,
+    };
+    let positions = String::from_utf8_lossy(&bytes).parse().map(Some);
+    positions.map_err(|line| failed(format!("line {line} was not written by bellwether audit")))
+}
+
+/// Reads the cursor, and makes sure that it can be written before anything is printed.
+fn read_cursor(cx: &Context<'_>, path: &str) -> Result<Positions, Failure> {
+    let cursor = read_positions(cx, path)?.unwrap_or_default();
+    write_cursor(path, &cursor).map(|()| cursor)
+}
+
+fn write_cursor(path: &str, cursor: &Positions) -> Result<(), Failure> {
+    let owner = (user::uid(), user::gid());
+    replace(Path::new(path), cursor.to_string().as_bytes(), owner, 0o600)
+        .map_err(|error| Failure::refused(format!("{}: {error}", escape_control(path))))
+}
+
+/// An entry for people: one line, and one more for each changed key.
+fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
+    let time = entry.time.map_or("-".to_owned(), |time| civil::format_in(time.second(), cx.zone()));
+    if entry.is_gap() {
+        return format!("{time}  gap  {}", gap(entry));
+    }
+    let LogEntry { user, from, action, name, request, status, count, .. } = entry;
+    let caller = match (user.is_empty(), from.is_empty()) {
+        (true, true) => "various".to_owned(),
+        (false, false) => format!("{user} from {from}"),
+        _ => format!("{user}{from}"),
+    };
+    let object = match (*status, *count) {
+        (0, 0) => name.to_string(),
+        (0, _) => format!("various requests: {count}"),
+        (_, 1) => format!("{request} with {status}"),
+        _ => format!("{request} with {status}, {count} more times"),
+    };
+    let head = format!("{time}  {caller}  {action}  {object}");
+    let changes = entry.changes.iter().map(|change| format!("\n    {}", key_change(change)));
+    head.trim_end().to_owned() + &changes.collect::<String>()
+}
+
+fn key_change(KeyChange { key, old, new }: &KeyChange) -> String {
+    let shown = |value: &Value| escape_control(&value.to_string());
+    match (old, new) {
+        (Value::Null, new) => format!("{key} = {}", shown(new)),
+        (old, Value::Null) => format!("{key} was {}", shown(old)),
+        (old, new) => format!("{key} = {} (was {})", shown(new), shown(old)),
+    }
+}
+
+fn gap(entry: &LogEntry) -> String {
+    let (log, first, last, reason) = (&entry.log, entry.first(), entry.number, &entry.reason);
+    format!("{log}: the entries {first} to {last} are missing: {reason}")
+}

@@ -1,0 +1,61 @@
+//! The rows of the commands that read the audit log.
+
+use super::{OUTPUT_JSON, Row, reads};
+use crate::cli::command::{Arg, Kind, Opt};
+use crate::cli::commands::audit;
+
+const LOG: Opt =
+    Opt::value("log", "LOG").kind(Kind::Choice(&["changes", "runs", "refusals"])).help(
+        "Only this part of the audit log: changes, runs or refusals. A worker has only refusals.",
+    );
+
+pub(super) const AUDIT: &[Row] = &[
+    reads("audit", "show who has changed what, and what was refused")
+        .takes(&[
+            LOG,
+            Opt::value("job", "JOB").kind(Kind::Job).sent().help("Only entries about this job."),
+            Opt::value("user", "USER")
+                .sent_as("who")
+                .help("Only requests of this user or token, or from this address."),
+            Opt::value("action", "ACTION").sent().help("Only this action, such as delete."),
+            Opt::value("since", "TIME").sent().help("All entries from this time on."),
+            Opt::value("until", "TIME").sent().help("Only entries up to this time."),
+            Opt::value("count", "N").short('n').help("Shows the last N entries. Default: 50"),
+            Opt::flag("all").excludes("count").help("Shows all entries."),
+            Opt::value("cursor-file", "PATH").kind(Kind::File).excludes("count").help(
+                "Shows all entries after the position in PATH, and then stores the new position \
+                 there. Without that file, begins with the oldest entry.",
+            ),
+            Opt::flag("follow").short('f').help("Also shows new entries, until interrupted."),
+            OUTPUT_JSON.help("json for the lines as they are stored."),
+        ])
+        .help(
+            "Shows entries of the audit log, oldest first. Entries that are missing are shown as a
+gap, whatever the filters are:
+  bellwether audit --job backup
+  bellwether audit --log refusals --since yesterday
+  bellwether audit -o json --cursor-file audit.cursor >> audit.jsonl
+
+This needs the role audit, write or admin.",
+        )
+        .remote(audit::show),
+    reads("audit verify", "check that the audit log is unchanged")
+        .args(&[Arg::new("FILE", Kind::File).optional().repeated()])
+        .takes(&[
+            LOG,
+            Opt::value("head", "PATH")
+                .kind(Kind::File)
+                .help("Also checks the entries against the output of an earlier check."),
+        ])
+        .help(
+            "Checks the hash chains of the agent's audit log, or of the lines in each FILE, and
+prints their head. Keep the head where the servers cannot change it. Only a check against it
+detects a log that was truncated, or written anew:
+  bellwether audit verify > audit.head
+  bellwether audit verify --head audit.head
+
+The exit code is 1 if an entry is changed or missing. No head is printed then, unless the only
+findings are gaps that the chain itself records.",
+        )
+        .remote(audit::verify),
+];
