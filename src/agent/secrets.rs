@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use crate::api::ApiToken;
 use crate::mesh::seal::{KeyPurpose, Keyring, Keys};
-use crate::sys::user;
+use crate::sys::{self, user};
 use crate::text::escape_control;
 
 /// Maximum size of a file, in bytes. The largest one has tokens.
@@ -148,12 +148,34 @@ fn read_bytes(path: &Path, reader: Reader) -> Result<(Vec<u8>, Option<String>), 
     let file = File::open(path).map_err(|error| remedy().unwrap_or_else(|| failed(error)))?;
     let found = file.metadata().map_err(failed)?;
     let mut bytes = Vec::new();
-    file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
+    (&file).take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > FILE_MAX_BYTES {
         return Err(format!("{name}: is larger than {FILE_MAX_BYTES} bytes"));
     }
+    if found.uid() == 0 && is_only_for(&sys::file::access_acl(&file), reader) {
+        return Ok((bytes, None));
+    }
     let error = access_error(&name, (found.uid(), found.gid()), found.mode(), reader);
     Ok((bytes, error))
+}
+
+/// Whether `acl` lets `reader` read the file, and gives nothing to anybody else but the owner.
+/// systemd hands over a credential in this way. Its mode then seems to let a group read it.
+fn is_only_for(acl: &[u8], reader: Reader) -> bool {
+    // From acl(5) and linux/posix_acl_xattr.h. An entry has a tag, permissions and an id.
+    const VERSION: [u8; 4] = [2, 0, 0, 0];
+    const OWNER: u8 = 0x01;
+    const USER: u8 = 0x02;
+    const MASK: u8 = 0x10;
+    const READ: u8 = 4;
+    let entries = acl.strip_prefix(&VERSION).unwrap_or_default().chunks_exact(8);
+    let granting: Vec<&[u8]> = entries.filter(|entry| entry[0] != OWNER && entry[2] != 0).collect();
+    let [[USER, 0, READ, 0, id @ ..], [MASK, 0, READ, ..]] = granting[..] else { return false };
+    match reader {
+        Reader::Myself => id == user::uid().to_le_bytes(),
+        Reader::Agent(uid, _) => id == uid.to_le_bytes(),
+        Reader::UnknownAgent => true,
+    }
 }
 
 /// What is wrong with the permissions of the file `name`, and the command that corrects them.
@@ -264,6 +286,34 @@ mod tests {
         let open = file(&generate([1; 32]), 0o644);
         let said = read_file(open.path(), KeyPurpose::Server, Reader::Myself).unwrap_err();
         assert!(said.ends_with(&format!("chmod 600 '{}'", open.path().display())), "{said}");
+    }
+
+    #[test]
+    fn an_acl_may_let_the_agent_read_and_nothing_else() {
+        let (owner, group, mask, other) = ((1, 4, 0), (4, 0, 0), (16, 4, 0), (32, 0, 0));
+        for (entries, wanted) in [
+            (&[owner, (2, 4, 7), group, mask, other][..], true),
+            (&[owner, (2, 4, 8), group, mask, other], false),
+            (&[owner, (2, 4, 7), (2, 4, 8), group, mask, other], false),
+            (&[owner, (2, 4, 7), (4, 4, 0), mask, other], false),
+            (&[owner, (2, 4, 7), group, (8, 4, 9), mask, other], false),
+            (&[owner, (2, 4, 7), group, mask, (32, 4, 0)], false),
+            (&[owner, (2, 6, 7), group, (16, 6, 0), other], false),
+            (&[owner, (2, 4, 7), group, (16, 0, 0), other], false),
+            (&[], false),
+        ] {
+            let bytes =
+                entries.iter().flat_map(|&(tag, rights, id)| [tag, 0, rights, 0, id, 0, 0, 0]);
+            let acl: Vec<u8> = [2, 0, 0, 0].into_iter().chain(bytes).collect();
+            assert_eq!(is_only_for(&acl, Reader::Agent(7, 70)), wanted, "{entries:?}");
+            let (file, flags) = (file("a", 0o400), rustix::fs::XattrFlags::empty());
+            // Not every file system has ACLs.
+            let is_set = rustix::fs::fsetxattr(&file, "system.posix_acl_access", &acl, flags);
+            if is_set.is_ok() && user::uid() == 0 {
+                let read = read_private(file.path(), Reader::Agent(7, 70));
+                assert_eq!(read.is_ok(), wanted, "{entries:?}");
+            }
+        }
     }
 
     #[test]

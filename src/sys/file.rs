@@ -23,6 +23,8 @@ use super::{check, invalid};
 pub const FILE_MODE: u32 = 0o600;
 /// Permissions of the directories made here.
 pub const DIRECTORY_MODE: u32 = 0o700;
+/// The type of a tmpfs in statfs(2).
+const TMPFS_MAGIC: u64 = 0x0102_1994;
 
 /// A directory.
 #[derive(Debug)]
@@ -264,6 +266,11 @@ impl Dir {
         Ok(found.f_blocks.saturating_mul(found.f_frsize))
     }
 
+    /// Whether this directory is on a tmpfs.
+    pub fn is_in_memory(&self) -> bool {
+        rustix::fs::fstatfs(&self.fd).is_ok_and(|found| found.f_type as u64 == TMPFS_MAGIC)
+    }
+
     /// A short path to this directory, even if its real path is long or has changed. The path is
     /// valid only in this process, and only while the handle is open.
     pub fn magic_path(&self) -> PathBuf {
@@ -286,6 +293,13 @@ pub fn copy_security_context(from: &Path, to: &File) -> io::Result<()> {
     let mut context = [0; 4_096];
     let Ok(length) = rustix::fs::getxattr(from, ATTRIBUTE, &mut context) else { return Ok(()) };
     Ok(rustix::fs::fsetxattr(to, ATTRIBUTE, &context[..length], rustix::fs::XattrFlags::empty())?)
+}
+
+/// The access ACL of a file as the kernel encodes it; empty if it has none or a very long one.
+pub fn access_acl(file: &File) -> Vec<u8> {
+    let mut acl = [0; 256];
+    let length = rustix::fs::fgetxattr(file, "system.posix_acl_access", &mut acl).unwrap_or(0);
+    acl[..length].to_vec()
 }
 
 /// Takes the lock of a file for this process, until the process ends or closes any handle to that
