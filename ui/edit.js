@@ -204,8 +204,8 @@ function explain({ text, times, warnings, job, same_second: others }, { timezone
 const GROUPS = {
   When: ["schedule", "timezone", "parent_job", "starts_at", "expires_at"],
   What: [
-    "command", "shell", "payload", "env", "cwd", "run_as_user", "executor", "executor_config",
-    "processors",
+    "command", "shell", "payload", "env", "secrets", "cwd", "run_as_user", "executor",
+    "executor_config", "processors",
   ],
   Where: ["run_on", "tags"],
   "If it fails": [

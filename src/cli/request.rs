@@ -18,6 +18,8 @@ use crate::job::fields::request::{CurlReport, HttpRequest};
 const BODY_MAX_BYTES: usize = 16 << 20;
 /// How many of the last bytes that curl prints after a head are kept.
 const REPORT_MAX_BYTES: usize = 256 << 10;
+/// The exit code of curl for an option with an invalid value.
+const BAD_ARGUMENT: i32 = 43;
 /// The exit code of curl after too many redirects.
 const TOO_MANY_REDIRECTS: i32 = 47;
 /// The exit code of a shell that does not find a program.
@@ -32,6 +34,9 @@ pub(super) fn run(out: &mut dyn Write) -> ExitCode {
 }
 
 fn send(mut request: HttpRequest, out: &mut dyn Write) -> io::Result<i32> {
+    if let Err(why) = request.add_secrets(&|name| std::env::var(name).ok()) {
+        return fail(BAD_ARGUMENT, &why, out);
+    }
     let expression = request.expected_body().and_then(|text| expression::compile(text).ok());
     let started = Instant::now();
     loop {

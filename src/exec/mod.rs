@@ -8,6 +8,7 @@
 pub mod order;
 pub mod output;
 pub mod policy;
+pub mod secret;
 
 use crate::codec::{fields, variants};
 use crate::ident::RunId;

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use super::secret::SecretRequest;
 use super::{ProcessLimits, RunLimits};
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use crate::ident::{BootId, Instance, RunId};
@@ -58,7 +59,7 @@ pub struct SpawnOrder {
     /// The program to execute.
     pub program: Program,
     /// The environment. The launcher adds `PATH`, `HOME`, `USER`, `LOGNAME`, `SHELL` and `LANG` if
-    /// they are missing, and nothing else.
+    /// they are missing, and the variables of [`SpawnExtras::secrets`].
     pub env: Vec<(String, String)>,
     /// The working directory; the home directory of the user if `None`.
     pub cwd: Option<String>,
@@ -98,6 +99,9 @@ pub struct SpawnExtras {
     pub user: String,
     /// Limits of all processes together.
     pub run_limits: RunLimits,
+    /// The secrets without which it must not start, at most
+    /// [`SECRETS_MAX`](super::secret::SECRETS_MAX).
+    pub secrets: Vec<SecretRequest>,
 }
 
 impl SpawnExtras {
@@ -110,6 +114,7 @@ impl SpawnExtras {
     pub fn version(&self) -> u16 {
         match self {
             Self { run_limits, .. } if *run_limits != RunLimits::default() => 5,
+            Self { secrets, .. } if !secrets.is_empty() => 5,
             Self { user, .. } if !user.is_empty() => 3,
             extras if !extras.is_empty() => 2,
             _ => 1,
@@ -219,7 +224,7 @@ pub enum StartStage {
     Directory,
     /// execve(2).
     Exec,
-    /// The launcher's table is full, or the order breaks one of its limits.
+    /// The launcher's table is full, the order breaks one of its limits, or it lacks a secret.
     Refused,
     /// The end of a run: the launcher may not send signals to its processes.
     Signal,
@@ -332,6 +337,9 @@ impl Codec for SpawnExtras {
         if self.version() >= 5 {
             out.put(&self.run_limits);
         }
+        if !self.secrets.is_empty() {
+            out.put(&self.secrets);
+        }
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
@@ -344,7 +352,11 @@ impl Codec for SpawnExtras {
         if input.remaining() > 0 {
             (extras.run_limits, version) = (input.get()?, 5);
         }
-        if extras.version() < version {
+        let has_secrets = input.remaining() > 0;
+        if has_secrets {
+            extras.secrets = input.get()?;
+        }
+        if extras.version() < version || has_secrets && extras.secrets.is_empty() {
             Err(DecodeError::Invalid("last extra"))
         } else {
             Ok(extras)
@@ -492,9 +504,17 @@ mod tests {
         let only_user = SpawnExtras { user: "b".into(), ..SpawnExtras::default() };
         let run_limits = RunLimits { tasks: Some(9), ..RunLimits::default() };
         let limited = SpawnExtras { run_limits, ..SpawnExtras::default() };
-        for (extras, version) in
-            [(SpawnExtras::default(), 1), (old, 2), (new, 3), (only_user, 3), (limited, 5)]
-        {
+        assert!(SpawnExtras::from_bytes(&[limited.to_bytes(), vec![0; 4]].concat()).is_err());
+        let secrets = vec![SecretRequest { name: "a".into(), variable: None }];
+        let secret = SpawnExtras { secrets, ..SpawnExtras::default() };
+        for (extras, version) in [
+            (SpawnExtras::default(), 1),
+            (old, 2),
+            (new, 3),
+            (only_user, 3),
+            (limited, 5),
+            (secret, 5),
+        ] {
             assert_eq!(SpawnExtras::from_bytes(&extras.to_bytes()).as_ref(), Ok(&extras));
             assert_eq!(extras.version(), version);
         }

@@ -16,6 +16,7 @@ use super::fields::notify::{self, NotificationRule};
 use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
 use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user, secret_headers};
 use super::fields::processors::Processors;
+use super::fields::secrets::Secrets;
 use super::fields::success_codes::SuccessCodes;
 use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
@@ -304,6 +305,11 @@ job_fields! {
     /// cannot have this key.
     success_codes: SuccessCodes = SuccessCodes::default(), (), "[0]", schema = |_| 7,
         example = "[0, 24]";
+    /// The names of secrets that the node of a run keeps, and how the process gets each: `file` in
+    /// the directory `$CREDENTIALS_DIRECTORY`, `env:VARIABLE`, or for an HTTP job `header:NAME`. A
+    /// run does not start without them.
+    secrets: Secrets = Secrets::default(), (), "{}", schema = |_| 7,
+        example = r#"{"db-password": "env:PGPASSWORD"}"#;
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new
@@ -389,6 +395,7 @@ impl Spec {
             let why = "is for commands; an HTTP job has executor_config.expectCode";
             return Err(DefinitionError::new("success_codes", why));
         }
+        self.secrets.check(self.executor, &self.env)?;
         let config = &self.executor_config;
         let is_doubled =
             |field: &&JobField| field.dkron.is_some_and(|key| config.contains_key(key));

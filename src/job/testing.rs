@@ -12,6 +12,7 @@ use super::dkron::as_sent::SentValues;
 use super::fields::limits::Limits;
 use super::fields::notify::{NotificationKind, NotificationRule};
 use super::fields::process::Executor;
+use super::fields::secrets::{SecretUse, Secrets};
 use super::fields::success_codes::SuccessCodes;
 use super::fields::value::{TIME_MAX, Word};
 use super::{
@@ -101,6 +102,7 @@ pub(crate) fn random_spec(rng: &mut Rng) -> Spec {
         disabled_reason: String::new(),
         success_codes: SuccessCodes::new((0..rng.below(3)).map(|_| rng.below(256) as u8))
             .unwrap_or_default(),
+        secrets: Secrets::default(),
         sent: SentValues::default(),
     };
     if spec.disabled {
@@ -119,6 +121,14 @@ pub(crate) fn random_spec(rng: &mut Rng) -> Spec {
     if rng.chance(1, 3) {
         spec.tags.insert("role".into(), "web:2".into());
         spec.run_on = RunOn::All;
+    }
+    if rng.chance(1, 3) {
+        let how = match spec.executor {
+            Executor::Shell => SecretUse::File,
+            Executor::Http => SecretUse::Header("Authorization: Bearer".into()),
+        };
+        let variable = SecretUse::Variable("TOKEN".into());
+        spec.secrets = Secrets([("a.b".into(), how), ("c".into(), variable)].into());
     }
     if rng.chance(1, 2) {
         let starts = Wall(rng.below(TIME_MAX.0 as u64 / 2) as i64);

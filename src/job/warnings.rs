@@ -15,6 +15,7 @@ use super::shell_words::command_words;
 use super::spec::{FIELDS, NEW_JOB, Spec};
 use crate::exec::RunLimits;
 use crate::exec::SHELL_COMMANDS;
+use crate::exec::secret::DIRECTORY_VARIABLE;
 use crate::json::{quoted, shown_name};
 use crate::text::{character, nearest};
 
@@ -24,10 +25,11 @@ pub const WARNINGS_MAX: usize = 32;
 pub const WARNING_MAX_CHARS: usize = 400;
 
 /// What other schedulers call a key, in lower case and without signs, and the key of a job.
-const OTHER_KEYS: [(&[&str], &str); 11] = [
+const OTHER_KEYS: [(&[&str], &str); 12] = [
     (&["active", "enabled", "suspend"], "disabled"),
     (&["args", "cmd", "exec", "run", "script"], "command"),
     (&["concurrencypolicy", "overlap"], "concurrency"),
+    (&["credentials", "loadcredential"], "secrets"),
     (&["cron", "crontab", "interval"], "schedule"),
     (&["description"], "note"),
     (&["dir", "directory", "workdir", "workingdir", "workingdirectory"], "cwd"),
@@ -214,6 +216,11 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
         warnings.extend(unexpanded(value, spec).map(|what| format!("env.{name}: {what}")));
     }
     warnings.extend(unexpanded(&spec.cwd, spec).map(|what| format!("cwd: {what}")));
+    if !spec.secrets.0.is_empty() && !spec.processors.files.is_empty() {
+        let why =
+            "secrets are not masked in these files, so only the user of the job may read them";
+        warnings.push(format!("processors.files: {why}"));
+    }
     if spec.limits.run != RunLimits::default() && opens_login(&spec.command) {
         let why = "su and runuser -l may move the command out of the cgroup of the run, and so \
                    out of total_memory, cpu_percent and tasks; use run_as_user instead";
@@ -240,7 +247,12 @@ fn opens_login(command: &str) -> bool {
 /// Warns of a variable in `text` that only a shell would replace by its value, as in
 /// `$PATH:/opt/bin`. Other words after a `$` may be part of a password.
 fn unexpanded(text: &str, spec: &Spec) -> Option<String> {
-    let is_known = |name: &str| STANDARD_VARIABLES.contains(&name) || spec.env.contains_key(name);
+    let is_known = |name: &str| {
+        STANDARD_VARIABLES.contains(&name)
+            || name == DIRECTORY_VARIABLE
+            || spec.env.contains_key(name)
+            || spec.secrets.has_variable(name)
+    };
     let variable = text.split('$').skip(1).find_map(|rest| {
         let rest = rest.strip_prefix('{').unwrap_or(rest);
         let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');

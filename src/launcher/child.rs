@@ -12,6 +12,7 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use super::policy::Policy;
 use super::rights::FileRights;
+use super::secrets::RunSecrets;
 use super::users::JobUser;
 use crate::codec::fields;
 use crate::exec::order::{Process, Program, SpawnOrder, StartStage};
@@ -103,12 +104,15 @@ impl Surroundings {
         &self,
         order: &SpawnOrder,
         containment: Containment<'_>,
+        secrets: &mut RunSecrets,
     ) -> Result<Child, SpawnError> {
         let at = |stage| {
             move |error: io::Error| (stage, error.raw_os_error().unwrap_or(0), String::new())
         };
         let user = self.policy.user(order).map_err(|why| (StartStage::User, 0, why))?;
-        let image = self.image(order, &user).map_err(at(StartStage::Refused))?;
+        let mut image = self.image(order, &user).map_err(at(StartStage::Refused))?;
+        let handed = secrets.hand_over(order, &user, &self.policy, &mut image.env);
+        handed.map_err(|why| (StartStage::Refused, 0, why))?;
         // The process can open its standard descriptors again only if they belong to its user.
         let made = self.policy.rights().as_job(image.user.as_ref(), || {
             let (output, writer) = file::pipe().map_err(at(StartStage::Pipe))?;
@@ -124,7 +128,9 @@ impl Surroundings {
             (stage, errno, String::new())
         };
         let file = order.variable(OUTPUT_FILE);
-        let copied = file.map(|file| self.copy_output(&image, file, writer.as_fd()));
+        // Nothing is masked in this file.
+        let umask = if order.extras.secrets.is_empty() { JOB_UMASK } else { 0o077 };
+        let copied = file.map(|file| self.copy_output(&image, file, umask, writer.as_fd()));
         let (copier, writer) = match copied.transpose().map_err(refused)? {
             Some((copier, end)) => (Some(copier), end),
             None => (None, writer),
@@ -144,6 +150,7 @@ impl Surroundings {
         &self,
         job: &Image,
         file: &str,
+        umask: u32,
         output: BorrowedFd<'_>,
     ) -> Result<(SpawnReport, OwnedFd), StartError> {
         let at = |step| {
@@ -153,8 +160,16 @@ impl Surroundings {
         let env = texts([format!("PATH={DEFAULT_PATH}")]).map_err(at(SpawnStep::Exec))?;
         let (directory, or_root) = (c"/".into(), true);
         let paths = vec![spawn::SHELL.into()];
-        let image =
-            Image { paths, words, env, directory, or_root, limits: Vec::new(), ..job.clone() };
+        let image = Image {
+            paths,
+            words,
+            env,
+            directory,
+            or_root,
+            umask,
+            limits: Vec::new(),
+            ..job.clone()
+        };
         let pipe = self.policy.rights().as_job(job.user.as_ref(), io::pipe);
         let (reader, writer) = pipe.and_then(|made| made).map_err(at(SpawnStep::Pipe))?;
         let Spawned { report, .. } = spawn::spawn(image, reader.as_fd(), output)?;

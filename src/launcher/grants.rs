@@ -8,13 +8,14 @@
 use std::collections::BTreeSet;
 use std::io::Read;
 
+use super::secret_source::SecretGrant;
 use crate::codec::{Codec, fields};
 use crate::sys::file::{Access, Dir};
 
 /// The file with the last valid grants.
 const FILE: &str = "launcher.grants";
 /// How much of it is read: more than the largest policy takes.
-const FILE_MAX_BYTES: u64 = 1024 * 1024;
+const FILE_MAX_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The values of the valid lines of a policy file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -27,9 +28,11 @@ pub struct Grants {
     pub any_writer: Vec<String>,
     /// The directory for the output of runs; that in the data directory if `None`.
     pub spool_dir: Option<String>,
+    /// The secrets that jobs may get.
+    pub secrets: Vec<SecretGrant>,
 }
 
-fields!(Grants { default_user, users, any_writer, spool_dir });
+fields!(Grants { default_user, users, any_writer, spool_dir, secrets });
 
 impl Grants {
     /// All users that jobs may run as.
@@ -48,6 +51,12 @@ impl Grants {
         self.any_writer.retain(|name| limit.any_writer.contains(name));
         self.default_user.take_if(|name| Some(&*name) != limit.default_user.as_ref());
         self.spool_dir.take_if(|path| Some(&*path) != limit.spool_dir.as_ref());
+        for secret in &mut self.secrets {
+            let is_same =
+                |old: &&SecretGrant| old.name == secret.name && old.source == secret.source;
+            let old = limit.secrets.iter().filter(is_same);
+            secret.users.retain(|user| old.clone().any(|old| old.users.contains(user)));
+        }
         self
     }
 

@@ -14,11 +14,14 @@ mod ends;
 mod explain;
 mod grants;
 mod link;
+mod mask;
 mod policy;
 mod policy_file;
 pub mod protocol;
 mod reload;
 mod rights;
+mod secret_source;
+mod secrets;
 mod service;
 mod slot;
 mod spool;
@@ -33,6 +36,7 @@ mod users;
 pub use grants::Grants;
 pub use policy_file::{POLICY_KEYS, ParsedPolicy, PolicyFile, PolicyKey, parse_policy};
 pub use reload::ReloadReport;
+pub use secret_source::SecretGrant;
 pub use spool::SpoolLimits;
 pub use spool::folders::choose_spool;
 pub use spool::reading::{read_output, read_output_end, spool_bytes};
@@ -102,7 +106,7 @@ pub fn run(settings: &LauncherSettings, policy: Option<PolicyFile>) -> ExitCode 
             }
         };
     }
-    // The memory contains the environment variables of jobs, which may include passwords.
+    // The memory contains the secrets of jobs.
     if let Err(error) = process::forbid_dumps() {
         log::error!(why:% = error; "cannot forbid core dumps");
         return ExitCode::FAILURE;

@@ -165,6 +165,29 @@ impl Policy {
         })
     }
 
+    /// The file with the secret `name` for a job of `user`, or why the job does not get it. `None`
+    /// if there is no policy.
+    pub(super) fn secret_path(
+        &self,
+        name: &str,
+        user: &JobUser,
+    ) -> Option<Result<PathBuf, String>> {
+        let WatchedPolicy { current, file, .. } = self.watched()?;
+        let (mut secrets, user) = (current.grants.secrets.iter(), &user.name);
+        let secret = secrets.find(|secret| secret.name == name && secret.users.contains(user));
+        Some(match (secret, current.errors.first()) {
+            (Some(secret), _) => secret.path(),
+            (None, Some(error)) => {
+                Err(format!("not granted while the policy has an error: {error}"))
+            }
+            (None, None) => Err(format!(
+                "the policy of this node does not grant it to the user {user:?}; add \
+                 \"secret = {name} FILE {user}\" to {}",
+                file.name()
+            )),
+        })
+    }
+
     /// What the agent learns about the policy.
     pub(super) fn status(&self) -> PolicyStatus {
         match self {

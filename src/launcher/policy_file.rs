@@ -6,6 +6,7 @@ use std::io;
 use std::path::PathBuf;
 
 use super::grants::Grants;
+use super::secret_source::SecretGrant;
 use crate::key_value::{self, Entry, Key};
 use crate::sys::file::read_of_root;
 use crate::sys::user;
@@ -15,6 +16,8 @@ use crate::text::{escape_control, nearest, quoted};
 const NAME_MAX_BYTES: usize = 256;
 /// Maximum number of users that one key names.
 const USERS_MAX: usize = 256;
+/// Maximum number of lines with the key `secret`.
+const SECRET_LINES_MAX: usize = 1_024;
 
 /// The keys of a policy file.
 pub const POLICY_KEYS: &[PolicyKey] = &[
@@ -42,6 +45,14 @@ pub const POLICY_KEYS: &[PolicyKey] = &[
         values_max: USERS_MAX,
         help: "Users that jobs may also name, and for which the role write is enough. \
                Other users need the role admin.",
+    },
+    PolicyKey {
+        name: "secret",
+        placeholder: "NAME FILE USER...",
+        values_max: SECRET_LINES_MAX,
+        help: "Gives the content of FILE to the jobs of these users that have NAME in their key \
+               secrets. FILE is an absolute path that only root can read and change, or \
+               credential:ID for a credential of the launcher's service. Each line has one secret.",
     },
     PolicyKey {
         name: "spool-dir",
@@ -151,7 +162,18 @@ pub fn parse_policy(name: &str, bytes: &[u8]) -> ParsedPolicy {
     if spool_dir.take_if(|path| !path.starts_with('/')).is_some() {
         errors.push(format!("{name}: spool-dir: must begin with /"));
     }
-    let grants = Grants { default_user, users, any_writer, spool_dir };
+    let mut secrets = Vec::new();
+    for Entry { value, line, column, .. } in entries.iter().filter(|it| it.key.name == "secret") {
+        match SecretGrant::parse(value) {
+            Ok(secret) => secrets.push(secret),
+            Err(why) => errors.push(format!("{name}:{line}:{column}: secret: {why}")),
+        }
+    }
+    if secrets.len() > SECRET_LINES_MAX {
+        errors.push(format!("{name}: secret: has more than {SECRET_LINES_MAX} lines"));
+        secrets.truncate(SECRET_LINES_MAX);
+    }
+    let grants = Grants { default_user, users, any_writer, spool_dir, secrets };
     ParsedPolicy { agent_user, grants, errors }
 }
 
@@ -192,13 +214,18 @@ mod tests {
     #[test]
     fn a_policy_file_names_users_and_each_mistake_is_reported() {
         let good = "agent-user = bellwether # it\ndefault-user = nobody\nusers = a, b\nusers = c\n\
-                    spool-dir = /var/spool/x, y\n";
+                    spool-dir = /var/spool/x, y\nsecret = db /etc/db a, b\n";
         let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect();
         let grants = Grants {
             default_user: Some("nobody".into()),
             users: names(&["a", "b", "c"]),
             any_writer: Vec::new(),
             spool_dir: Some("/var/spool/x, y".into()),
+            secrets: vec![SecretGrant {
+                name: "db".into(),
+                source: "/etc/db".into(),
+                users: names(&["a", "b"]),
+            }],
         };
         let wanted = ParsedPolicy { agent_user: Some("bellwether".into()), grants, errors: vec![] };
         assert_eq!(parse_policy("f", good.as_bytes()), wanted);
@@ -208,7 +235,7 @@ mod tests {
             ("agent-user = a\ndefault-user = a, b", "f: default-user: must be one user"),
             (
                 &format!("{good}user = x"),
-                "f:6:1: \"user\" is not a key of a policy file; did you mean users?",
+                "f:7:1: \"user\" is not a key of a policy file; did you mean users?",
             ),
             ("agent-user = a\ndefault-user = b\nspool-dir = x", "f: spool-dir: must begin with /"),
             (
@@ -216,6 +243,18 @@ mod tests {
                 "f: users: a name is longer than 256 bytes",
             ),
             (&many, "f: any-writer: has 257 users, at most 256"),
+            (
+                &format!("{good}secret = db hunter2"),
+                "f:7:10: secret: must be a name, a file and the users that get it",
+            ),
+            (
+                &format!("{good}secret = db credential:../x a"),
+                "f:7:10: secret: the file must be an absolute path, or credential:NAME",
+            ),
+            (
+                &format!("{good}{}", "secret = a credential:b c\n".repeat(SECRET_LINES_MAX)),
+                "f: secret: has more than 1024 lines",
+            ),
         ] {
             assert_eq!(parse_policy("f", text.as_bytes()).errors, [wanted], "{text}");
         }

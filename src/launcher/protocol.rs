@@ -27,7 +27,7 @@ use crate::ident::{Instance, RunId};
 /// [`LauncherRequest::Stop`] or [`LauncherRequest::Program`]. In version 3, a launcher does not say
 /// [`LauncherReply::Policy`]. In version 4, a launcher says neither [`LauncherReply::Tracking`] nor
 /// [`LauncherReply::OrphanEnded`], and does not report a lack of memory. An agent neither gives an
-/// order with limits of the whole run nor says [`LauncherCommand::KillOrphan`].
+/// order with secrets or limits of the whole run nor says [`LauncherCommand::KillOrphan`].
 pub const VERSION: u32 = 5;
 /// The first version whose launchers find all processes of a run.
 pub const TRACKING_VERSION: u32 = 5;

@@ -29,6 +29,7 @@ use super::policy::Policy;
 use super::policy_file::PolicyFile;
 use super::protocol::{self, LauncherReply, LauncherRequest};
 use super::reload::ReloadReport;
+use super::secrets::RunSecrets;
 use super::slot::LeaderExit;
 use super::spool::Spool;
 use super::table::{LauncherEffect, Table};
@@ -41,7 +42,7 @@ use crate::sys::file::{Access, Dir};
 use crate::sys::process;
 use crate::sys::signal::{self, Signal, SignalPipe};
 use crate::sys::{clock, limits, random, unix_socket};
-use crate::time::Mono;
+use crate::time::{Mono, Now};
 
 /// Maximum number of commands in one turn. Each of them may fork a process.
 const COMMANDS_PER_TURN: usize = 256;
@@ -80,6 +81,7 @@ pub(super) struct Service {
     report_by: Option<Mono>,
     children: Children,
     spool: Spool,
+    secrets: RunSecrets,
     /// Children whose output the last turn has not read completely.
     chatty: VecDeque<usize>,
     cgroups: Cgroups,
@@ -136,8 +138,10 @@ impl Service {
         poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;
         let signal_fd = signals.as_fd().as_raw_fd();
         poll.registry().register(&mut SourceFd(&signal_fd), SIGNALS, Interest::READABLE)?;
+        let secrets = upgrade_state.as_ref().and_then(|left| left.secrets);
         let mut service = Self {
             poll,
+            secrets: RunSecrets::open(&settings.dir, policy.rights(), secrets)?,
             spool: Spool::open(dir.try_clone()?, policy.rights(), policy.spool_dir()),
             dir,
             listener,
@@ -202,6 +206,7 @@ impl Service {
             ends::write(&self.dir, &mut self.table);
         }
         self.cgroups.close();
+        self.table.open_runs().into_iter().for_each(|run| self.secrets.release(run));
         // This process still holds the lock, so these files belong to this launcher.
         self.dir.unlink(SOCKET)?;
         self.dir.unlink(PID)?;
@@ -240,7 +245,7 @@ impl Service {
         }
         self.step_policy();
         self.admit_waiting();
-        self.table.handle_timeout(clock::now());
+        self.handle_timeouts(clock::now());
         self.carry_out();
         self.track();
         self.answer();
@@ -251,6 +256,13 @@ impl Service {
         }
         self.judge_end(clock::now().mono);
         Ok(())
+    }
+
+    fn handle_timeouts(&mut self, now: Now) {
+        let ending = self.secrets.runs().filter(|run| self.table.stops_reading(*run, now.mono));
+        ending.collect::<Vec<_>>().into_iter().for_each(|run| self.finish_output(run));
+        self.table.handle_timeout(now);
+        self.secrets.sweep(now.mono);
     }
 
     /// How long the loop may wait for the descriptors.
@@ -265,7 +277,8 @@ impl Service {
         let hello = self.link.as_ref().filter(|link| !link.greeted);
         let hello = hello.map(|link| link.since + HELLO_WAIT);
         let idle = self.is_idle().then(|| self.idle_since + self.idle_exit.unwrap_or(IDLE_EXIT));
-        let runs = [self.table.poll_timeout(), self.tracker.poll_timeout()];
+        let runs =
+            [self.table.poll_timeout(), self.tracker.poll_timeout(), self.secrets.poll_timeout()];
         let (cgroups, stop) = (self.cgroups.poll_timeout(), self.stop_by);
         let policy = self.surroundings.policy.poll_timeout();
         let deadlines = [hello, idle, stop, cgroups, policy, self.report_by];
@@ -330,6 +343,8 @@ impl Service {
             match output.read(&mut self.buffer) {
                 Ok(count) if count > 0 => {
                     let bytes = &self.buffer[..count];
+                    let masked = self.secrets.mask(child.run).map(|mask| mask.push(bytes));
+                    let bytes = masked.as_deref().unwrap_or(bytes);
                     if let Some(place) = self.table.output(child.run, bytes) {
                         self.spool.write(child.run, place, bytes);
                     }
@@ -339,6 +354,7 @@ impl Service {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Ok(_) | Err(_) => {
                     if let Some(run) = self.children.output_ended(serial) {
+                        self.finish_output(run);
                         self.table.output_ended(run);
                     }
                     return;
@@ -347,6 +363,14 @@ impl Service {
         }
         if !self.chatty.contains(&serial) {
             self.chatty.push_back(serial);
+        }
+    }
+
+    /// Passes on the output of `run` that was held back because a secret begins like it.
+    fn finish_output(&mut self, run: RunId) {
+        let Some(rest) = self.secrets.mask(run).map(|mask| mask.finish()) else { return };
+        if let Some(place) = self.table.output(run, &rest) {
+            self.spool.write(run, place, &rest);
         }
     }
 
@@ -451,6 +475,7 @@ impl Service {
                 LauncherEffect::Signal(run, signal) => self.tracker.signal(run, signal),
                 LauncherEffect::Release(run) => {
                     self.release_processes(run);
+                    self.secrets.release(run);
                     self.spool.end(run, self.table.tells_whole_output(run));
                     if !self.children.release(run) {
                         log::warn!(

@@ -10,6 +10,7 @@ use crate::exec::order::{
     EndCause, Exit, ExitStatus, INPUT_MAX_BYTES, ListedRun, OUTPUT_KEPT_BYTES, Process, Program,
     SpawnOrder, StartFailure, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
 };
+use crate::exec::secret::{SECRETS_MAX, SecretRequest};
 use crate::time::{Mono, Now};
 
 /// Longest working directory, in bytes, with its final NUL: PATH_MAX of Linux.
@@ -269,6 +270,8 @@ pub(super) fn is_allowed(order: &SpawnOrder) -> bool {
         && order.cwd.as_ref().is_none_or(|cwd| cwd.starts_with('/') && fits(cwd, PATH_MAX_BYTES))
         && order.tail_max_bytes as usize <= TAIL_MAX_BYTES
         && order.extras.input.len() <= INPUT_MAX_BYTES
+        && order.extras.secrets.len() <= SECRETS_MAX
+        && order.extras.secrets.iter().all(SecretRequest::is_valid)
         && order.extras.limits.nice.is_none_or(|nice| nice <= NICE_MAX)
 }
 
@@ -352,6 +355,18 @@ mod tests {
         }
         for (nice, wanted) in [(NICE_MAX, true), (NICE_MAX + 1, false)] {
             assert_eq!(fine(&|order| order.extras.limits.nice = Some(nice)), wanted);
+        }
+        for (count, name, variable, wanted) in [
+            (SECRETS_MAX, "a.b", Some("A"), true),
+            (SECRETS_MAX + 1, "a", None, false),
+            (1, "../a", None, false),
+            (1, "/a", None, false),
+            (1, "", None, false),
+            (1, "a", Some("A=B"), false),
+            (1, "a", Some("PATH"), false),
+        ] {
+            let secret = SecretRequest { name: name.into(), variable: variable.map(str::to_owned) };
+            assert_eq!(fine(&|order| order.extras.secrets = vec![secret.clone(); count]), wanted);
         }
         let tail = TAIL_MAX_BYTES as u32;
         assert!(fine(&|order| order.tail_max_bytes = tail));

@@ -235,6 +235,12 @@ impl Table {
         })
     }
 
+    /// Whether [`Table::handle_timeout`] ends the run at `now` although its output is still open.
+    pub(super) fn stops_reading(&self, run: RunId, now: Mono) -> bool {
+        let slot = self.slots.get(&run).filter(|it| matches!(it.state, SlotState::Draining(..)));
+        slot.and_then(|slot| slot.deadline).is_some_and(|at| at <= now)
+    }
+
     /// Notes the end of the run's output: no process can write to it any more.
     pub(super) fn output_ended(&mut self, run: RunId) {
         let Some(slot) = self.slots.get_mut(&run) else { return };

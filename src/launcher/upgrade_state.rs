@@ -39,6 +39,9 @@ pub struct UpgradeState {
     pub(super) has_earlier_ends: bool,
     /// What is known about the processes of open runs. Format 1 ends before this.
     pub(super) tracked: Vec<(RunId, TrackedRun)>,
+    /// The descriptor of a file in memory with the secrets of open runs, if one has any. These runs
+    /// are also in `tracked`.
+    pub(super) secrets: Option<u32>,
 }
 
 fields!(UpgradeState {
@@ -53,6 +56,7 @@ fields!(UpgradeState {
     spool,
     has_earlier_ends,
     tracked: IfAny,
+    secrets: IfSome,
 } check UpgradeState::check);
 
 /// A list at the end of the state. An empty one has no bytes.
@@ -71,6 +75,19 @@ impl IfAny {
         }
         let list: Vec<T> = input.get()?;
         if list.is_empty() { Err(DecodeError::Invalid("list of runs")) } else { Ok(list) }
+    }
+}
+
+/// A number at the end of the state. `None` has no bytes.
+enum IfSome {}
+
+impl IfSome {
+    fn encode(number: &Option<u32>, out: &mut Encoder) {
+        number.iter().for_each(|number| number.encode(out));
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Option<u32>> {
+        (input.remaining() > 0).then(|| input.get()).transpose()
     }
 }
 

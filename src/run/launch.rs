@@ -13,6 +13,7 @@ use crate::exec::{CURL, REQUEST};
 use crate::ident::{Instance, JobId, NodeId, RunId};
 use crate::job::fields::http;
 use crate::job::fields::process::RUN_VARIABLES;
+use crate::job::fields::request::secret_options;
 use crate::job::fields::success_codes::SuccessCodes;
 use crate::job::spec::RETRY_WAIT_MAX;
 use crate::job::{Concurrency, Executor, Shell, Spec};
@@ -97,9 +98,13 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
     let (program, input) = match (spec.executor, &spec.shell) {
         (Executor::Http, _) => {
             let is_new = schema_of(state, run.node) >= http::REQUEST_SCHEMA;
-            let wraps =
-                http::needs_more_than_curl(spec) && (is_new || !http::works_with_curl(spec));
-            (Program::of(if wraps { &REQUEST } else { &CURL }), http::options(spec).ok()?)
+            let secrets = secret_options(&spec.secrets);
+            let wraps = !secrets.is_empty()
+                || http::needs_more_than_curl(spec) && (is_new || !http::works_with_curl(spec));
+            (
+                Program::of(if wraps { &REQUEST } else { &CURL }),
+                http::options(spec).ok()? + &secrets,
+            )
         }
         (Executor::Shell, Shell::Standard) => {
             (Program::Shell(spec.command.clone()), spec.payload.clone())
@@ -125,6 +130,7 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
             limits: spec.limits.process,
             user: spec.run_as_user.clone(),
             run_limits: spec.limits.run,
+            secrets: spec.secrets.requests(),
         }),
     })
 }

@@ -12,6 +12,7 @@ use crate::exec::order::{
     INPUT_MAX_BYTES, Program, SpawnOrder, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
 };
 use crate::exec::output::LABEL_MAX_BYTES;
+use crate::exec::secret::SECRETS_MAX;
 use crate::ident::{Epoch, check_name};
 use crate::store::Member;
 
@@ -143,7 +144,10 @@ fn check_order(order: &SpawnOrder) -> Result<(), &'static str> {
         Program::Words(words) => words.len(),
         Program::Shell(_) => 1,
     };
-    if words > WORDS_MAX || order.env.len() > VARIABLES_MAX {
+    if words > WORDS_MAX
+        || order.env.len() > VARIABLES_MAX
+        || order.extras.secrets.len() > SECRETS_MAX
+    {
         return Err("length of an order");
     }
     if order.extras.input.len() > INPUT_MAX_BYTES {

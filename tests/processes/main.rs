@@ -10,6 +10,7 @@ mod descendants;
 mod faults;
 mod leftovers;
 mod requests;
+mod secrets;
 mod success_codes;
 mod surroundings;
 mod upgrades;

@@ -19,7 +19,7 @@ const GZIP_OK: &[u8] =
 
 /// Starts a server that answers until the test ends. The path of a request is the status and the
 /// body of the response: `/404/gone`.
-fn serve() -> SocketAddr {
+pub(crate) fn serve() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
     thread::spawn(move || {
@@ -32,7 +32,7 @@ fn serve() -> SocketAddr {
 }
 
 /// With the path `/200/echo`, the body of the response is the request. `/308/200/echo` redirects
-/// there.
+/// there, and `/308/to/ADDRESS/200/echo` to another server.
 fn answer(client: TcpStream) -> std::io::Result<()> {
     let (head, body) = read_request(&client)?;
     let path = head.split(' ').nth(1).unwrap_or_default();
@@ -40,6 +40,9 @@ fn answer(client: TcpStream) -> std::io::Result<()> {
     let location =
         if wanted.starts_with(|c: char| c.is_ascii_digit()) { wanted } else { "200/moved" };
     let (mut location, mut more) = (format!("/{location}"), "");
+    if let Some(other) = wanted.strip_prefix("to/") {
+        location = format!("http://{other}");
+    }
     let answer = match wanted {
         "again" => {
             location = path.to_owned();

@@ -50,8 +50,9 @@ pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(Temp
     let through = format!(
         "exec unshare -m sh -c 'cd {} && mount --bind passwd /etc/passwd && \
          mount --bind nsswitch /etc/nsswitch.conf && export LD_LIBRARY_PATH=$PWD && \
-         mount --bind group /etc/group && {{ SECRET=1 \"$1\" launcher --data-dir \"$6\" --policy \
-         policy & }} && until [ -S \"$6/launcher.sock\" ]; do sleep 0.01; done && exec setpriv \
+         mount --bind group /etc/group && {{ SECRET=1 CREDENTIALS_DIRECTORY=$PWD/credentials \
+         \"$1\" launcher --data-dir \"$6\" --policy policy & }} \
+         && until [ -S \"$6/launcher.sock\" ]; do sleep 0.01; done && exec setpriv \
          --reuid {NOBODY} --regid {NOBODY} --clear-groups \"$@\"' sh \"$@\"",
         home.path().display()
     );

@@ -24,7 +24,7 @@ const MODULES: [&str; 11] = [
 const CRATES: [&str; 5] = ["libc", "log", "mio", "rustix", "tempfile"];
 
 /// Most lines of code in all of [`MODULES`].
-const LINES_MAX: usize = 9_000;
+const LINES_MAX: usize = 9_150;
 
 /// Privileged code uses only the listed modules and crates.
 pub(crate) fn imports(source: &Source) -> Vec<Complaint> {

@@ -164,6 +164,10 @@ fn check_policy(path: &Path, name: &str, world: &World) -> Vec<String> {
         };
         errors.extend(state.error(user, name));
     }
+    // Only root can read these files.
+    for secret in parsed.grants.secrets.iter().filter(|_| user::uid() == 0) {
+        errors.extend(secret.error().map(|why| format!("{name}: secret {}: {why}", secret.name)));
+    }
     errors
 }
 

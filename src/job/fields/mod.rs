@@ -13,5 +13,6 @@ pub mod process;
 pub mod processors;
 pub mod recipient;
 pub mod request;
+pub mod secrets;
 pub mod success_codes;
 pub mod value;

@@ -4,13 +4,19 @@
 //! leader gets only the end of a response, in which `expectBody` may not be. The process of such a
 //! job is therefore this program, which runs curl once for each URL and searches the whole body.
 //! Its input is the options of curl, so that plain curl can replace it on an older node.
+//! It also puts secrets into headers; no older node gets such a job.
 
 use std::time::Duration;
 
-use super::http::{EXPECT_BODY, REDIRECTIONS_MAX, STATUS, config};
+use super::http::{self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header};
+use super::secrets::Secrets;
+use crate::job::error::DefinitionError;
+use crate::job::spec::Spec;
 
 /// What curl prints before the URL of a redirect.
 const LOCATION: &str = "\nHTTP location ";
+/// The option that names a secret, its variable, and the text of its header before the value.
+const SECRET_HEADER: &str = "#secret-header";
 /// Stands for the number of redirects that curl has followed itself.
 const REDIRECTS: &str = "%{num_redirects}";
 /// The headers that only the server in the job's URL gets.
@@ -20,9 +26,10 @@ const BODY_HEADERS: [&str; 4] =
     ["content-type", "content-length", "content-encoding", "transfer-encoding"];
 
 /// A request, as the options of curl.
-#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HttpRequest {
     options: Vec<(String, Option<String>)>,
+    /// The headers with secrets. Only the server in the job's URL gets them.
+    secret_headers: Vec<String>,
     redirects: u32,
 }
 
@@ -44,7 +51,31 @@ impl HttpRequest {
             Some((name, value)) => (name.to_owned(), value.strip_suffix('"').map(unescaped)),
             None => (line.to_owned(), None),
         };
-        Self { options: text.lines().map(option).collect(), redirects: 0 }
+        Self {
+            options: text.lines().map(option).collect(),
+            secret_headers: Vec::new(),
+            redirects: 0,
+        }
+    }
+
+    /// Adds the headers with secrets. `variable` returns the value of a variable of this process.
+    ///
+    /// # Errors
+    /// A message that names a secret that no header can hold.
+    pub fn add_secrets(&mut self, variable: &dyn Fn(&str) -> Option<String>) -> Result<(), String> {
+        for (_, text) in self.options.extract_if(.., |(name, _)| name == SECRET_HEADER) {
+            let text = text.unwrap_or_default();
+            let mut words = text.splitn(3, ' ');
+            let [name, key, start] = [(); 3].map(|()| words.next().unwrap_or_default());
+            let line = variable(key).and_then(|value| header(&format!("{start} {}", value.trim())));
+            let why = || format!("secrets.{name}: a header needs one line of UTF-8 text");
+            self.secret_headers.push(line.ok_or_else(why)?);
+        }
+        if !self.secret_headers.is_empty() {
+            // curl would send them to any server that it is redirected to.
+            self.options.retain(|(name, _)| name != "location");
+        }
+        Ok(())
     }
 
     /// The expression that the body must match.
@@ -79,7 +110,8 @@ impl HttpRequest {
         });
         let heads =
             [("dump-header", Some("/dev/stderr".into())), ("suppress-connect-headers", None)];
-        config(options.chain(heads.into_iter().filter(|_| self.needs_heads())))
+        let secrets = self.secret_headers.iter().map(|line| ("header", Some(line.clone())));
+        config(options.chain(secrets).chain(heads.into_iter().filter(|_| self.needs_heads())))
     }
 
     /// Becomes the request that follows a redirect, as in Go's package `net/http`. Returns false if
@@ -97,6 +129,7 @@ impl HttpRequest {
             }
             _ => true,
         });
+        self.secret_headers.retain(|_| is_same_server);
         self.options.push(("url".into(), Some(location.into())));
         self.redirects += 1;
         self.redirects <= REDIRECTIONS_MAX
@@ -115,6 +148,28 @@ impl<'a> CurlReport<'a> {
         let error = messages.find("curl: ").map_or("", |at| &messages[at..]);
         Self { error, location, status_line }
     }
+}
+
+/// The options that [`HttpRequest::add_secrets`] replaces by headers; empty if there are none.
+pub fn secret_options(secrets: &Secrets) -> String {
+    let option = |(name, key, start)| (SECRET_HEADER, Some(format!("{name} {key} {start}")));
+    config(secrets.headers().map(option))
+}
+
+/// Checks the headers with secrets of an HTTP job.
+///
+/// # Errors
+/// If one is invalid, or they make the request too large.
+pub(in crate::job) fn check_secrets(spec: &Spec) -> Result<(), DefinitionError> {
+    if let Some((name, ..)) = spec.secrets.headers().find(|(.., start)| header(start).is_none()) {
+        let why = "is no header; write \"header:X-Key\" or \"header:Authorization: Bearer\"";
+        return Err(DefinitionError::new(format!("secrets.{name}"), why));
+    }
+    if http::options(spec)?.len() + secret_options(&spec.secrets).len() > OPTIONS_MAX_BYTES {
+        let why = format!("with these headers, the request has over {OPTIONS_MAX_BYTES} bytes");
+        return Err(DefinitionError::new("secrets", why));
+    }
+    Ok(())
 }
 
 /// The scheme, the host and the port of `url`.
@@ -169,6 +224,25 @@ mod tests {
             assert!(request.is_redirect(status) && request.follow(status, location));
             let values: Vec<_> = request.options.into_iter().filter_map(|(_, it)| it).collect();
             assert_eq!(values.join("|"), format!("{wanted}|30|{location}"));
+        }
+    }
+
+    #[test]
+    fn a_secret_needs_a_valid_header_and_room_in_the_request() {
+        use crate::job::fields::secrets::SecretUse;
+        let config = [("url".to_owned(), "http://a/".to_owned())].into();
+        let spec = Spec { executor_config: config, payload: "x".into(), ..Spec::default() };
+        let room = OPTIONS_MAX_BYTES - http::options(&spec).unwrap().len();
+        for (start, body_bytes, is_valid) in [
+            ("X-Key", 1, true),
+            ("Authorization: Bearer", 1, true),
+            ("Authorization Bearer", 1, false),
+            ("A: b\nC:", 1, false),
+            ("X-Key", room, false),
+        ] {
+            let secrets = Secrets([("a".into(), SecretUse::Header(start.into()))].into());
+            let spec = Spec { secrets, payload: "x".repeat(body_bytes), ..spec.clone() };
+            assert_eq!(check_secrets(&spec).is_ok(), is_valid, "{start} {body_bytes}");
         }
     }
 

@@ -488,7 +488,7 @@ mod tests {
         r#""catchup_max":100,"#,
         r#""retry_backoff":"1s","run_on":"all","queue_max":0,"limits":{},"output_limit":16777216,"#,
         r#""keep":100,"idempotent":false,"notify":[],"expect":"","warn_after":"","note":"","#,
-        r#""disabled_reason":"","success_codes":[0]"#,
+        r#""disabled_reason":"","success_codes":[0],"secrets":{}"#,
     );
 
     #[test]

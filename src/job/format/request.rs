@@ -19,6 +19,7 @@ use crate::job::dkron::{is_default_zone, match_keys, memory_limit, payload, vari
 use crate::job::error::DefinitionError;
 use crate::job::fields::policy::{Concurrency, RunOn};
 use crate::job::fields::process::{Executor, Shell};
+use crate::job::fields::request::check_secrets;
 use crate::job::fields::value::{MASK, asks_for_nothing};
 use crate::job::fields::{http, processors};
 use crate::job::mask::unmask_password;
@@ -488,7 +489,7 @@ fn misspelt(key: &str, unknown: &Map<String, Value>) -> String {
 
 fn check_command(spec: &Spec, unknown: &Map<String, Value>) -> Result<(), DefinitionError> {
     if spec.executor == Executor::Http {
-        return http::check(spec);
+        return http::check(spec).and_then(|()| check_secrets(spec));
     }
     if spec.command.trim().is_empty() {
         let near = misspelt("command", unknown);

@@ -31,6 +31,7 @@ fn commands() -> Vec<LauncherCommand> {
             user: "www-data".into(),
             limits: ProcessLimits { nice: Some(1), ..ProcessLimits::default() },
             run_limits: crate::exec::RunLimits { tasks: Some(2), ..Default::default() },
+            secrets: vec![crate::exec::secret::SecretRequest { name: "a".into(), variable: None }],
         }),
         ..order(2, Program::Shell("exit 1".into()))
     };

@@ -126,9 +126,11 @@ impl Service {
 
     /// Returns why the new program does not run in this process.
     fn execute(&self, program: &Path) -> io::Result<io::Error> {
-        let state = self.upgrade_state().write()?;
+        let secrets = self.secrets.save()?;
+        let state = self.upgrade_state(secrets.as_ref().map(number)).write()?;
         let mut left: Vec<BorrowedFd<'_>> = self.children.descriptors();
         left.extend([state.as_fd(), self.lock.as_fd(), self.listener.as_fd()]);
+        left.extend(secrets.as_ref().map(AsFd::as_fd));
         let words = words(&number(&state).to_string())?;
         let path = CString::new(program.as_os_str().as_bytes())?;
         let set_all = |is_left| left.iter().try_for_each(|&fd| set_inherited(fd, is_left));
@@ -139,7 +141,8 @@ impl Service {
     }
 
     fn ask(&self, program: &Path) -> io::Result<(Pid, SpawnReport)> {
-        let state = self.upgrade_state().write()?;
+        // The program must know of secrets, but does not get them for this check.
+        let state = self.upgrade_state(self.secrets.runs().next().map(|_| 0)).write()?;
         let image = Image {
             paths: vec![CString::new(program.as_os_str().as_bytes())?],
             words: words("check")?,
@@ -164,7 +167,7 @@ impl Service {
         Ok((spawned.pid, spawned.report))
     }
 
-    fn upgrade_state(&self) -> UpgradeState {
+    fn upgrade_state(&self, secrets: Option<u32>) -> UpgradeState {
         let descriptors = self.surroundings.descriptors;
         UpgradeState {
             format: UpgradeState::FORMAT,
@@ -178,6 +181,7 @@ impl Service {
             spool: self.spool.limits(),
             has_earlier_ends: self.has_earlier_ends,
             tracked: self.tracker.runs(),
+            secrets,
         }
     }
 }

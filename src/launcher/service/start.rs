@@ -17,8 +17,12 @@ impl Service {
     /// Starts the process of `order`.
     pub(super) fn spawn(&mut self, order: &SpawnOrder) {
         match self.start(order) {
-            Ok(child) => self.take_in(child),
+            Ok(child) => {
+                self.take_in(child);
+                self.secrets.started(order.run, || self.children.process_of(order.run, self.boot));
+            }
             Err((stage, errno, why)) => {
+                self.secrets.release(order.run);
                 let _ = self.table.output(order.run, why.as_bytes());
                 self.table.fork_failed(order.run, stage, errno, clock::now());
             }
@@ -34,7 +38,7 @@ impl Service {
         }
         let containment =
             Containment { cgroup: cgroup.as_ref().map(AsFd::as_fd), label: Some(label_of(run)) };
-        let started = self.surroundings.start(order, containment);
+        let started = self.surroundings.start(order, containment, &mut self.secrets);
         match &started {
             Ok(child) => {
                 let mut tracked = TrackedRun::new(run, child.pid, cgroup.is_some(), limits.memory);

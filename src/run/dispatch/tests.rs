@@ -584,6 +584,21 @@ fn an_older_node_sends_a_request_with_plain_curl_if_that_can_do() {
 }
 
 #[test]
+fn a_node_that_knows_no_secrets_gets_no_order_for_a_job_that_has_one() {
+    use crate::job::fields::secrets::{SecretUse, Secrets};
+    for (schema, is_ordered) in [(6, false), (7, true)] {
+        let spec = Spec { secrets: Secrets([("a".into(), SecretUse::File)].into()), ..spec() };
+        assert_eq!(crate::job::format::canonical::schema(&spec.to_bytes()), 7);
+        let Leader { mut state, job, run, .. } = leader(&spec);
+        let mut member = state.member(run.node).unwrap().clone();
+        member.schema = schema;
+        apply(&mut state, Record::Node(member), at(11));
+        let order = launch::spawn_order(&state, job, run, &spec).unwrap();
+        assert_eq!(launch::can_be_read(&state, &order), is_ordered, "{schema}");
+    }
+}
+
+#[test]
 fn a_run_that_ended_with_its_nodes_directory_is_settled_and_not_ordered() {
     let Leader { mut state, mut dispatch, job, run } = leader(&spec());
     dispatch.claimed(&state, &Scheduler::default(), job, at(10));

@@ -37,8 +37,8 @@ use crate::time::Wall;
 /// replace their runs, and [`Record::HistoryCleared`]. Schema 4 has [`Record::Interruption`]; the
 /// state then keeps its past: former schedules, deleted jobs, interruptions and the audit trail.
 /// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
-/// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes` and limits of a whole run,
-/// runs that have lacked memory, reports of runs, and numbers for the entries of the audit trail.
+/// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
+/// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
 pub const SCHEMA: u16 = 7;
 /// The oldest schema with [`Reason::MemoryLimit`] and [`Reason::OutOfMemory`].
 pub const MEMORY_SCHEMA: u16 = 7;

@@ -7,7 +7,9 @@ use bellwether::launcher::protocol::{
     self, EventReader, LauncherReply, LauncherRequest, PAYLOAD_MAX_BYTES, RequestReader, VERSION,
     VERSION_MIN,
 };
-use bellwether::launcher::{Grants, ParsedPolicy, ReloadReport, UpgradeState, parse_policy};
+use bellwether::launcher::{
+    Grants, ParsedPolicy, ReloadReport, SecretGrant, UpgradeState, parse_policy,
+};
 
 /// The length and the kind of a frame.
 const HEADER_BYTES: usize = 5;
@@ -136,11 +138,14 @@ fn format_policy(ParsedPolicy { agent_user, grants, .. }: &ParsedPolicy) -> Stri
     let lines = |key: &str, names: &[String]| -> String {
         names.iter().map(|name| format!("{key}=,{name}\n")).collect()
     };
+    let secret =
+        |it: &SecretGrant| format!("secret={},{},{},\n", it.name, it.source, it.users.join(","));
     [
         lines("agent-user", agent_user.as_slice()),
         lines("default-user", grants.default_user.as_slice()),
         lines("users", &grants.users),
         lines("any-writer", &grants.any_writer),
+        grants.secrets.iter().map(secret).collect(),
         grants.spool_dir.iter().map(|path| format!("spool-dir={path}")).collect(),
     ]
     .concat()
@@ -149,6 +154,10 @@ fn format_policy(ParsedPolicy { agent_user, grants, .. }: &ParsedPolicy) -> Stri
 fn check_subset(grants: &Grants, limit: &Grants) {
     assert!(grants.names().is_subset(&limit.names()), "{grants:?} exceeds {limit:?}");
     assert!(grants.any_writer.iter().all(|name| limit.any_writer.contains(name)));
+    for SecretGrant { name, source, users } in &grants.secrets {
+        let same = limit.secrets.iter().filter(|it| it.name == *name && it.source == *source);
+        assert!(users.iter().all(|user| same.clone().any(|it| it.users.contains(user))));
+    }
     assert!(grants.default_user.is_none() || grants.default_user == limit.default_user);
     assert!(grants.spool_dir.is_none() || grants.spool_dir == limit.spool_dir);
 }

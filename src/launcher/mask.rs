@@ -1,0 +1,168 @@
+//! Replaces the copies of secrets in the output of a run.
+//!
+//! Output arrives in pieces, so the end of a piece is held back while it may be the beginning of a
+//! secret. The search is that of Knuth, Morris and Pratt: no output makes it slower than linear.
+
+use crate::codec::fields;
+
+/// What stands for a copy.
+const MASK: &[u8] = b"********";
+
+/// The filter for the output of one run. It has no `Debug`, so that no log can show it.
+#[derive(Default)]
+pub(super) struct OutputMask {
+    needles: Vec<Needle>,
+    /// The output that was not passed on yet.
+    held: Vec<u8>,
+    /// Where the copies in it begin and end. They are in order, and do not overlap.
+    copies: Vec<(u32, u32)>,
+}
+
+struct Needle {
+    bytes: Vec<u8>,
+    /// For each prefix, the length of the longest shorter prefix that is also its end.
+    borders: Vec<u32>,
+    /// The length of the prefix with which the output ends.
+    matched: u32,
+}
+
+fields!(OutputMask { needles, held, copies });
+fields!(Needle { bytes, borders, matched });
+
+impl OutputMask {
+    /// Masks `value` from now on, with or without the white space around it.
+    pub(super) fn add(&mut self, value: &[u8]) {
+        let bytes = value.trim_ascii();
+        let Some((_, rest)) = bytes.split_first() else { return };
+        let mut needle = Needle { bytes: bytes.to_vec(), borders: vec![0], matched: 0 };
+        for &byte in rest {
+            needle.step(byte);
+            needle.borders.push(needle.matched);
+        }
+        self.needles.push(Needle { matched: 0, ..needle });
+    }
+
+    /// The size of all values, in bytes.
+    pub(super) fn size_bytes(&self) -> usize {
+        self.needles.iter().map(|needle| needle.bytes.len()).sum()
+    }
+
+    /// Adds output, and returns what can be passed on.
+    pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<u8> {
+        for (end, &byte) in (self.held.len() as u32 + 1..).zip(bytes) {
+            for needle in &mut self.needles {
+                if needle.step(byte) {
+                    // Its beginning may have been passed on as a part of another copy.
+                    let mut start = end.saturating_sub(needle.bytes.len() as u32);
+                    while let Some(last) = self.copies.pop_if(|last| last.1 > start) {
+                        start = start.min(last.0);
+                    }
+                    self.copies.push((start, end));
+                }
+            }
+        }
+        self.held.extend_from_slice(bytes);
+        let undecided = self.needles.iter().map(|needle| needle.matched).max().unwrap_or(0);
+        self.release((self.held.len() as u32).saturating_sub(undecided))
+    }
+
+    /// Returns what is held back, at the end of the output.
+    pub(super) fn finish(&mut self) -> Vec<u8> {
+        self.release(self.held.len() as u32)
+    }
+
+    /// Removes the output before `limit`, and the rest of a copy that begins there.
+    fn release(&mut self, limit: u32) -> Vec<u8> {
+        let (mut out, mut at) = (Vec::new(), 0);
+        for (start, end) in self.copies.extract_if(.., |copy| copy.0 < limit) {
+            out.extend_from_slice(&self.held[at as usize..start as usize]);
+            out.extend_from_slice(MASK);
+            at = end;
+        }
+        let done = at.max(limit);
+        out.extend_from_slice(&self.held[at as usize..done as usize]);
+        self.held = self.held.split_off(done as usize);
+        self.copies.iter_mut().for_each(|copy| *copy = (copy.0 - done, copy.1 - done));
+        out
+    }
+}
+
+impl Needle {
+    /// Takes the next byte of the output. Returns whether a copy ends with it.
+    fn step(&mut self, byte: u8) -> bool {
+        while self.matched > 0 && self.bytes[self.matched as usize] != byte {
+            self.matched = self.borders[self.matched as usize - 1];
+        }
+        self.matched += u32::from(self.bytes[self.matched as usize] == byte);
+        let is_copy = self.matched as usize == self.bytes.len();
+        if is_copy {
+            self.matched = self.borders[self.bytes.len() - 1];
+        }
+        is_copy
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::Codec;
+    use crate::rng::Rng;
+
+    fn mask_of(values: &[&str]) -> OutputMask {
+        let mut mask = OutputMask::default();
+        values.iter().for_each(|value| mask.add(value.as_bytes()));
+        mask
+    }
+
+    /// The last piece that is passed on is that of [`OutputMask::finish`].
+    #[test]
+    fn copies_are_masked_and_only_what_may_begin_one_is_held_back() {
+        for (values, pieces, wanted) in [
+            (&["key\n"][..], &["a key\n", "key.", "keykey"][..], "a *\n|*.|**|"),
+            (&["key"], &["a k", "e", "y b"], "a ||* b|"),
+            (&["key"], &["a ke", "g\n", "k"], "a |keg\n||k"),
+            (&["\n key\r\n"], &["a\n", "key"], "a\n|*|"),
+            (&["one\ntwo\n"], &["one\n", "two\none\n", "three\n"], "|*\n|one\nthree\n|"),
+            (&["aab"], &["aaaa", "b"], "aa|*|"),
+            (&["abc", "b"], &["ab", "c ab", "d"], "|* |a*d|"),
+            (&["abc", "cde"], &["abcde abc", "de"], "* *|*|"),
+            (&[" \n"], &[" \n"], " \n|"),
+        ] {
+            let mut mask = mask_of(values);
+            let mut passed: Vec<_> = pieces.iter().map(|it| mask.push(it.as_bytes())).collect();
+            passed.push(mask.finish());
+            let passed = String::from_utf8(passed.join(&b'|')).unwrap();
+            assert_eq!(passed.replace("********", "*"), wanted, "{values:?} in {pieces:?}");
+        }
+    }
+
+    /// The launcher is upgraded after each piece.
+    #[test]
+    fn exactly_the_bytes_of_copies_are_removed_however_the_output_is_split() {
+        for seed in 0..2_000 {
+            let rng = &mut Rng::new(seed);
+            let mut text = |max: u64| -> String {
+                (0..=rng.below(max)).map(|_| ['a', 'b'][rng.below(2) as usize]).collect()
+            };
+            let values = [text(7), text(7)];
+            let pieces: Vec<String> = (0..8).map(|_| text(6)).collect();
+            let (mut mask, mut passed) = (mask_of(&[&values[0], &values[1]]), Vec::new());
+            for piece in &pieces {
+                passed.extend(mask.push(piece.as_bytes()));
+                mask = OutputMask::from_bytes(&mask.to_bytes()).unwrap();
+                assert!(mask.held.len() < 7, "seed {seed}");
+            }
+            passed.extend(mask.finish());
+            passed.retain(|byte| *byte != b'*');
+            let whole = pieces.concat();
+            let is_in_copy = |at: usize| {
+                let covers = |value: &String, start: usize| {
+                    whole[start..].starts_with(value) && at < start + value.len()
+                };
+                values.iter().any(|value| (0..=at).any(|start| covers(value, start)))
+            };
+            let wanted = whole.bytes().enumerate().filter(|(at, _)| !is_in_copy(*at));
+            assert_eq!(passed, wanted.map(|(_, byte)| byte).collect::<Vec<_>>(), "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! Hands secrets to the processes of runs, and keeps what is needed to mask and to remove them.
+//!
+//! The files of a run are in a directory of their own, on a file system in memory. Its name tells
+//! the data directory of the launcher, so that the next launcher finds what a crash has left.
+
+use std::collections::BTreeMap;
+use std::ffi::CString;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, fchown};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::mask::OutputMask;
+use super::policy::Policy;
+use super::rights::FileRights;
+use super::secret_source::read_value;
+use super::users::JobUser;
+use crate::codec::{Codec, fields};
+use crate::exec::order::{Process, SpawnOrder};
+use crate::exec::secret::{DIRECTORY_VARIABLE, SecretRequest};
+use crate::ident::RunId;
+use crate::sys::file::{self, Access, Dir};
+use crate::sys::{process, random, user};
+use crate::time::Mono;
+
+/// The directory with the secrets of a launcher without a policy, in the data directory.
+const OWN_SECRETS: &str = "secrets";
+/// Where the directories of runs may be. systemd-logind removes the files of a user who logs out
+/// from the second one.
+const PLACES: [&str; 2] = ["/run", "/dev/shm"];
+/// The file that names the process of the run. No secret has this name.
+const PROCESS: &str = ".process";
+/// Most bytes of secrets that all open runs have together.
+const HELD_MAX_BYTES: usize = 16 << 20;
+/// How often the runs of earlier launchers are checked for their end.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The secrets of the open runs.
+pub(super) struct RunSecrets {
+    rights: FileRights,
+    own_secrets: PathBuf,
+    /// How the names of this launcher's directories begin.
+    prefix: String,
+    runs: BTreeMap<RunId, HeldSecrets>,
+    /// The directories of runs of earlier launchers.
+    leftovers: Vec<PathBuf>,
+    sweep_at: Mono,
+}
+
+#[derive(Default)]
+struct HeldSecrets {
+    directory: Option<String>,
+    mask: OutputMask,
+}
+
+fields!(HeldSecrets { directory, mask });
+
+impl RunSecrets {
+    /// The secrets of the launcher of `data_dir`. After an upgrade, `inherited` is the descriptor
+    /// of the file of [`RunSecrets::save`].
+    pub(super) fn open(
+        data_dir: &Path,
+        rights: FileRights,
+        inherited: Option<u32>,
+    ) -> io::Result<Self> {
+        let mut runs = BTreeMap::<RunId, HeldSecrets>::new();
+        if let Some(descriptor) = inherited {
+            let mut bytes = Vec::new();
+            File::from(process::inherited(descriptor)?).read_to_end(&mut bytes)?;
+            runs.extend(Vec::<(RunId, _)>::from_bytes(&bytes).map_err(io::Error::other)?);
+        }
+        let data = fs::metadata(data_dir)?;
+        let prefix = format!("bellwether-secrets.{:x}-{:x}.", data.dev(), data.ino());
+        let entries = PLACES.iter().flat_map(fs::read_dir).flatten().flatten();
+        let entries = entries.filter(|it| it.file_name().to_string_lossy().starts_with(&prefix));
+        let own = entries.filter(|it| it.metadata().is_ok_and(|it| it.uid() == user::uid()));
+        let mut leftovers: Vec<PathBuf> = own.map(|entry| entry.path()).collect();
+        leftovers.retain(|path| runs.values().all(|it| it.directory.as_deref() != path.to_str()));
+        let own_secrets = data_dir.join(OWN_SECRETS);
+        Ok(Self { rights, own_secrets, prefix, runs, leftovers, sweep_at: Mono(0) })
+    }
+
+    /// A file in memory for the next program in this process; `None` if no run has secrets.
+    pub(super) fn save(&self) -> io::Result<Option<File>> {
+        let mut out = crate::codec::Encoder::new();
+        out.list(self.runs.iter(), |out, (run, held)| _ = out.put(run).put(held));
+        (!self.runs.is_empty()).then(|| file::in_memory(&out.into_bytes())).transpose()
+    }
+
+    /// Reads the secrets of `order`, writes their files and adds their variables to `env`. Call
+    /// [`RunSecrets::release`] afterwards, also after an error.
+    ///
+    /// # Errors
+    /// A message that says which secret the job cannot have, and why.
+    pub(super) fn hand_over(
+        &mut self,
+        order: &SpawnOrder,
+        user: &JobUser,
+        policy: &Policy,
+        env: &mut Vec<CString>,
+    ) -> Result<(), String> {
+        for request in &order.extras.secrets {
+            let name = &request.name;
+            let path = policy.secret_path(name, user).unwrap_or(Ok(self.own_secrets.join(name)));
+            let added = path.and_then(|path| {
+                let rights = self.rights;
+                let value = rights.as_root(|| read_value(&path, rights.are_of_root()))?;
+                rights.as_root(|| self.add(order.run, request, &value, user))
+            });
+            let variable = added.map_err(|why| format!("secrets.{name}: {why}"))?;
+            let key = variable.to_bytes().split_inclusive(|byte| *byte == b'=').next();
+            env.retain(|other| !other.to_bytes().starts_with(key.unwrap_or_default()));
+            env.push(variable);
+        }
+        Ok(())
+    }
+
+    /// Notes the process of `run` for the next launcher, in case this one crashes.
+    pub(super) fn started(&self, run: RunId, identify: impl FnOnce() -> Option<Process>) {
+        let Some(directory) = self.runs.get(&run).and_then(|it| it.directory.as_ref()) else {
+            return;
+        };
+        let bytes = identify().map(|process| process.to_bytes()).unwrap_or_default();
+        // Without this file, the next launcher removes the directory at once.
+        let _ = self.rights.as_root(|| create(directory, PROCESS)?.write_all(&bytes));
+    }
+
+    /// The filter for the output of `run`, if it has secrets.
+    pub(super) fn mask(&mut self, run: RunId) -> Option<&mut OutputMask> {
+        self.runs.get_mut(&run).map(|held| &mut held.mask)
+    }
+
+    /// The runs that have secrets.
+    pub(super) fn runs(&self) -> impl Iterator<Item = RunId> {
+        self.runs.keys().copied()
+    }
+
+    /// Forgets the secrets of `run`, and removes their files.
+    pub(super) fn release(&mut self, run: RunId) {
+        if let Some(directory) = self.runs.remove(&run).and_then(|held| held.directory) {
+            self.rights.as_root(|| remove(Path::new(&directory)));
+        }
+    }
+
+    /// When [`RunSecrets::sweep`] must be called at the latest.
+    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+        (!self.leftovers.is_empty()).then_some(self.sweep_at)
+    }
+
+    /// Removes the files of the runs of earlier launchers whose first process has ended.
+    pub(super) fn sweep(&mut self, now: Mono) {
+        if self.poll_timeout().is_none_or(|at| now < at) {
+            return;
+        }
+        self.sweep_at = now + SWEEP_INTERVAL;
+        let has_ended = |directory: &mut PathBuf| {
+            let bytes = fs::read(directory.join(PROCESS)).unwrap_or_default();
+            let Ok(it) = Process::from_bytes(&bytes) else { return true };
+            !process::is_alive(it.pid, it.start_ticks, it.boot).unwrap_or(true)
+        };
+        let ended = self.leftovers.extract_if(.., has_ended);
+        self.rights.as_root(|| ended.for_each(|directory| remove(&directory)));
+    }
+
+    /// Gives `run` one secret. Returns the variable that leads to it, as `NAME=value`.
+    fn add(
+        &mut self,
+        run: RunId,
+        request: &SecretRequest,
+        value: &[u8],
+        user: &JobUser,
+    ) -> Result<CString, String> {
+        let held_bytes: usize = self.runs.values().map(|held| held.mask.size_bytes()).sum();
+        if held_bytes + value.len() > HELD_MAX_BYTES {
+            return Err(format!("the open runs would have over {HELD_MAX_BYTES} bytes of secrets"));
+        }
+        let held = self.runs.entry(run).or_default();
+        held.mask.add(value);
+        let text = if let Some(variable) = &request.variable {
+            let end = value.iter().rposition(|byte| !b"\r\n".contains(byte)).map_or(0, |at| at + 1);
+            [variable.as_bytes(), b"=", &value[..end]].concat()
+        } else {
+            let written = write_file(&mut held.directory, &self.prefix, &request.name, value, user);
+            let directory = written.map_err(|error| format!("cannot write its file: {error}"))?;
+            format!("{DIRECTORY_VARIABLE}={directory}").into()
+        };
+        CString::new(text).map_err(|_| "a variable cannot hold its NUL; ask for a file".into())
+    }
+}
+
+/// Writes the file of a secret into `directory`, which is made if it is `None`, and returns that.
+/// A job of another user cannot change the directory.
+fn write_file<'d>(
+    directory: &'d mut Option<String>,
+    prefix: &str,
+    name: &str,
+    value: &[u8],
+    user: &JobUser,
+) -> io::Result<&'d str> {
+    let directory = match directory {
+        Some(directory) => directory,
+        None => directory.insert(make_directory(prefix)?),
+    };
+    let mut file = create(directory, name)?;
+    file.write_all(value)?;
+    file.set_permissions(Permissions::from_mode(0o400))?;
+    if let Some(owner) = &user.identity {
+        fchown(&file, Some(owner.uid), Some(owner.gid))?;
+        chown(&*directory, None, Some(owner.gid))?;
+        fs::set_permissions(&*directory, Permissions::from_mode(0o750))?;
+    }
+    Ok(directory)
+}
+
+fn make_directory(prefix: &str) -> io::Result<String> {
+    // Other users may create names in /dev/shm, but cannot guess this one.
+    let name = format!("{prefix}{:016x}", random::u64()?);
+    let is_made = |place: &&str| {
+        Dir::open(Path::new(place)).is_ok_and(|it| it.is_in_memory() && it.make_dir(&name).is_ok())
+    };
+    let place = PLACES.into_iter().find(is_made);
+    let place = place.ok_or_else(|| io::Error::other("/run or /dev/shm must be a writable tmpfs"));
+    Ok(format!("{}/{name}", place?))
+}
+
+fn create(directory: &str, name: &str) -> io::Result<File> {
+    Dir::open(Path::new(directory))?.file(name, Access::CreateNew)
+}
+
+fn remove(directory: &Path) {
+    match fs::remove_dir_all(directory) {
+        Err(why) if why.kind() != io::ErrorKind::NotFound => {
+            log::error!(directory:?, why:%; "cannot remove the secrets of a run");
+        }
+        Ok(()) | Err(_) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::launcher::testing::run;
+
+    #[test]
+    fn open_runs_hold_a_limited_amount_of_secrets() {
+        let mut secrets = RunSecrets::open(Path::new("/"), FileRights::OWN, None).unwrap();
+        let request = SecretRequest { name: "a".into(), variable: Some("A".into()) };
+        let user = JobUser { name: "a".into(), home: "/".into(), identity: None };
+        let large = vec![b'x'; HELD_MAX_BYTES - 1];
+        for (number, value, fits) in [(1, &large[..], true), (2, b"x", true), (3, b"x", false)] {
+            assert_eq!(secrets.add(run(number), &request, value, &user).is_ok(), fits, "{number}");
+        }
+        secrets.release(run(2));
+        assert_eq!(secrets.add(run(3), &request, b"x", &user), Ok(c"A=x".into()));
+    }
+}
