@@ -8,7 +8,7 @@ INSTALL ?= install
 CARGO_TARGET_DIR ?= target
 
 .PHONY: all build release test compat check lint run bench fuzz fuzz-api client-test sim soak install \
-        install-files install-service deb rpm dist package-test vm-test vm-bench static image image-test setup clean
+        install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup clean
 
 all: build
 
@@ -152,11 +152,12 @@ install-service:
 			>"$(DESTDIR)$(sysconfdir)/bellwether/bellwether.conf"
 
 # Packages for this machine in $(CARGO_TARGET_DIR)/packages, and those of a release in dist.
-deb rpm dist:
+# packaging/build.sh lists the variables, such as SIGN_KEY.
+deb rpm tar dist:
 	sh packaging/build.sh $@
 
 # Installs, upgrades and removes the packages in a bare Debian. Needs root, Debian's packages
-# mmdebstrap, lintian, rpm and rpmlint, and a mirror of Debian.
+# mmdebstrap, lintian, rpm, rpmlint, gpg and jq, syft, and a mirror of Debian.
 package-test:
 	sh packaging/test.sh
 

@@ -1,14 +1,18 @@
 #!/bin/sh
-# Makes the packages: build.sh deb|rpm|dist. These variables change what it does:
+# Makes the packages: build.sh deb|rpm|tar|dist. These variables change what it does:
 #
 # CARGO_TARGET_DIR   where to build; packages for this machine go into its directory `packages`
 # VERSION            the version of the packages; default: the one in Cargo.toml
 # MAINTAINER         the contact for users of the packages
 # ARCHS              the architectures for dist; default: amd64 arm64
+# DIST               the directory for the result of dist; default: dist
+# SIGN_KEY           the key of gpg with which dist signs; default: no signatures
+# SBOM               yes or no: whether packages get a bill of materials; default: yes for dist,
+#                    otherwise if syft and jq are installed
 # PROGRAM            a program that is built already, for this machine
 # SOURCE_DATE_EPOCH  the time of every file; default: that of the last commit
 #
-# The same source and the same compilers produce the same bytes in every directory and at every
+# The same source and the same tools produce the same bytes in every directory and at every
 # time.
 set -eu
 umask 022
@@ -17,13 +21,32 @@ cd "$(dirname "$0")/.."
 root=$(pwd -P)
 # A version 1.0.0-rc1 comes before 1.0.0, for which packages write 1.0.0~rc1.
 version=${VERSION:-$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1 | tr - '~')}
-maintainer=${MAINTAINER:-The bellwether maintainers <bellwether@localhost>}
+maintainer=${MAINTAINER:-The bellwether maintainers <no-contact@bellwether.invalid>}
 native=$(uname -m | sed -e s/x86_64/amd64/ -e s/aarch64/arm64/)
 cargo_home=${CARGO_HOME:-$HOME/.cargo}
 mkdir -p "${CARGO_TARGET_DIR:=target}/packages"
 target=$(cd "$CARGO_TARGET_DIR/packages" && pwd -P)
 : "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct)}"
 export SOURCE_DATE_EPOCH CARGO_TARGET_DIR="$target" LC_ALL=C TZ=UTC
+
+warn() { echo "build.sh: $*" >&2; }
+
+# choose_sbom DEFAULT: sets $sbom to yes or no. The default applies if a tool is missing.
+choose_sbom() {
+    if command -v syft >/dev/null && command -v jq >/dev/null; then
+        sbom=${SBOM:-yes}
+    elif [ "${SBOM:-$1}" = no ]; then
+        sbom=no
+    else
+        warn "an SBOM needs syft and jq: install them, or set SBOM=no" && exit 1
+    fi
+    case $sbom in
+        yes) ;;
+        no) warn "warning: the packages get no SBOM; it needs syft and jq, and SBOM not set to no" ;;
+        *) warn "SBOM must be yes or no" && exit 2 ;;
+    esac
+}
+
 # machine ARCH: what Rust and rpm call the architecture.
 machine() {
     case $1 in
@@ -84,7 +107,7 @@ licenses() {
     done
 }
 
-# stage ARCH: installs what both packages have into the directory $stage.
+# stage ARCH: installs what all packages have into the directory $stage.
 stage() {
     stage=$target/stage
     doc=$stage/usr/share/doc/bellwether
@@ -96,12 +119,17 @@ stage() {
         program="$program" writer="$writer"
     "$(tool "$1" strip)" -s -R .comment "$stage/usr/bin/bellwether"
     install -d "$doc/docs" "$doc/examples"
-    install -m 644 README.md "$doc"
+    install -m 644 README.md SECURITY.md "$doc"
     install -m 644 docs/*.md "$doc/docs"
     install -m 644 packaging/examples/*.yml packaging/examples/*.json "$doc/examples"
     find "$stage/usr/share/man" -type f -exec gzip -9n {} +
     gzip -9n <CHANGELOG.md >"$doc/changelog.gz"
     licenses | gzip -9n >"$doc/licenses-of-crates.gz"
+    if [ "$sbom" = yes ]; then
+        # Not in $doc, which minimal systems leave out.
+        sh packaging/sbom.sh "$(machine "$1")-unknown-linux-gnu" "$version" \
+            >"$stage/usr/share/bellwether/sbom.cdx.json"
+    fi
 }
 
 # make_deb ARCH
@@ -144,20 +172,44 @@ make_rpm() {
         -D 'clamp_mtime_to_source_date_epoch 1' packaging/rpm/bellwether.spec
 }
 
-# make_dist: the packages of a release and their checksums, in the directory dist.
+# make_tar ARCH: the program and its documents, to be unpacked into a prefix such as /usr/local.
+make_tar() {
+    stage "$1"
+    install -m 644 LICENSE "$doc"
+    name=bellwether-$version-linux-$1
+    tar --create --file "$target/$name.tar" --directory "$stage/usr" --transform "s|^|$name/|" \
+        --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 \
+        --numeric-owner bin share
+    gzip -9nf "$target/$name.tar"
+}
+
+# make_dist: the packages of a release and their checksums, in the directory $dist.
 make_dist() {
-    rm -rf dist "$target"/*.deb "$target"/*.rpm
-    mkdir dist
+    dist=${DIST:-dist}
+    [ -n "${MAINTAINER-}" ] || warn "warning: MAINTAINER is not set, so users have no contact"
+    # A wrong key must not wait for the end of the build.
+    [ -z "${SIGN_KEY-}" ] || gpg --list-secret-keys -- "$SIGN_KEY" >/dev/null
+    mkdir -p "$dist"
+    for dir in "$dist" "$target"; do
+        rm -f "$dir"/bellwether[-_]*.deb "$dir"/bellwether-*.rpm "$dir"/bellwether-*.tar.gz \
+            "$dir"/SHA256SUMS "$dir"/SHA256SUMS.asc "$dir"/signing-key.asc
+    done
     for arch in ${ARCHS:-amd64 arm64}; do
         make_deb "$arch"
         make_rpm "$arch"
+        make_tar "$arch"
     done
-    mv "$target"/*.deb "$target"/*.rpm dist
-    (cd dist && sha256sum -- *.deb *.rpm >SHA256SUMS)
+    mv "$target"/*.deb "$target"/*.rpm "$target"/*.tar.gz "$dist"
+    (cd "$dist" && sha256sum -- *.deb *.rpm *.tar.gz >SHA256SUMS)
+    if [ -n "${SIGN_KEY-}" ]; then
+        sh packaging/sign.sh "$dist" "$SIGN_KEY"
+    else
+        warn "the release is not signed, because SIGN_KEY is not set"
+    fi
 }
 
 case ${1-} in
-    deb | rpm) "make_$1" "$native" ;;
-    dist) make_dist ;;
+    deb | rpm | tar) choose_sbom no; "make_$1" "$native" ;;
+    dist) choose_sbom yes; make_dist ;;
     *) sed -n '2,/^set/s/^# \{0,1\}//p' "$0" >&2 && exit 2 ;;
 esac

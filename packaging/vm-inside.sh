@@ -106,6 +106,37 @@ token_faults() {
     check "restart" systemctl restart bellwether
 }
 
+credentials() {
+    step "credentials of systemd: a secret of a job, and the tokens of the agent"
+    local unit units=/etc/systemd/system
+    mkdir -p $units/bellwether-launcher.service.d
+    (umask 077 && echo hunter2 >/root/db && bellwether keygen token cred read >/root/tokens 2>/tmp/cred)
+    printf '[Service]\nLoadCredential=db:/root/db\n' >$units/bellwether-launcher.service.d/cred.conf
+    printf '[Service]\nLoadCredential=tokens:/root/tokens\n' >$units/bellwether.service.d/cred.conf
+    echo 'secret = db credential:db bellwether-job' >>$policy
+    printf '%s\n' 'token-file = /run/credentials/bellwether.service/tokens' \
+        'http-addr = 127.0.0.1:4445' >>$conf
+    systemctl daemon-reload
+    check "restart" systemctl restart bellwether-launcher bellwether
+    until_true 10 "a token from a credential" call_as cred
+    # shellcheck disable=SC2016 # the job expands it
+    job as-secret '"schedule": "@manually", "secrets": ["db"],
+        "command": "cd $CREDENTIALS_DIRECTORY; echo $(tr a-z A-Z <db) $(cat db) $PWD"'
+    for unit in bellwether bellwether-launcher; do
+        check "the job gets it" prints 'HUNTER2 ******** /run/bellwether-secrets.' run_as secret
+        check "reload" systemctl reload $unit
+    done
+    check "also after a reload" prints HUNTER2 run_as secret
+    check "its files are removed" fails compgen -G '/run/bellwether-secrets.*'
+    check "no data file has it" fails grep -r hunter2 /var/lib/bellwether
+    rm $units/bellwether*.service.d/cred.conf
+    cp /tmp/policy $policy
+    cp /tmp/conf $conf
+    systemctl daemon-reload
+    check "restart" systemctl restart bellwether
+    until_true 10 "the agent is ready" bellwether status --quiet
+}
+
 first_boot() {
     # A denied system call kills the process here, so that it cannot be overlooked.
     local drop_ins=/etc/systemd/system/bellwether.service.d
@@ -161,6 +192,7 @@ first_boot() {
 
     policy_faults
     token_faults
+    credentials
 
     step "reboot, while a job runs and another one is due each minute"
     trap='trap \"echo cleaned up; exit 3\" TERM'
