@@ -104,6 +104,9 @@ mod logger;
 // Starts and watches the processes of jobs.
 pub mod launcher;
 
+// TLS for the API and the command line.
+pub mod tls;
+
 // Connects a node to sockets, disks and the launcher.
 pub mod agent;
 

@@ -49,6 +49,7 @@ need mount "mount" command -v mount
 need iproute2 "ip" sh -c "command -v ip || test -x /usr/sbin/ip"
 need coreutils "mkfifo" command -v mkfifo
 need curl "curl" command -v curl
+need openssl "openssl" command -v openssl
 need jq "jq" command -v jq
 need nginx-light "nginx" sh -c "command -v nginx || test -x /usr/sbin/nginx"
 need chromium "a browser" command -v chromium

@@ -91,3 +91,13 @@ tests:
     exp_alerts: &undelivered [{exp_labels: {severity: warning}, exp_annotations: {summary: "A notification could not be delivered; see the log of the leader"}}]
   - {eval_time: 10m, alertname: BellwetherNotificationsUndelivered}
   - {eval_time: 14m, alertname: BellwetherNotificationsUndelivered, exp_alerts: *undelivered}
+# A certificate has 14 days left in minute 5, and is renewed in minute 10.
+- interval: 15s
+  input_series:
+  - {series: 'bellwether_certificate_expiry_timestamp_seconds{instance="a"}', values: '1209900x39 7776000x20'}
+  alert_rule_test:
+  - {eval_time: 4m, alertname: BellwetherCertificateExpiring}
+  - eval_time: 7m
+    alertname: BellwetherCertificateExpiring
+    exp_alerts: [{exp_labels: {severity: warning, instance: a}, exp_annotations: {summary: "The TLS certificate of a expires within 14 days; renew it and reload"}}]
+  - {eval_time: 12m, alertname: BellwetherCertificateExpiring}

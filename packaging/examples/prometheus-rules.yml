@@ -44,3 +44,8 @@ groups:
       or sum(increase(bellwether_notices_total{result="failed"}[1h])) > 0
     labels: {severity: warning}
     annotations: {summary: "A notification could not be delivered; see the log of the leader"}
+  # Lower the 14 days for certificates that are renewed later than that.
+  - alert: BellwetherCertificateExpiring
+    expr: min by (instance) (bellwether_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+    labels: {severity: warning}
+    annotations: {summary: "The TLS certificate of {{ $labels.instance }} expires within 14 days; renew it and reload"}

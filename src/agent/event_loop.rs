@@ -7,6 +7,7 @@ mod meet;
 mod reload;
 mod signals;
 mod start;
+mod tls;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
@@ -22,6 +23,7 @@ use mio::event::Event;
 use mio::{Events, Poll, Token};
 
 use super::ChangedSettings;
+use super::certificates::{ExpiryTimer, TlsFiles};
 use super::disk::audit::AuditWriter;
 use super::disk::read::Read;
 use super::disk::{Disk, DiskTask};
@@ -60,6 +62,8 @@ const LAUNCHER: Token = Token(3);
 const EVENTS_MAX: usize = 1_024;
 /// How long one turn may spend on API connections before it handles everything else again.
 const PUMP_MAX: Duration = Duration::from_millis(2);
+/// The same for TLS handshakes. They have a queue of their own, because each may take this long.
+const HANDSHAKES_MAX: Duration = Duration::from_millis(1);
 /// How long accepting pauses when the system has no descriptor or memory left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long the agent continues to send responses after the node has ended.
@@ -104,6 +108,9 @@ pub(super) struct Agent<'a> {
     token_file: Option<PathBuf>,
     /// The file with the password of the mail server, which is read again on SIGHUP.
     mail_password_file: Option<PathBuf>,
+    /// The files of TLS, which are read again on SIGHUP.
+    tls_files: Option<TlsFiles>,
+    expiry: ExpiryTimer,
     /// The time zones of the node, which are read again on SIGHUP.
     zones: Rc<FileZones>,
     publisher: Publisher,
@@ -127,6 +134,7 @@ impl Agent<'_> {
         self.effects();
         self.read_tokens("the tokens were read");
         self.apply_socket_roles();
+        self.watch_expiry();
         self.watch_clock();
         while !self.is_over() {
             let timeout = self.timeout();
@@ -164,8 +172,7 @@ impl Agent<'_> {
             DISK => {}
             LAUNCHER => self.link_has_more = true,
             Token(number) if number >= pool::FIRST_TOKEN => {
-                self.conns.ready(event);
-                self.dirty.push_back(token);
+                self.dirty.extend(self.conns.ready(event));
             }
             Token(number) if number >= orphans::FIRST_TOKEN => {
                 // It may be a child of this process by now.
@@ -199,8 +206,10 @@ impl Agent<'_> {
         if self.is_tick_due() {
             self.input(Input::Tick);
         }
+        self.watch_expiry();
         self.accept();
         self.dirty.extend(self.conns.handle_timeouts(self.now));
+        self.shake_hands();
         self.pump();
         if let Some(event) = self.link.flush() {
             self.input(Input::Launcher(event));
@@ -325,15 +334,32 @@ impl Agent<'_> {
     fn pump(&mut self) {
         let until = clock::mono() + PUMP_MAX;
         while let Some(token) = self.dirty.pop_front() {
-            let mut requests = Vec::new();
-            if self.conns.pump(token, self.poll.registry(), self.now, &mut requests) {
-                self.dirty.push_back(token);
-            }
-            requests.into_iter().for_each(|request| self.grant(request));
+            self.pump_one(token);
             if !self.dirty.is_empty() && clock::mono() >= until {
                 return;
             }
         }
+    }
+
+    /// Continues TLS handshakes for a limited time, so that many new clients delay neither a run
+    /// nor the clients that are connected.
+    fn shake_hands(&mut self) {
+        let mut until = None;
+        while let Some(token) = self.conns.next_handshake() {
+            let until = *until.get_or_insert_with(|| clock::mono() + HANDSHAKES_MAX);
+            self.pump_one(token);
+            if clock::mono() >= until {
+                return;
+            }
+        }
+    }
+
+    fn pump_one(&mut self, token: Token) {
+        let mut requests = Vec::new();
+        if self.conns.pump(token, self.poll.registry(), self.now, &mut requests) {
+            self.dirty.push_back(token);
+        }
+        requests.into_iter().for_each(|request| self.grant(request));
     }
 
     fn take_alarm(&mut self) {
@@ -379,7 +405,9 @@ impl Agent<'_> {
 
     fn take_measures(&mut self) {
         for (request, measures) in self.meter.take(self.now.mono) {
-            let measures = SystemMeasures { responses: self.conns.answers, ..measures };
+            let certificate_expiry = self.conns.validity().map(|validity| validity.until);
+            let responses = self.conns.answers;
+            let measures = SystemMeasures { responses, certificate_expiry, ..measures };
             self.input(Input::Measured(request, Box::new(measures)));
         }
     }
@@ -454,7 +482,7 @@ impl Agent<'_> {
         {
             return Some(Duration::ZERO);
         }
-        if self.is_tick_due() {
+        if self.is_tick_due() || self.conns.has_handshakes() {
             return Some(Duration::ZERO);
         }
         let deadlines = [
@@ -465,6 +493,7 @@ impl Agent<'_> {
             self.meter.poll_timeout(),
             self.peers.as_ref().and_then(PeerSockets::poll_timeout),
             self.accept_again_at,
+            self.expiry.poll_timeout(self.now),
             self.manager.poll_timeout(),
             self.stop_by,
             self.exit_by,

@@ -91,6 +91,7 @@ fn start(
 fn measure(dir: &Dir, started: Wall) -> SystemMeasures {
     SystemMeasures {
         responses: [0; 4],
+        certificate_expiry: None,
         cpu: Some(clock::processor_time()),
         resident_bytes: process::resident_bytes().ok(),
         open_files: process::open_files().ok(),

@@ -4,6 +4,7 @@
 //! of the node, and carries out the effects that the node returns. The node alone makes all
 //! decisions about the cluster, schedules and runs. The event loop never waits for a disk.
 
+pub(crate) mod certificates;
 mod disk;
 mod event_loop;
 mod metrics;
@@ -15,6 +16,7 @@ mod startup;
 mod systemd;
 mod timezone;
 
+pub use certificates::TlsFiles;
 pub(crate) use disk::audit::{AUDIT, hand_over_audit_log};
 pub(crate) use disk::datadir::{AGREED, GENESIS, LOCK, UNFINISHED, journal_settings};
 pub(crate) use disk::storage::{FileStorage, ReadStorage};
@@ -58,6 +60,8 @@ pub struct AgentSettings {
     pub values: Settings,
     /// Where the API listens, in addition to the Unix socket `api.sock` in the data directory.
     pub http_addrs: Vec<SocketAddr>,
+    /// The files with which these addresses serve TLS; `None` if they serve plain HTTP.
+    pub tls: Option<TlsFiles>,
     /// Further names that requests to the API may contain.
     pub hosts: HostRule,
     /// Who may call the API besides root and the user of the agent.

@@ -257,7 +257,8 @@ pub(super) fn listening(listeners: &[Listener], settings: &AgentSettings) -> Log
     for listener in listeners {
         if let Listener::Tcp(tcp) = listener {
             let bound = tcp.local_addr().map(|address| address.to_string());
-            fields.push(("http", bound.unwrap_or_default()));
+            let scheme = if settings.tls.is_some() { "https" } else { "http" };
+            fields.push((scheme, bound.unwrap_or_default()));
         }
     }
     let sockets = [dir.join(API_SOCKET)].into_iter().chain(settings.values.socket.clone());

@@ -29,6 +29,9 @@ pub enum ProblemKind {
     TokenFileInvalid,
     KeyFileInvalid,
     MailPasswordInvalid,
+    TlsFileInvalid,
+    CertificateInvalid,
+    CertificateExpiring,
     ConfigInvalid,
     RestartRequired,
     SocketRoleUnresolved,
@@ -99,6 +102,9 @@ impl ProblemKind {
             Self::TokenFileInvalid => "token_file_invalid",
             Self::KeyFileInvalid => "key_file_invalid",
             Self::MailPasswordInvalid => "mail_password_invalid",
+            Self::TlsFileInvalid => "tls_file_invalid",
+            Self::CertificateInvalid => "certificate_invalid",
+            Self::CertificateExpiring => "certificate_expiring",
             Self::ConfigInvalid => "config_invalid",
             Self::RestartRequired => "restart_required",
             Self::SocketRoleUnresolved => "socket_role_unresolved",
@@ -120,6 +126,11 @@ impl ProblemKind {
             Self::TokenFileInvalid => "the token file has an error",
             Self::KeyFileInvalid => "a key file has an error",
             Self::MailPasswordInvalid => "the mail password file has an error",
+            Self::TlsFileInvalid => "a file for TLS has an error; the old ones stay in use",
+            Self::CertificateInvalid => {
+                "the certificate of the API has expired or is not valid yet"
+            }
+            Self::CertificateExpiring => "the certificate of the API expires soon",
             Self::ConfigInvalid => "the configuration has an error; see bellwether check-config",
             Self::RestartRequired => "a changed setting needs a restart",
             Self::SocketRoleUnresolved => "an account in socket-role was not found",

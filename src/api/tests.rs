@@ -89,6 +89,7 @@ impl World {
             hosts: HostRule {
                 names: vec!["cron.example".into()],
                 origins: vec!["https://board.example".into()],
+                is_https: false,
             },
             host: HostStatus::default(),
             notification_rules: Vec::new(),

@@ -108,8 +108,20 @@ pub(super) enum Kind {
 pub(super) const FORMATS: &[&str] = &["wide", "name", "json"];
 
 pub(super) const ADDR: Opt = Opt::value("addr", "ADDRESS").help(
-    "The agent's socket, or its HOST:PORT. Default: $BELLWETHER_ADDR, or the agent of this host.",
+    "The agent's socket, its HOST:PORT, or a URL such as https://HOST:PORT/PATH. Default: \
+     $BELLWETHER_ADDR, or the agent of this host.",
 );
+pub(super) const CA_FILE: Opt = Opt::value("ca-file", "FILE")
+    .kind(Kind::File)
+    .help("The CAs for https. Default: $BELLWETHER_CA_FILE, or those of the system.");
+pub(super) const CLIENT_CERT: Opt = Opt::value("client-cert", "FILE")
+    .kind(Kind::File)
+    .help("The client certificate for https. Default: $BELLWETHER_CLIENT_CERT.");
+pub(super) const CLIENT_KEY: Opt = Opt::value("client-key", "FILE")
+    .kind(Kind::File)
+    .help("Its key, if that is in another file. Default: $BELLWETHER_CLIENT_KEY.");
+/// The options of all commands that send requests to an agent.
+const REMOTE: &[Opt] = &[ADDR, CA_FILE, CLIENT_CERT, CLIENT_KEY];
 pub(super) const DRY_RUN: Opt =
     Opt::flag("dry-run").help("Prints what would be done, and changes nothing.");
 pub(super) const HELP: Opt = Opt::flag("help").short('h').help("Prints the help of the command.");
@@ -181,7 +193,8 @@ impl Command {
     pub fn options(&self) -> impl Iterator<Item = &'static Opt> + Clone + use<> {
         let keys = if self.takes_job_keys { JOB_KEYS.as_slice() } else { &[] };
         let dry_run = (self.effect == Effect::Changes).then_some(&DRY_RUN);
-        let common = dry_run.into_iter().chain(self.is_remote.then_some(&ADDR)).chain([&HELP]);
+        let remote = if self.is_remote { REMOTE } else { &[] };
+        let common = dry_run.into_iter().chain(remote).chain([&HELP]);
         self.own_options.iter().chain(keys).chain(common)
     }
 

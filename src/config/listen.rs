@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::given::{Findings, GivenSetting};
 use super::value::{Address, Value, Values};
-use crate::agent::{Account, Guests};
+use crate::agent::{Account, Guests, TlsFiles};
 use crate::api::Role;
 
 /// The default: loopback, and the port of Dkron.
@@ -17,6 +17,7 @@ impl Findings {
         &mut self,
         values: &Values,
         anonymous: Option<Role>,
+        tls: Option<&TlsFiles>,
     ) -> Vec<SocketAddr> {
         let token_file = values.given("token-file");
         let is_open = anonymous.is_some() || token_file.is_some();
@@ -48,34 +49,42 @@ impl Findings {
         if addresses.is_empty() && values.given("socket").is_none() {
             addresses.push(DEFAULT);
         }
+        if let Some(given) = values.given("cert-file").filter(|_| addresses.is_empty()) {
+            self.warn(format!("{given}: has no effect without http-addr"));
+        }
         match (token_file, anonymous) {
-            (Some(given), None) => self.warn_of_tokens(given, &addresses),
+            (Some(given), None) => self.warn_of_tokens(given, &addresses, tls.is_some()),
             (Some(given), Some(_)) => {
                 let what =
                     "every request over TCP needs a token then, so anonymous must not be set";
                 self.add_error(given, what);
             }
-            (None, Some(role)) => self.warn_of_everyone(role, &addresses),
+            (None, Some(role)) => self.warn_of_everyone(role, &addresses, tls),
             (None, None) => {}
         }
         addresses
     }
 
-    fn warn_of_tokens(&mut self, given: &GivenSetting, addresses: &[SocketAddr]) {
+    fn warn_of_tokens(&mut self, given: &GivenSetting, addresses: &[SocketAddr], has_tls: bool) {
         if addresses.is_empty() {
             self.warn(format!("{given}: has no effect without http-addr"));
         }
-        if let Some(address) = addresses.iter().find(|address| !is_loopback(**address)) {
+        if let Some(address) = addresses.iter().find(|address| !has_tls && !is_loopback(**address))
+        {
             self.warn(format!(
                 "{given}: tokens travel to {address} in clear text; unless you trust the network, \
-                 listen on 127.0.0.1 behind a proxy with TLS"
+                 set cert-file and key-file"
             ));
         }
     }
 
-    fn warn_of_everyone(&mut self, role: Role, addresses: &[SocketAddr]) {
+    fn warn_of_everyone(&mut self, role: Role, addresses: &[SocketAddr], tls: Option<&TlsFiles>) {
         for address in addresses {
-            let who = if is_loopback(*address) { "every user of this host" } else { "anyone" };
+            let who = match tls.and_then(|tls| tls.client_cas.as_ref()) {
+                Some(_) => "anyone with a client certificate",
+                None if is_loopback(*address) => "every user of this host",
+                None => "anyone",
+            };
             let role = role.name();
             self.warn(format!(
                 "anonymous: {who} who reaches {address} has the role {role}, without a password"

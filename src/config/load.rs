@@ -21,10 +21,13 @@ use crate::text::{escape_control, quoted};
 use crate::{agent, ident, key_value, launcher, settings};
 
 /// Environment variables that have the prefix but are not settings: those that a run gets, the one
-/// that tests use to find their processes, and the address that clients use.
-const NO_SETTINGS: [&str; 9] = [
+/// that tests use to find their processes, and those of clients.
+const NO_SETTINGS: [&str; 12] = [
     "TEST",
     "ADDR",
+    "CA_FILE",
+    "CLIENT_CERT",
+    "CLIENT_KEY",
     "JOB_NAME",
     "SCHEDULED_FOR",
     "TRIGGER",
@@ -235,7 +238,8 @@ impl Sum {
     }
 
     fn settings(mut self, values: &Values, world: &World) -> Result<AgentSettings, Vec<String>> {
-        let http_addrs = self.found.http_addrs(values, role(values));
+        let tls = self.found.tls_files(values);
+        let http_addrs = self.found.http_addrs(values, role(values), tls.as_ref());
         let guests = listen::guests(values, role(values));
         if let Some(given) = values.given("timezone").filter(|g| !(world.knows_zone)(&g.text)) {
             let what = format!("{} is not a time zone of this system", quoted(&given.text));
@@ -267,7 +271,9 @@ impl Sum {
             hosts: HostRule {
                 names: sorted(values.texts("http-host")),
                 origins: sorted(values.texts("cors-origin")),
+                is_https: tls.is_some(),
             },
+            tls,
             guests,
             notifications: NotificationSettings { node_name: node_name.clone(), ..notifications },
             mail_password_file: values.text("mail-password-file").map(PathBuf::from),

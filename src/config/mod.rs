@@ -2,8 +2,9 @@
 //! configuration file.
 //!
 //! [`load`] combines the sources, `value` parses each value as its row in [`crate::settings`] says,
-//! and `fields` puts it into the struct of settings. `listen`, `peers`, `notify` and `pass_env`
-//! check and combine the settings that depend on each other. `dkron` translates those of Dkron.
+//! and `fields` puts it into the struct of settings. `listen`, `tls`, `peers`, `notify` and
+//! `pass_env` check and combine the settings that depend on each other. `dkron` translates those of
+//! Dkron.
 
 mod dkron;
 mod fields;
@@ -15,6 +16,7 @@ mod notify;
 mod notify_value;
 pub(crate) mod pass_env;
 mod peers;
+mod tls;
 pub(crate) mod value;
 mod world;
 

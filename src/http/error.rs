@@ -34,6 +34,8 @@ impl HttpError {
     pub(super) const REQUEST_LINE: Self = Self::bad(
         "the first line is malformed; it must be 'METHOD target HTTP/1.1' with single spaces",
     );
+    pub(super) const TLS: Self =
+        Self::bad("this port does not use TLS; use http://, or set cert-file and key-file");
     pub(super) const FIELD_LINE: Self = Self::bad(
         "a header field is malformed; it must be 'Name: value' on one line, without white space \
          before the name or the colon",

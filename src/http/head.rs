@@ -9,6 +9,8 @@ use super::error::{HttpError, RequestPart};
 use super::limits::Limits;
 use super::request::{METHOD_MAX_BYTES, check_request_line};
 
+/// How a client begins a TLS handshake: the type of the record, and the major version.
+const TLS_HANDSHAKE: [u8; 2] = [22, 3];
 /// Maximum size of the spaces, the version and the line end in a request line, in bytes.
 const VERSION_MAX_BYTES: usize = 16;
 
@@ -92,6 +94,10 @@ impl HeadScanner {
         input: &[u8],
         limits: &Limits,
     ) -> Result<Option<usize>, HttpError> {
+        // A TLS handshake may have no line end, and its client waits for a response.
+        if input.starts_with(&TLS_HANDSHAKE) {
+            return Err(HttpError::TLS);
+        }
         let max = limits.target_max_bytes;
         while self.fields_at.is_none() {
             let line_max = self.skipped + METHOD_MAX_BYTES + max + VERSION_MAX_BYTES;

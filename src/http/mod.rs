@@ -27,3 +27,6 @@ pub use request::{Headers, Method, Request};
 pub use response::{Body, Response};
 pub use target::TargetError;
 pub use upload::BodyPiece;
+
+/// The code of the error response to a request without TLS at a port for TLS.
+pub const HTTPS_REQUIRED: &str = "https_required";

@@ -22,12 +22,18 @@ const FREE: Metric =
     Metric::gauge("bellwether_data_free_bytes", "Free space on the disk of the data directory.");
 const SPOOL: Metric =
     Metric::gauge("bellwether_spool_bytes", "Size of the output of runs that this node keeps.");
+const EXPIRY: Metric = Metric::gauge(
+    "bellwether_certificate_expiry_timestamp_seconds",
+    "When the TLS certificate that the API uses expires.",
+);
 
 /// Measurements of an agent. A value is `None` if the system does not tell it, or not in time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct SystemMeasures {
     /// Answered HTTP requests with status codes from 200, 300, 400 and 500 on.
     pub responses: [u64; 4],
+    /// When the certificate of the API expires; `None` without TLS.
+    pub certificate_expiry: Option<Wall>,
     /// Processor time of the process.
     pub cpu: Option<Duration>,
     /// Resident memory, in bytes.
@@ -60,6 +66,10 @@ impl SystemMeasures {
             (SPOOL, number(self.spool_bytes)),
         ] {
             value.into_iter().for_each(|value| metric.single(out, value));
+        }
+        EXPIRY.describe(out);
+        if let Some(at) = self.certificate_expiry {
+            EXPIRY.sample(out, &[], at.second().0 as f64);
         }
     }
 }

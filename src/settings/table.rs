@@ -127,6 +127,27 @@ settings! {
          user of the agent or root may have access to the file, but the group of the agent may \
          read a file of root. SIGHUP reads it again.",
     ) => token_file: Option<PathBuf>;
+    Setting::new("cert-file", "FILE", ValueKind::Path).help(
+        "Serves the TCP addresses of the API with TLS only. FILE has the certificate in the PEM \
+         format, followed by those of the intermediate CAs. Requires key-file. SIGHUP reads it \
+         again, together with key-file and trusted-ca-file.",
+    );
+    Setting::new("key-file", "FILE", ValueKind::Path).help(
+        "The private key for cert-file, in the PEM format and without a passphrase. Only the user \
+         of the agent or root may have access to the file, but the group of the agent may read a \
+         file of root.",
+    );
+    Setting::new("trusted-ca-file", "FILE", ValueKind::Path).help(
+        "The certificates of the CAs that issue client certificates, or the client certificates \
+         themselves, in the PEM format. Requires cert-file.",
+    );
+    Setting::new("client-cert-auth", "BOOL", ValueKind::Flag)
+        .or_else("true if trusted-ca-file is set, else false")
+        .help(
+            "Whether requests over TCP need a client certificate that trusted-ca-file accepts. \
+             /health and /ready need none. A certificate gives no role: the client needs a token, \
+             too, unless anonymous is set.",
+        );
     Setting::new(
         "anonymous",
         "ROLE",

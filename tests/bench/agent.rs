@@ -4,7 +4,8 @@
 //!
 //! `cargo bench --bench agent [-- [--runs N] [single] [thousand] [idle] [posts] [large]
 //! [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
-//! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers] [audit]]`
+//! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
+//! [tls] [handshakes] [audit]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
@@ -22,6 +23,7 @@ mod posts;
 mod reads;
 mod stalls;
 mod strangers;
+mod tls;
 
 use std::path::Path;
 
@@ -46,6 +48,8 @@ const NAMES: &[&str] = &[
     "stalls",
     "failover",
     "workers",
+    "tls",
+    "handshakes",
     "audit",
 ];
 
@@ -120,5 +124,11 @@ fn main() {
     }
     if wanted("workers") {
         cluster::workers(&tools, runs);
+    }
+    if wanted("tls") {
+        tls::beside_nginx(runs);
+    }
+    if wanted("handshakes") {
+        tls::stalled(&tools, runs);
     }
 }

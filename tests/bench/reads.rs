@@ -3,9 +3,10 @@
 
 use super::large;
 use super::numbers::{Sample, Spread};
-use crate::common::{Agent, Client, Connection, Pid, wait_until};
+use crate::common::{Agent, Certificate, Connection, Pid, wait_until};
 use serde_json::json;
 use std::fs;
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -18,7 +19,7 @@ const ASKED: usize = 500;
 const CONNECTIONS: &str = "-c64";
 const ASKED_FOR: &str = "-d3s";
 /// How often the two servers take turns.
-const TURNS: usize = 4;
+pub(crate) const TURNS: usize = 4;
 
 /// The lists that people look at, as the dashboard asks for them.
 const LISTS: [&str; 8] = [
@@ -89,9 +90,8 @@ pub(crate) fn processor_ms(pid: Pid) -> f64 {
     nanoseconds.expect("a number") / 1e6
 }
 
-/// How many requests for one job an agent answers each second, beside nginx with one worker.
-/// `BENCH_NGINX` names that program, if it is not in the path.
-pub(crate) fn beside_nginx(runs: usize) {
+/// The program of nginx, if it and `wrk` are there. `BENCH_NGINX` may name it.
+pub(crate) fn nginx_and_wrk() -> Option<String> {
     let nginx = std::env::var("BENCH_NGINX").unwrap_or_else(|_| "nginx".into());
     let is_there = |program: &str| {
         let mut command = Command::new(program);
@@ -99,22 +99,28 @@ pub(crate) fn beside_nginx(runs: usize) {
     };
     if !is_there(&nginx) || !is_there("wrk") {
         println!("\nGET of a job beside nginx: left out, because nginx or wrk is missing");
-        return;
+        return None;
     }
+    Some(nginx)
+}
+
+/// How many requests for one job an agent answers each second, beside nginx with one process.
+pub(crate) fn beside_nginx(runs: usize) {
+    let Some(nginx) = nginx_and_wrk() else { return };
     let agent = Agent::start();
     let job = json!({"name": "a", "schedule": "@daily", "command": "/usr/bin/backup --all"});
     agent.post("/v1/jobs", job).expect(201);
     let body = agent.get("/v1/jobs/a").expect(200).body;
-    let peer = Nginx::start(&nginx, agent.home(), &body);
+    let peer = Nginx::start(&nginx, agent.home(), &body, None);
     println!("\nrequests a second for a job of {} bytes", body.len());
     println!("run    agent    nginx");
     let mut ratios = Vec::new();
-    let Client::Tcp(address) = agent.tcp() else { return };
+    let address = agent.address();
     for number in 1..=runs {
         let (mut ours, mut theirs) = (0.0, 0.0);
         for _ in 0..TURNS {
             ours += rate(&format!("http://{address}/v1/jobs/a"));
-            theirs += rate(&format!("http://127.0.0.1:{}/v1/jobs/a", peer.port));
+            theirs += rate(&format!("http://{}/v1/jobs/a", peer.address));
         }
         println!("{number} {:10.0} {:8.0}", ours / TURNS as f64, theirs / TURNS as f64);
         ratios.push(ours / theirs);
@@ -123,7 +129,7 @@ pub(crate) fn beside_nginx(runs: usize) {
 }
 
 /// The requests that `wrk` gets answered each second.
-fn rate(url: &str) -> f64 {
+pub(crate) fn rate(url: &str) -> f64 {
     let output = Command::new("wrk").args(["-t1", CONNECTIONS, ASKED_FOR, url]).output();
     let text = String::from_utf8(output.expect("wrk runs").stdout).expect("it writes text");
     assert!(!text.contains("Non-2xx"), "{text}");
@@ -131,45 +137,56 @@ fn rate(url: &str) -> f64 {
     line.and_then(|rate| rate.trim().parse().ok()).unwrap_or_else(|| panic!("no rate: {text}"))
 }
 
-/// A web server with one worker that sends one file.
-struct Nginx {
+/// A web server with one process that sends one file.
+pub(crate) struct Nginx {
     process: Child,
-    port: u16,
+    pub(crate) address: SocketAddr,
 }
 
 impl Nginx {
-    fn start(program: &str, home: &Path, body: &[u8]) -> Self {
+    pub(crate) fn start(
+        program: &str,
+        home: &Path,
+        body: &[u8],
+        tls: Option<&Certificate>,
+    ) -> Self {
         let root = home.join("nginx");
         fs::create_dir_all(root.join("v1/jobs")).expect("directories can be made");
         fs::write(root.join("v1/jobs/a"), body).expect("the file is written");
         // The port is free again when the listener is dropped.
-        let port = std::net::TcpListener::bind("127.0.0.1:0").and_then(|one| one.local_addr());
-        let (port, dir) = (port.expect("a free port").port(), root.display());
+        let address = TcpListener::bind("127.0.0.1:0").and_then(|one| one.local_addr());
+        let (address, dir) = (address.expect("a free port"), root.display());
+        let tls = tls.map_or(String::new(), |Certificate { file, key }| {
+            format!(
+                " ssl; ssl_protocols TLSv1.3; ssl_certificate {file}; ssl_certificate_key {key}"
+            )
+        });
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|name| format!("{name}_temp_path {dir}/temp;"))
             .concat();
         let settings = format!(
-            "daemon off; worker_processes 1; pid {dir}/pid; error_log {dir}/log;\n\
+            "daemon off; master_process off; pid {dir}/pid; error_log {dir}/log;\n\
              events {{ worker_connections 256; }}\n\
              http {{ access_log off; sendfile on; keepalive_requests 100000000;\n\
              open_file_cache max=10; default_type application/json; {temporary}\n\
-             server {{ listen 127.0.0.1:{port}; root {dir}; }} }}\n"
+             server {{ listen {address}{tls}; root {dir}; }} }}\n"
         );
         let file = root.join("nginx.conf");
         fs::write(&file, settings).expect("the configuration is written");
         let process = Command::new(program).arg("-p").arg(&root).arg("-c").arg(&file).spawn();
-        let peer = Self { process: process.expect("nginx starts"), port };
-        wait_until(Duration::from_secs(10), "nginx listens", || {
-            std::net::TcpStream::connect(("127.0.0.1", port)).ok()
-        });
+        let peer = Self { process: process.expect("nginx starts"), address };
+        wait_until(Duration::from_secs(10), "nginx listens", || TcpStream::connect(address).ok());
         peer
+    }
+
+    pub(crate) fn pid(&self) -> Pid {
+        self.process.id().try_into().expect("a process ID")
     }
 }
 
 impl Drop for Nginx {
     fn drop(&mut self) {
-        // This also ends its worker.
-        let _ = Command::new("kill").arg(self.process.id().to_string()).status();
+        let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }

@@ -249,7 +249,8 @@ impl Agent {
     /// after the start of this one.
     fn note_address(&mut self) {
         let line = self.log.newest(self.mark, LISTENING).expect("it has said where it listens");
-        let address = line.split_whitespace().find_map(|word| word.strip_prefix("http="));
+        let mut words = line.split_whitespace();
+        let address = words.find_map(|it| it.strip_prefix("http=").or(it.strip_prefix("https=")));
         let address = address.unwrap_or_else(|| panic!("no http= in {line}"));
         self.http = Some(address.trim_matches('"').parse().expect("an address and a port"));
     }
@@ -260,7 +261,9 @@ impl Agent {
         wait_until(DEADLINE, "the agent is ready", || {
             assert!(self.is_running(), "the agent has ended: {:?}", self.current().wait(DEADLINE));
             self.note_address();
-            let reply = self.tcp().try_request("GET", "/ready", &[], None).ok()?;
+            let has_tls = self.log.newest(self.mark, LISTENING)?.contains(" https=");
+            let client = if has_tls { self.unix() } else { self.tcp() };
+            let reply = client.try_request("GET", "/ready", &[], None).ok()?;
             (reply.status == 200).then_some(())
         });
     }
@@ -373,7 +376,13 @@ impl Agent {
     /// The API over TCP.
     #[track_caller]
     pub(crate) fn tcp(&self) -> Client {
-        Client::Tcp(self.http.expect("wait_until_listening() comes first"))
+        Client::Tcp(self.address())
+    }
+
+    /// The TCP address of the API.
+    #[track_caller]
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.http.expect("wait_until_listening() comes first")
     }
 
     /// The API over the Unix socket.

@@ -8,6 +8,7 @@
 #![allow(clippy::print_stderr, reason = "the log of a failed test is for the person")]
 
 mod agent;
+mod certificate;
 mod client;
 mod keeper;
 mod log;
@@ -19,6 +20,7 @@ mod terminal;
 mod user;
 
 pub(crate) use agent::{Agent, Builder, program};
+pub(crate) use certificate::{Certificate, LOCAL};
 pub(crate) use client::{Client, Connection, Reply};
 pub(crate) use keeper::Keeper;
 pub(crate) use moment::{Seed, pass, wait_for_a_file_beside};

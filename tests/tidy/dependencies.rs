@@ -6,7 +6,7 @@ use crate::{Complaint, complain};
 /// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
 /// operating system, 3 the programs. In layers 1 and 3 a module uses only those above it in this
 /// list.
-const MODULES: [(&str, u8); 33] = [
+const MODULES: [(&str, u8); 34] = [
     ("time", 0),
     ("timer", 0),
     ("ident", 0),
@@ -36,6 +36,7 @@ const MODULES: [(&str, u8); 33] = [
     ("sys", 2),
     ("logger", 3),
     ("launcher", 3),
+    ("tls", 3),
     ("agent", 3),
     ("config", 3),
     ("cli", 3),
@@ -60,13 +61,14 @@ const NOUNS: [(&str, &[&str], &str); 3] = [
 ];
 
 /// Crates, and the only places that name them.
-const CRATES: [(&str, &[&str]); 7] = [
+const CRATES: [(&str, &[&str]); 8] = [
     ("httparse", &["src/http/request.rs", "src/cli/client/http.rs"]),
     ("jiff", &["src/cron/"]),
     ("libc", &["src/sys/"]),
     ("mio", &["src/agent/", "src/launcher/"]),
     ("regex_lite", &["src/job/fields/expression.rs"]),
     ("rustix", &["src/sys/"]),
+    ("rustls", &["src/tls/engine/"]),
     (
         "ring",
         &[

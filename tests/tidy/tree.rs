@@ -10,8 +10,8 @@ pub(crate) const ALLOWED_CRATES: &str = "\
     bitflags cc cfg-if crc32fast crossbeam-channel crossbeam-utils errno fastrand \
     find-msvc-tools getopts getrandom httparse itoa jiff jiff-core jiff-static libc \
     linux-raw-sys log memchr mio once_cell portable-atomic portable-atomic-util proc-macro2 \
-    quote regex-lite ring rustix serde serde_core serde_derive serde_json shlex \
-    syn tempfile unicode-ident untrusted zmij";
+    quote regex-lite ring rustix rustls rustls-pki-types rustls-webpki serde serde_core \
+    serde_derive serde_json shlex subtle syn tempfile unicode-ident untrusted zeroize zmij";
 
 /// Beginnings of crates that are only compiled for other systems.
 const OTHER_SYSTEMS: [&str; 3] = ["windows", "wasi", "wit-bindgen"];

@@ -20,6 +20,7 @@ impl Agent<'_> {
         report.errors.extend(self.read_keys());
         report.errors.extend(self.read_tokens("the tokens were read again"));
         report.errors.extend(self.read_mail_password());
+        report.errors.extend(self.read_tls_files());
         report.send(&self.dir, RELOAD_SOCKET);
     }
 
@@ -85,7 +86,7 @@ impl Agent<'_> {
     }
 
     /// Replaces what `/ready` shows for `kind`, and returns the messages.
-    fn report(&mut self, kind: ProblemKind, messages: Vec<String>) -> Vec<String> {
+    pub(super) fn report(&mut self, kind: ProblemKind, messages: Vec<String>) -> Vec<String> {
         self.input(Input::Problems(kind, messages.clone()));
         messages
     }

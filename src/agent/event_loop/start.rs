@@ -12,6 +12,7 @@ use mio::{Interest, Poll, Token, Waker};
 use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
+use crate::agent::certificates::ExpiryTimer;
 use crate::agent::disk::audit::AuditWriter;
 use crate::agent::disk::datadir::{Files, OpenDirectory};
 use crate::agent::disk::space::Room;
@@ -23,6 +24,7 @@ use crate::agent::net::pool::Conns;
 use crate::agent::processes::launcher_client::LauncherLink;
 use crate::agent::processes::orphans::Watches;
 use crate::agent::processes::output_log::Publisher;
+use crate::agent::secrets::Reader;
 use crate::agent::systemd::ServiceManager;
 use crate::agent::timezone::FileZones;
 use crate::agent::{programs, startup};
@@ -49,6 +51,7 @@ impl<'a> Agent<'a> {
         changed_settings: ChangedSettings<'a>,
     ) -> Result<Self, StartupError> {
         let (signals, files_max) = prepare_process()?;
+        let conns = connections(settings, files_max)?;
         let opened = opened.map_or_else(|| startup::directory(settings), Ok)?;
         startup::spool(settings, &opened.dir)?;
         let poll = Poll::new().map_err(failed("wait for events"))?;
@@ -57,9 +60,7 @@ impl<'a> Agent<'a> {
         let listeners = startup::listen(settings, &opened.dir, &poll)?;
         let now = clock::now();
         let mut peers = startup::peers(settings, &opened, poll.registry(), now)?;
-        let alarm = WallTimer::new().map_err(failed("make a timer"))?;
-        watch(&poll, SIGNALS, &signals).map_err(failed("wait for signals"))?;
-        watch(&poll, ALARM, &alarm).map_err(failed("wait for the clock"))?;
+        let alarm = watch_signals_and_clock(&poll, &signals)?;
         if let (Some(sockets), Some(peers)) = (&mut peers, &settings.peers) {
             let names = NameLookup::start(&peers.join, Arc::clone(&waker));
             sockets.names = names.map_err(failed("start a thread"))?;
@@ -70,13 +71,11 @@ impl<'a> Agent<'a> {
         let zones = Rc::new(FileZones::system());
         let seed = random::u64().map_err(failed("draw a random number"))?;
         let node_settings = startup::node_settings(settings, &zones, seed, opened.warnings)?;
-        let (dir, lock) = (opened.dir, opened.lock);
         let path = node_settings.notifications.path.clone();
         let mut node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
         node.check_programs_with(Box::new(move |program| programs::is_missing(program, &path)));
         node.handle(Input::Problems(ProblemKind::NotJoined, Vec::from_iter(join_problem)), now);
         write_log(&startup::listening(&listeners, settings), "");
-        let link = launcher_link(settings, &dir).map_err(failed("open the data directory"))?;
         Ok(Self {
             poll,
             signals,
@@ -86,21 +85,24 @@ impl<'a> Agent<'a> {
             to_accept: BTreeSet::new(),
             listeners,
             accept_again_at: None,
-            conns: connections(settings, files_max),
+            conns,
             dirty: VecDeque::new(),
             waiting: BTreeMap::new(),
-            link,
+            link: launcher_link(settings, &opened.dir)
+                .map_err(failed("open the data directory"))?,
             link_has_more: false,
             watches: Watches::default(),
             disk,
             audit,
-            meter: Meter::new(&dir, waker),
+            meter: Meter::new(&opened.dir, waker),
             node,
             peers,
             accounts: accounts.map_err(failed("start a thread"))?,
             changed_settings,
             token_file: settings.values.token_file.clone(),
             mail_password_file: settings.mail_password_file.clone(),
+            tls_files: settings.tls.clone(),
+            expiry: ExpiryTimer::default(),
             zones,
             publisher: Publisher::default(),
             now,
@@ -109,8 +111,8 @@ impl<'a> Agent<'a> {
             leave_timeout: settings.leave_timeout,
             exit_by: None,
             failed: false,
-            dir,
-            lock,
+            dir: opened.dir,
+            lock: opened.lock,
         })
     }
 }
@@ -126,6 +128,14 @@ fn prepare_process() -> Result<(SignalPipe, u64), StartupError> {
 
 fn failed(what: &'static str) -> impl Fn(io::Error) -> StartupError {
     move |error| StartupError::of(what, &error)
+}
+
+/// Makes `poll` report `signals`, and returns the timer that it also reports.
+fn watch_signals_and_clock(poll: &Poll, signals: &SignalPipe) -> Result<WallTimer, StartupError> {
+    let alarm = WallTimer::new().map_err(failed("make a timer"))?;
+    watch(poll, SIGNALS, signals).map_err(failed("wait for signals"))?;
+    watch(poll, ALARM, &alarm).map_err(failed("wait for the clock"))?;
+    Ok(alarm)
 }
 
 /// Makes `poll` report when `source` can be read.
@@ -167,7 +177,7 @@ fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink
 
 /// The connections to the API. Their maximum number is the value in `settings`, but at most half of
 /// the descriptors that are not reserved.
-fn connections(settings: &AgentSettings, descriptors: u64) -> Conns {
+fn connections(settings: &AgentSettings, descriptors: u64) -> Result<Conns, StartupError> {
     let room = usize::try_from(descriptors.saturating_sub(DESCRIPTORS_KEPT) / 2);
     let max = settings.values.connections_max.min(room.unwrap_or(usize::MAX)).max(1);
     let http = http::ListenerSettings {
@@ -177,5 +187,8 @@ fn connections(settings: &AgentSettings, descriptors: u64) -> Conns {
     // No token and no account is accepted until the event loop has read them.
     let guests = Guests { anonymous: settings.guests.anonymous, of_socket: Vec::new() };
     let tokens = settings.values.token_file.as_ref().map(|_| TokenCheck::default());
-    Conns::new(http, max, ApiAccess { guests, tokens, hosts: settings.hosts.clone() })
+    // An expired certificate must not keep the jobs from running.
+    let tls = settings.tls.as_ref().map(|files| files.read(Reader::Myself)).transpose();
+    let tls = tls.map_err(|why| StartupError { why, is_lasting: true })?.map(Rc::from);
+    Ok(Conns::new(http, max, ApiAccess { guests, tokens, hosts: settings.hosts.clone(), tls }))
 }

@@ -5,13 +5,17 @@ use std::io::ErrorKind;
 use mio::{Interest, Registry, Token};
 
 use super::listener::{AcceptedSocket, ApiAccess};
+use super::received::Received;
+use super::tls::Admission;
 use crate::api::{Caller, ForeignPage, Role};
-use crate::http::{BodyPiece, Connection, Request};
+use crate::http::{BodyPiece, Connection, Request, Response};
 use crate::ident::{RequestId, StreamId};
 use crate::time::{Mono, Now};
 
 /// Maximum number of bytes that are read from one connection in one turn.
 const READ_TURN_BYTES: usize = 128 * 1024;
+/// What a read counts as at least. One of TLS takes so many bytes, even if they have no plaintext.
+const READ_MIN_BYTES: usize = 4 * 1024;
 
 /// A connection with its socket.
 #[derive(Debug)]
@@ -22,6 +26,12 @@ pub(super) struct Conn {
     pub(in crate::agent) accepted: AcceptedSocket,
     /// Whether the caller of the next request is known, although its body may be incomplete.
     pub(super) is_identified: bool,
+    /// The response to the next request, if TLS keeps it from the API.
+    refusal: Option<Response>,
+    /// Whether the connection is in the queue of handshakes.
+    pub(super) is_queued: bool,
+    /// How often it has entered that queue.
+    pub(super) times_queued: u8,
     /// The page of another site that sent the last request.
     pub(super) page: Option<ForeignPage>,
     /// Whether the socket may be readable or writable without a new event.
@@ -69,6 +79,9 @@ impl Conn {
             http,
             accepted,
             is_identified: false,
+            refusal: None,
+            is_queued: false,
+            times_queued: 0,
             page: None,
             readable: false,
             writable: true,
@@ -99,8 +112,22 @@ impl Conn {
         }
         let request = self.http.peek_request(now)?;
         if !self.is_identified {
-            if let Some(caller) = access.caller(request, self.accepted.token_from, now.mono) {
-                self.accepted.caller = caller;
+            let tls = self.accepted.socket.tls().zip(access.tls.as_ref());
+            match tls.map_or(Admission::Full, |(tls, server)| tls.admit(request, server, now)) {
+                Admission::Full => {
+                    let caller = access.caller(request, self.accepted.token_from, now.mono);
+                    if let Some(caller) = caller {
+                        self.accepted.caller = caller;
+                    }
+                }
+                // The role of an earlier request's token ends here. Other roles show no more.
+                Admission::Anonymous if self.accepted.token_from.is_some() => {
+                    self.accepted.caller.role = None;
+                }
+                Admission::Anonymous => {}
+                Admission::Refused(response) => {
+                    (self.accepted.caller.role, self.refusal) = (None, Some(response));
+                }
             }
             self.page = ForeignPage::of(request, &access.hosts);
             self.is_identified = true;
@@ -111,7 +138,21 @@ impl Conn {
         }
         let request = self.http.poll_request(now)?;
         self.is_identified = false;
+        if let Some(response) = self.refusal.take() {
+            self.http.respond(response, now);
+            return None;
+        }
         Some(request)
+    }
+
+    /// When the TLS handshake must be complete; `None` if there is none to wait for.
+    pub(super) fn handshake_by(&mut self) -> Option<Mono> {
+        self.accepted.socket.tls()?.handshake_by()
+    }
+
+    /// The memory that the buffers of the connection use, in bytes.
+    pub(super) fn held_bytes(&mut self) -> usize {
+        self.http.held_bytes() + self.accepted.socket.tls().map_or(0, |tls| tls.held_bytes())
     }
 
     /// Adds the piece of the body that the node waits for to `wanted`. If the protocol has already
@@ -136,19 +177,22 @@ impl Conn {
 
     /// Reads what has arrived, within the limit of a turn.
     pub(in crate::agent) fn read(&mut self, buffer: &mut [u8], now: Now) {
+        // A client that has given up while it waited must not cost a signature.
+        if self.is_ended && self.accepted.socket.tls().is_some_and(|tls| tls.has_unread_hello()) {
+            return self.http.abort();
+        }
         let mut taken = 0;
         while self.readable && self.http.wants_read() && taken < READ_TURN_BYTES {
             match self.accepted.socket.read(buffer) {
-                Ok(0) => {
+                Ok(Received::End) => {
                     self.readable = false;
                     self.http.closed_by_peer(now);
                 }
-                Ok(count) => {
+                Ok(Received::Bytes(count, has_more)) => {
                     self.http.received(&buffer[..count], now);
-                    taken += count;
-                    // After a short read, a new event will report further bytes. If the end of the
-                    // stream was already reported, no new event follows, so read on.
-                    self.readable = count == buffer.len() || self.is_ended;
+                    taken += count.max(READ_MIN_BYTES);
+                    // If the end of the stream was already reported, no new event follows.
+                    self.readable = has_more || self.is_ended;
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => {
@@ -170,7 +214,7 @@ impl Conn {
         let interest =
             if awaits_room { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
         self.awaits_room = awaits_room;
-        if registry.reregister(&mut self.accepted.socket, token, interest).is_err() {
+        if registry.reregister(self.accepted.socket.source(), token, interest).is_err() {
             self.http.abort();
         }
     }
@@ -183,6 +227,13 @@ impl Conn {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.writable = false,
                 Err(_) => return self.http.abort(),
+            }
+        }
+        if let Some(tls) = self.accepted.socket.tls().filter(|_| self.writable) {
+            match tls.flush() {
+                Ok(()) => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.writable = false,
+                Err(_) => self.http.abort(),
             }
         }
     }

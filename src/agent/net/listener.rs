@@ -1,18 +1,20 @@
 //! The TCP and Unix sockets of the API, and the roles of their clients.
 
-use std::fmt::Debug;
-use std::io::{self, Read, Write};
-use std::net::{IpAddr, Shutdown, SocketAddr};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
 use std::time::Duration;
 
-use mio::event::Source;
-use mio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use mio::net::{TcpListener, TcpStream, UnixListener};
 
+use super::socket::ClientSocket;
+use super::tls::TlsSocket;
 use crate::api::{Caller, CallerOrigin, HostRule, Role, TokenCheck, TokenError};
 use crate::http::Request;
 use crate::sys::tcp::{self, SocketOwner};
 use crate::sys::{unix_socket, user};
 use crate::time::Mono;
+use crate::tls::Server;
 
 /// How long a client may be unreachable before its connection is closed.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -71,6 +73,8 @@ pub(in crate::agent) struct ApiAccess {
     /// The tokens that clients over TCP must send; `None` if they need none.
     pub(in crate::agent) tokens: Option<TokenCheck>,
     pub(in crate::agent) hosts: HostRule,
+    /// The certificate of the TCP addresses; `None` if they serve plain HTTP.
+    pub(in crate::agent) tls: Option<Rc<dyn Server>>,
 }
 
 impl ApiAccess {
@@ -92,28 +96,10 @@ pub(in crate::agent) enum Listener {
     Unix(UnixListener),
 }
 
-/// The socket of a client's connection.
-pub(in crate::agent) trait ClientSocket: Read + Write + Source + Debug {
-    /// Shuts down the sending side, so that the client sees the end of the stream.
-    fn shut_down_sending(&self) -> io::Result<()>;
-}
-
-impl ClientSocket for TcpStream {
-    fn shut_down_sending(&self) -> io::Result<()> {
-        self.shutdown(Shutdown::Write)
-    }
-}
-
-impl ClientSocket for UnixStream {
-    fn shut_down_sending(&self) -> io::Result<()> {
-        self.shutdown(Shutdown::Write)
-    }
-}
-
 /// A connection that was accepted.
 #[derive(Debug)]
 pub(in crate::agent) struct AcceptedSocket {
-    pub(in crate::agent) socket: Box<dyn ClientSocket>,
+    pub(in crate::agent) socket: ClientSocket,
     pub(super) caller: Caller,
     /// The address of a client that must send a token with each request.
     pub(super) token_from: Option<IpAddr>,
@@ -121,7 +107,11 @@ pub(in crate::agent) struct AcceptedSocket {
 
 impl Listener {
     /// Accepts the next waiting connection.
-    pub(in crate::agent) fn accept(&self, access: &ApiAccess) -> io::Result<AcceptedSocket> {
+    pub(in crate::agent) fn accept(
+        &self,
+        access: &ApiAccess,
+        now: Mono,
+    ) -> io::Result<AcceptedSocket> {
         let guests = &access.guests;
         match self {
             Self::Tcp(listener) => {
@@ -139,7 +129,13 @@ impl Listener {
                     guests.network_caller(address, owner(&stream, from))
                 };
                 let token_from = needs_token.then_some(address);
-                Ok(AcceptedSocket { socket: Box::new(stream), caller, token_from })
+                let socket = match access.tls.clone() {
+                    Some(tls) => {
+                        ClientSocket::Tls(Box::new(TlsSocket::new(stream, address, tls, now)))
+                    }
+                    None => ClientSocket::Tcp(stream),
+                };
+                Ok(AcceptedSocket { socket, caller, token_from })
             }
             Self::Unix(listener) => {
                 let (stream, _) = listener.accept()?;
@@ -154,7 +150,7 @@ impl Listener {
                 });
                 let who = uid.map_or_else(|| "unknown".to_owned(), |uid| format!("uid {uid}"));
                 let caller = Caller { role, who, origin: CallerOrigin::UnixSocket };
-                Ok(AcceptedSocket { socket: Box::new(stream), caller, token_from: None })
+                Ok(AcceptedSocket { socket: ClientSocket::Unix(stream), caller, token_from: None })
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The connections of the API: each has a socket and the state machine of the protocol.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use crate::http::{Body, Connection, Limits, ListenerSettings, Response};
 use crate::ident::RequestId;
 use crate::time::{Mono, Now};
 use crate::timer::TimerQueue;
+use crate::tls::{Server, Validity};
 
 /// Maximum number of bytes of one read.
 const READ_BYTES: usize = 16 * 1024;
@@ -24,6 +25,9 @@ const ACCEPTED_MAX: usize = 64;
 /// and of administrators, in bytes. Above a limit, the connection in this group that holds the most
 /// memory is closed. So nobody can take the memory of those who may do more.
 const HELD_MAX_BYTES: [usize; 3] = [16 * 1024 * 1024, 64 * 1024 * 1024, 64 * 1024 * 1024];
+/// How often a TLS handshake that has begun goes before those that have not: for a second
+/// ClientHello, and for its end. A client that sends single bytes gains nothing further.
+const CONTINUATIONS_MAX: u8 = 2;
 /// The first token of a connection. No token is used twice.
 pub(in crate::agent) const FIRST_TOKEN: usize = 1 << 20;
 
@@ -39,6 +43,8 @@ pub(in crate::agent) struct Conns {
     /// The connections that did nothing when there were too many for the last time, each with
     /// whether its client takes no response, and since when.
     idle: BTreeSet<((bool, Mono), Token)>,
+    /// The connections whose TLS handshake can continue.
+    handshakes: VecDeque<Token>,
     next_token: usize,
     next_request: u64,
     /// The memory that the connections of each group hold, in bytes.
@@ -62,6 +68,7 @@ impl Conns {
             requests: BTreeMap::new(),
             timers: TimerQueue::new(),
             idle: BTreeSet::new(),
+            handshakes: VecDeque::new(),
             next_token: FIRST_TOKEN,
             next_request: 0,
             held: [0; HELD_MAX_BYTES.len()],
@@ -88,6 +95,16 @@ impl Conns {
         self.access.guests.of_socket = roles;
     }
 
+    /// Replaces the certificate for new connections, and the CAs of clients for all.
+    pub(in crate::agent) fn set_tls(&mut self, server: Box<dyn Server>) {
+        self.access.tls = Some(server.into());
+    }
+
+    /// When the certificate is valid; `None` without TLS.
+    pub(in crate::agent) fn validity(&self) -> Option<Validity> {
+        Some(self.access.tls.as_ref()?.validity())
+    }
+
     /// Accepts connections that wait at `listener`, and returns whether more may wait: the runs
     /// that are due come first.
     ///
@@ -102,7 +119,7 @@ impl Conns {
         wanted: &mut Vec<ConnRequest>,
     ) -> io::Result<bool> {
         for _ in 0..ACCEPTED_MAX {
-            match listener.accept(&self.access) {
+            match listener.accept(&self.access, now.mono) {
                 Ok(accepted) => {
                     if self.conns.len() >= self.max {
                         self.make_room(wanted);
@@ -119,18 +136,43 @@ impl Conns {
         Ok(true)
     }
 
-    /// Notes that a socket is ready.
-    pub(in crate::agent) fn ready(&mut self, event: &Event) {
-        if let Some(conn) = self.conns.get_mut(&event.token()) {
-            conn.readable |= event.is_readable();
-            conn.writable |= event.is_writable();
-            conn.is_ended |= event.is_read_closed();
-            // A response may have to wait for a long time before it continues. Do not wait for a
-            // client that is gone. In all other cases, the next write shows that.
-            if event.is_write_closed() && conn.streaming.is_some() {
-                conn.http.abort();
-            }
+    /// Notes that a socket is ready. Returns the connection if it must be pumped; one in a TLS
+    /// handshake waits for [`Conns::next_handshake`] instead.
+    pub(in crate::agent) fn ready(&mut self, event: &Event) -> Option<Token> {
+        let token = event.token();
+        let conn = self.conns.get_mut(&token)?;
+        conn.readable |= event.is_readable();
+        conn.writable |= event.is_writable();
+        conn.is_ended |= event.is_read_closed();
+        // A response may have to wait for a long time before it continues. Do not wait for a
+        // client that is gone. In all other cases, the next write shows that.
+        if event.is_write_closed() && conn.streaming.is_some() {
+            conn.http.abort();
         }
+        if conn.handshake_by().is_none() {
+            return Some(token);
+        }
+        if !std::mem::replace(&mut conn.is_queued, true) {
+            // Otherwise a client would wait behind all new ones again for each of its messages.
+            if (1..=CONTINUATIONS_MAX).contains(&conn.times_queued) {
+                self.handshakes.push_front(token);
+            } else {
+                self.handshakes.push_back(token);
+            }
+            conn.times_queued = conn.times_queued.saturating_add(1);
+        }
+        None
+    }
+
+    /// The next connection whose handshake can continue. It must then be pumped.
+    pub(in crate::agent) fn next_handshake(&mut self) -> Option<Token> {
+        let token = self.handshakes.pop_front()?;
+        self.conns.entry(token).and_modify(|conn| conn.is_queued = false);
+        Some(token)
+    }
+
+    pub(in crate::agent) fn has_handshakes(&self) -> bool {
+        !self.handshakes.is_empty()
     }
 
     /// Moves bytes between a socket and its state machine, and adds to `wanted` what the connection
@@ -178,7 +220,7 @@ impl Conns {
             *sum += count;
         }
         self.held[conn.group] -= conn.held;
-        (conn.group, conn.held) = (conn.group(), conn.http.held_bytes());
+        (conn.group, conn.held) = (conn.group(), conn.held_bytes());
         self.held[conn.group] += conn.held;
         if conn.http.is_done() {
             self.close(token, wanted);
@@ -259,6 +301,9 @@ impl Conns {
             let conn = self.conns.get_mut(&token);
             if let Some(conn) = conn.filter(|conn| conn.armed == Some(deadline)) {
                 conn.armed = None;
+                if conn.handshake_by().is_some_and(|by| by <= now.mono) {
+                    conn.http.abort();
+                }
                 conn.http.handle_timeout(now);
                 due.push(token);
             }
@@ -288,7 +333,7 @@ impl Conns {
         // The new connection is dropped if all others have a request that is being served, or if
         // the system is short of memory.
         if self.conns.len() >= self.max
-            || registry.register(&mut accepted.socket, token, Interest::READABLE).is_err()
+            || registry.register(accepted.socket.source(), token, Interest::READABLE).is_err()
         {
             return;
         }
@@ -332,7 +377,11 @@ impl Conns {
     }
 
     fn close(&mut self, token: Token, wanted: &mut Vec<ConnRequest>) {
-        let Some(conn) = self.conns.remove(&token) else { return };
+        let Some(mut conn) = self.conns.remove(&token) else { return };
+        // The client must see that a stream was cut off.
+        if let Some(tls) = conn.accepted.socket.tls().filter(|_| conn.streaming.is_none()) {
+            tls.close();
+        }
         self.held[conn.group] -= conn.held;
         wanted.extend(conn.streaming.map(ConnRequest::Cancel));
         if let Some(request) = conn.request {
@@ -343,11 +392,110 @@ impl Conns {
 
     fn arm(&mut self, token: Token) {
         let Some(conn) = self.conns.get_mut(&token) else { return };
-        let Some(deadline) = conn.http.poll_timeout() else { return };
+        let Some(deadline) = conn.handshake_by().or(conn.http.poll_timeout()) else { return };
         // When an earlier timer expires, the connection is armed again.
         if conn.armed.is_none_or(|armed| deadline < armed) {
             conn.armed = Some(deadline);
             self.timers.arm(deadline, token);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::net::TcpStream;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::time::Wall;
+    use crate::tls::Session;
+
+    /// A server for clients that send nothing.
+    #[derive(Debug)]
+    struct Unused;
+
+    impl Server for Unused {
+        fn accept(&self) -> io::Result<Box<dyn Session>> {
+            unreachable!()
+        }
+
+        fn validity(&self) -> Validity {
+            unreachable!()
+        }
+
+        fn check_client(&self, _: &dyn Session, _: Wall) -> Result<(), String> {
+            unreachable!()
+        }
+    }
+
+    /// Connections at a port for TLS, or for plain HTTP.
+    struct Port {
+        conns: Conns,
+        poll: mio::Poll,
+        now: Now,
+    }
+
+    impl Port {
+        /// A port that has accepted so many clients.
+        fn with<const COUNT: usize>(has_tls: bool) -> (Self, [TcpStream; COUNT]) {
+            let mut conns = Conns::new(ListenerSettings::default(), COUNT, ApiAccess::default());
+            if has_tls {
+                conns.set_tls(Box::new(Unused));
+            }
+            let listener = mio::net::TcpListener::bind(([127, 0, 0, 1], 0).into()).unwrap();
+            let address = listener.local_addr().unwrap();
+            let clients = [(); COUNT].map(|()| TcpStream::connect(address).unwrap());
+            let (poll, now) = (mio::Poll::new().unwrap(), crate::sys::clock::now());
+            let listener = Listener::Tcp(listener);
+            while conns.conns.len() < COUNT {
+                conns.accept(&listener, poll.registry(), now, &mut Vec::new()).unwrap();
+            }
+            (Self { conns, poll, now }, clients)
+        }
+
+        /// Passes on the next event, which must be for the queue of handshakes.
+        fn take_event(&mut self) {
+            let mut events = mio::Events::with_capacity(1);
+            self.poll.poll(&mut events, Some(Duration::from_secs(20))).unwrap();
+            assert_eq!(self.conns.ready(events.iter().next().unwrap()), None);
+        }
+
+        fn pump(&mut self, token: Token) {
+            self.conns.pump(token, self.poll.registry(), self.now, &mut Vec::new());
+        }
+    }
+
+    #[test]
+    fn a_begun_handshake_goes_first_twice_and_an_abandoned_one_costs_nothing() {
+        let (mut port, mut clients) = Port::with::<2>(true);
+        let mut send = |port: &mut Port, client: usize| {
+            clients[client].write_all(&[22]).unwrap();
+            port.take_event();
+        };
+        let next = |port: &mut Port| port.conns.next_handshake().map(|token| token.0 - FIRST_TOKEN);
+        send(&mut port, 0);
+        send(&mut port, 0);
+        send(&mut port, 1);
+        for wanted in [0, 0, 0, 1] {
+            assert_eq!(next(&mut port), Some(wanted));
+            send(&mut port, 0);
+        }
+        assert_eq!([next(&mut port), next(&mut port)], [Some(0), None]);
+        clients[0].shutdown(std::net::Shutdown::Write).unwrap();
+        port.take_event();
+        port.pump(Token(FIRST_TOKEN));
+        assert_eq!(port.conns.conns.len(), 1);
+    }
+
+    #[test]
+    fn a_handshake_has_less_time_than_an_idle_connection() {
+        for (has_tls, limit_s) in [(true, 10), (false, 60)] {
+            let (mut port, _client) = Port::with::<1>(has_tls);
+            port.now.mono = port.now.mono + Duration::from_secs(limit_s);
+            assert_eq!(port.conns.poll_timeout(), Some(port.now.mono));
+            port.conns.handle_timeouts(port.now).into_iter().for_each(|token| port.pump(token));
+            assert!(port.conns.is_empty());
         }
     }
 }

@@ -97,6 +97,8 @@ pub struct HostRule {
     pub names: Vec<String>,
     /// The origins of other sites whose pages may use the API, as browsers write them.
     pub origins: Vec<String>,
+    /// Whether the origin of this node's own pages begins with `https`.
+    pub is_https: bool,
 }
 
 /// The request header fields that are forwarded to the leader. Nodes identify a field by its
@@ -297,12 +299,13 @@ pub fn check_origin(hosts: &HostRule, request: &Request) -> Result<(), ApiError>
         (Some("same-origin" | "none"), None) => return Ok(()),
         _ => return refuse("Sec-Fetch-Site"),
     }
+    let scheme = if hosts.is_https { "https://" } else { "http://" };
     let mut origins = request.headers.all("Origin");
     match (origins.next(), origins.next()) {
         (None, None) => Ok(()),
         (Some(origin), None)
             if request.host.as_ref().is_some_and(|host| {
-                origin.strip_prefix("http://").is_some_and(|own| own.eq_ignore_ascii_case(host))
+                origin.strip_prefix(scheme).is_some_and(|own| own.eq_ignore_ascii_case(host))
             }) =>
         {
             Ok(())

@@ -1,24 +1,23 @@
-//! A client of the API for the commands that ask an agent. It finds the agent of this host by
-//! itself.
+//! Sends one request to an agent, and reads its response.
 
 use std::fmt;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::TcpStream;
-use std::os::unix::net::UnixStream;
+use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde_json::Value;
+
+use super::address::Url;
+use super::connect::{Connector, Link, Place};
 use crate::agent::secrets;
+use crate::cli::command::CommandLine;
 use crate::config::World;
+use crate::http::HTTPS_REQUIRED;
 use crate::text::escape_control;
 
-/// The socket of the packaged service.
-const SERVICE_SOCKET: &str = "/run/bellwether/api.sock";
-/// The packaged service, if it is installed.
-const SERVICE_UNIT: &str = "/usr/lib/systemd/system/bellwether.service";
-/// Where an agent without settings listens, in the folder that it was started in and at its port.
-const OTHERS: [&str; 2] = ["./bellwether.data/api.sock", "127.0.0.1:8080"];
+/// How much of an error response is read to find its code.
+const ERROR_MAX_BYTES: u64 = 1024;
 /// The longest head of an answer that is read.
 const HEAD_MAX_BYTES: u64 = 64 * 1024;
 const HEADERS_MAX: usize = 64;
@@ -39,11 +38,7 @@ pub(in crate::cli) const UNKNOWN: u8 = 4;
 
 /// An agent that has accepted a connection.
 pub(in crate::cli) struct Client {
-    stream: Stream,
-    /// The socket or the `HOST:PORT`.
-    address: String,
-    /// The value of the `Host` header.
-    host: String,
+    link: Link,
     /// The token to send, which the sockets of an agent do not need.
     token: Option<String>,
     /// More lines of the head of a request.
@@ -81,64 +76,27 @@ pub(in crate::cli) struct NoResponse {
     may_have_changed: bool,
 }
 
-enum Stream {
-    Tcp(TcpStream),
-    Unix(UnixStream),
-}
-
 impl Client {
-    /// Connects to the agent at `address`, which is the path of a socket or `HOST:PORT`. Without an
-    /// address, the environment variable `BELLWETHER_ADDR` and then the usual places decide.
+    /// Connects to the agent of a command. `timeout` limits how long it may say nothing.
     pub(in crate::cli) fn connect(
-        address: Option<&str>,
+        line: &CommandLine,
         world: &World,
+        timeout: Duration,
     ) -> Result<Self, NoResponse> {
-        let variable = world.variable("BELLWETHER_ADDR").filter(|text| !text.is_empty());
-        let places = match address.or(variable.as_deref()) {
-            Some(address) => vec![address],
-            None => [SERVICE_SOCKET].into_iter().chain(OTHERS).collect(),
-        };
-        let mut tried = Vec::new();
-        for place in places {
-            match Self::at(place) {
-                Ok(client) => return client.with_token(world),
-                Err(error) => tried.push(format!("{} ({})", escape_control(place), reason(&error))),
-            }
-        }
-        let hint = match address.is_none() && variable.is_none() {
-            true if Path::new(SERVICE_UNIT).exists() => {
-                "; is it running? systemctl status bellwether"
-            }
-            true => "; to start one: bellwether agent",
-            false => "",
-        };
-        let sentence = format!("no agent responds; tried {}{hint}", tried.join(", "));
-        Err(NoResponse { sentence, may_have_changed: false })
+        Self::new(Connector::new(line, world).connect(None, Some(timeout)), world)
     }
 
-    fn at(place: &str) -> io::Result<Self> {
-        if place.contains('/') && !place.starts_with("http://") {
-            let stream = Stream::Unix(UnixStream::connect(place)?);
-            return Ok(Self::of(stream, place, "localhost"));
-        }
-        let host = place.trim_start_matches("http://").trim_end_matches('/');
-        let stream = Stream::Tcp(TcpStream::connect(host)?);
-        Ok(Self::of(stream, place, host))
+    /// The client for a connection, with the token of the user if there is one.
+    pub(super) fn new(link: Result<Link, String>, world: &World) -> Result<Self, NoResponse> {
+        let refuse = |sentence| NoResponse { sentence, may_have_changed: false };
+        let link = link.map_err(refuse)?;
+        let token = if link.url.is_some() { token_of_user(world).map_err(refuse)? } else { None };
+        Ok(Self { link, token, fields: String::new() })
     }
 
-    fn of(stream: Stream, address: &str, host: &str) -> Self {
-        Self {
-            stream,
-            address: address.into(),
-            host: host.into(),
-            token: None,
-            fields: String::new(),
-        }
-    }
-
-    /// The address at which the agent was found.
-    pub(in crate::cli) fn address(&self) -> &str {
-        &self.address
+    /// Where the agent was found.
+    pub(super) fn place(&self) -> &Place {
+        &self.link.place
     }
 
     /// Adds header fields to the request.
@@ -152,37 +110,18 @@ impl Client {
         self
     }
 
-    /// Adds the token of the user, if there is one.
-    fn with_token(self, world: &World) -> Result<Self, NoResponse> {
-        let token = match self.stream {
-            Stream::Tcp(_) => {
-                let refuse = |sentence| NoResponse { sentence, may_have_changed: false };
-                token_of_user(world).map_err(refuse)?
-            }
-            Stream::Unix(_) => None,
-        };
-        Ok(Self { token, ..self })
-    }
-
-    /// Limits how long the agent may say nothing.
-    pub(in crate::cli) fn with_timeout(self, limit: Duration) -> Result<Self, NoResponse> {
-        let set = match &self.stream {
-            Stream::Tcp(stream) => stream.set_read_timeout(Some(limit)),
-            Stream::Unix(stream) => stream.set_read_timeout(Some(limit)),
-        };
-        set.map(|()| self).map_err(|error| NoResponse::of(&error, false))
-    }
-
     /// Sends a request and reads the head of the answer. `target` is a path with an optional query.
     pub(in crate::cli) fn request(
-        mut self,
+        self,
         method: &str,
         target: &str,
         sent: RequestBody,
     ) -> Result<ClientResponse, NoResponse> {
-        let host = &self.host;
+        let Link { mut stream, place, url } = self.link;
+        let (host, prefix) =
+            url.as_ref().map_or(("localhost", ""), |url| (&url.authority, &url.prefix));
         let mut head =
-            format!("{method} {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n");
+            format!("{method} {prefix}{target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n");
         if let Some(token) = &self.token {
             head.push_str(&format!("Authorization: Bearer {token}\r\n"));
         }
@@ -200,14 +139,21 @@ impl Client {
         }
         head.push_str(&self.fields);
         head.push_str("\r\n");
-        let written = self.stream.write_all(head.as_bytes()).and_then(|()| match sent {
+        let written = stream.write_all(head.as_bytes()).and_then(|()| match sent {
             RequestBody::Nothing => Ok(()),
-            RequestBody::Sized(body, length) => copy_exactly(body, length, &mut self.stream),
-            RequestBody::Stream(body) => copy_in_chunks(body, &mut self.stream),
+            RequestBody::Sized(body, length) => copy_exactly(body, length, &mut stream),
+            RequestBody::Stream(body) => copy_in_chunks(body, &mut stream),
         });
         // An agent may refuse a long body before it has read it, and its answer says why.
-        ClientResponse::read(self.stream, method != "HEAD")
-            .map_err(|error| NoResponse::of(&written.err().unwrap_or(error), is_change(method)))
+        let mut response = ClientResponse::read(stream, method != "HEAD")
+            .map_err(|error| NoResponse::of(&written.err().unwrap_or(error), is_change(method)))?;
+        match url.and_then(|url| response.misdirection(&url, target)) {
+            Some(why) => {
+                let sentence = format!("{}: {why}", escape_control(&place.address));
+                Err(NoResponse::new(sentence, response.status == 502 && is_change(method)))
+            }
+            None => Ok(response),
+        }
     }
 }
 
@@ -239,6 +185,47 @@ impl ClientResponse {
             504 => UNKNOWN,
             _ => REFUSED,
         }
+    }
+
+    /// What is wrong with the address, if the response shows that the API has not served the
+    /// request. Every response of an agent has the field `X-Whom`, which those of a proxy lack.
+    fn misdirection(&mut self, url: &Url, target: &str) -> Option<String> {
+        let field = |wanted: &str| {
+            let found = self.fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
+            found.map(|(_, value)| escape_control(value))
+        };
+        let is_json = field("Content-Type").is_some_and(|kind| kind.contains("json"));
+        let (is_agent, location) = (field("X-Whom").is_some() || is_json, field("Location"));
+        Some(match (self.status, is_agent) {
+            (400, true) if !url.is_https && self.has_code(HTTPS_REQUIRED) => {
+                format!("the port uses TLS; write https://{}{}", url.authority, url.prefix)
+            }
+            (301..=303 | 307 | 308, false) => format!(
+                "the server redirects to {}; give the address at which it serves the API",
+                location.unwrap_or_default()
+            ),
+            (400, false) if url.is_https => {
+                "the server responds with status 400; it may need --client-cert".into()
+            }
+            (400, false) => "the server responds with status 400; it may need https://".into(),
+            // Every agent has this path.
+            (404, _) if !is_agent || target == "/ready" => {
+                "the server has no API of an agent there; check the path".into()
+            }
+            (502, false) => "the proxy gets no response from the agent".into(),
+            _ => return None,
+        })
+    }
+
+    /// Whether the body is an error with this code. The body can still be read afterwards.
+    fn has_code(&mut self, code: &str) -> bool {
+        let mut start = Vec::new();
+        // Whoever reads the body gets the error again.
+        let _ = self.body.by_ref().take(ERROR_MAX_BYTES).read_to_end(&mut start);
+        let has_code = serde_json::from_slice::<Value>(&start).is_ok_and(|it| it["code"] == code);
+        let rest = std::mem::replace(&mut self.body, Box::new(io::empty()));
+        self.body = Box::new(Cursor::new(start).chain(rest));
+        has_code
     }
 
     /// The next part of the body, as soon as it has arrived; empty at the end.
@@ -427,16 +414,6 @@ fn copy_in_chunks(mut body: impl Read, to: &mut impl Write) -> io::Result<()> {
     }
 }
 
-/// Why a connection failed, in few words.
-fn reason(error: &io::Error) -> String {
-    match error.kind() {
-        ErrorKind::NotFound => "not there".into(),
-        ErrorKind::ConnectionRefused => "refused".into(),
-        ErrorKind::PermissionDenied => "only its owner and its group may use it".into(),
-        _ => error.to_string(),
-    }
-}
-
 fn is_change(method: &str) -> bool {
     !matches!(method, "GET" | "HEAD" | "OPTIONS")
 }
@@ -456,6 +433,10 @@ impl NoResponse {
             ErrorKind::WouldBlock => "timed out waiting for the agent".into(),
             _ => format!("the agent does not respond: {error}"),
         };
+        Self::new(sentence, may_have_changed)
+    }
+
+    fn new(sentence: String, may_have_changed: bool) -> Self {
         let unknown = "; it is unknown whether the change was made";
         let sentence = if may_have_changed { sentence + unknown } else { sentence };
         Self { sentence, may_have_changed }
@@ -468,32 +449,11 @@ impl fmt::Display for NoResponse {
     }
 }
 
-impl Read for Stream {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        match self {
-            Self::Tcp(stream) => stream.read(buffer),
-            Self::Unix(stream) => stream.read(buffer),
-        }
-    }
-}
-
-impl Write for Stream {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match self {
-            Self::Tcp(stream) => stream.write(bytes),
-            Self::Unix(stream) => stream.write(bytes),
-        }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs::{Permissions, create_dir_all, set_permissions, write};
     use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::net::UnixStream;
 
     use super::*;
 
@@ -502,7 +462,7 @@ mod tests {
         let (mut server, client) = UnixStream::pair().unwrap();
         server.write_all(text.as_bytes()).unwrap();
         drop(server);
-        let mut answer = ClientResponse::read(Stream::Unix(client), true)?;
+        let mut answer = ClientResponse::read(client, true)?;
         let mut body = String::new();
         answer.body.read_to_string(&mut body).map(|_| (answer.status, body))
     }

@@ -3,13 +3,15 @@
 //! All of them pass [`ApiClient::exchange`], which enforces the command's row in the table: a
 //! command that only reads cannot send a change, and one with `--dry-run` cannot send a real one.
 //!
-//! `http` finds the agent and speaks HTTP with it; `failure` turns its errors into messages and
-//! exit codes.
+//! `connect` finds the agent at its `address`, and `http` speaks HTTP with it; `failure` turns
+//! their errors into messages and exit codes.
 
+mod address;
+mod connect;
 pub(super) mod failure;
 pub(super) mod http;
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::io::{BufReader, Cursor, Read};
 use std::time::Duration;
 
@@ -23,6 +25,7 @@ use crate::cli::command::{CommandLine, Effect};
 use crate::config::World;
 pub(super) use crate::text::percent_encoded as in_path;
 use crate::text::{escape_control, nearest, quoted};
+use connect::{Connector, Place};
 use failure::Failure;
 use http::{Client, ClientResponse, NO_RESPONSE, RequestBody};
 
@@ -39,7 +42,8 @@ pub(super) struct ApiClient<'a> {
     world: &'a World,
     pub(super) timeout: Cell<Duration>,
     /// Where the first connection was accepted. What was checked there holds for no other agent.
-    address: OnceCell<String>,
+    place: OnceCell<Place>,
+    connector: RefCell<Connector<'a>>,
     has_dry_runs: OnceCell<bool>,
     has_warned: Cell<bool>,
 }
@@ -104,13 +108,13 @@ impl Request {
 
 impl<'a> ApiClient<'a> {
     pub(super) fn new(line: &'a CommandLine, world: &'a World) -> Self {
-        let (address, has_dry_runs) = (OnceCell::new(), OnceCell::new());
         Self {
             line,
             world,
             timeout: TIMEOUT.into(),
-            address,
-            has_dry_runs,
+            place: OnceCell::new(),
+            connector: Connector::new(line, world).into(),
+            has_dry_runs: OnceCell::new(),
             has_warned: false.into(),
         }
     }
@@ -128,12 +132,10 @@ impl<'a> ApiClient<'a> {
                 };
             }
         }
-        let address = self.address.get().map(String::as_str).or(self.line.option("addr"));
-        let mut client = Client::connect(address, self.world)?;
-        self.address.get_or_init(|| client.address().to_owned());
-        if request.has_timeout {
-            client = client.with_timeout(self.timeout.get())?;
-        }
+        let timeout = request.has_timeout.then(|| self.timeout.get());
+        let link = self.connector.borrow_mut().connect(self.place.get(), timeout);
+        let client = Client::new(link, self.world)?;
+        self.place.get_or_init(|| client.place().clone());
         let header = request.header.iter().map(|(name, value)| (*name, value.as_str()));
         let client = client.with_fields(header);
         let response = client.request(&request.method, &request.target, request.body)?;

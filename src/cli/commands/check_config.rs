@@ -13,7 +13,7 @@ use crate::cli::{UsageError, print};
 use crate::config::{World, load};
 use crate::exec::policy::UserState;
 use crate::launcher::{POLICY_KEYS, PolicyFile, parse_policy};
-use crate::sys::user;
+use crate::sys::{clock, user};
 use crate::text::escape_control;
 use crate::{key_value, settings};
 
@@ -137,6 +137,15 @@ fn check_configuration(path: &Path, reader: Reader, world: &World) -> Vec<String
     errors.extend(
         settings.mail_password_file.and_then(|path| secrets::read_password(&path, reader).err()),
     );
+    if let Some(files) = &settings.tls {
+        let now = clock::now().wall;
+        match files.read_valid(reader, now) {
+            Ok(server) => {
+                files.date_warning(server.validity(), now).inspect(|warning| warn!("{warning}"));
+            }
+            Err(error) => errors.push(error),
+        }
+    }
     errors
 }
 

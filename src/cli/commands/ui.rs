@@ -19,6 +19,7 @@ use crate::api::{check_origin, dashboard_page, read_tokens, token_line};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{Client, ClientResponse, RequestBody};
 use crate::cli::client::in_path;
+use crate::cli::command::CommandLine;
 use crate::cli::context::Context;
 use crate::config::World;
 use crate::http::{Body, Connection, ListenerSettings, Request, Response};
@@ -40,7 +41,7 @@ const MORE_ANSWERED: [&str; 3] = ["Accept-Ranges", "Content-Range", crate::api::
 
 /// What all connections share.
 struct Gate<'a> {
-    address: Option<&'a str>,
+    line: &'a CommandLine,
     world: &'a World,
     settings: Arc<ListenerSettings>,
     tokens: Mutex<TokenCheck>,
@@ -50,14 +51,13 @@ struct Gate<'a> {
 /// Prints the address of the dashboard, and serves it until the program is ended.
 pub(in crate::cli) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let refuse = |why: String| Failure::refused(why);
-    let (address, world) = (cx.line.option("addr"), cx.world);
     // Without an agent, this verb ends as the others do.
-    Client::connect(address, world)?;
+    Client::connect(cx.line, cx.world, TIMEOUT)?;
     let cannot_listen = |error: io::Error| refuse(format!("cannot listen on 127.0.0.1: {error}"));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(cannot_listen)?;
     let port = listener.local_addr().map_err(cannot_listen)?.port();
     let secret = new_token().map_err(refuse)?;
-    let gate = Gate::new(address, world, &secret).map_err(refuse)?;
+    let gate = Gate::new(cx.line, cx.world, &secret).map_err(refuse)?;
     cx.print(format!("http://127.0.0.1:{port}/ui/#t={secret}\n").as_bytes())?;
     log::info!("open this address in a browser on this host; Ctrl-C ends it");
     thread::scope(|scope| {
@@ -82,13 +82,13 @@ pub(in crate::cli) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 impl<'a> Gate<'a> {
     /// Lets only those in who know `secret`.
-    fn new(address: Option<&'a str>, world: &'a World, secret: &str) -> Result<Self, String> {
+    fn new(line: &'a CommandLine, world: &'a World, secret: &str) -> Result<Self, String> {
         let mut tokens = TokenCheck::default();
-        let line = token_line("ui", Role::Admin, secret)?;
-        tokens.accept_only(read_tokens(&line).map_err(|error| error.to_string())?);
+        let listed = token_line("ui", Role::Admin, secret)?;
+        tokens.accept_only(read_tokens(&listed).map_err(|error| error.to_string())?);
         let settings = ListenerSettings { whom: "ui".to_owned(), ..ListenerSettings::default() };
         let (tokens, connections) = (Mutex::new(tokens), AtomicUsize::new(0));
-        Ok(Self { address, world, settings: Arc::new(settings), tokens, connections })
+        Ok(Self { line, world, settings: Arc::new(settings), tokens, connections })
     }
 
     /// Answers the requests of one connection until it ends.
@@ -174,9 +174,7 @@ impl<'a> Gate<'a> {
         let fields = request.headers.iter().filter(|(name, _)| {
             SENT_FIELDS.iter().chain([&MORE_SENT]).any(|known| known.eq_ignore_ascii_case(name))
         });
-        let client = Client::connect(self.address, self.world);
-        client
-            .and_then(|client| client.with_timeout(TIMEOUT))
+        Client::connect(self.line, self.world, TIMEOUT)
             .and_then(|client| {
                 client.with_fields(fields).request(request.method.name(), &target(request), sent)
             })

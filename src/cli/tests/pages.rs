@@ -69,10 +69,12 @@ fn the_example_of_a_configuration_sets_nothing_and_each_of_its_lines_can_be_used
         let beside = match name {
             "worker-key" => "join = ",
             "notify-on" | "notify-after" | "notify-remind" => "notify-mail = ",
+            "client-cert-auth" => "trusted-ca-file = ",
+            "socket" => "http-addr = ",
             _ => line,
         };
         let mut text = example.clone();
-        for used in [line, "encrypt-file = ", beside] {
+        for used in [line, "encrypt-file = ", "cert-file = ", "key-file = ", beside] {
             text = text.replacen(&format!("\n#{used}"), &format!("\n{used}"), 1);
         }
         let mut file = tempfile::NamedTempFile::new().unwrap();

@@ -53,6 +53,7 @@ fn nothing_given_is_a_node_on_loopback() {
                 ..Settings::default()
             },
             http_addrs: vec!["127.0.0.1:8080".parse().unwrap()],
+            tls: None,
             hosts: HostRule::default(),
             guests: Guests::default(),
             node_name: "alpha.example".into(),
@@ -111,7 +112,9 @@ fn everything_given_arrives() {
             hosts: HostRule {
                 names: ["a.example", "b.example"].map(String::from).into(),
                 origins: ["http://c.example:81", "https://d.example"].map(String::from).into(),
+                is_https: false,
             },
+            tls: None,
             guests: Guests::default(),
             node_name: "beta".into(),
             tags: vec![pair("a", "2"), pair("m", ""), pair("z", "1")],
@@ -327,7 +330,7 @@ fn with_tokens_an_address_may_be_open_and_one_warning_says_that_they_are_not_enc
     let clear = |address: &str| {
         format!(
             "--token-file: tokens travel to {address} in clear text; unless you trust the network, \
-             listen on 127.0.0.1 behind a proxy with TLS"
+             set cert-file and key-file"
         )
     };
     for (flags, addresses, warnings) in [

@@ -1,0 +1,215 @@
+//! The files of TLS: reads them, and says when the certificate of the API is about to expire.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::secrets::{self, Reader};
+use crate::cron::civil::format_utc;
+use crate::text::escape_control;
+use crate::time::{Mono, Now, Wall};
+use crate::tls::{self, Identity, Pem, Server, Validity};
+
+/// Maximum size of a file with certificates, in bytes. The trust store of a system fits.
+const FILE_MAX_BYTES: u64 = 4 << 20;
+const DAY_MS: i64 = 86_400_000;
+/// How long before its end a certificate causes a warning.
+const WARN_BEFORE_MS: i64 = 14 * DAY_MS;
+/// A short-lived certificate causes it only in this last part of its life. ACME clients renew one
+/// when a third is left.
+const WARN_IN_LAST_PART: i64 = 5;
+
+/// The files with which the API serves TLS.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TlsFiles {
+    /// The certificate of this node, followed by those of the intermediate CAs.
+    pub certificate: PathBuf,
+    /// Its private key.
+    pub key: PathBuf,
+    /// The CAs of client certificates; `None` if clients need no certificate.
+    pub client_cas: Option<PathBuf>,
+}
+
+impl TlsFiles {
+    /// Reads all files, whatever the dates of the certificate are.
+    ///
+    /// # Errors
+    /// A message that describes the first unusable file and how to correct it.
+    pub(crate) fn read(&self, reader: Reader) -> Result<Box<dyn Server>, String> {
+        for path in self.client_cas.iter().chain([&self.certificate]) {
+            check_access(path, reader)?;
+        }
+        let identity = read_identity(&self.certificate, &self.key, reader)?;
+        let client_cas = self.client_cas.as_deref().map(read_public).transpose()?;
+        tls::server(&identity, client_cas.as_ref())
+    }
+
+    /// Reads all files.
+    ///
+    /// # Errors
+    /// Those of [`TlsFiles::read`], and a message if the certificate is not valid at `now`.
+    pub(crate) fn read_valid(&self, reader: Reader, now: Wall) -> Result<Box<dyn Server>, String> {
+        let server = self.read(reader)?;
+        self.date_error(server.validity(), now).map_or(Ok(server), Err)
+    }
+
+    /// What is wrong with the dates of the certificate at `now`.
+    pub(crate) fn date_error(&self, validity: Validity, now: Wall) -> Option<String> {
+        Some(format!("{}: a certificate {}", shown(&self.certificate), validity.error(now)?))
+    }
+
+    /// A warning if the certificate is valid at `now`, but not for much longer.
+    pub(crate) fn date_warning(&self, validity: Validity, now: Wall) -> Option<String> {
+        (warn_from(validity)..=validity.until).contains(&now).then(|| {
+            let (name, until) = (shown(&self.certificate), format_utc(validity.until));
+            format!("{name}: a certificate expires at {until}; renew it and reload the agent")
+        })
+    }
+}
+
+/// When to look at the dates of the certificate again: when they mean something else, and else
+/// once a day, so that the log repeats a warning.
+#[derive(Debug, Default)]
+pub(super) struct ExpiryTimer {
+    /// The last look holds from the first time until before the second.
+    holds: Option<(Wall, Wall)>,
+}
+
+impl ExpiryTimer {
+    /// Whether to look now. The clock may have been set in either direction.
+    pub(super) fn fires(&mut self, validity: Validity, now: Wall) -> bool {
+        if self.holds.is_some_and(|(from, before)| (from..before).contains(&now)) {
+            return false;
+        }
+        let changes = [validity.from, warn_from(validity), Wall(validity.until.0 + 1)];
+        let last = changes.into_iter().filter(|at| *at <= now).max();
+        let next = changes.into_iter().filter(|at| *at > now);
+        let next = next.fold(Wall(now.0.saturating_add(DAY_MS)), Wall::min);
+        self.holds = Some((last.unwrap_or(Wall(i64::MIN)), next));
+        true
+    }
+
+    /// When [`ExpiryTimer::fires`] must be called at the latest.
+    pub(super) fn poll_timeout(&self, now: Now) -> Option<Mono> {
+        let left_ms = self.holds?.1.ms_since(now.wall).clamp(0, DAY_MS);
+        Some(now.mono + Duration::from_millis(left_ms.unsigned_abs()))
+    }
+}
+
+fn warn_from(Validity { from, until }: Validity) -> Wall {
+    Wall(until.0 - (until.ms_since(from) / WARN_IN_LAST_PART).clamp(0, WARN_BEFORE_MS))
+}
+
+/// Reads a chain of certificates and its key, which must be private. Both may be in one file.
+///
+/// # Errors
+/// A message that describes what is wrong with a file and how to correct it.
+pub(crate) fn read_identity(chain: &Path, key: &Path, reader: Reader) -> Result<Identity, String> {
+    let chain = read_public(chain)?;
+    let bytes = secrets::read_private(key, reader)?.into_bytes();
+    Ok(Identity { chain, key: Pem { name: shown(key), bytes } })
+}
+
+/// Reads a file with certificates.
+///
+/// # Errors
+/// A message that describes what is wrong with the file.
+pub(crate) fn read_public(path: &Path) -> Result<Pem, String> {
+    let name = shown(path);
+    let failed = |error: std::io::Error| format!("{name}: cannot be read: {error}");
+    // Opening a FIFO would block forever.
+    if !fs::metadata(path).map_err(failed)?.is_file() {
+        return Err(format!("{name}: is not a file"));
+    }
+    let mut bytes = Vec::new();
+    let file = File::open(path).map_err(failed)?;
+    if file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)? as u64
+        > FILE_MAX_BYTES
+    {
+        return Err(format!("{name}: is larger than {FILE_MAX_BYTES} bytes"));
+    }
+    Ok(Pem { name, bytes })
+}
+
+/// Refuses a file with certificates that every user can change, or that the agent cannot read.
+fn check_access(path: &Path, reader: Reader) -> Result<(), String> {
+    // Reading the file reports this error.
+    let Ok(found) = fs::metadata(path) else { return Ok(()) };
+    let (name, mode) = (shown(path), found.mode());
+    let is_unreadable = match reader {
+        Reader::Agent(uid, gid) if uid != 0 && uid != found.uid() => {
+            mode & if gid == found.gid() { 0o040 } else { 0o004 } == 0
+        }
+        Reader::Agent(..) | Reader::Myself | Reader::UnknownAgent => false,
+    };
+    if found.is_file() && mode & 0o002 != 0 {
+        Err(format!("{name}: can be changed by every user; to fix it: chmod o-w '{name}'"))
+    } else if is_unreadable {
+        Err(format!("{name}: cannot be read by the user of the agent; see its owner and mode"))
+    } else {
+        Ok(())
+    }
+}
+
+fn shown(path: &Path) -> String {
+    escape_control(&path.to_string_lossy())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn a_warning_begins_before_the_end_and_the_timer_fires_at_each_change() {
+        let files = TlsFiles { certificate: "c".into(), key: "k".into(), client_cas: None };
+        let day = |days: i64, ms: i64| Wall(days * DAY_MS + ms);
+        for (life_days, warn_day) in [(365, 351), (90, 76), (5, 4)] {
+            let validity = Validity { from: day(0, 0), until: day(life_days, 0) };
+            let mut timer = ExpiryTimer::default();
+            for (now, fires, warns, fails) in [
+                (day(0, -1), true, false, true),
+                (day(0, 0), true, false, false),
+                (day(0, 1), false, false, false),
+                (day(warn_day, -1), true, false, false),
+                (day(warn_day, 0), true, true, false),
+                (day(warn_day + 1, -1), false, true, false),
+                (day(life_days, 0), true, true, false),
+                (day(life_days, 1), true, false, true),
+                (day(life_days + 1, 1), true, false, true),
+                (day(1, 0), true, false, false),
+            ] {
+                let found = (
+                    timer.fires(validity, now),
+                    files.date_warning(validity, now).is_some(),
+                    files.date_error(validity, now).is_some(),
+                );
+                assert_eq!(found, (fires, warns, fails), "{life_days} days, {now:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_file_of_certificates_is_regular_small_and_readable_for_the_agent() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(FILE_MAX_BYTES + 1).unwrap();
+        assert!(read_public(file.path()).err().unwrap().contains("is larger than"));
+        assert!(read_public(Path::new("/")).err().unwrap().contains("is not a file"));
+        let found = file.as_file().metadata().unwrap();
+        let (other, group) = (found.uid() + 1, found.gid());
+        for (mode, reader, wanted) in [
+            (0o644, Reader::Agent(other, group + 1), ""),
+            (0o640, Reader::Agent(other, group), ""),
+            (0o640, Reader::Agent(other, group + 1), "cannot be read by"),
+            (0o600, Reader::Myself, ""),
+            (0o666, Reader::Myself, "chmod o-w"),
+        ] {
+            fs::set_permissions(file.path(), fs::Permissions::from_mode(mode)).unwrap();
+            let error = check_access(file.path(), reader).err().unwrap_or_default();
+            assert!(error.contains(wanted) && error.is_empty() == wanted.is_empty(), "{error}");
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Parses the address of an agent: the path of a socket, `HOST:PORT`, or a URL.
+
+use std::net::{Ipv6Addr, TcpStream};
+
+const SCHEMES: &str = "a URL begins with https:// or http://";
+
+/// Where an agent listens.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Address {
+    /// The path of a Unix socket.
+    Socket(String),
+    Url(Url),
+}
+
+/// The address of an agent in the network, or of a proxy before it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Url {
+    pub(super) is_https: bool,
+    /// `HOST[:PORT]` as it was written.
+    pub(super) authority: String,
+    /// A name, or an IP address without brackets.
+    pub(super) host: String,
+    port: u16,
+    /// What the paths of all requests begin with. It does not end with `/`.
+    pub(super) prefix: String,
+}
+
+impl Address {
+    /// Parses what a user has written.
+    ///
+    /// # Errors
+    /// A message that says what would be right. It omits `text`, which may have a password.
+    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+        let (is_https, default_port, rest) = match text.split_once("://") {
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => (true, Some(443), rest),
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, Some(80), rest),
+            Some(_) => return Err(SCHEMES),
+            None if text.starts_with("https:/") || text.starts_with("http:/") => {
+                return Err(SCHEMES);
+            }
+            None if text.contains('/') => return Ok(Self::Socket(text.into())),
+            None => (false, None, text),
+        };
+        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        if authority.contains('@') {
+            return Err("a URL has no user or password; see BELLWETHER_TOKEN_FILE");
+        }
+        if !rest.bytes().all(|byte| byte.is_ascii_graphic()) || rest.contains(['?', '#']) {
+            return Err("a URL has no query, fragment or white space, and only ASCII characters");
+        }
+        let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
+            Some((host, port)) => (host, port.parse().map_err(|_| "the port is not a number")?),
+            None => (authority, default_port.ok_or("write HOST:PORT, a URL, or a path with a /")?),
+        };
+        let host = match host.strip_prefix('[').and_then(|inner| inner.strip_suffix(']')) {
+            Some(inner) => inner,
+            None if host.is_empty() => return Err("the host is missing"),
+            None if host.contains(':') && host.parse::<Ipv6Addr>().is_err() => {
+                return Err("write an IPv6 address in brackets, as in [::1]:8080");
+            }
+            None => host,
+        };
+        let (authority, prefix) = (authority.into(), path.trim_end_matches('/').into());
+        Ok(Self::Url(Url { is_https, authority, host: host.into(), port, prefix }))
+    }
+}
+
+impl Url {
+    pub(super) fn connect(&self) -> std::io::Result<TcpStream> {
+        TcpStream::connect((self.host.as_str(), self.port))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_a_socket_or_has_a_host_a_port_and_a_prefix() {
+        for (text, wanted) in [
+            ("./api.sock", "socket ./api.sock"),
+            ("a:1", "false a 1 "),
+            ("http://a:1/", "false a 1 "),
+            ("http://a/cron/", "false a 80 /cron"),
+            ("HTTPS://a", "true a 443 "),
+            ("https://[::1]/x/y", "true ::1 443 /x/y"),
+            ("https://[::1]:8443", "true ::1 8443 "),
+            ("a", "write HOST:PORT"),
+            ("htps://a", "a URL begins with"),
+            ("https:/a", "a URL begins with"),
+            ("https://", "the host is missing"),
+            ("https://a:65536", "the port is not"),
+            ("https://::1", "write an IPv6 address in brackets"),
+            ("https://u:secret@a", "a URL has no user"),
+            ("https://a/x?y", "a URL has no query"),
+            ("https://a/x\r\nHost: b", "a URL has no query"),
+        ] {
+            let found = match Address::parse(text) {
+                Ok(Address::Socket(path)) => format!("socket {path}"),
+                Ok(Address::Url(Url { is_https, host, port, prefix, .. })) => {
+                    format!("{is_https} {host} {port} {prefix}")
+                }
+                Err(why) => why.get(..wanted.len()).unwrap_or(why).to_owned(),
+            };
+            assert_eq!(found, wanted, "{text}");
+        }
+    }
+}

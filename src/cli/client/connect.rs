@@ -1,0 +1,252 @@
+//! Finds the agent of a command and connects to it, with TLS if its address says so.
+
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::address::{Address, Url};
+use crate::agent::secrets::Reader;
+use crate::agent::{API_SOCKET, certificates};
+use crate::cli::command::{CA_FILE, CLIENT_CERT, CLIENT_KEY, CommandLine, Opt};
+use crate::config::{World, load};
+use crate::settings::types::variable_name;
+use crate::text::escape_control;
+use crate::tls::{self, Stream, Trusted};
+
+/// The socket of the packaged service, and that of an agent without settings in this directory.
+const SOCKETS: [&str; 2] = ["/run/bellwether/api.sock", "./bellwether.data/api.sock"];
+/// Where an agent without settings listens.
+const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
+/// The packaged service, if it is installed.
+const SERVICE_UNIT: &str = "/usr/lib/systemd/system/bellwether.service";
+/// The trust store of Debian and Alpine, of Fedora, of openSUSE, and of other systems.
+const TRUST_STORES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+/// How long a server may be silent in a handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// An address at which to look for an agent.
+#[derive(Clone, Debug)]
+pub(super) struct Place {
+    pub(super) address: String,
+    /// The file with the certificate of this agent, if the address comes from its settings.
+    certificate: Option<PathBuf>,
+}
+
+/// A connection to an agent, after the handshake.
+pub(super) struct Link {
+    pub(super) stream: Box<dyn Stream>,
+    pub(super) place: Place,
+    /// `None` for a Unix socket.
+    pub(super) url: Option<Url>,
+}
+
+/// Connects to the agents that a command line and the environment name.
+pub(super) struct Connector<'a> {
+    line: &'a CommandLine,
+    world: &'a World,
+    /// The settings of TLS, once they are read.
+    tls: Option<Rc<dyn tls::Client>>,
+}
+
+/// Why there is no connection.
+enum ConnectError {
+    /// Nothing listens there.
+    Absent(io::Error),
+    /// Another reason, as a message.
+    Unusable(String),
+}
+
+impl From<String> for ConnectError {
+    fn from(message: String) -> Self {
+        Self::Unusable(message)
+    }
+}
+
+impl<'a> Connector<'a> {
+    pub(super) fn new(line: &'a CommandLine, world: &'a World) -> Self {
+        Self { line, world, tls: None }
+    }
+
+    /// Connects to `known`, or else to the address in `--addr` or `BELLWETHER_ADDR`, or else to the
+    /// agent of this host. Later reads fail after `timeout` without a byte.
+    ///
+    /// # Errors
+    /// A message that says what to do.
+    pub(super) fn connect(
+        &mut self,
+        known: Option<&Place>,
+        timeout: Option<Duration>,
+    ) -> Result<Link, String> {
+        let named = known.cloned().or_else(|| self.given("addr").map(Place::at));
+        let hint = match named {
+            Some(_) => "",
+            None if Path::new(SERVICE_UNIT).exists() => {
+                "; is it running? systemctl status bellwether"
+            }
+            None => "; to start one: bellwether agent",
+        };
+        let places = match named {
+            Some(place) => Box::new([place].into_iter()),
+            None => self.places_of_host(),
+        };
+        let mut tried = Vec::new();
+        for place in places {
+            match self.open(&place, timeout) {
+                Ok((stream, url)) => return Ok(Link { stream, place, url }),
+                Err(ConnectError::Unusable(message)) => return Err(message),
+                Err(ConnectError::Absent(error)) => {
+                    tried.push(format!("{} ({})", escape_control(&place.address), reason(&error)));
+                }
+            }
+        }
+        Err(format!("no agent responds; tried {}{hint}", tried.join(", ")))
+    }
+
+    /// Where the agent of this host may listen. The settings are read only if they are needed.
+    fn places_of_host(&self) -> Box<dyn Iterator<Item = Place> + 'a> {
+        let world = self.world;
+        let is_named = self.variable(&variable_name("config")).is_some();
+        if let Some(places) = is_named.then(|| places_with_tls(world)).flatten() {
+            return Box::new(places.into_iter());
+        }
+        let others = std::iter::once_with(|| {
+            places_with_tls(world).unwrap_or_else(|| vec![Place::at(DEFAULT_ADDRESS)])
+        });
+        let others = others.flatten().filter(|place| !SOCKETS.contains(&&*place.address));
+        Box::new(SOCKETS.map(Place::at).into_iter().chain(others))
+    }
+
+    fn open(
+        &mut self,
+        place: &Place,
+        timeout: Option<Duration>,
+    ) -> Result<(Box<dyn Stream>, Option<Url>), ConnectError> {
+        let address = Address::parse(&place.address);
+        match address.map_err(|why| format!("the address of the agent is invalid: {why}"))? {
+            Address::Socket(path) => {
+                let stream = UnixStream::connect(path).map_err(ConnectError::Absent)?;
+                stream.set_read_timeout(timeout).map_err(ConnectError::Absent)?;
+                Ok((Box::new(stream), None))
+            }
+            Address::Url(url) => Ok((self.open_url(place, &url, timeout)?, Some(url))),
+        }
+    }
+
+    fn open_url(
+        &mut self,
+        place: &Place,
+        url: &Url,
+        timeout: Option<Duration>,
+    ) -> Result<Box<dyn Stream>, ConnectError> {
+        let about = |why: &str| format!("{}: {why}", escape_control(&place.address));
+        // Whoever gives such an option expects that the token is encrypted.
+        let is_given = |option: &&Opt| self.line.has(option.name);
+        match (url.is_https, [CA_FILE, CLIENT_CERT].iter().find(is_given), tls::UNSUPPORTED) {
+            (false, Some(option), _) => {
+                let why = format!("--{} needs an address that begins with https://", option.name);
+                return Err(about(&why).into());
+            }
+            (true, _, Some(why)) => return Err(about(why).into()),
+            _ => {}
+        }
+        let socket = url.connect().map_err(ConnectError::Absent)?;
+        let limit = |socket: &TcpStream, timeout| {
+            socket.set_read_timeout(timeout).map_err(ConnectError::Absent)
+        };
+        if !url.is_https {
+            limit(&socket, timeout)?;
+            return Ok(Box::new(socket));
+        }
+        // Without this option, the request waits for the acknowledgement of the handshake.
+        let _ = socket.set_nodelay(true);
+        limit(&socket, Some(timeout.unwrap_or(Duration::MAX).min(HANDSHAKE_TIMEOUT)))?;
+        let copy = Box::new(socket.try_clone().map_err(ConnectError::Absent)?);
+        let stream = self.tls(place)?.connect(&url.host, copy).map_err(|why| about(&why))?;
+        limit(&socket, timeout)?;
+        Ok(stream)
+    }
+
+    fn tls(&mut self, place: &Place) -> Result<Rc<dyn tls::Client>, String> {
+        if let Some(client) = &self.tls {
+            return Ok(Rc::clone(client));
+        }
+        let trusted = match &place.certificate {
+            Some(path) => Trusted::Exactly(certificates::read_public(path)?),
+            None => Trusted::Authorities(certificates::read_public(&self.ca_file()?)?),
+        };
+        let identity = match (self.given(CLIENT_CERT.name), self.given(CLIENT_KEY.name)) {
+            (Some(chain), key) => {
+                let key = Path::new(key.as_ref().unwrap_or(&chain));
+                Some(certificates::read_identity(Path::new(&chain), key, Reader::Myself)?)
+            }
+            (None, Some(_)) => return Err("--client-key needs --client-cert".into()),
+            (None, None) => None,
+        };
+        let client = tls::client(&trusted, identity.as_ref())?;
+        Ok(Rc::clone(self.tls.insert(client.into())))
+    }
+
+    fn ca_file(&self) -> Result<PathBuf, String> {
+        let named = self.given(CA_FILE.name).or_else(|| self.variable("SSL_CERT_FILE"));
+        let of_system = || TRUST_STORES.iter().map(PathBuf::from).find(|path| path.exists());
+        named.map(PathBuf::from).or_else(of_system).ok_or_else(|| {
+            "this host has no trust store; give --ca-file, or install ca-certificates".into()
+        })
+    }
+
+    /// The value of an option, or else of its variable.
+    fn given(&self, option: &str) -> Option<String> {
+        self.line.option(option).map(Into::into).or_else(|| self.variable(&variable_name(option)))
+    }
+
+    fn variable(&self, name: &str) -> Option<String> {
+        self.world.variable(name).filter(|text| !text.is_empty())
+    }
+}
+
+impl Place {
+    fn at(address: impl Into<String>) -> Self {
+        Self { address: address.into(), certificate: None }
+    }
+}
+
+/// Where the agent listens, if the settings of this host have TLS. The default address would refuse
+/// a request then, and the certificate seldom has a name for the loopback device.
+fn places_with_tls(world: &World) -> Option<Vec<Place>> {
+    let settings = load::load(Vec::new(), world).ok()?;
+    let tls = settings.tls?;
+    let socket = |path: PathBuf| {
+        let has_slash = path.components().nth(1).is_some();
+        Place::at(if has_slash { path } else { Path::new(".").join(path) }.to_string_lossy())
+    };
+    let port = settings.http_addrs.first().map(|&bound| {
+        let ip = match bound {
+            _ if !bound.ip().is_unspecified() => bound.ip(),
+            SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+            SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+        };
+        let address = format!("https://{}", SocketAddr::new(ip, bound.port()));
+        Place { address, certificate: Some(tls.certificate) }
+    });
+    let sockets = settings.values.socket.into_iter();
+    let sockets = sockets.chain([settings.values.data_dir.join(API_SOCKET)]).map(socket);
+    Some(sockets.chain(port).collect())
+}
+
+/// Why a connection failed, in few words.
+fn reason(error: &io::Error) -> String {
+    match error.kind() {
+        ErrorKind::NotFound => "not there".into(),
+        ErrorKind::ConnectionRefused => "refused".into(),
+        ErrorKind::PermissionDenied => "only its owner and its group may use it".into(),
+        _ => error.to_string(),
+    }
+}

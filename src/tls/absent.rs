@@ -1,0 +1,19 @@
+//! Stands in for `engine` in a program without the Cargo feature `tls`.
+
+use super::{Client, Identity, NOT_BUILT, Pem, Server, Trusted};
+
+/// Refuses to make a server.
+///
+/// # Errors
+/// Always.
+pub fn server(_: &Identity, _: Option<&Pem>) -> Result<Box<dyn Server>, String> {
+    Err(NOT_BUILT.into())
+}
+
+/// Refuses to make a client.
+///
+/// # Errors
+/// Always.
+pub fn client(_: &Trusted, _: Option<&Identity>) -> Result<Box<dyn Client>, String> {
+    Err(NOT_BUILT.into())
+}

@@ -1,0 +1,153 @@
+//! The side of the command line, and what it tells the user if a handshake fails.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::sync::Arc;
+
+use rustls::client::Resumption;
+use rustls::pki_types::ServerName;
+use rustls::{CertificateError, ClientConfig, ClientConnection, Error};
+
+use super::trust::{self, TrustedServers};
+use super::{PROVIDER, pem};
+use crate::text::{abridged, escape_control, quoted};
+use crate::tls::{Client, Identity, Stream, Trusted};
+
+/// Most names of a certificate in a message.
+const NAMES_MAX: usize = 5;
+
+/// A client that accepts the `trusted` servers, and shows `identity` to those that ask.
+///
+/// # Errors
+/// A message that names the unusable file.
+pub fn client(trusted: &Trusted, identity: Option<&Identity>) -> Result<Box<dyn Client>, String> {
+    let builder = ClientConfig::builder_with_provider(PROVIDER.clone());
+    let builder = builder.with_safe_default_protocol_versions().map_err(|why| why.to_string())?;
+    let servers = Arc::new(TrustedServers::new(trusted)?);
+    let builder = builder.dangerous().with_custom_certificate_verifier(servers);
+    let mut config = match identity {
+        Some(identity) => builder.with_client_cert_resolver(pem::identity(identity)?.0),
+        None => builder.with_no_client_auth(),
+    };
+    config.alpn_protocols = vec![b"http/1.1".into()];
+    config.resumption = Resumption::disabled();
+    let (Trusted::Authorities(file) | Trusted::Exactly(file)) = trusted;
+    let (trusted_file, is_pinned) = (file.name.clone(), matches!(trusted, Trusted::Exactly(_)));
+    Ok(Box::new(RustlsClient { config: Arc::new(config), trusted_file, is_pinned }))
+}
+
+struct RustlsClient {
+    config: Arc<ClientConfig>,
+    trusted_file: String,
+    /// Whether only the first certificate in that file is accepted.
+    is_pinned: bool,
+}
+
+impl Client for RustlsClient {
+    fn connect(&self, host: &str, mut socket: Box<dyn Stream>) -> Result<Box<dyn Stream>, String> {
+        let name = ServerName::try_from(host.to_owned());
+        let name = name.map_err(|_| format!("{} is not the name of a host", quoted(host)))?;
+        let tls = ClientConnection::new(Arc::clone(&self.config), name);
+        let mut tls = tls.map_err(|error| error.to_string())?;
+        while tls.is_handshaking() {
+            tls.complete_io(&mut socket).map_err(|error| self.advice(&error, host))?;
+        }
+        Ok(Box::new(RustlsStream { tls, socket }))
+    }
+}
+
+impl RustlsClient {
+    fn advice(&self, error: &io::Error, host: &str) -> String {
+        let plain = "if the agent has no cert-file, its address begins with http://";
+        match (error.get_ref().and_then(|inner| inner.downcast_ref()), error.kind()) {
+            (Some(Error::InvalidCertificate(error)), _) => self.about_certificate(error, host),
+            (Some(Error::InvalidMessage(_)), _) => format!("the port does not use TLS; {plain}"),
+            (Some(Error::AlertReceived(alert)), _) => format!(
+                "the server refuses the TLS handshake ({alert:?}); see its log, and whether it \
+                 needs --client-cert"
+            ),
+            (None, ErrorKind::WouldBlock) => format!("the TLS handshake timed out; {plain}"),
+            (None, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
+                format!("the server closed the connection in the TLS handshake; {plain}")
+            }
+            (Some(_) | None, _) => format!("the TLS handshake failed: {error}"),
+        }
+    }
+
+    fn about_certificate(&self, error: &CertificateError, host: &str) -> String {
+        let file = &self.trusted_file;
+        let what = trust::describe(error, file);
+        let what = match error {
+            CertificateError::UnknownIssuer if self.is_pinned => {
+                format!("is not the one in {file}; if that was renewed, reload the agent")
+            }
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(
+                "{what}; name the certificate of its CA, or the certificate itself if it is \
+                 self-signed, with --ca-file or BELLWETHER_CA_FILE"
+            ),
+            CertificateError::ExpiredContext { .. } => {
+                format!("{what}; renew it and reload the server")
+            }
+            CertificateError::NotValidYetContext { .. } => {
+                format!("{what}; check the clock of this host")
+            }
+            CertificateError::NotValidForNameContext { presented, .. } => {
+                wrong_name(host, presented)
+            }
+            _ => what,
+        };
+        format!("the certificate of the server {what}")
+    }
+}
+
+/// A blocking connection. Unlike that of rustls, it can be read after a write has failed: a server
+/// may refuse a long body and close, and its response says why.
+struct RustlsStream {
+    tls: ClientConnection,
+    socket: Box<dyn Stream>,
+}
+
+impl Read for RustlsStream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.tls.wants_read() && self.tls.read_tls(&mut self.socket)? > 0 {
+            self.tls.process_new_packets().map_err(io::Error::other)?;
+        }
+        self.tls.reader().read(buffer).map_err(|error| match error.kind() {
+            // Without its text, which is for programmers.
+            ErrorKind::UnexpectedEof => ErrorKind::UnexpectedEof.into(),
+            _ => error,
+        })
+    }
+}
+
+impl Write for RustlsStream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let count = self.tls.writer().write(bytes)?;
+        self.flush().map(|()| count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        while self.tls.wants_write() {
+            match self.tls.write_tls(&mut self.socket) {
+                Ok(0) => return Err(ErrorKind::WriteZero.into()),
+                Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// `presented` has the names in the certificate, as in `DnsName("a")` and `IpAddress(::1)`.
+fn wrong_name(host: &str, presented: &[String]) -> String {
+    let bare = |name: &String| {
+        let inner = name.split_once('(').map_or(&**name, |(_, inner)| inner);
+        escape_control(inner.trim_matches(['"', ')']))
+    };
+    let names: Vec<_> = presented.iter().map(bare).collect();
+    let kind = if host.parse::<core::net::IpAddr>().is_ok() { "IP" } else { "DNS" };
+    let remedy = format!("make a certificate with subjectAltName={kind}:{host}");
+    if names.is_empty() {
+        return format!("has no subjectAltName, and its common name does not count; {remedy}");
+    }
+    format!("is for {}, not for {host}; use such a name, or {remedy}", abridged(&names, NAMES_MAX))
+}

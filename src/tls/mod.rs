@@ -1,0 +1,146 @@
+//! TLS 1.2 and 1.3 for the API and the command line.
+//!
+//! The agent gets a [`Server`] from [`server`], and a command gets a [`Client`] from [`client`].
+//! Both take the contents of files; `agent::certificates` reads them. `engine` implements the
+//! traits with rustls. Without the Cargo feature `tls`, both functions return an error.
+//! `docs/tls.md` has the rules.
+#![forbid(unsafe_code)]
+
+#[cfg(feature = "tls")]
+mod engine;
+#[cfg(feature = "tls")]
+pub use engine::{client, server};
+
+#[cfg(not(feature = "tls"))]
+mod absent;
+#[cfg(not(feature = "tls"))]
+pub use absent::{client, server};
+
+use std::fmt::Debug;
+use std::io::{self, Read, Write};
+
+use crate::cron::civil::format_utc;
+use crate::time::Wall;
+
+/// What a program without TLS says to settings and addresses that need it; `None` if it has TLS.
+pub const UNSUPPORTED: Option<&str> = if cfg!(feature = "tls") { None } else { Some(NOT_BUILT) };
+const NOT_BUILT: &str = "this program was built without TLS; build it with the Cargo feature tls";
+
+/// A file with certificates or a key in the PEM format. It has no `Debug`, because of the key.
+pub struct Pem {
+    /// The name of the file, for messages.
+    pub name: String,
+    /// Its content.
+    pub bytes: Vec<u8>,
+}
+
+/// What one side proves itself with.
+pub struct Identity {
+    /// Its own certificate, followed by those of the intermediate CAs.
+    pub chain: Pem,
+    /// The private key of the first certificate.
+    pub key: Pem,
+}
+
+/// The servers that a client accepts.
+pub enum Trusted {
+    /// Those whose certificate is in this file or is issued by one in it, and has their name.
+    Authorities(Pem),
+    /// Only the one that has the first certificate in this file, under any name.
+    Exactly(Pem),
+}
+
+/// The time in which all certificates of a chain are valid. It includes both ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Validity {
+    /// Its beginning.
+    pub from: Wall,
+    /// Its end.
+    pub until: Wall,
+}
+
+impl Validity {
+    /// What is wrong at `now`, as the predicate of a sentence about a certificate.
+    pub fn error(self, now: Wall) -> Option<String> {
+        if now > self.until {
+            Some(format!("expired at {}", format_utc(self.until)))
+        } else {
+            (now < self.from).then(|| format!("is not valid before {}", format_utc(self.from)))
+        }
+    }
+}
+
+/// A certificate with its key, and the CAs of clients.
+pub trait Server: Debug {
+    /// The state of a new connection.
+    ///
+    /// # Errors
+    /// If the system has no random numbers.
+    fn accept(&self) -> io::Result<Box<dyn Session>>;
+
+    /// When the certificate is valid.
+    fn validity(&self) -> Validity;
+
+    /// Checks the client of `session`, which may come from an earlier `Server`. A handshake only
+    /// proves that the client has the key of its certificate, so that a client without a valid one
+    /// can check the health of the node, and can be told in HTTP what is wrong.
+    ///
+    /// # Errors
+    /// A message for the client, if a certificate is required and it has no valid one.
+    fn check_client(&self, session: &dyn Session, now: Wall) -> Result<(), String>;
+}
+
+/// The state of one connection of a server. It owns no socket, and never waits.
+pub trait Session: Debug {
+    /// Reads from `socket` once, and decrypts the complete records. Call it only if there is no
+    /// plaintext to read.
+    ///
+    /// # Errors
+    /// Those of the socket, and `InvalidData` if the protocol fails. Then send the alert.
+    fn receive(&mut self, socket: &mut dyn Read) -> io::Result<()>;
+
+    /// Whether [`Session::read`] has bytes or the end of the stream.
+    fn has_input(&self) -> bool;
+
+    /// Takes plaintext. Returns 0 at the end of the stream.
+    ///
+    /// # Errors
+    /// `WouldBlock` if there is none.
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize>;
+
+    /// Encrypts the beginning of `bytes`, and returns its length.
+    ///
+    /// # Errors
+    /// If the protocol has failed.
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize>;
+
+    /// Writes all waiting records to `socket`.
+    ///
+    /// # Errors
+    /// Those of the socket. The rest of the records keeps waiting.
+    fn send(&mut self, socket: &mut dyn Write) -> io::Result<()>;
+
+    /// Adds the record that tells the client that nothing was cut off.
+    fn close(&mut self);
+
+    /// Whether the handshake is incomplete.
+    fn is_handshaking(&self) -> bool;
+
+    /// The certificates of the client in the DER format, its own first. They are not checked.
+    fn client_chain(&self) -> Vec<&[u8]>;
+}
+
+/// Whom a command trusts, and its own certificate.
+pub trait Client {
+    /// Completes a handshake over the blocking `socket` with the server `host`, which is a name or
+    /// an IP address.
+    ///
+    /// # Errors
+    /// A message that says what to do.
+    fn connect(&self, host: &str, socket: Box<dyn Stream>) -> Result<Box<dyn Stream>, String>;
+}
+
+/// A connection in both directions.
+pub trait Stream: Read + Write {}
+
+impl<S: Read + Write> Stream for S {}
