@@ -53,6 +53,16 @@ check "it is not repeated" fails logs 'notification failed'
 check "Ann has one mail" test "$(has_mail '^Subject: ' | wc -l)" = 1
 check "the test fails" fails bellwether job notify-test relay
 
+step "an address that is deferred gets the mail later"
+check "one address per mail" postconf smtpd_recipient_limit=1
+check "postfix starts" systemctl restart postfix@-
+: >/var/mail/ann
+fails_for deferred "\"owner_email\": \"root@$name, ann@$name\""
+until_true 30 "Ann has the mail" has_mail '^Subject: .* deferred'
+until_true 10 "the log names the address" logs "ann@$name: 452 "
+postconf -X smtpd_recipient_limit
+check "postfix starts" systemctl restart postfix@-
+
 step "without a password, the certificate of another host is not verified"
 configure "mail-host = $name"
 fails_for remote "\"owner_email\": \"ann@$name\""

@@ -50,7 +50,7 @@ fn serve_with(answers: &'static [&'static str]) -> (SocketAddr, Receiver<Request
 }
 
 /// Starts a mail server, and passes on what clients send in each connection. It rejects addresses
-/// with the word `gone`.
+/// with the word `gone`, and defers those with `grey` that are not the first.
 fn serve_mail() -> (SocketAddr, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
@@ -69,6 +69,9 @@ fn serve_mail() -> (SocketAddr, Receiver<String>) {
                     "EHLO" => "250 AUTH GSSAPI NTLM PLAIN",
                     "AUTH" if line != "AUTH PLAIN" => "535 not this way",
                     "RCPT" if line.contains("gone") => "550 no such user",
+                    "RCPT" if line.contains("grey") && said.matches("RCPT").count() > 1 => {
+                        "450 later"
+                    }
                     "AUTH" => "334 ",
                     "QUIT" => "221 bye",
                     _ if said.contains("AUTH") && !said.contains("MAIL") => "235 welcome",
@@ -220,6 +223,36 @@ fn a_check_learns_only_the_last_thing_that_has_happened() {
 }
 
 #[test]
+fn with_a_key_a_check_expects_the_next_success_when_the_job_is_due() {
+    let (address, requests) = serve();
+    let config = format!(
+        "url = \"http://{address}/key\"\napi-url = \"http://{address}/api\"\napi-key = \"k\"\n"
+    );
+    let now = std::time::UNIX_EPOCH.elapsed().expect("a time").as_millis() as i64;
+    let week = bellwether::cron::civil::format_utc(bellwether::time::Wall(now + 604_800_000));
+    for (event, next, wanted) in [
+        ("failure", json!(week), None),
+        ("success", json!(null), None),
+        ("success", json!(week), Some(611_900..=612_000)),
+        ("recovery", json!("2001-01-01T00:00:00+00:00"), Some(60..=60)),
+        ("success", json!("2999-01-01T00:00:00Z"), Some(31_536_000..=31_536_000)),
+    ] {
+        let mut notice = notice(event, "Backup", "x");
+        notice["next"] = next;
+        notice["execution"]["duration_ms"] = 7_200_000.into();
+        run_script("healthchecks", &config, &notice);
+        let (head, _) = requests.recv_timeout(DEADLINE).expect("a request");
+        assert!(head.starts_with("POST /key/backup") && !head.contains("X-Api-Key"), "{head}");
+        let Some(wanted) = wanted else { continue };
+        let (head, body) = requests.recv_timeout(DEADLINE).expect("a request");
+        assert!(head.starts_with("POST /api ") && head.contains("X-Api-Key: k\r"), "{head}");
+        let body: Value = serde_json::from_str(&body).expect("JSON");
+        assert_eq!((&body["slug"], &body["unique"]), (&json!("backup"), &json!(["slug"])));
+        assert!(wanted.contains(&body["timeout"].as_i64().expect("a number")), "{body}");
+    }
+}
+
+#[test]
 fn alertmanager_learns_which_trouble_is_over() {
     let (address, requests) = serve();
     let config = format!("url = \"http://{address}/\"\n");
@@ -353,6 +386,18 @@ fn a_rejected_address_harms_no_other_and_is_named() {
         assert!(tested[0]["delivered"] == false && reason.contains(rejected), "{tested}");
         assert_eq!(reason.ends_with("the others have got it"), others, "{tested}");
     }
+}
+
+#[test]
+fn a_deferred_address_gets_the_mail_later() {
+    let (server, mails) = serve_mail();
+    let agent = Agent::builder().flag("--mail-host", &server.to_string()).start();
+    let to = "ann@a.example, grey@a.example";
+    let job = json!({"name": "a", "schedule": "@manually", "command": "false", "owner_email": to});
+    agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
+    let [_, mail] = [(); 2].map(|()| mails.recv_timeout(DEADLINE).expect("a mail"));
+    assert!(mail.contains("RCPT TO:<grey@a.example>\nDATA") && !mail.contains("ann@"), "{mail}");
+    assert!(mail.contains("\nSubject: [failing] a on "), "{mail}");
 }
 
 #[test]

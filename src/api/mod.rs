@@ -45,6 +45,7 @@ pub use jobs::definition::{RunOnce, StoredJobResponse};
 pub use jobs::notify::{NotificationTest, NotificationTestResult};
 pub use jobs::recipients::DeliveryTools;
 pub use jobs::render::JobStyle;
+pub use jobs::render::undelivered;
 pub use jobs::trigger::{RunWait, group_of, runs_of_group};
 pub use response::search::Search;
 pub use response::stream::{ResponseStream, StreamProgress};

@@ -24,8 +24,8 @@ pub(super) fn compatible<'n>(
     let (state, mut changed, mut waits) = (context.state, BTreeSet::new(), BTreeSet::new());
     waiting.filter(move |(_, notification)| {
         // Programs know a job by its name, which a new job may take over.
-        let job = state.job_or_deleted(notification.job);
-        let subject = job.map(|job| &*job.name).ok_or(notification.job);
+        let name = state.notified_name((notification.job, notification.recipient));
+        let subject = name.ok_or(notification.job);
         if changes_alert(notification.kind) && !changed.insert(subject) {
             waits.insert(subject);
         }
@@ -40,7 +40,7 @@ pub(super) fn capacity<'n>(
 ) -> usize {
     let mut bytes = 0;
     let fitting = notifications.take_while(|&(id, notification)| {
-        let facts = vec![NotificationFacts::new(context, notification, |_| None)];
+        let facts = &[NotificationFacts::new(context, notification, |_| None)];
         let json = payload(&NotificationMessage { context, id, facts, dropped: 0 }, SHORT);
         // The input of curl has another backslash before these.
         bytes += json.len() + json.matches(['"', '\\']).count();

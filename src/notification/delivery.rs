@@ -10,7 +10,7 @@ use super::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
 use super::message::{MessageLimits, NotificationMessage, output_record, told};
 use super::payload::{Payload, payload};
 use super::settings::{Heartbeat, NotificationSettings};
-use super::template::content_type;
+use super::template::{Template, content_type};
 use super::{redirect, smtp};
 use crate::cron::civil::format_utc;
 use crate::exec::order::{INPUT_MAX_BYTES, Program, TAIL_MAX_BYTES};
@@ -64,8 +64,8 @@ pub fn compose(
     let output = |run: &Execution| outputs.get(&output_record(run)?).copied();
     let facts = |(_, notification)| NotificationFacts::new(context, notification, output);
     let id = notifications.first().map_or(NotificationId(0), |(id, _)| *id);
-    let facts = told(notifications.to_vec()).into_iter().map(facts).collect();
-    let message = NotificationMessage { context, id, facts, dropped };
+    let facts: Vec<_> = told(notifications.to_vec()).into_iter().map(facts).collect();
+    let message = NotificationMessage { context, id, facts: &facts, dropped };
     let is_report = message.single().is_some_and(|facts| facts.notification.report.is_some());
     let [usual, .., shortest] = LIMITS;
     let first = if is_report { MessageLimits { output: TAIL_MAX_BYTES, ..usual } } else { usual };
@@ -94,9 +94,7 @@ fn deliver(
         Recipient::Mail(addresses) => {
             let is_output = message.about_output().is_some();
             let text = match &settings.mail_template {
-                Some(template) if !is_output => {
-                    template.fill(BodyType::Plain, values(message, limits))
-                }
+                Some(template) if !is_output => filled_mail(template, message, limits),
                 _ => mail_text(message, limits),
             };
             let mail = NotificationMail::new(message, addresses, text);
@@ -119,6 +117,24 @@ fn deliver(
     };
     let fits = input.len() <= max;
     (Delivery { program, env: settings.env(), input }, fits)
+}
+
+/// `template`, filled once for each notification: its names are those of one run.
+fn filled_mail(
+    template: &Template,
+    message: &NotificationMessage<'_, '_>,
+    limits: MessageLimits,
+) -> String {
+    let fill = |facts| {
+        let single = NotificationMessage { facts, dropped: 0, ..*message };
+        template.fill(BodyType::Plain, values(&single, limits))
+    };
+    let mut parts: Vec<String> =
+        message.facts.chunks(1).take(limits.notifications).map(fill).collect();
+    let others = message.facts.len() - parts.len() + message.dropped as usize;
+    parts.extend((others > 0).then(|| format!("and {others} more")));
+    let lines = parts.iter().map(|part| format!("{}\n", part.trim_end_matches('\n')));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 /// The process that tells somebody else that the cluster works; `None` if nobody is to be told.
@@ -208,10 +224,7 @@ fn value(
     let ending = single.and_then(NotificationFacts::ending);
     let text = match name {
         "Report" => mail_text(message, limits),
-        "JobName" => {
-            let names: Vec<&str> = message.facts.iter().map(|facts| &*facts.name).collect();
-            names.join(", ")
-        }
+        "JobName" => Vec::from_iter(message.facts.iter().map(|facts| &*facts.name)).join(", "),
         "ReportingNode" => message.context.settings.node_name.clone(),
         "StartTime" => {
             let run = single.and_then(|facts| facts.execution);

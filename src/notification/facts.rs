@@ -71,7 +71,8 @@ impl<'a> NotificationFacts<'a> {
         let next = |job: &Job| scheduler.next_due(job, Now { mono, wall: now });
         let about_node = subject_node(notification.job)
             .map(|node| NodeFacts::new(context, notification, node, &clock));
-        let name = job.map(|job| escape_control(&job.name));
+        let name =
+            state.notified_name((notification.job, notification.recipient)).map(escape_control);
         let name = name.or_else(|| about_node.as_ref().map(|node| format!("node {}", node.name)));
         let node = notification.run.map(|run| node_name(state, run).into_owned());
         let node = node.or_else(|| about_node.as_ref().map(|node| node.name.clone()));

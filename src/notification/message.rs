@@ -84,7 +84,7 @@ pub(super) struct NotificationMessage<'m, 'a> {
     pub(super) context: &'m MessageContext<'a>,
     /// The first notice that the message settles.
     pub(super) id: NotificationId,
-    pub(super) facts: Vec<NotificationFacts<'m>>,
+    pub(super) facts: &'m [NotificationFacts<'m>],
     /// How many notifications are only counted.
     pub(super) dropped: u32,
 }
@@ -92,7 +92,7 @@ pub(super) struct NotificationMessage<'m, 'a> {
 impl<'m> NotificationMessage<'m, '_> {
     /// The only notification; `None` if the message is a summary.
     pub(super) fn single(&self) -> Option<&NotificationFacts<'m>> {
-        match &*self.facts {
+        match self.facts {
             [only] if self.dropped == 0 => Some(only),
             _ => None,
         }
@@ -204,7 +204,7 @@ impl<'m> NotificationMessage<'m, '_> {
     /// The notifications with the same label together, worst first.
     fn groups(&self) -> Vec<(&'static str, Vec<&NotificationFacts<'m>>)> {
         let mut groups: Vec<(&str, Vec<&NotificationFacts<'m>>)> = Vec::new();
-        for facts in &self.facts {
+        for facts in self.facts {
             match groups.iter_mut().find(|(label, _)| *label == facts.label()) {
                 Some((_, group)) => group.push(facts),
                 None => groups.push((facts.label(), vec![facts])),

@@ -37,9 +37,9 @@ pub use escaping::{BodyType, TemplateFlaw, TemplateValue};
 pub use message::{OUTPUTS_MAX, output_records};
 pub use nodes::{NODE_ALERTS_MAX, examine_nodes};
 pub use outbox::{DeliveryStep, MESSAGE_MAX, NotificationCounts, OpenMessage, Outbox};
-pub use outcome::{Caveat, caveat, is_rejection, outcome};
+pub use outcome::{Caveat, caveat, deferred, is_rejection, outcome};
 pub use settings::{Heartbeat, MailServer, NotificationSettings, WebhookFormat};
-pub use subscribers::Subscribers;
+pub use subscribers::abandoned_alerts;
 pub use template::{TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template};
 pub use watch::{Watch, heartbeat_run, test_run};
 

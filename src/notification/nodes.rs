@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::context::MessageContext;
 use super::readable::{LocalClock, between, spoken};
+use super::subscribers::subscriptions;
 use crate::ident::{NodeId, RecipientId};
 use crate::job::fields::recipient::{node_rules, recipients};
 use crate::job::{NotificationKind, NotificationRule};
@@ -55,6 +56,14 @@ pub fn examine_nodes(
     let mut tell = |node, recipient, kind, since, first| {
         let (job, at, count, run, report) = (node_subject(node), now, 0, None, None);
         let new = Notification { job, recipient, kind, at, since, count, run, report, first };
+        if kind == NotificationKind::Failure {
+            changes.addresses.extend(subscriptions(
+                state,
+                job,
+                defaults,
+                std::slice::from_ref(&new),
+            ));
+        }
         changes.decided.push(new);
     };
     let mut known = BTreeMap::<RecipientId, usize>::new();

@@ -15,12 +15,11 @@ use super::batch::{capacity, compatible};
 use super::context::MessageContext;
 use super::dropped::{DropCause, DropLog};
 use super::readable::between;
-use super::subscribers::Subscribers;
 use super::watch::delivery_group;
 use crate::ident::{Instance, NodeId, NotificationId, RecipientId, RunId, StreamId};
-use crate::job::fields::recipient::{Recipient, node_rules, recipients, rules};
-use crate::job::{NotificationKind, NotificationRule};
-use crate::store::{Notification, SettledNotifications, State, subject_node};
+use crate::job::NotificationKind;
+use crate::job::fields::recipient::{Recipient, recipients};
+use crate::store::{AddressChange, Notification, SettledNotifications, State};
 use crate::time::{Mono, Wall};
 
 /// How long notifications are gathered after a message.
@@ -96,6 +95,10 @@ struct Mailbox {
 pub struct OpenMessage {
     /// Who gets it.
     pub recipient: Recipient,
+    /// The id under which its notifications wait.
+    queue: RecipientId,
+    /// The addresses for which it must wait again, because the mail server has deferred them.
+    pub deferred: Option<String>,
     /// The notifications in it, oldest first.
     pub notifications: Vec<NotificationId>,
     /// How many dropped notifications it settles.
@@ -116,7 +119,7 @@ enum Packing {
     Gathered,
     /// It is a report.
     Report,
-    /// The recipient has a rule with [`NotificationRule::each_run`].
+    /// The recipient has a rule with [`each_run`](crate::job::NotificationRule::each_run).
     EachRun,
 }
 
@@ -148,7 +151,7 @@ impl OpenMessage {
 
     /// The notifications that it shows, and how many more it counts.
     pub fn content<'s>(&self, state: &'s State) -> (Vec<(NotificationId, &'s Notification)>, u32) {
-        let (notifications, to) = (state.notifications(), self.recipient.id());
+        let (notifications, to) = (state.notifications(), self.queue);
         let shown = self.notifications.iter().take(SHOWN_MAX);
         let shown = shown.filter_map(|id| Some((*id, notifications.get(to, *id)?))).collect();
         let dropped = self.dropped.saturating_add(self.unshown() as u32);
@@ -257,14 +260,15 @@ impl Outbox {
         &mut self,
         context: &MessageContext<'_>,
         id: RecipientId,
-        subscribers: &Subscribers,
         listed: &[RunId],
         now: Mono,
     ) -> Option<SettledNotifications> {
         let (packing, waiting) = self.mailboxes.get_mut(&id)?.next(context, id, listed, now)?;
         let &(first, oldest) = waiting.first()?;
         let dropped = context.state.notifications().dropped(id);
-        let address = |(_, one): &(_, &Notification)| address(context, subscribers, one);
+        let address = |(_, one): &(_, &Notification)| {
+            context.state.recipient(&context.settings.rules, (one.job, id), one.kind.ends_alert())
+        };
         let is_unmerged = packing != Packing::Gathered;
         let recipient = if is_unmerged { &waiting[..1] } else { &waiting }.iter().find_map(address);
         let Some(recipient) = recipient else {
@@ -292,6 +296,8 @@ impl Outbox {
         mailbox.seen = NotificationId(0);
         mailbox.message = Some(OpenMessage {
             recipient,
+            queue: id,
+            deferred: None,
             notifications: notifications.into_iter().map(|(id, _)| id).collect(),
             dropped,
             attempt: attempt.unwrap_or(1),
@@ -338,6 +344,12 @@ impl Outbox {
         };
         let all = message.into_iter().flat_map(|message| message.content(state).0);
         all.map(|(_, one)| one).filter(is_current).cloned().collect()
+    }
+
+    /// The change by which a delivered mail waits again for its deferred addresses, if it has any.
+    pub fn deferral(&self, settled: &SettledNotifications) -> Option<AddressChange> {
+        let message = self.mailboxes.get(&settled.recipient)?.message.as_ref()?;
+        Some(AddressChange::Deferred(settled.recipient, message.deferred.clone()?))
     }
 
     /// Counts notifications that are not sent.
@@ -459,21 +471,4 @@ impl Outbox {
 fn resumed(listed: &[RunId], first: NotificationId) -> Option<(usize, u32)> {
     let run = listed.iter().rfind(|run| run.group == delivery_group(first.0))?;
     Some(((run.attempt >> COUNT_SHIFT) as usize, run.attempt & ((1 << COUNT_SHIFT) - 1)))
-}
-
-/// Where a notification goes; `None` if the job is gone or has other recipients.
-fn address(
-    context: &MessageContext<'_>,
-    subscribers: &Subscribers,
-    notification: &Notification,
-) -> Option<Recipient> {
-    let defaults: &[NotificationRule] = &context.settings.rules;
-    let rules = match context.state.job_or_deleted(notification.job) {
-        Some(job) => rules(&job.spec, defaults),
-        None if subject_node(notification.job).is_some() => node_rules(defaults).into(),
-        None => Vec::new().into(),
-    };
-    let named = rules.iter().flat_map(recipients).find(|to| to.id() == notification.recipient);
-    let former = subscribers.get(notification.recipient).filter(|_| notification.kind.ends_alert());
-    named.or_else(|| former.cloned())
 }

@@ -6,6 +6,7 @@ use super::smtp::SmtpLog;
 use crate::api::why_not_started;
 use crate::exec::order::{EndCause, Exit, ExitStatus, ListedRun};
 use crate::job::fields::http;
+use crate::job::fields::notify::addresses;
 use crate::job::fields::recipient::Recipient;
 use crate::text::shortened;
 
@@ -76,6 +77,22 @@ pub fn caveat(
         }
     };
     (!rejected.is_empty()).then(|| Caveat::Partial(listed(&rejected)))
+}
+
+/// The addresses that the mail server has deferred while `process` has delivered its mail to
+/// others, and whether it has rejected no address for good. `None` if there are none.
+pub fn deferred(
+    process: &ListedRun,
+    recipient: &Recipient,
+    settings: &NotificationSettings,
+) -> Option<(String, bool)> {
+    let (ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _)) = process else { return None };
+    let is_smtp = matches!(recipient, Recipient::Mail(_)) && settings.mail_server.is_some();
+    let log = is_smtp.then(|| SmtpLog::new(&exit.tail))?;
+    let (deferred, others): (Vec<_>, Vec<_>) =
+        log.rejections().partition(|(_, reply)| reply.starts_with('4'));
+    let list = Vec::from_iter(deferred.into_iter().map(|(address, _)| address)).join(", ");
+    Some((addresses(&list).ok().filter(|list| !list.is_empty())?, others.is_empty()))
 }
 
 fn of_mail(exit: &Exit) -> Result<(), String> {

@@ -6,9 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ident::{Index, JobId, RunId};
-use crate::job::fields::notify::{REPORTS_SCHEMA, stored_rules};
-use crate::job::fields::recipient::{recipients, rules};
-use crate::job::format::canonical::peek;
+use crate::job::fields::notify::REPORTS_SCHEMA;
+use crate::job::fields::recipient::{own_rules, recipients, rules};
 use crate::job::{NotificationKind, NotificationRule};
 use crate::rng::stable_hash;
 use crate::schedule::RecentRuns;
@@ -33,6 +32,8 @@ pub(super) struct RunEvents {
     began: Index,
     /// See [`RunPosition::defaults`].
     defaults: u64,
+    /// Whether a rule in the settings applies to the runs of all jobs.
+    has_each_run: bool,
     /// Whether a rule about runs has been seen.
     is_wanted: bool,
     /// How many events had no place.
@@ -47,17 +48,21 @@ struct RunEvent {
     /// `Start`, or the result of the last attempt on a node.
     kind: Option<NotificationKind>,
     has_output: bool,
+    /// Whether it is older than the rules in the settings.
+    is_before_settings: bool,
 }
 
 impl RunEvents {
     pub(super) fn new(state: &State, defaults: &[NotificationRule]) -> Self {
         let failed = |(run, job)| Some((run, (job, state.job(job)?.execution(run)?)));
+        let has_each_run = defaults.iter().any(|rule| rule.each_run);
         let defaults = fingerprint(defaults);
         Self {
             queue: BTreeMap::new(),
             retrying: state.owed_retries().filter_map(failed).collect(),
             began: state.applied(),
             defaults,
+            has_each_run,
             is_wanted: defaults != 0,
             dropped: 0,
         }
@@ -115,12 +120,12 @@ impl RunEvents {
     /// Adds the events of `job` that the former leader has left.
     pub(super) fn catch_up(&mut self, state: &State, job: &Job, defaults: &[NotificationRule]) {
         let Some(position) = state.notifications().position() else { return };
-        // New rules do not apply to the past.
-        let has_same_rules = position.defaults == self.defaults || own_rules(job).is_some();
-        if !has_same_rules || !self.concerns(state, job.id) {
+        if !self.concerns(state, job.id) {
             return;
         }
-        let rules = rules(&job.spec, defaults);
+        // New rules do not apply to the past.
+        let is_new = position.defaults != self.defaults;
+        let rules = rules(&job.spec, if is_new { &[] } else { defaults });
         let left = Index(position.index.0.max(job.version) + 1)..=self.began;
         for execution in job.executions() {
             let Execution { group, claimed, run, .. } = execution;
@@ -135,7 +140,7 @@ impl RunEvents {
             });
             for (index, event) in start.into_iter().chain(end) {
                 if !event.notifications(state, &rules).is_empty() {
-                    self.push(index, event);
+                    self.push(index, RunEvent { is_before_settings: is_new, ..event });
                 }
             }
         }
@@ -159,6 +164,7 @@ impl RunEvents {
                 self.dropped += 1;
                 continue;
             };
+            let defaults = if event.is_before_settings { &[] } else { defaults };
             decided.extend(event.notifications(state, &rules(&job.spec, defaults)));
             if decided.len() >= DECIDED_AT_ONCE {
                 break;
@@ -188,9 +194,12 @@ impl RunEvents {
 
     /// Whether a rule of the job is about runs. This is asked for each run of each job.
     fn concerns(&self, state: &State, job: JobId) -> bool {
-        state.job_or_deleted(job).is_some_and(|job| match own_rules(job) {
-            Some(rules) => rules.iter().any(NotificationRule::is_about_runs),
-            None => self.defaults != 0,
+        state.job_or_deleted(job).is_some_and(|job| {
+            self.has_each_run
+                || match &*own_rules(&job.spec) {
+                    [] => self.defaults != 0,
+                    rules => rules.iter().any(NotificationRule::is_about_runs),
+                }
         })
     }
 
@@ -212,7 +221,14 @@ impl RunEvents {
 
 impl RunEvent {
     fn start(job: JobId, execution: Execution, at: Wall) -> Self {
-        Self { job, execution, at, kind: Some(NotificationKind::Start), has_output: false }
+        Self {
+            job,
+            execution,
+            at,
+            kind: Some(NotificationKind::Start),
+            has_output: false,
+            is_before_settings: false,
+        }
     }
 
     fn end(job: JobId, execution: Execution, is_last: bool, at: Wall) -> Self {
@@ -221,7 +237,14 @@ impl RunEvent {
             FinalState::Succeeded => NotificationKind::Success,
             _ => NotificationKind::Failure,
         });
-        Self { job, execution, at, kind, has_output: execution.may_have_output() }
+        Self {
+            job,
+            execution,
+            at,
+            kind,
+            has_output: execution.may_have_output(),
+            is_before_settings: false,
+        }
     }
 
     /// The notifications that `rules` ask for, at most one of each kind for each recipient.
@@ -257,11 +280,6 @@ impl RunEvent {
         };
         wanted.into_iter().map(notification).collect()
     }
-}
-
-fn own_rules(job: &Job) -> Option<Vec<NotificationRule>> {
-    let [own] = peek(&job.spec, ["notify"]);
-    Some(stored_rules(own)).filter(|rules| !rules.is_empty())
 }
 
 /// A number that changes with the rules about runs; 0 if there are none.

@@ -71,12 +71,14 @@ impl SmtpLog {
 
     /// Each address that the server has rejected, with its reply.
     pub(super) fn rejected(&self) -> Vec<String> {
-        let rejected = self.replies().filter(|(_, reply)| is_negative(reply));
-        let shown = |(command, reply): (&str, &str)| {
-            let (address, _) = command.strip_prefix("RCPT TO:<")?.split_once('>')?;
-            Some(format!("{address}: {reply}"))
-        };
-        rejected.filter_map(shown).collect()
+        self.rejections().map(|(address, reply)| format!("{address}: {reply}")).collect()
+    }
+
+    /// Each address that the server has rejected, and its reply.
+    pub(super) fn rejections(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.replies().filter(|(_, reply)| is_negative(reply)).filter_map(|(command, reply)| {
+            Some((command.strip_prefix("RCPT TO:<")?.split_once('>')?.0, reply))
+        })
     }
 
     /// What the server has replied, or what to do, if curl has exited with `code`.

@@ -1,62 +1,87 @@
-//! Remembers the programs that want to hear when an alert ends.
-//!
-//! The state has only the id of a recipient. After an edit of a job, no rule may have its address.
+//! The programs that want to hear when an alert ends, and what the state must keep for that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use crate::ident::RecipientId;
-use crate::job::fields::recipient::{Recipient, recipients};
+use crate::ident::{JobId, RecipientId};
+use crate::job::fields::notify::REPORTS_SCHEMA;
+use crate::job::fields::recipient::{Recipient, own_rules, recipients};
 use crate::job::{NotificationKind, NotificationRule};
-use crate::store::State;
+use crate::store::{
+    AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subscriber, Subscription, subject_node,
+};
+use crate::text::shortened;
 
-/// So many addresses are added before those without an alert are removed.
-const ADDED_MAX: usize = 1_000;
+/// Longest label of a recipient in the state, in bytes.
+const LABEL_MAX_BYTES: usize = 100;
 
-/// The commands and webhooks whose rules name `recovery`, and that may know of an alert.
-#[derive(Debug, Default)]
-pub struct Subscribers {
-    addresses: BTreeMap<RecipientId, Recipient>,
-    /// How many were left when the unused ones were last removed.
-    kept: usize,
+/// Whether `to` wants to hear when the alert of `job` ends, and can be reached.
+pub(super) fn is_subscribed(
+    state: &State,
+    rules: [&[NotificationRule]; 2],
+    (job, to): (JobId, RecipientId),
+) -> bool {
+    let kept = state.notifications().subscription((job, to));
+    state.schema() >= REPORTS_SCHEMA
+        && (kept.and_then(Subscription::recipient).is_some()
+            || rules.into_iter().flat_map(subscribers).any(|one| one.id() == to))
 }
 
-impl Subscribers {
-    pub(super) fn get(&self, id: RecipientId) -> Option<&Recipient> {
-        self.addresses.get(&id)
+/// The subscriptions that the state lacks for the open and the `new` alerts of a job or a node.
+pub(super) fn subscriptions(
+    state: &State,
+    subject: JobId,
+    rules: &[NotificationRule],
+    new: &[Notification],
+) -> Vec<AddressChange> {
+    let (notifications, job) = (state.notifications(), state.job(subject));
+    let known = notifications.told(subject).map(|(to, told)| (to, told.kind));
+    let alerts = known.chain(new.iter().map(|one| (one.recipient, one.kind)));
+    let alerted: Vec<RecipientId> =
+        alerts.filter(|(_, kind)| kind.is_trouble()).map(|(to, _)| to).collect();
+    let exists = job.is_some() || subject_node(subject).is_some();
+    let has_room = notifications.subscriptions() < SUBSCRIPTIONS_MAX;
+    if alerted.is_empty() || !exists || !has_room || state.schema() < REPORTS_SCHEMA {
+        return Vec::new();
     }
-
-    pub(super) fn add(&mut self, rules: &[NotificationRule]) {
-        let rules = rules.iter().filter(|rule| rule.on.contains(&NotificationKind::Recovery));
-        let programs = rules.flat_map(recipients).filter(|to| !matches!(to, Recipient::Mail(_)));
-        self.addresses.extend(programs.map(|to| (to.id(), to)));
-    }
-
-    /// Removes the unused addresses if there may be many. All decisions must be applied.
-    pub(super) fn prune(&mut self, state: &State) {
-        if self.addresses.len() <= self.kept + ADDED_MAX {
-            return;
-        }
-        let notifications = state.notifications();
-        let used: BTreeSet<RecipientId> =
-            notifications.alerted().chain(notifications.recipients()).collect();
-        self.addresses.retain(|id, _| used.contains(id));
-        self.kept = self.addresses.len();
-    }
+    let own = job.map_or_else(Vec::new, |job| own_rules(&job.spec));
+    let change = |recipient: Recipient| {
+        let to = Some(recipient.id()).filter(|to| alerted.contains(to))?;
+        let is_own = own.iter().flat_map(recipients).any(|one| one == recipient);
+        let subscriber = match recipient {
+            Recipient::Command(command) if is_own => Subscriber::Command(command),
+            Recipient::Webhook(url) if is_own => Subscriber::Webhook(url),
+            other => Subscriber::Settings(shortened(&other.label(), LABEL_MAX_BYTES).into()),
+        };
+        let job_name = job.map_or_else(String::new, |job| job.name.to_string());
+        let subscription = Subscription { job_name, subscriber };
+        let is_new = notifications.subscription((subject, to)) != Some(&subscription);
+        is_new.then_some(AddressChange::Subscribed(subject, to, subscription))
+    };
+    subscribers(rules).filter_map(change).collect()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn addresses_without_an_alert_are_removed_beyond_the_limit() {
-        let mut subscribers = Subscribers::default();
-        for number in 0..=ADDED_MAX {
-            assert_eq!(subscribers.addresses.len(), number);
-            let command = format!("tell {number}");
-            subscribers.add(&[NotificationRule { command, ..NotificationRule::default() }]);
-            subscribers.prune(&State::new());
+/// Those of the `forgotten` alerts that stay open in a program, because that has left the settings:
+/// the names of their jobs and nodes by the label of the program.
+pub fn abandoned_alerts(
+    state: &State,
+    defaults: &[NotificationRule],
+    forgotten: &[(JobId, RecipientId)],
+) -> BTreeMap<String, Vec<String>> {
+    let mut found = BTreeMap::<String, Vec<String>>::new();
+    for &(subject, to) in forgotten {
+        let Some(kept) = state.notifications().subscription((subject, to)) else { continue };
+        let Subscriber::Settings(label) = &kept.subscriber else { continue };
+        if defaults.iter().flat_map(recipients).all(|one| one.id() != to) {
+            let node = subject_node(subject).and_then(|node| state.last_name(node));
+            let name = node.map_or_else(|| kept.job_name.clone(), |node| format!("node {node}"));
+            found.entry(label.clone()).or_default().push(name);
         }
-        assert_eq!(subscribers.addresses.len(), 0);
     }
+    found
+}
+
+/// The commands and webhooks whose rules name `recovery`.
+fn subscribers(rules: &[NotificationRule]) -> impl Iterator<Item = Recipient> + '_ {
+    let rules = rules.iter().filter(|rule| rule.on.contains(&NotificationKind::Recovery));
+    rules.flat_map(recipients).filter(|to| !matches!(to, Recipient::Mail(_)))
 }

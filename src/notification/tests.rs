@@ -712,6 +712,24 @@ fn each_name_in_a_template_has_its_value() {
 }
 
 #[test]
+fn a_merged_mail_fills_its_template_once_for_each_notification() {
+    let mut world = World::new();
+    let template = "{{.JobName}} {{.Success}}: {{.Output}}";
+    world.settings.mail_template = Some(Template::read(template).unwrap());
+    let failure = |name: &str| {
+        let job = world.job(named(name));
+        let run = world.run(job, "03:00", Some((FinalState::Failed, name.as_bytes())));
+        notification(job, NotificationKind::Failure, "03:31", Some(run))
+    };
+    let names: Vec<String> = (0..102).map(|number| format!("j{number}")).collect();
+    let all: Vec<Notification> = names.iter().map(String::as_str).map(failure).collect();
+    let mail = world.mail(&all[..2], 0);
+    assert!(mail.ends_with("\n\nj0 false: j0\n\nj1 false: j1\n"), "{mail}");
+    let mail = world.mail(&all, 3);
+    assert!(mail.ends_with("\n\nj99 false: \n\nand 5 more\n"), "{mail}");
+}
+
+#[test]
 fn a_heartbeat_is_a_command_or_a_request() {
     let mut settings = NotificationSettings::default();
     assert_eq!(heartbeat(&settings), None);
@@ -818,7 +836,7 @@ fn recipients_that_fail_leave_room_for_others_and_waiting_messages_want_no_turn(
     world.apply("03:00", Record::Notifications(Box::new(changes)));
     let (mut outbox, mut now) = (Outbox::default(), Mono(1));
     for id in outbox.ready(&world.state, now) {
-        assert_eq!(outbox.begin(&world.context(), id, &Subscribers::default(), &[], now), None);
+        assert_eq!(outbox.begin(&world.context(), id, &[], now), None);
     }
     assert_eq!(outbox.poll_timeout(), Some(now));
     for wanted in [DELIVERIES_MAX, 4 + RETRIES_MAX, RETRIES_MAX] {

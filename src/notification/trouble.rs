@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::subscribers::Subscribers;
+use super::subscribers::is_subscribed;
 use crate::ident::{Index, JobId, RecipientId};
 use crate::job::fields::notify::REPORTS_SCHEMA;
 use crate::job::fields::recipient::recipients;
@@ -31,15 +31,17 @@ pub(super) struct Examination {
 #[derive(Clone, Copy)]
 struct Resolver<'a> {
     job: JobId,
-    /// `None` while a server cannot read such a notification.
-    subscribers: Option<&'a Subscribers>,
+    state: &'a State,
+    /// Those of the job, and those in the settings.
+    rules: [&'a [NotificationRule]; 2],
     now: Second,
 }
 
 impl Resolver<'_> {
     fn resolve(self, to: RecipientId, told: NotifiedAlert) -> Option<Notification> {
-        self.subscribers?.get(to).filter(|_| told.kind.is_trouble())?;
-        Some(Notification {
+        let is_wanted =
+            told.kind.is_trouble() && is_subscribed(self.state, self.rules, (self.job, to));
+        is_wanted.then(|| Notification {
             job: self.job,
             recipient: to,
             kind: NotificationKind::Resolved,
@@ -88,20 +90,20 @@ struct Examined<'a> {
     findings: Examination,
 }
 
-/// What is to be told about the job `id` at `now`, according to `rules`.
+/// What is to be told about the job `id` at `now`, according to `rules`. `defaults` are the
+/// rules in the settings.
 pub(super) fn examine(
     state: &State,
     scheduler: &Scheduler,
     id: JobId,
     rules: &[NotificationRule],
-    subscribers: &Subscribers,
+    defaults: &[NotificationRule],
     now: Second,
 ) -> Examination {
     let mut known: BTreeMap<RecipientId, NotifiedAlert> =
         state.notifications().told(id).map(|(recipient, told)| (recipient, *told)).collect();
     let job = state.job(id).filter(|_| !rules.is_empty());
-    let subscribers = Some(subscribers).filter(|_| state.schema() >= REPORTS_SCHEMA);
-    let resolver = Resolver { job: id, subscribers, now };
+    let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
     let mut findings = Examination::default();
     if let Some(job) = job {
         // For people, a disabled job stays in the trouble that it was in.

@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::runs::RunEvents;
-use super::subscribers::Subscribers;
+use super::subscribers::subscriptions;
 use super::trouble::examine;
+use crate::codec::Codec;
 use crate::exec::DELIVERY;
 use crate::ident::{Index, JobId, NodeId, RecipientId, RunId};
 use crate::job::fields::recipient::{recipients, rules};
@@ -25,8 +26,10 @@ use crate::time::{Second, Wall};
 /// How many jobs are examined for one record.
 const JOBS_AT_ONCE: usize = 1_000;
 /// How many notifications and other changes one record has at most, apart from those of the last
-/// job in it. A notification has 63 bytes, and a record may have a million.
+/// job in it. A record may have a million bytes.
 const CHANGES_MAX: usize = 5_000;
+/// The size of a notification. So many bytes of subscriptions count as one change.
+const CHANGE_BYTES: usize = 63;
 /// Most jobs that wait for that. Beyond it, a scan finds them.
 const CHANGED_MAX: usize = 100_000;
 /// Most misses of one job that wait. Further lost runs are dropped and counted.
@@ -55,7 +58,6 @@ pub struct Watch {
     /// Whether the first scan has found all events of runs that the former leader has left.
     has_caught_up: bool,
     runs: RunEvents,
-    subscribers: Subscribers,
     /// What happened before this time is no news.
     since: Wall,
     changed: BTreeMap<JobId, Vec<JobEvent>>,
@@ -75,7 +77,6 @@ impl Watch {
             searched: BTreeSet::new(),
             has_caught_up: false,
             runs: RunEvents::new(state, defaults),
-            subscribers: Subscribers::default(),
             since: oldest.max(state.notifications().until()),
             changed: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -166,11 +167,6 @@ impl Watch {
         std::mem::take(&mut self.runs.dropped)
     }
 
-    /// The programs that may wait for the end of an alert.
-    pub fn subscribers(&self) -> &Subscribers {
-        &self.subscribers
-    }
-
     /// Whether jobs must be examined at `now`.
     pub fn has_news(&self, now: Second) -> bool {
         self.is_busy() || self.next_deadline().is_some_and(|at| at <= now)
@@ -186,23 +182,21 @@ impl Watch {
         now: Wall,
     ) -> NotificationChanges {
         let mut changes = NotificationChanges::default();
-        self.subscribers.prune(state);
+        let mut address_bytes = 0;
         let jobs = self.next_jobs(state, defaults, now.second());
         if self.has_caught_up {
             changes.decided = self.runs.decide(state, defaults);
         }
         for (id, events) in jobs {
-            if changes.decided.len() + changes.forgotten.len() >= CHANGES_MAX {
+            let count = changes.decided.len() + changes.forgotten.len();
+            if count + address_bytes / CHANGE_BYTES >= CHANGES_MAX {
                 self.changed.entry(id).or_insert(events);
                 continue;
             }
             let rules = state.job_or_deleted(id).map(|job| rules(&job.spec, defaults));
             let rules = rules.unwrap_or(defaults.into());
             self.runs.see(&rules);
-            if state.notifications().told(id).next().is_some() {
-                self.subscribers.add(&rules);
-            }
-            let findings = examine(state, scheduler, id, &rules, &self.subscribers, now.second());
+            let findings = examine(state, scheduler, id, &rules, defaults, now.second());
             self.watch(id, findings.again);
             let (mut new, mut forgotten) = (findings.notifications, findings.forgotten);
             let events = if state.job(id).is_some() { events } else { Vec::new() };
@@ -217,9 +211,9 @@ impl Watch {
                     }
                 }
             }
-            if !new.is_empty() {
-                self.subscribers.add(&rules);
-            }
+            let added = subscriptions(state, id, &rules, &new);
+            address_bytes += added.iter().map(|one| one.to_bytes().len()).sum::<usize>();
+            changes.addresses.extend(added);
             changes.forgotten.extend(forgotten);
             changes.decided.extend(new);
         }

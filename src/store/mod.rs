@@ -38,9 +38,9 @@ pub use jobs::revisions::DELETED_MAX;
 pub use jobs::{Job, REVISIONS_MAX, Revision};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
-    NODE_ALERTS_SCHEMA, Notification, NotificationChanges, Notifications, NotifiedAlert,
-    RUNS_WAITING_MAX, RunPosition, SettledNotifications, TOLD_MAX, WAITING_MAX, node_subject,
-    subject_node,
+    AddressChange, NODE_ALERTS_SCHEMA, Notification, NotificationChanges, Notifications,
+    NotifiedAlert, RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications,
+    Subscriber, Subscription, TOLD_MAX, WAITING_MAX, node_subject, subject_node,
 };
 pub use record::change::{AuditAction, ChainError, Restored, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, MEMORY_SCHEMA, NOTIFICATIONS_SCHEMA, SCHEMA, output_in};

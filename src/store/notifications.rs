@@ -4,15 +4,19 @@
 //! what is still waiting, repeats nothing, and knows whom to notify of a recovery. Delivered
 //! notifications leave the state.
 
+mod addresses;
+
 use std::collections::BTreeMap;
 
 use super::State;
 use super::record::report::RunReport;
-use crate::codec::{Codec, Decoded, Decoder, Encoder, Printed, fields, variants};
+use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields, variants};
 use crate::ident::{Index, JobId, NodeId, NotificationId, RecipientId, RunId};
 use crate::job::NotificationKind;
 use crate::job::fields::notify::REPORTS_SCHEMA;
 use crate::time::Wall;
+pub use addresses::{AddressChange, SUBSCRIPTIONS_MAX, Subscriber, Subscription};
+use addresses::{DEFERRED_MAX, GIVEN_UP_MAX, GivenUp, deferred_id};
 
 /// Maximum number of notifications that wait for one recipient. Beyond it, notifications are only
 /// counted, except the ends of alerts.
@@ -31,6 +35,9 @@ const ENDS_WAITING_MAX: usize = WAITING_MAX + TOLD_MAX;
 pub const NODE_ALERTS_SCHEMA: u16 = 7;
 /// Marks the subjects that are nodes. The id of a job is the index of a record, which is lower.
 const NODE_SUBJECT: u64 = 1 << 62;
+
+/// A job or a [`node_subject`], and a recipient.
+type AlertKey = (JobId, RecipientId);
 
 /// What stands in place of a job in the notifications and alerts about `node`.
 pub fn node_subject(node: NodeId) -> JobId {
@@ -107,6 +114,8 @@ pub struct NotificationChanges {
     pub decided: Vec<Notification>,
     /// The new position, if it is recorded.
     pub position: Option<RunPosition>,
+    /// New subscriptions, and the addresses for which settled notifications wait again.
+    pub addresses: Vec<AddressChange>,
 }
 
 /// How far the notifications about single runs are decided.
@@ -125,7 +134,7 @@ impl NotificationChanges {
         let is_new = |one: &Notification| {
             one.report.is_some() || matches!(one.kind, Output | Resolved | Silent)
         };
-        self.position.is_some() || self.decided.iter().any(is_new)
+        self.position.is_some() || !self.addresses.is_empty() || self.decided.iter().any(is_new)
     }
 }
 
@@ -136,7 +145,12 @@ pub struct Notifications {
     last: NotificationId,
     position: Option<RunPosition>,
     waiting: BTreeMap<RecipientId, WaitingNotifications>,
-    told: BTreeMap<(JobId, RecipientId), NotifiedAlert>,
+    told: BTreeMap<AlertKey, NotifiedAlert>,
+    /// Each with the newest notification that ends its alert.
+    subscriptions: BTreeMap<AlertKey, (Subscription, Option<NotificationId>)>,
+    /// The addresses of those queues in `waiting` that have deferred mail.
+    deferred: BTreeMap<RecipientId, String>,
+    given_up: BTreeMap<RecipientId, GivenUp>,
 }
 
 /// The pending notifications of one recipient.
@@ -162,11 +176,6 @@ impl Notifications {
     /// How far the notifications about single runs are decided; `None` if no rule has wanted any.
     pub fn position(&self) -> Option<RunPosition> {
         self.position
-    }
-
-    /// The recipient of each alert.
-    pub fn alerted(&self) -> impl Iterator<Item = RecipientId> + '_ {
-        self.told.keys().map(|(_, recipient)| *recipient)
     }
 
     /// The recipients for whom notifications are waiting, and not only a count of dropped ones.
@@ -216,29 +225,54 @@ impl Notifications {
 
     /// Applies a record with the time `wall` in a cluster with `schema`.
     pub(super) fn apply(&mut self, changes: NotificationChanges, wall: Wall, schema: u16) {
-        let NotificationChanges { until, settled, forgotten, decided, position } = changes;
+        let NotificationChanges { until, settled, forgotten, decided, position, addresses } =
+            changes;
         self.position = position.or(self.position);
         self.until = self.until.max(until);
-        settled.into_iter().for_each(|settled| self.settle(settled));
+        let mut changed = forgotten.clone();
+        for change in addresses {
+            match change {
+                AddressChange::Subscribed(job, to, subscription) => {
+                    self.subscribe((job, to), subscription);
+                    changed.push((job, to));
+                }
+                AddressChange::Deferred(to, addresses) => {
+                    let message = settled.iter().find(|settled| settled.recipient == to);
+                    message.into_iter().for_each(|message| self.defer(message, &addresses));
+                }
+            }
+        }
+        for settled in settled {
+            if schema >= REPORTS_SCHEMA {
+                self.note_result(&settled, wall);
+            }
+            self.settle(settled, &mut changed);
+        }
         for trouble in forgotten {
             self.told.remove(&trouble);
         }
-        decided.into_iter().for_each(|notification| self.add(notification, wall, schema));
+        for notification in decided {
+            changed.push((notification.job, notification.recipient));
+            self.add(notification, wall, schema);
+        }
+        changed.into_iter().for_each(|key| self.release(key));
     }
 
-    fn settle(&mut self, settled: SettledNotifications) {
+    fn settle(&mut self, settled: SettledNotifications, changed: &mut Vec<AlertKey>) {
         let SettledNotifications { recipient, notifications, dropped, delivered } = settled;
         let Some(waiting) = self.waiting.get_mut(&recipient) else { return };
         waiting.dropped = waiting.dropped.saturating_sub(dropped);
         for id in notifications {
             let Some(notification) = waiting.notifications.remove(&id) else { continue };
             let key = (notification.job, recipient);
+            changed.push(key);
             let is_known = self.told.get(&key).is_some_and(|told| told.first == id);
             if !delivered && is_known {
                 self.told.remove(&key);
             }
         }
-        if waiting.notifications.is_empty() && waiting.dropped == 0 {
+        let is_over = waiting.notifications.is_empty();
+        if is_over && (self.deferred.remove(&recipient).is_some() || waiting.dropped == 0) {
             self.waiting.remove(&recipient);
         }
     }
@@ -257,9 +291,14 @@ impl Notifications {
             kind if kind.ends_alert() => ENDS_WAITING_MAX,
             _ => WAITING_MAX,
         };
-        let waiting = self.waiting.entry(notification.recipient).or_default();
+        self.enqueue(notification.recipient, notification, max);
+    }
+
+    /// Adds the newest notification to a queue that may have `max`.
+    fn enqueue(&mut self, queue: RecipientId, notification: Notification, max: usize) {
+        let waiting = self.waiting.entry(queue).or_default();
         if waiting.notifications.len() < max {
-            waiting.notifications.insert(id, notification);
+            waiting.notifications.insert(self.last, notification);
         } else {
             waiting.dropped = waiting.dropped.saturating_add(1);
         }
@@ -280,7 +319,10 @@ impl Notifications {
                     told.at = wall;
                 }
             }
-            NotificationKind::Recovery | NotificationKind::Resolved => drop(self.told.remove(&key)),
+            NotificationKind::Recovery | NotificationKind::Resolved => {
+                self.told.remove(&key);
+                self.subscriptions.entry(key).and_modify(|(_, end)| *end = Some(id));
+            }
             NotificationKind::Missed if self.told.len() < TOLD_MAX => {
                 let (kind, since) = (notification.kind, notification.since);
                 self.told.entry(key).or_insert(NotifiedAlert { kind, since, at: wall, first: id });
@@ -305,9 +347,14 @@ impl Notifications {
         let waiting = self.waiting.iter().flat_map(|(recipient, waiting)| {
             let dropped = NotificationEntry::Dropped(*recipient, waiting.dropped);
             let dropped = (waiting.dropped > 0).then_some(dropped);
-            let notifications = waiting.notifications.iter();
-            let notifications = notifications
-                .map(|(id, notification)| NotificationEntry::Waiting(*id, notification.clone()));
+            let addresses = self.deferred.get(recipient);
+            let notifications =
+                waiting.notifications.iter().map(move |(id, one)| match addresses {
+                    Some(addresses) => {
+                        NotificationEntry::Deferred(addresses.clone(), *id, one.clone())
+                    }
+                    None => NotificationEntry::Waiting(*id, one.clone()),
+                });
             notifications.chain(dropped)
         });
         let told = self
@@ -315,7 +362,13 @@ impl Notifications {
             .iter()
             .map(|((job, to), told)| NotificationEntry::NotifiedAlert(*job, *to, *told));
         let position = self.position.map(NotificationEntry::Position);
-        head.into_iter().chain(position).chain(waiting).chain(told)
+        let subscriptions = self.subscriptions.iter().map(|(key, (subscription, end))| {
+            NotificationEntry::Subscription(*key, subscription.clone(), *end)
+        });
+        let given_up =
+            self.given_up.iter().map(|(to, one)| NotificationEntry::GivenUp(*to, one.clone()));
+        let first = head.into_iter().chain(position).chain(waiting).chain(told);
+        first.chain(subscriptions).chain(given_up)
     }
 
     /// Adds a part of a snapshot. Returns whether it may follow the parts before.
@@ -328,11 +381,19 @@ impl Notifications {
             }
             NotificationEntry::Position(position) => self.position.replace(position).is_none(),
             NotificationEntry::Waiting(id, notification) => {
-                let waiting = self.waiting.entry(notification.recipient).or_default();
-                let follows =
-                    waiting.notifications.last_key_value().is_none_or(|(last, _)| *last < id);
-                waiting.notifications.insert(id, notification);
-                follows && id <= self.last && waiting.notifications.len() <= ENDS_WAITING_MAX
+                self.restore_waiting(notification.recipient, id, notification)
+            }
+            NotificationEntry::Deferred(addresses, id, notification) => {
+                let queue = deferred_id(&addresses);
+                self.deferred.insert(queue, addresses);
+                self.restore_waiting(queue, id, notification) && self.deferred.len() <= DEFERRED_MAX
+            }
+            NotificationEntry::Subscription(key, subscription, end) => {
+                self.subscriptions.insert(key, (subscription, end)).is_none()
+                    && self.subscriptions.len() <= SUBSCRIPTIONS_MAX
+            }
+            NotificationEntry::GivenUp(to, one) => {
+                self.given_up.insert(to, one).is_none() && self.given_up.len() <= GIVEN_UP_MAX
             }
             NotificationEntry::Dropped(recipient, count) => {
                 let waiting = self.waiting.entry(recipient).or_default();
@@ -345,6 +406,18 @@ impl Notifications {
                 follows && told.first <= self.last && self.told.len() <= TOLD_MAX
             }
         }
+    }
+
+    fn restore_waiting(
+        &mut self,
+        queue: RecipientId,
+        id: NotificationId,
+        one: Notification,
+    ) -> bool {
+        let waiting = &mut self.waiting.entry(queue).or_default().notifications;
+        let follows = waiting.last_key_value().is_none_or(|(last, _)| *last < id);
+        waiting.insert(id, one);
+        follows && id <= self.last && waiting.len() <= ENDS_WAITING_MAX
     }
 }
 
@@ -360,6 +433,12 @@ pub(super) enum NotificationEntry {
     NotifiedAlert(JobId, RecipientId, NotifiedAlert),
     /// See [`Notifications::position`].
     Position(RunPosition),
+    /// A subscription, and the newest notification that ends its alert.
+    Subscription(AlertKey, Subscription, Option<NotificationId>),
+    /// A notification that waits for these deferred addresses.
+    Deferred(String, NotificationId, Notification),
+    /// See [`Notifications::given_up`].
+    GivenUp(RecipientId, GivenUp),
 }
 
 variants!(NotificationEntry "notification entry" {
@@ -368,6 +447,9 @@ variants!(NotificationEntry "notification entry" {
     Dropped = 2 (recipient, count),
     NotifiedAlert = 3 (job, recipient, told),
     Position = 4 (position),
+    Subscription = 5 (key, subscription, end),
+    Deferred = 6 (addresses, id, notification as "notice"),
+    GivenUp = 7 (recipient, given_up),
 });
 
 variants!(NotificationKind "kind of notification" {
@@ -430,9 +512,11 @@ impl Codec for Notification {
 fields!(RunPosition { index, defaults });
 fields!(NotifiedAlert { kind, since, at, first } check NotifiedAlert::check);
 fields!(SettledNotifications { recipient, notifications as "notices", dropped, delivered });
-fields!(NotificationChanges { until, settled, forgotten as _, decided, position: AtEnd });
+fields!(NotificationChanges {
+    until, settled, forgotten as _, decided, position: AtEnd, addresses: Marked,
+});
 
-/// Encodes the last field of a record only if it has a value, because older schemas lack it.
+/// Encodes the position only if there is one, because older schemas lack it.
 enum AtEnd {}
 
 impl AtEnd {
@@ -441,7 +525,34 @@ impl AtEnd {
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Option<RunPosition>> {
-        (input.remaining() >= size_of::<RunPosition>()).then(|| input.get()).transpose()
+        let is_there = input.remaining() >= size_of::<RunPosition>() && !Marked::is_next(input);
+        is_there.then(|| input.get()).transpose()
+    }
+}
+
+/// Encodes the changes of addresses only if there are any, after a number that is no position.
+enum Marked {}
+
+impl Marked {
+    const MARK: u64 = u64::MAX;
+
+    fn is_next(input: &Decoder<'_>) -> bool {
+        input.clone().get::<u64>().is_ok_and(|number| number == Self::MARK)
+    }
+
+    #[allow(clippy::ptr_arg, reason = "a slice has no codec")]
+    fn encode(changes: &Vec<AddressChange>, out: &mut Encoder) {
+        if !changes.is_empty() {
+            out.put(&Self::MARK).put(changes);
+        }
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Vec<AddressChange>> {
+        if !Self::is_next(input) {
+            return Ok(Vec::new());
+        }
+        let (_, changes): (u64, Vec<AddressChange>) = input.get()?;
+        Some(changes).filter(|it| !it.is_empty()).ok_or(DecodeError::Invalid("no addresses"))
     }
 }
 
@@ -573,6 +684,45 @@ mod tests {
         }
     }
 
+    fn subscription() -> Subscription {
+        Subscription { job_name: "a".into(), subscriber: Subscriber::Command("tell".into()) }
+    }
+
+    fn message(recipient: u64, id: u64) -> SettledNotifications {
+        let (recipient, notifications) = (RecipientId(recipient), vec![NotificationId(id)]);
+        SettledNotifications { recipient, notifications, dropped: 0, delivered: false }
+    }
+
+    #[test]
+    fn subscriptions_deferred_addresses_and_failed_recipients_are_limited() {
+        let mut notifications = Notifications::default();
+        for job in 0..=SUBSCRIPTIONS_MAX as u64 {
+            notifications.subscribe((JobId(job), RecipientId(0)), subscription());
+        }
+        assert_eq!(notifications.subscriptions(), SUBSCRIPTIONS_MAX);
+        let numbers = 1..=DEFERRED_MAX.max(GIVEN_UP_MAX) as u64 + 1;
+        let start = |to| notification(1, to, NotificationKind::Start);
+        decide(&mut notifications, numbers.clone().map(start).collect());
+        for number in numbers {
+            notifications.defer(&message(number, number), &format!("a{number}"));
+            notifications.note_result(&message(number, number), Wall(number as i64));
+        }
+        assert_eq!(notifications.deferred().count(), DEFERRED_MAX);
+        let given_up = notifications.given_up();
+        assert!(given_up.len() == GIVEN_UP_MAX && !given_up.contains_key(&RecipientId(1)));
+    }
+
+    #[test]
+    fn a_record_has_a_position_or_addresses_or_both() {
+        let subscribed = AddressChange::Subscribed(JobId(1), RecipientId(2), subscription());
+        for position in [None, Some(RunPosition { index: Index(3), defaults: u64::MAX })] {
+            for addresses in [Vec::new(), vec![subscribed.clone()]] {
+                let changes = NotificationChanges { position, addresses, ..Default::default() };
+                assert_eq!(NotificationChanges::from_bytes(&changes.to_bytes()), Ok(changes));
+            }
+        }
+    }
+
     #[test]
     fn a_snapshot_has_all_notices_in_order() {
         let mut notifications = Notifications::default();
@@ -581,6 +731,9 @@ mod tests {
         decide(&mut notifications, all.to_vec());
         settle(&mut notifications, 6, &[2], true);
         notifications.position = Some(RunPosition { index: Index(3), defaults: 4 });
+        notifications.subscribe((JobId(1), RecipientId(6)), subscription());
+        notifications.defer(&message(5, 3), "ann");
+        settle(&mut notifications, 5, &[1], false);
         let entries = || notifications.entries().map(|entry| entry.to_bytes());
         let mut read = Notifications::default();
         for bytes in entries() {

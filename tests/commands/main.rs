@@ -194,6 +194,12 @@ fn the_status_names_what_needs_someone_and_why() {
     check(&agent, &["status", "--quiet"], 0, &[], &[]);
 }
 
+#[test]
+fn the_status_names_a_recipient_that_cannot_be_reached() {
+    let agent = Agent::builder().flag("--notify-command", "/usr/bin/no-such").start();
+    check(&agent, &["status"], 0, &["Warning: notify: nothing reaches \"/usr/bin/no-such\""], &[]);
+}
+
 /// Edits the job `a` with a program that changes its text as sed(1) does.
 #[track_caller]
 fn check_edit(agent: &Agent, change: &str, code: i32, out: &[&str], err: &[&str]) {

@@ -1,10 +1,15 @@
-//! Warnings about rules that can never deliver a notification.
+//! Rules that can never deliver a notification, and notifications that were not delivered.
 
 use crate::api::ApiView;
+use crate::ident::{JobId, RecipientId};
 use crate::job::fields::recipient::{OWNER, Recipient, names_owner, recipients};
 use crate::job::shell_words::command_words;
-use crate::job::{NotificationKind, NotificationRule, Spec};
+use crate::job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
 use crate::json::quoted;
+
+/// How long a notification waits before it is shown, in milliseconds. Normally it may wait for a
+/// minute, to share a message with others.
+const SHOWN_AFTER_MS: i64 = 90_000;
 
 /// What a node has to deliver messages with.
 #[derive(Clone, Copy)]
@@ -54,4 +59,27 @@ pub(in crate::api) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<St
         ));
     }
     warnings
+}
+
+/// The oldest notification that `to` should have got by now, about `job` or about anything. One
+/// that was given up counts until `to` gets another, or for a day.
+pub(super) fn undelivered_to(
+    view: &ApiView<'_>,
+    to: RecipientId,
+    job: Option<JobId>,
+) -> Option<UndeliveredNotification> {
+    let (state, now) = (view.state, view.now.wall);
+    let is_wanted = |subject| job.is_none_or(|job| job == subject);
+    let shown = |subject, since, ends_alert| {
+        let recipient = state.recipient(view.notification_rules, (subject, to), ends_alert)?;
+        let job_name = state.notified_name((subject, to)).unwrap_or_default().to_owned().into();
+        Some(UndeliveredNotification { job_name, to: recipient.label().into(), since })
+    };
+    let given_up = state.notifications().given_up().get(&to);
+    let given_up = given_up.filter(|one| now < one.until && is_wanted(one.job));
+    given_up.and_then(|one| shown(one.job, one.since, false)).or_else(|| {
+        let (_, oldest) = state.notifications().waiting(to).find(|(_, one)| is_wanted(one.job))?;
+        let is_late = now.ms_since(oldest.at) > SHOWN_AFTER_MS;
+        is_late.then(|| shown(oldest.job, oldest.at, oldest.kind.ends_alert()))?
+    })
 }

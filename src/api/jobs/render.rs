@@ -4,25 +4,23 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use super::recipients::undelivered_to;
 use crate::api::ApiView;
 use crate::api::runs::history::{failures_in_a_row, outcomes};
 use crate::api::types::JsonStr;
 use crate::cron;
-use crate::ident::JobId;
-use crate::job::fields::recipient::{Recipient, node_rules, recipients, rules};
+use crate::ident::RecipientId;
+use crate::job::fields::recipient::{recipients, rules};
 use crate::job::fields::value::Texts;
 use crate::job::format::canonical::{masked, peek};
 use crate::job::warnings::{self, TagLookup, limited};
 use crate::job::{NamedKeys, RunTotals, UndeliveredNotification, pretty, render};
 use crate::schedule::fits;
-use crate::store::{Job, subject_node};
+use crate::store::Job;
 
 /// Approximate size of a job object without its stored definition, in bytes.
 const SHOWN_BYTES: usize = 1_536;
 
-/// How long a notification waits before it is shown, in milliseconds. Normally it may wait for a
-/// minute, to share a message with others.
-const SHOWN_AFTER_MS: i64 = 90_000;
 /// Most recipients that are looked at for a list.
 const RECIPIENTS_MAX: usize = 1_000;
 
@@ -184,41 +182,23 @@ fn dependents(view: &ApiView<'_>, job: &Job) -> Vec<JsonStr<'static>> {
 
 /// The oldest notification about `job` for each recipient that should have got it by now.
 pub(super) fn undelivered_about(view: &ApiView<'_>, job: &Job) -> Vec<UndeliveredNotification> {
-    if view.state.notifications().recipients().next().is_none() {
+    let notifications = view.state.notifications();
+    if notifications.recipients().next().is_none() && notifications.given_up().is_empty() {
         return Vec::new();
     }
-    let all: BTreeSet<Recipient> =
-        rules(&job.spec, view.notification_rules).iter().flat_map(recipients).collect();
-    all.iter().filter_map(|to| undelivered_to(view, (job.id, &job.name), to)).collect()
+    let rules = rules(&job.spec, view.notification_rules);
+    let named = rules.iter().flat_map(recipients).map(|to| to.id());
+    let others = notifications.deferred().chain(notifications.given_up().keys().copied());
+    let all: BTreeSet<RecipientId> = named.chain(others).collect();
+    all.into_iter().filter_map(|to| undelivered_to(view, to, Some(job.id))).collect()
 }
 
 /// The oldest notification for each recipient that should have got it by now, for at most `max` of
 /// them.
-pub(in crate::api) fn undelivered(view: &ApiView<'_>, max: usize) -> Vec<UndeliveredNotification> {
+pub fn undelivered(view: &ApiView<'_>, max: usize) -> Vec<UndeliveredNotification> {
     let notifications = view.state.notifications();
-    let oldest = |id| {
-        let (_, notification) = notifications.waiting(id).next()?;
-        let (name, rules) = match view.state.job(notification.job) {
-            Some(job) => (&*job.name, rules(&job.spec, view.notification_rules)),
-            None => {
-                subject_node(notification.job)?;
-                ("", node_rules(view.notification_rules).into())
-            }
-        };
-        let to = rules.iter().flat_map(recipients).find(|to| to.id() == id)?;
-        undelivered_to(view, (notification.job, name), &to)
-    };
-    notifications.recipients().take(RECIPIENTS_MAX).filter_map(oldest).take(max).collect()
-}
-
-fn undelivered_to(
-    view: &ApiView<'_>,
-    (subject, name): (JobId, &str),
-    to: &Recipient,
-) -> Option<UndeliveredNotification> {
-    let mut waiting = view.state.notifications().waiting(to.id());
-    let (_, notification) = waiting.find(|(_, notification)| notification.job == subject)?;
-    let (job_name, to, since) = (name.to_owned().into(), to.label().into(), notification.at);
-    let is_late = view.now.wall.ms_since(since) > SHOWN_AFTER_MS;
-    is_late.then_some(UndeliveredNotification { job_name, to, since })
+    let waiting = notifications.recipients().take(RECIPIENTS_MAX);
+    let all: BTreeSet<RecipientId> =
+        waiting.chain(notifications.given_up().keys().copied()).collect();
+    all.into_iter().filter_map(|to| undelivered_to(view, to, None)).take(max).collect()
 }

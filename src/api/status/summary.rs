@@ -20,7 +20,7 @@ use crate::api::runs::all_jobs::NewestRuns;
 use crate::api::runs::open_runs;
 use crate::api::runs::query::RunQuery;
 use crate::api::runs::render::Style;
-use crate::api::types::{BriefExecutions, MemberStatus, NextJob, Summary};
+use crate::api::types::{BriefExecutions, JsonStr, MemberStatus, NextJob, Summary};
 use crate::api::{ApiView, Call, Handled};
 use crate::ident::JobId;
 use crate::json::object::ToJson;
@@ -57,6 +57,9 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
             blocked_jobs: blocked.count,
             unstarted: brief(view, unstarted),
             undelivered: undelivered(view, SHOWN_MAX),
+            notify_warnings: JsonStr::all(
+                view.delivery.warnings(view.notification_rules, view.node_name),
+            ),
             open_runs,
             open: brief(view, &open),
             next,

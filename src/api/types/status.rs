@@ -18,8 +18,11 @@ json_struct! {
         pub blocked_jobs: usize,
         /// The newest missed and lost runs of the last 24 hours.
         pub unstarted: BriefExecutions<'a>,
-        /// The notifications that could not be delivered yet, the oldest for each recipient.
+        /// The notifications that could not be delivered, the oldest for each recipient.
         pub undelivered: Vec<UndeliveredNotification>,
+        /// Why recipients in the settings can get no notification at all.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub notify_warnings: Vec<JsonStr<'a>>,
         /// The number of open runs.
         pub open_runs: usize,
         /// The oldest of them.

@@ -17,6 +17,7 @@ use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, read_json};
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, copy, length};
+use crate::job::UndeliveredNotification;
 use crate::store::FinalState;
 use crate::text::escape_control;
 
@@ -113,7 +114,8 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
     // Clauses that begin with a state, the worst first.
     let mut jobs = BTreeMap::<String, Vec<String>>::new();
     let attention: Vec<AttentionItem<'_>> = cx.client.get("/v1/attention")?;
-    let Summary { blocked, blocked_jobs, .. } = cx.client.get("/v1/summary")?;
+    let Summary { blocked, blocked_jobs, undelivered, notify_warnings, .. } =
+        cx.client.get("/v1/summary")?;
     for job in &blocked {
         let about = format!("blocked: {}. {}", job.reason, job.advice);
         jobs.insert(job.job_name.to_string(), vec![about]);
@@ -152,7 +154,26 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
         needs.push(about);
     }
     // The blocked jobs that are not listed may be among the others.
-    Ok(attention_lines(cx, &names, &jobs, names.len().max(blocked_jobs)))
+    let lines = attention_lines(cx, &names, &jobs, names.len().max(blocked_jobs));
+    Ok(notification_lines(cx, &undelivered, &notify_warnings) + &lines)
+}
+
+/// Warnings about recipients that get no notifications.
+fn notification_lines(
+    cx: &Context<'_>,
+    undelivered: &[UndeliveredNotification],
+    warnings: &[JsonStr<'_>],
+) -> String {
+    let about = |UndeliveredNotification { job_name, to, since }: &UndeliveredNotification| {
+        let (subject, test) = match job_name.is_empty() {
+            true => ("a node".to_owned(), "the log of the leader".to_owned()),
+            false => (job_name.to_string(), format!("bellwether job notify-test {job_name}")),
+        };
+        let since = cx.since(*since);
+        format!("a notification to {to} about {subject} is undelivered {since}; see {test}")
+    };
+    let all = warnings.iter().map(ToString::to_string).chain(undelivered.iter().map(about));
+    all.map(|text| cx.wrap(format!("Warning: {text}"))).collect()
 }
 
 /// The first of `names` with their clauses. `count` jobs need someone.

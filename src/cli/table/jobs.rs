@@ -47,7 +47,8 @@ the nodes of the cluster:
   bellwether status
   watch -n 5 bellwether status
 
-A worker shows its own state and the names of the servers.
+It warns of recipients that get no notifications. A worker shows its own state and the names of the
+servers.
 
 The exit code is 1 if this node is not ready, or if it has found an error in its configuration,
 policy, token or key file.",

@@ -52,17 +52,33 @@ impl Recipient {
 /// The address in the rules of the agent that stands for the `owner_email` of a job.
 pub const OWNER: &str = "owner_email";
 
-/// The rules of a job with the stored definition `spec`: its own, or else `defaults`.
+/// The rules of a job with the stored definition `spec`: its own, or else `defaults`. Those for
+/// Dkron's webhooks apply to every job, because programs keep their records by them.
 pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [NotificationRule]> {
     let [owner, own] = peek(spec, [OWNER, "notify"]);
     match stored_rules(own) {
-        rules if !rules.is_empty() => Cow::Owned(rules),
+        mut rules if !rules.is_empty() => {
+            for each_run in defaults.iter().filter(|rule| rule.each_run) {
+                // The webhook would hear of a run twice.
+                let is_same = |own: &&mut NotificationRule| own.webhook == each_run.webhook;
+                let own = rules.iter_mut().filter(|rule| !rule.each_run);
+                own.filter(is_same).for_each(|own| own.webhook.clear());
+                rules.push(each_run.clone());
+            }
+            Cow::Owned(rules)
+        }
         _ if defaults.iter().any(|rule| names_owner(&rule.mail)) => {
             let owner: String = serde_json::from_slice(owner).unwrap_or_default();
             defaults.iter().map(|rule| for_owner(rule, &owner)).collect()
         }
         _ => Cow::Borrowed(defaults),
     }
+}
+
+/// The rules in the stored definition `spec`.
+pub fn own_rules(spec: &[u8]) -> Vec<NotificationRule> {
+    let [own] = peek(spec, ["notify"]);
+    stored_rules(own)
 }
 
 /// The rules for notifications about nodes, which have no owner.

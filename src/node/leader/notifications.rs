@@ -11,6 +11,7 @@ use crate::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
 use crate::ident::{Index, NodeId, RunId, StreamId};
+use crate::job::fields::notify::REPORTS_SCHEMA;
 use crate::node::effect::{Effect, Level};
 use crate::node::{BY_NODE, Core, Node};
 use crate::notification;
@@ -22,6 +23,7 @@ use crate::store::{
     NODE_ALERTS_SCHEMA, NOTIFICATIONS_SCHEMA, Notification, NotificationChanges, Record,
     SettledNotifications, StateChange,
 };
+use crate::text::abridged;
 use crate::time::{Mono, Second, Wall};
 
 /// How long a process may take to deliver a message, and then to end after SIGTERM.
@@ -34,6 +36,10 @@ const SETTLED_MAX: usize = 10_000;
 const _: () = assert!(MESSAGE_MAX < SETTLED_MAX);
 /// No further message is settled when so many notifications must wait again.
 const REPEATED_MAX: usize = 1_000;
+/// The same for mails with deferred addresses. A list of addresses has up to 2 kB.
+const DEFERRED_MAX: usize = 16;
+/// Most jobs and nodes that a line in the log names.
+const NAMED_MAX: usize = 20;
 /// How often another service is told that the cluster works.
 const BEAT_EVERY: Duration = Duration::from_secs(60);
 /// How long that waits if the cluster does not work. A new leader has no launcher for a moment.
@@ -205,17 +211,20 @@ impl Leader {
             changes.position = of_jobs.position;
             changes.forgotten.extend(of_jobs.forgotten);
             changes.decided.extend(of_jobs.decided);
+            changes.addresses.extend(of_jobs.addresses);
         }
+        self.notifier.outbox.counts.dropped += log_abandoned(core, &changes);
         self.settle_messages(core, &mut changes);
         let Notifier { watch, outbox, pending, .. } = &mut self.notifier;
         outbox.count_dropped(DropCause::Overload, watch.take_dropped());
         for (cause, count) in outbox.take_dropped(&core.state, now.mono) {
             log_dropped(core, cause, count);
         }
-        let NotificationChanges { decided, forgotten, settled, position, .. } = &changes;
+        let NotificationChanges { decided, forgotten, settled, position, addresses, .. } = &changes;
         let recorded = core.state.notifications().position().map(|position| position.defaults);
         let has_new_rules = position.is_some_and(|position| Some(position.defaults) != recorded);
-        if !decided.is_empty() || !forgotten.is_empty() || !settled.is_empty() || has_new_rules {
+        let count = decided.len() + forgotten.len() + settled.len() + addresses.len();
+        if count > 0 || has_new_rules {
             let settled = changes.settled.clone();
             let index = core.append(Record::Notifications(Box::new(changes)), BY_NODE);
             *pending = Some((index, settled));
@@ -231,22 +240,26 @@ impl Leader {
             let health = self.health(core);
             let context = core.notification_context(&health);
             let listed: Vec<RunId> = core.deliveries.keys().copied().collect();
-            let Notifier { watch, outbox, .. } = &mut self.notifier;
-            let begin = |id| outbox.begin(&context, id, watch.subscribers(), &listed, now.mono);
+            let begin = |id| self.notifier.outbox.begin(&context, id, &listed, now.mono);
             ended.extend(ready.into_iter().filter_map(begin));
         }
-        let (mut size, mut repeated) = (0, Vec::new());
+        let (mut size, mut repeated, mut deferred) = (0, Vec::new(), Vec::new());
         for message in ended {
             size += 1 + message.notifications.len();
             // The next record has the others.
-            if size > SETTLED_MAX || repeated.len() >= REPEATED_MAX {
+            if size > SETTLED_MAX
+                || repeated.len() >= REPEATED_MAX
+                || deferred.len() >= DEFERRED_MAX
+            {
                 break;
             }
+            deferred.extend(self.notifier.outbox.deferral(&message));
             repeated.extend(self.notifier.outbox.repeated(&core.state, &message, now.wall));
             changes.settled.push(message);
         }
         // An alert that begins now must follow the end of the one before.
         changes.decided.splice(..0, repeated);
+        changes.addresses.extend(deferred);
     }
 
     /// Handles the processes that have ended.
@@ -274,7 +287,7 @@ impl Leader {
             let is_first = message.attempt == 1;
             let goes_on = message.attempted(result.is_ok(), now);
             let Err(reason) = result else {
-                core.log_caveat(run, &message.recipient);
+                message.deferred = core.take_caveat(run, &message.recipient);
                 continue;
             };
             core.forget_delivery(run);
@@ -380,6 +393,18 @@ impl Leader {
     }
 }
 
+/// Logs the alerts that nobody can end any more, and returns their number.
+fn log_abandoned(core: &mut Core, changes: &NotificationChanges) -> u64 {
+    let (rules, mut all) = (&core.settings.notifications.rules, 0);
+    for (to, names) in notification::abandoned_alerts(&core.state, rules, &changes.forgotten) {
+        all += names.len() as u64;
+        let (count, about) = (names.len().to_string(), abridged(&names, NAMED_MAX));
+        let text = "alerts stay open in a recipient that has left the settings; end them there";
+        core.log(Level::Warn, text, vec![("to", to), ("count", count), ("about", about)]);
+    }
+    all
+}
+
 fn log_dropped(core: &mut Core, cause: DropCause, count: u64) {
     let (reason, to) = match cause {
         DropCause::QueueFull(to) => ("too many are waiting", Some(("to", to))),
@@ -455,15 +480,25 @@ impl Core {
         notification::caveat(self.deliveries.get(&run)?, recipient, &self.settings.notifications)
     }
 
-    fn log_caveat(&mut self, run: RunId, recipient: &Recipient) {
-        let (level, text, reason) = match self.caveat(run, recipient) {
-            None => return,
-            Some(Caveat::Partial(reason)) => {
+    /// Logs the caveat about the process `run`. Returns the addresses that are to be tried again.
+    fn take_caveat(&mut self, run: RunId, recipient: &Recipient) -> Option<String> {
+        // The other mails that are being sent may be deferred, too.
+        let may_defer = self.state.schema() >= REPORTS_SCHEMA
+            && self.state.notifications().may_defer(self.deliveries.len());
+        let process = self.deliveries.get(&run).filter(|_| may_defer);
+        let deferred = process
+            .and_then(|one| notification::deferred(one, recipient, &self.settings.notifications));
+        let (level, text, reason) = match (self.caveat(run, recipient)?, &deferred) {
+            (Caveat::Partial(reason), Some((_, true))) => {
+                (Level::Warn, "some addresses were deferred; they are retried for an hour", reason)
+            }
+            (Caveat::Partial(reason), _) => {
                 (Level::Error, "a notification has not reached all its addresses", reason)
             }
-            Some(Caveat::Redirected(reason)) => (Level::Info, "a webhook has redirected", reason),
+            (Caveat::Redirected(reason), _) => (Level::Info, "a webhook has redirected", reason),
         };
         self.log(level, text, vec![("to", recipient.label()), ("reason", reason)]);
+        deferred.map(|(addresses, _)| addresses)
     }
 
     fn forget_delivery(&mut self, run: RunId) {

@@ -254,6 +254,7 @@ fn any_notifications(rng: &mut Rng) -> NotificationChanges {
     };
     NotificationChanges {
         position: None,
+        addresses: Vec::new(),
         until: any_second(rng).wall(),
         settled: (0..rng.below(3)).map(|_| settled(rng)).collect(),
         forgotten: (0..rng.below(3)).map(|_| (JobId(any_number(rng)), recipient(rng))).collect(),

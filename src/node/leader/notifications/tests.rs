@@ -17,6 +17,7 @@ use crate::store::{
 };
 use crate::time::Wall;
 
+mod addresses;
 mod reports;
 
 const LAUNCHER: Instance = Instance(5);
@@ -44,6 +45,10 @@ struct Office {
     table: BTreeMap<RunId, ListedRun>,
     /// The status with which a webhook responds to a message.
     status: fn(&Sent) -> u16,
+    /// What a mail server says to a message, as the log of curl has it.
+    dialogue: fn(&Sent) -> Option<(i32, String)>,
+    /// Whether the process for a message does not end.
+    hangs: fn(&Sent) -> bool,
     /// The warnings in the log.
     warnings: Vec<String>,
 }
@@ -86,7 +91,9 @@ impl Office {
         let node = node_after(records, 0);
         let (sent, table) = (Vec::new(), BTreeMap::new());
         let (accepts, status, warnings) = (|_| true, |_: &Sent| 200, Vec::new());
-        let mut office = Self { node, journal, second: 0, sent, accepts, table, status, warnings };
+        let (second, dialogue, hangs) = (0, |_: &Sent| None, |_: &Sent| false);
+        let mut office =
+            Self { node, journal, second, sent, accepts, table, status, dialogue, hangs, warnings };
         office.connect();
         office
     }
@@ -126,11 +133,17 @@ impl Office {
                     let mut end = exit(code);
                     if let (ListedRun::Ended(exit), Some(sent)) = (&mut end, self.sent.last()) {
                         exit.tail = format!("\nHTTP status {}\n", (self.status)(sent)).into();
+                        if let Some((code, log)) = (self.dialogue)(sent) {
+                            (exit.status, exit.tail) = (ExitStatus::Code(code), log.into());
+                        }
+                        if (self.hangs)(sent) {
+                            continue;
+                        }
                     }
                     self.table.insert(run, end.clone());
                     Input::Launcher(LauncherEvent::Run(run, end))
                 }
-                Effect::Log(note) if note.level == Level::Warn => {
+                Effect::Log(note) if [Level::Warn, Level::Error].contains(&note.level) => {
                     self.warnings.push(format!("{} {:?}", note.message, note.fields));
                     continue;
                 }

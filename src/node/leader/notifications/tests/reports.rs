@@ -19,7 +19,7 @@ fn job_with(name: &str, on: &[NotificationKind]) -> Spec {
     spec
 }
 
-fn plain(name: &str) -> Spec {
+pub(super) fn plain(name: &str) -> Spec {
     Spec { notify: Vec::new(), ..job(name) }
 }
 
@@ -47,14 +47,14 @@ impl Office {
         self.node.core.append(Record::Finished(finished), "test");
     }
 
-    fn put(&mut self, spec: &Spec) {
+    pub(super) fn put(&mut self, spec: &Spec) {
         let Some(Record::JobPut(put)) = records_of(spec).pop() else { panic!("a job") };
         let facts = Facts { disabled: spec.disabled, ..put.facts };
         self.append(Record::JobPut(JobPut { facts, ..put }));
     }
 
     /// Registers a server that is older than reports.
-    fn add_old_server(&mut self) {
+    pub(super) fn add_old_server(&mut self) {
         let me = self.node.state().member(node_id()).expect("it is registered").clone();
         for schema in [SCHEMA, REPORTS_SCHEMA - 1] {
             let (id, name) = (NodeId::new(2).expect("not 0"), "other".into());
@@ -73,6 +73,11 @@ impl Office {
         let text = |json: &Value| json.as_str().expect("a text").to_owned();
         all.map(|json| format!("{} {}", text(&json["event"]), text(&json["job_name"]))).collect()
     }
+}
+
+pub(super) fn sorted(mut texts: Vec<String>) -> Vec<String> {
+    texts.sort();
+    texts
 }
 
 /// The input of a command, or the body of a request.
@@ -121,6 +126,40 @@ fn dkrons_webhooks_get_one_request_for_each_run_in_order() {
         assert_eq!(office.sent.len(), wanted.split_terminator(", ").count(), "{on:?}");
         assert_eq!(office.told().join(", "), wanted);
     }
+}
+
+#[test]
+fn dkrons_webhooks_get_the_runs_of_a_job_with_rules_of_its_own() {
+    let usual = NotificationRule::default;
+    for (rule, others) in [
+        (NotificationRule { command: "tell".into(), ..usual() }, 1),
+        (NotificationRule { on: Vec::new(), ..usual() }, 0),
+        (NotificationRule { webhook: POST.into(), ..usual() }, 0),
+    ] {
+        let mut office = Office::new(&[Spec { notify: vec![rule.clone()], ..job("a") }]);
+        office.use_webhooks(&[Failure, Success]);
+        office.run("a", Failed);
+        office.run("a", Failed);
+        office.wait(100);
+        assert_eq!(office.sent.extract_if(.., |sent| sent.to == "tell").count(), others);
+        assert_eq!(office.told(), ["start a", "failure a"].repeat(2), "{rule:?}");
+    }
+}
+
+#[test]
+fn the_end_of_a_run_waits_only_a_minute_for_its_start() {
+    let mut office = Office::new(&[plain("a"), plain("b")]);
+    office.use_webhooks(&[Success]);
+    // The request about `a` takes 50 s, and that about `b` never ends.
+    office.hangs = |sent| sent.text.contains(PRE);
+    office.begin("a");
+    office.run("b", Succeeded);
+    office.wait(50);
+    let answered = LauncherEvent::Run(office.sent[0].run, exit(0));
+    office.node.handle(Input::Launcher(answered), at(office.second));
+    office.wait(20);
+    assert_eq!(office.sent.last().map(|sent| sent.second), Some(60));
+    assert_eq!(office.told(), ["start a", "start b", "success b"]);
 }
 
 #[test]
@@ -190,17 +229,19 @@ fn runs_beyond_the_limit_of_the_queue_are_counted_and_logged() {
 fn a_new_leader_reports_the_runs_that_its_predecessor_has_left_and_no_others() {
     let mut office = Office::new(&[plain("a"), job_with("b", &[Output])]);
     office.use_webhooks(&[Success]);
-    for (name, wanted) in [("a", &["start a", "success a"][..]), ("b", &["output b"])].repeat(2) {
+    let both = ["output b", "start b", "success b"];
+    for (name, wanted) in [("a", &["start a", "success a"][..]), ("b", &both)].repeat(2) {
         let (before, run) = (office.journal.len(), office.claim(name));
         office.finish_printing(run, Succeeded);
         office.turn();
-        assert_eq!(office.told(), wanted);
+        assert_eq!(sorted(office.told()), wanted);
         office.restart(before + 2);
-        assert_eq!(office.told(), wanted, "the decision was lost");
+        assert_eq!(sorted(office.told()), wanted, "the decision was lost");
         office.restart(office.journal.len());
         assert_eq!(office.told(), [""; 0]);
     }
     office.run("a", Failed);
+    office.run("b", Failed);
     office.sent.clear();
     office.use_webhooks(&[Failure]);
     assert_eq!(office.told(), [""; 0], "new rules do not apply to the past");
@@ -219,7 +260,8 @@ fn an_older_server_gets_no_record_that_it_cannot_read() {
     }
     office.put(&Spec { disabled: true, ..job("b") });
     office.wait(100);
-    assert_eq!(office.told(), ["start a", "failure a", "failure b"]);
+    let told = sorted(office.told()).join(", ");
+    assert_eq!(told, "failure a, failure b, failure b, failure c, start a, start b, start c");
     assert!(office.journal.iter().all(|record| record.schema() < REPORTS_SCHEMA));
     let body = r#"{"name":"d","command":"x","schedule":"@manually",
                    "notify":{"mail":"root","on":["output"]}}"#;
