@@ -78,6 +78,7 @@ next_minute
 
 step "mistakes"
 check "a user that the policy lacks" prints 'add it to users' bellwether migrate cron --all
+check "a dry run fails, too" fails bellwether migrate cron --all --dry-run
 check "not as root" prints 'only root' runuser -u alice -- bellwether migrate cron --all
 check "without a role" fails runuser -u alice -- bellwether migrate cron
 check "no crontab has changed" diff /tmp/before <(crontabs)

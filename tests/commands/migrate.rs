@@ -78,6 +78,7 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
     check_command(&mut host.migrate(&[]), 0, &[&format!("Enabled 1 job ({name})")], &[]);
     let [job, unchanged] = &host.jobs()[..] else { panic!("{:?}", host.jobs()) };
     assert_eq!(*unchanged, before[0]);
+    assert_eq!(job["metadata"]["crontab"], format!("n1:user:{user}"));
     let found = ["name", "disabled", "run_as_user", "tags", "command"].map(|key| &job[key]);
     assert_eq!(json!(found), json!([name, false, user, {"node": "n1"}, "backup --all"]));
     let table = host.table();
@@ -103,12 +104,28 @@ fn no_line_is_moved_unless_its_job_could_run() {
     for (before, words, code, wanted) in [
         (None, &["--node", "n2"][..], 1, "no line was moved"),
         (None, &["/tmp/crontab"], 2, "is neither /etc/crontab nor a file in /etc/cron.d"),
+        (None, &["undo"], 2, "did you mean --undo?"),
         (None, &["--all", "--user", "ann"], 2, "--all"),
         (Some("/v1/members/n1/drain"), &[], 1, "no line was moved"),
+        (Some("/v1/members/n1/undrain"), &["--node", "n2"], 1, "no line was moved"),
         (Some("/v1/pause"), &[], 1, "the cluster is paused"),
     ] {
         before.map(|path| host.agent.unix().post(path, "").expect(200));
         check_command(&mut host.migrate(words), code, &[], &[wanted]);
+        check_command(host.migrate(words).arg("--dry-run"), code, &[], &[wanted]);
         assert_eq!((&*host.table(), host.jobs().len()), (CRONTAB, 0), "{words:?}");
+    }
+}
+
+#[test]
+fn no_job_is_stored_unless_the_crontab_can_be_saved() {
+    let host = Host::new();
+    fs::write(host.file("table"), "0 3 1 1 * root backup\n").expect("room");
+    fs::write(host.file("saved"), "no directory").expect("room");
+    let said =
+        ["cannot save crontabs in ", "only lines in /etc/crontab and /etc/cron.d name a user"];
+    for words in [&["--dry-run"][..], &[]] {
+        check_command(&mut host.migrate(words), 1, &[], &said);
+        assert_eq!(host.jobs().len(), 0);
     }
 }

@@ -28,7 +28,7 @@ pub(in crate::cli) fn check_on_host(
 ) {
     let session = Session::read(root, rules.dialect);
     let today = clock::now().wall.second().0 / 86_400;
-    let mut host = Host { root, rules, session, today, accounts: BTreeMap::new() };
+    let mut host = Host { root, rules, session, is_installed, today, accounts: BTreeMap::new() };
     let (mut users, mut zones) = (BTreeSet::new(), BTreeMap::new());
     let knows_zone = World::real().knows_zone;
     for job in std::mem::take(&mut crontab.jobs) {
@@ -38,7 +38,7 @@ pub(in crate::cli) fn check_on_host(
         let why_not = match unknown_zone {
             Some(zone) => Some(format!("this host has no time zone {}", quoted(zone))),
             None if job.is_disabled => None,
-            None => host.why_not_run(&job.user, is_installed),
+            None => host.why_not_run(&job.user),
         };
         if let Some(why) = why_not {
             crontab.leave_out(job.line, &why);
@@ -58,6 +58,8 @@ struct Host<'a> {
     root: &'a Path,
     rules: &'a ImportRules,
     session: Session,
+    /// Whether the place of the crontab says how it is read, and no option does.
+    is_installed: bool,
     today: i64,
     accounts: BTreeMap<String, Option<User>>,
 }
@@ -72,9 +74,9 @@ impl Host<'_> {
         self.root.join(path.trim_start_matches('/')).exists()
     }
 
-    fn why_not_run(&mut self, user: &str, is_installed: bool) -> Option<String> {
+    fn why_not_run(&mut self, user: &str) -> Option<String> {
         let name = quoted(user);
-        if is_installed && !user.is_empty() && self.account(user).is_none() {
+        if self.is_installed && !user.is_empty() && self.account(user).is_none() {
             return Some(format!("cron never ran it: there is no user {name}"));
         }
         let what = self.session.refusal(user, self.today).filter(|_| has_session(self.rules, user));
@@ -93,9 +95,12 @@ impl Host<'_> {
             let mut path = job.get("env.PATH").unwrap_or_default().split(':');
             if is_user && !path.any(|dir| self.has(&format!("{dir}/{first}"))) {
                 let first = quoted(first);
+                let hint = match self.is_installed {
+                    true => "only lines in /etc/crontab and /etc/cron.d name a user",
+                    false => "if the lines name a user, give --system",
+                };
                 remarks.push(format!(
-                    "the command begins with {first}, which is a user and not a program; if the \
-                     lines name a user, give --system"
+                    "the command begins with {first}, which is a user and not a program; {hint}"
                 ));
             }
         }
@@ -106,7 +111,7 @@ impl Host<'_> {
         let shown = quoted(name);
         let Some(user) = self.account(name) else {
             let hint = "; if the lines name no user, do not give --system";
-            let hint = if self.rules.is_system { hint } else { "" };
+            let hint = if self.rules.is_system && !self.is_installed { hint } else { "" };
             let is_strict = self.rules.is_system && self.rules.dialect == Dialect::Debian;
             let what = if is_strict { "ignore the whole file" } else { "not run the line" };
             return vec![format!("this host has no user {shown}, so its cron would {what}{hint}")];

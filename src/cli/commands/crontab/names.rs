@@ -105,7 +105,13 @@ fn name_of_command(words: &[String], may_nest: bool) -> Option<String> {
         }
     };
     let is_plain = |word: &&str| !word.starts_with(['-', '+']) && !is_number(word);
-    let argument = words.filter(is_plain).filter(|word| *word != "/dev/null").find_map(stem);
+    let mut arguments = words.filter(is_plain).filter(|word| *word != "/dev/null");
+    let directory = arguments.clone().next().filter(|_| program == "run-parts");
+    let directory = directory.and_then(|path| path.rsplit('/').find(|part| !part.is_empty()));
+    if let Some(name) = directory.map(|it| slug(it, NAME_MAX_CHARS)).filter(|it| !it.is_empty()) {
+        return Some(name);
+    }
+    let argument = arguments.find_map(stem);
     Some(slug(&format!("{program} {}", argument.unwrap_or_default()), NAME_MAX_CHARS))
 }
 
@@ -190,6 +196,9 @@ mod tests {
             ("test -x /usr/bin/a && sleep $((RANDOM % 60)) && /usr/bin/a", "a"),
             ("curl -fsS -o /dev/null https://example.org/wp-cron.php?x=1", "curl-wp-cron"),
             ("tar /b-$(date +", "tar-b"),
+            ("cd / && run-parts --report /etc/cron.hourly", "cron-hourly"),
+            ("test -x /usr/sbin/anacron || { run-parts /etc/cron.daily/; }", "cron-daily"),
+            ("run-parts .", "run-parts"),
             ("true", "true"),
             ("$(x)", "job"),
         ] {

@@ -10,6 +10,7 @@ use serde_json::Map;
 use super::command::CronCommand;
 use super::line::{self, Entry, Line};
 use super::names::{name_in_comment, name_of};
+use super::random::RandomTimes;
 use super::schedule::{self, REBOOT};
 use super::types::{Crontab, Dialect, ImportRules, ImportedJob};
 use super::variables::{Keys, Variables};
@@ -233,6 +234,10 @@ impl Reader<'_> {
     }
 
     fn entry(&mut self, raw: &RawLine<'_>, entry: Entry<'_>, is_disabled: bool) {
+        if let (Ok(schedule), false) = (&entry.schedule.text, is_disabled) {
+            let [delay, zone] = ["RANDOM_DELAY", "CRON_TZ"].map(|it| self.variables.of_cronie(it));
+            self.found.random_times.extend(RandomTimes::new(raw.number, schedule, delay, zone));
+        }
         let mut remarks = Vec::new();
         let job = match &raw.encoding_error {
             Some(why) => Err(why.clone()),

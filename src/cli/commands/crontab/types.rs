@@ -1,5 +1,6 @@
 //! How a crontab is read, and what is found in it.
 
+use super::random::RandomTimes;
 use crate::job::format::file::entry;
 use crate::text::escape_control;
 
@@ -64,6 +65,8 @@ pub struct Crontab {
     pub remarks: Vec<Remark>,
     /// For each line with `@reboot`, its number and a systemd service that does the same.
     pub boot_units: Vec<(usize, String)>,
+    /// The lines that cron runs at random times, with or without a job.
+    pub random_times: Vec<RandomTimes>,
 }
 
 /// The job for one line.

@@ -18,6 +18,8 @@ const BEGIN_SECONDS: RangeInclusive<i64> = 10..=45;
 /// The last second of that minute in which the crontab may be replaced.
 const COMMIT_SECOND_MAX: i64 = 54;
 const MINUTE: i64 = 60;
+/// How long a handover may take with its checks, in seconds.
+pub(super) const DURATION_S: i64 = 2 * MINUTE;
 
 /// One crontab, the jobs that were made from it, and the clock.
 pub(super) trait Site {
@@ -38,23 +40,22 @@ pub(super) trait Site {
 
 /// The staged jobs whose lines cron no longer has, each with the time of its marker. Nothing runs
 /// these lines.
-pub(super) fn stranded(site: &mut dyn Site) -> Result<Vec<(String, Wall)>, Failure> {
-    let (jobs, crontab) = (site.jobs()?, site.read()?);
-    let markers = marker::lines(&crontab).filter_map(|(_, line)| marker::parse(line));
+pub(super) fn stranded<'j>(jobs: &'j [MovedJob], crontab: &[u8]) -> Vec<(&'j str, Wall)> {
+    let markers = marker::lines(crontab).filter_map(|(_, line)| marker::parse(line));
     let since: BTreeMap<&str, Wall> = markers.map(|marker| (marker.job, marker.since)).collect();
-    let staged = jobs.into_iter().filter(|job| job.state == JobState::Staged);
-    Ok(staged.filter_map(|job| since.get(&*job.name).map(|since| (job.name, *since))).collect())
+    let staged = jobs.iter().filter(|job| job.state == JobState::Staged);
+    staged.filter_map(|job| Some((&*job.name, *since.get(&*job.name)?))).collect()
 }
 
 /// Enables the [`stranded`] jobs.
-pub(super) fn resume(site: &mut dyn Site) -> Result<(), Failure> {
-    stranded(site)?.iter().try_for_each(|(job, since)| site.enable(job, *since))
+fn resume(site: &mut dyn Site) -> Result<(), Failure> {
+    let (jobs, crontab) = (site.jobs()?, site.read()?);
+    stranded(&jobs, &crontab).iter().try_for_each(|(job, since)| site.enable(job, *since))
 }
 
-/// Carries out `plan`. After a failure, each line is run by cron or by its job, unless the message
-/// says otherwise.
+/// Carries out `plan`, when no job is [`stranded`]. After a failure, each line is run by cron or by
+/// its job, unless the message says otherwise.
 pub(super) fn hand_over(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
-    resume(site)?;
     let committed = commit(site, plan);
     if let Err(mut failure) = resume(site) {
         failure = committed.err().unwrap_or(failure);
@@ -76,6 +77,9 @@ fn commit(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
     }
     site.begin_at(next_begin(site.now()));
     let began = site.now();
+    if plan.deadline.is_some_and(|deadline| deadline <= began.second()) {
+        return Err(Failure::refused("a range of random times has begun; repeat this command"));
+    }
     let new = match plan.direction {
         Direction::FromCron => marker::comment_out(&plan.crontab, &plan.lines, began),
         Direction::ToCron => {

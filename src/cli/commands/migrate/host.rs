@@ -1,14 +1,16 @@
 //! This host as a node of the cluster, and the check that its jobs can run as cron's did.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use crate::agent::{FileZones, zone_of_files};
-use crate::api::types::{Execution, NodeStatus};
+use crate::api::types::{Execution, Member, MemberStatus, NodeStatus, PauseState};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
 use crate::cli::context::Context;
+use crate::cli::datadir::shown;
 use crate::schedule::NODE_TAG;
 use crate::sys::user;
 use crate::text::{escape_control, quoted};
@@ -31,6 +33,12 @@ pub(super) struct Host {
     pub(super) save_dir: PathBuf,
 }
 
+#[derive(Deserialize)]
+struct Warned {
+    #[serde(default)]
+    warnings: Vec<String>,
+}
+
 impl Host {
     pub(super) fn find(cx: &Context<'_>, caller: &user::User) -> Result<Self, Failure> {
         let node = match cx.line.option("node") {
@@ -48,7 +56,7 @@ impl Host {
 
     /// How the origin of each job from a crontab of this host begins.
     pub(super) fn origin_prefix(&self) -> String {
-        format!("{}: ", self.node)
+        format!("{}:", self.node)
     }
 
     /// The name of a job or a set: `base`, followed by `owner` and the node.
@@ -60,17 +68,62 @@ impl Host {
         format!("{base}.{}.{}", part(owner), part(&self.node))
     }
 
+    /// Checks without a change that crontabs can be saved.
+    ///
+    /// # Errors
+    /// If the directory cannot be made or written.
+    pub(super) fn check_save_dir(&self) -> Result<(), Failure> {
+        let mut ancestors = self.save_dir.ancestors();
+        let existing = ancestors.find(|dir| dir.symlink_metadata().is_ok());
+        tempfile::tempfile_in(existing.unwrap_or(Path::new("."))).map(drop).map_err(|error| {
+            let dir = shown(&self.save_dir);
+            Failure::refused(format!("cannot save crontabs in {dir}: {error}; see --save-dir"))
+        })
+    }
+
+    /// Makes those checks of [`Host::try_user`] that need no run. The command must be a dry run.
+    ///
+    /// # Errors
+    /// If the run would fail.
+    pub(super) fn check_user(&self, cx: &Context<'_>, user: &str) -> Result<(), Failure> {
+        let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
+        let named = members.iter().filter(|node| node.name == self.node.as_str());
+        let best = named.max_by_key(|node| node.status.is(MemberStatus::Alive));
+        let state = match best {
+            None => Some("does not exist"),
+            Some(node) if !node.status.is(MemberStatus::Alive) => Some("does not respond"),
+            Some(node) => node.drained.then_some("is drained"),
+        };
+        if let Some(state) = state {
+            let node = escape_control(&self.node);
+            return Err(Failure::refused(format!("the node {node} {state}")));
+        }
+        if cx.client.get::<PauseState<'_>>("/v1/pause")?.paused {
+            return Err(Failure::refused("the cluster is paused"));
+        }
+        // This job causes no warning, unless it cannot run.
+        let job: Warned =
+            cx.client.fetch(Request::post("/v1/jobs").json(&self.trial_job(user).1))?;
+        job.warnings.first().map_or(Ok(()), |why| Err(Failure::refused(escape_control(why))))
+    }
+
+    /// The name and the definition of the temporary job.
+    fn trial_job(&self, user: &str) -> (String, Value) {
+        let name = self.qualified("migrate-cron-trial", user);
+        let job = json!({
+            "name": name, "schedule": "@manually", "command": "uname -n", "notify": "none",
+            "run_as_user": user, "tags": { NODE_TAG: self.node },
+        });
+        (name, job)
+    }
+
     /// Runs a temporary job as `user` on the node. Only a run shows that the role of the caller,
     /// the policy, the account and the state of the cluster all allow it.
     ///
     /// # Errors
     /// If the run fails, or if it takes place on another host.
     pub(super) fn try_user(&self, cx: &Context<'_>, user: &str) -> Result<(), Failure> {
-        let name = self.qualified("migrate-cron-trial", user);
-        let job = json!({
-            "name": name, "schedule": "@manually", "command": "uname -n", "notify": "none",
-            "run_as_user": user, "tags": { NODE_TAG: self.node },
-        });
+        let (name, job) = self.trial_job(user);
         cx.client.send(Request::post("/v1/jobs").json(&job))?;
         let run = Request::post(&format!("{}/run?wait={TRIAL_TIMEOUT}", job_path(&name)));
         let runs = cx.client.fetch::<Vec<Execution<'static>>>(run);

@@ -16,21 +16,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
-use serde::Deserialize;
-
 use super::crontab::{Dialect, ImportRules, ImportedJob, check_on_host, read_crontab, session_env};
+use crate::agent::FileZones;
 use crate::api::ErrorCode;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
 use crate::cli::context::{Context, confirm, counted, named_jobs};
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
+use crate::cron::civil::format_in;
+use crate::cron::{Zone, Zones};
 use crate::sys::user::{self, User};
 use crate::text::escape_control;
+use crate::time::Second;
 use handover::Site;
 use host::Host;
-use plan::{Direction, Plan};
-use site::{CRONTAB_KEY, RealSite};
+use plan::{Direction, JobState, MovedJob, Plan};
+use site::{ListedJob, RealSite};
 use source::Source;
 
 const STAYS: &str = "stays in the crontab: ";
@@ -56,28 +58,30 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         [only] => only.label(),
         _ => "these crontabs".into(),
     };
-    let work = Planner::new(cx, &host, dialect)?.prepare_all(sources).map_err(advise)?;
+    let mut planner = Planner::new(cx, &host, dialect).map_err(advise)?;
+    let work = planner.prepare_all(sources).map_err(advise)?;
+    let postponed = Some(planner.postponed.join(", ")).filter(|labels| !labels.is_empty());
+    let result = postponed.map_or(Ok(ExitCode::SUCCESS), |labels| {
+        Err(Failure::refused(format!("not moved because of random times: {labels}")))
+    });
     if work.is_empty() {
         let back = if cx.line.has("undo") { "back to" } else { "from" };
-        cx.print(format!("There is no line to move {back} {place}.\n").as_bytes())?;
-        return Ok(ExitCode::SUCCESS);
+        if result.is_ok() {
+            cx.print(format!("There is no line to move {back} {place}.\n").as_bytes())?;
+        }
+        return result;
+    }
+    if work.iter().any(|(_, plan)| !plan.lines.is_empty()) {
+        host.check_save_dir()?;
     }
     let new_jobs = work.iter().flat_map(|(_, plan)| plan.new_jobs.values());
     let users: BTreeSet<&str> = new_jobs.map(|job| &*job.definition.user).collect();
-    for user in users {
-        let (name, node) = (escape_control(user), escape_control(&host.node));
-        if !cx.line.is_dry_run() {
-            host.try_user(cx, user).map_err(|mut failure| {
-                let why = &failure.message;
-                failure.message = format!("a trial run as {name} fails: {why}\nno line was moved");
-                failure
-            })?;
-        }
-        let (done, planned) = (format!("Tried a run as {name}"), format!("try a run as {name}"));
-        cx.report(
-            &format!("{done} on {node}."),
-            &format!("{planned} on {node}, and stop if it fails"),
-        )?;
+    users.iter().try_for_each(|user| try_user(cx, &host, user)).map_err(advise)?;
+    if cx.line.is_dry_run() && !users.is_empty() {
+        log::info!(
+            "only a trial run shows whether the node is this host, whether each user can start a \
+             process there, and whether the policy of another node allows that"
+        );
     }
     if cx.must_confirm() {
         let undo = "give these lines back to cron, and delete their jobs";
@@ -90,7 +94,25 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
         report(cx, &site, &plan)?;
     }
-    Ok(ExitCode::SUCCESS)
+    result
+}
+
+/// Tries a run as `user`. A dry run makes the checks that need no run.
+fn try_user(cx: &Context<'_>, host: &Host, user: &str) -> Result<(), Failure> {
+    let (name, node) = (escape_control(user), escape_control(&host.node));
+    let (result, fails) = match cx.line.is_dry_run() {
+        true => (host.check_user(cx, user), "would fail"),
+        false => (host.try_user(cx, user), "fails"),
+    };
+    result.map_err(|mut failure| {
+        let why = &failure.message;
+        failure.message = format!("a trial run as {name} {fails}: {why}\nno line was moved");
+        failure
+    })?;
+    cx.report(
+        &format!("Tried a run as {name} on {node}."),
+        &format!("try a run as {name} on {node}, and stop if it fails"),
+    )
 }
 
 /// The crontabs that the command line selects.
@@ -120,20 +142,16 @@ fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Vec<Sourc
     Ok(sources.into_iter().collect())
 }
 
-#[derive(Deserialize)]
-struct LabelledJob {
-    name: String,
-    metadata: BTreeMap<String, String>,
-}
-
 /// Makes, shows and checks the plans.
 struct Planner<'a, 'b> {
     cx: &'a Context<'b>,
     host: &'a Host,
     /// The names of all stored and planned jobs.
     stored: BTreeSet<String>,
-    /// The origins of the jobs that are from crontabs of this host, by their names.
-    origins: BTreeMap<String, String>,
+    /// The jobs that are from crontabs of this host, by their origins.
+    moved: BTreeMap<String, Vec<MovedJob>>,
+    /// The labels of the crontabs that must not change now.
+    postponed: Vec<String>,
     /// The warnings of the agent, each with the names of its jobs.
     warnings: BTreeMap<String, Vec<String>>,
     /// The last number that each name has got.
@@ -143,13 +161,13 @@ struct Planner<'a, 'b> {
 
 impl<'a, 'b> Planner<'a, 'b> {
     fn new(cx: &'a Context<'b>, host: &'a Host, dialect: Dialect) -> Result<Self, Failure> {
-        let (mut stored, mut origins) = (BTreeSet::new(), BTreeMap::new());
-        let (jobs, prefix) =
-            (cx.client.open("/v1/jobs?consistent&fields=name,metadata")?, host.origin_prefix());
-        each(jobs, &mut |LabelledJob { name, mut metadata }| {
-            let origin = metadata.remove(CRONTAB_KEY).filter(|it| it.starts_with(&prefix));
-            origins.extend(origin.map(|origin| (name.clone(), origin)));
-            stored.insert(name);
+        let (mut stored, mut moved) = (BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
+        let prefix = host.origin_prefix();
+        each(cx.client.open(ListedJob::ALL)?, &mut |job: ListedJob| {
+            stored.insert(job.name.clone());
+            if let Some((origin, job)) = job.moved().filter(|it| it.0.starts_with(&prefix)) {
+                moved.entry(origin).or_default().push(job);
+            }
             Ok(())
         })?;
         let rules = ImportRules {
@@ -158,13 +176,13 @@ impl<'a, 'b> Planner<'a, 'b> {
             session_env: session_env(Path::new("/"), dialect),
             ..ImportRules::new(dialect)
         };
-        let warnings = BTreeMap::new();
-        Ok(Self { cx, host, stored, origins, warnings, numbers: BTreeMap::new(), rules })
+        let (postponed, warnings, numbers) = Default::default();
+        Ok(Self { cx, host, stored, moved, postponed, warnings, numbers, rules })
     }
 
     /// The plans for those of `sources` that have something to do.
     fn prepare_all(
-        mut self,
+        &mut self,
         sources: Vec<Source>,
     ) -> Result<Vec<(RealSite<'a, 'b>, Plan)>, Failure> {
         let (mut work, mut selected) = (Vec::new(), BTreeSet::new());
@@ -176,15 +194,18 @@ impl<'a, 'b> Planner<'a, 'b> {
         }
         self.warnings.iter().for_each(|(text, names)| log::warn!("{}: {text}", named_jobs(names)));
         if self.cx.line.has("undo") {
-            let mut left = self.origins;
-            left.retain(|_, origin| self.cx.line.has("all") || selected.contains(origin));
+            let all = self.moved.iter();
+            let all =
+                all.filter(|(origin, _)| self.cx.line.has("all") || selected.contains(*origin));
+            let mut left: BTreeSet<&String> =
+                all.flat_map(|it| it.1).map(|job| &job.name).collect();
             let count = left.len();
-            work.iter().flat_map(|(_, plan)| &plan.old_jobs).for_each(|job| drop(left.remove(job)));
+            work.iter().flat_map(|(_, plan)| &plan.old_jobs).for_each(|job| _ = left.remove(job));
             if left.len() < count {
                 log::warn!("the history of the jobs and all changes to them will be lost");
             }
             if !left.is_empty() {
-                let jobs = named_jobs(&Vec::from_iter(left.into_keys()));
+                let jobs = named_jobs(&Vec::from_iter(left.into_iter().cloned()));
                 log::warn!("no crontab has a line for {jobs}; to stop that, use job delete");
             }
         }
@@ -198,21 +219,29 @@ impl<'a, 'b> Planner<'a, 'b> {
             log::warn!("{label}: left out: {why}");
             return Ok(None);
         }
-        // This cannot wait for a confirmation, and no later failure may prevent it.
-        let stranded: Vec<String> = handover::stranded(site)?.into_iter().map(|it| it.0).collect();
-        if !stranded.is_empty() {
-            if !cx.line.is_dry_run() {
-                handover::resume(site)?;
-            }
-            let jobs = format!("{} of an interrupted migration", named_jobs(&stranded));
-            cx.report(&format!("Enabled {jobs}."), &format!("enable {jobs}"))?;
-        }
-        let (crontab, moved) = (site.read()?, site.jobs()?);
-        let plan = if cx.line.has("undo") {
+        (self.rules.is_system, self.rules.user) = match &site.source {
+            Source::User { name, .. } => (false, name.clone()),
+            Source::System(_) => (true, String::new()),
+        };
+        let crontab = site.read()?;
+        let moved = self.resume(site, &crontab)?;
+        let mut plan = if cx.line.has("undo") {
             Plan::to_cron(crontab, &moved, &|name| self.stored.contains(name))
         } else {
-            self.import(&site.source, crontab, &moved)
+            self.import(crontab, &moved)
         };
+        if !plan.lines.is_empty() {
+            site.source.check_writable().map_err(Failure::refused)?;
+            match self.deadline(&plan, site.now().second()) {
+                Ok(deadline) => plan.deadline = deadline,
+                Err(why) => {
+                    log::warn!("{label}, {why}");
+                    self.moved.remove(&site.origin());
+                    self.postponed.push(label);
+                    return Ok(None);
+                }
+            }
+        }
         show(cx, &label, &plan)?;
         if !plan.new_jobs.is_empty() {
             site.validate(&plan.new_jobs, &mut self.warnings)?;
@@ -224,11 +253,61 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(Some(plan).filter(|plan| !plan.is_empty()))
     }
 
-    fn import(&mut self, source: &Source, crontab: Vec<u8>, moved: &[plan::MovedJob]) -> Plan {
-        (self.rules.is_system, self.rules.user) = match source {
-            Source::User { name, .. } => (false, name.clone()),
-            Source::System(_) => (true, String::new()),
+    /// Enables the stranded jobs of `site`, and returns all its jobs. This cannot wait for a
+    /// confirmation, and no later failure may prevent it.
+    fn resume(
+        &self,
+        site: &mut RealSite<'_, '_>,
+        crontab: &[u8],
+    ) -> Result<Vec<MovedJob>, Failure> {
+        let stored = self.moved.get(&site.origin()).map_or(&[][..], Vec::as_slice);
+        let stranded = BTreeMap::from_iter(handover::stranded(stored, crontab));
+        if !stranded.is_empty() {
+            if !self.cx.line.is_dry_run() {
+                stranded.iter().try_for_each(|(job, since)| site.enable(job, *since))?;
+            }
+            let names = Vec::from_iter(stranded.keys().map(ToString::to_string));
+            let jobs = format!("{} of an interrupted migration", named_jobs(&names));
+            self.cx.report(&format!("Enabled {jobs}."), &format!("enable {jobs}"))?;
+        }
+        let resumed = |job: &MovedJob| match stranded.contains_key(&*job.name) {
+            true => MovedJob { state: JobState::Enabled, ..job.clone() },
+            false => job.clone(),
         };
+        Ok(stored.iter().map(resumed).collect())
+    }
+
+    /// Until when the crontab of `plan` can be replaced, so that no line with random times runs
+    /// twice or not at all. The error names the line that prevents it at `now`.
+    fn deadline(&self, plan: &Plan, now: Second) -> Result<Option<Second>, String> {
+        let in_cron = marker::restore(&plan.crontab, |number| plan.lines.contains_key(&number));
+        let all = read_crontab(&marker::blanked(&in_cron), &self.rules).random_times;
+        let (zones, mut deadline) = (FileZones::system(), None);
+        for times in
+            all.iter().filter(|it| it.is_drawn_at_load() || plan.lines.contains_key(&it.line))
+        {
+            let zone = zones.zone(times.zone.as_ref().unwrap_or(&self.host.zone));
+            let zone = zone.unwrap_or_else(Zone::utc);
+            let Some(range) = times.unknown(&zone, now, handover::DURATION_S) else { continue };
+            if range.start - now >= handover::DURATION_S {
+                deadline = Some(range.start.min(deadline.unwrap_or(range.start)));
+                continue;
+            }
+            let remedy = match (range.end, plan.direction) {
+                (Second(i64::MAX), Direction::FromCron) => "give the line fixed times".into(),
+                (Second(i64::MAX), Direction::ToCron) => "give its comment fixed times".into(),
+                (end, _) => format!("repeat this command after {}", format_in(end, &zone)),
+            };
+            return Err(format!(
+                "line {}: cron picks a random time, so a change of this crontab could now repeat \
+                 or omit a run; {remedy}",
+                times.line
+            ));
+        }
+        Ok(deadline)
+    }
+
+    fn import(&mut self, crontab: Vec<u8>, moved: &[MovedJob]) -> Plan {
         let mut found = read_crontab(&marker::blanked(&crontab), &self.rules);
         check_on_host(&mut found, Path::new("/"), &self.rules, true);
         let (hostname, mut remarks) = (&self.cx.world.hostname, Vec::new());
@@ -250,12 +329,6 @@ impl<'a, 'b> Planner<'a, 'b> {
         if let Some((number, _)) = lines.iter().find(|(_, line)| is_managed(line)) {
             let text = "configuration management may write its lines again; remove them there";
             remarks.push((*number, text.into()));
-        }
-        for job in &found.jobs {
-            if job.get("schedule").is_some_and(|schedule| schedule.contains('~')) {
-                let text = "within its range of random times, moving it can repeat or omit a run";
-                remarks.push((job.line, text.into()));
-            }
         }
         let mut plan = Plan::from_cron(crontab, found.jobs, moved, &mut |job| self.new_name(job));
         plan.remarks.extend(remarks);
@@ -305,7 +378,7 @@ fn report(cx: &Context<'_>, site: &RealSite<'_, '_>, plan: &Plan) -> Result<(), 
         )?;
     }
     if !plan.old_jobs.is_empty() {
-        let jobs = named_jobs(&plan.old_jobs);
+        let jobs = named_jobs(&Vec::from_iter(plan.old_jobs.iter().cloned()));
         cx.report(&format!("Deleted {jobs}."), &format!("delete {jobs}"))?;
     }
     Ok(())

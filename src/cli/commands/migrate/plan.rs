@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::marker;
 use crate::cli::commands::crontab::ImportedJob;
 use crate::rng::stable_hash;
+use crate::time::Second;
 
 /// A stored job that was made from a line of the crontab.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -44,7 +45,9 @@ pub(super) struct Plan {
     /// The jobs to store, by name.
     pub(super) new_jobs: BTreeMap<String, NewJob>,
     /// The jobs to delete when cron has their lines.
-    pub(super) old_jobs: Vec<String>,
+    pub(super) old_jobs: BTreeSet<String>,
+    /// From this time on, cron may run a line at a random time, so the crontab must not change.
+    pub(super) deadline: Option<Second>,
     /// What a person should know, with the number of the line.
     pub(super) remarks: Vec<(usize, String)>,
 }

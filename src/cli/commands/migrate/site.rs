@@ -32,7 +32,7 @@ use crate::time::Wall;
 /// The `disabled_reason` of a staged job.
 const STAGED: &str = "bellwether migrate cron has not finished; repeat it";
 /// The keys in `metadata` that name the crontab and the line of a job.
-pub(super) const CRONTAB_KEY: &str = "crontab";
+const CRONTAB_KEY: &str = "crontab";
 const LINE_KEY: &str = "crontab_line";
 /// How often a step is tried while there is no leader. There are five tries in a second.
 const TRIES: u32 = 100;
@@ -51,12 +51,29 @@ pub(super) struct RealSite<'a, 'b> {
 }
 
 #[derive(Deserialize)]
-struct ListedJob {
-    name: String,
+pub(super) struct ListedJob {
+    pub(super) name: String,
     disabled: bool,
     #[serde(default)]
     disabled_reason: String,
     metadata: BTreeMap<String, String>,
+}
+
+impl ListedJob {
+    /// The request for all jobs.
+    pub(super) const ALL: &str =
+        "/v1/jobs?consistent&fields=name,disabled,disabled_reason,metadata";
+
+    /// The job and its [origin](RealSite::origin); `None` if it is not from a crontab.
+    pub(super) fn moved(mut self) -> Option<(String, MovedJob)> {
+        let state = match (self.disabled, &*self.disabled_reason) {
+            (false, _) => JobState::Enabled,
+            (true, STAGED) => JobState::Staged,
+            (true, _) => JobState::Disabled,
+        };
+        let fingerprint = self.metadata.remove(LINE_KEY).unwrap_or_default();
+        Some((self.metadata.remove(CRONTAB_KEY)?, MovedJob { name: self.name, fingerprint, state }))
+    }
 }
 
 impl<'a, 'b> RealSite<'a, 'b> {
@@ -86,7 +103,7 @@ impl<'a, 'b> RealSite<'a, 'b> {
 
     /// The value of [`CRONTAB_KEY`]. Unlike the name of the set, it is never shortened.
     pub(super) fn origin(&self) -> String {
-        self.host.origin_prefix() + &self.source.label()
+        self.host.origin_prefix() + &self.source.key()
     }
 
     fn creation(&self, jobs: &BTreeMap<String, NewJob>) -> Result<Request, Failure> {
@@ -148,7 +165,7 @@ impl Site for RealSite<'_, '_> {
     }
 
     fn read(&mut self) -> Result<Vec<u8>, Failure> {
-        self.source.read().map_err(Failure::refused)
+        self.source.read(self.cx.world).map_err(Failure::refused)
     }
 
     fn write(&mut self, old: &[u8], new: &[u8]) -> Result<(), Failure> {
@@ -157,22 +174,10 @@ impl Site for RealSite<'_, '_> {
     }
 
     fn jobs(&mut self) -> Result<Vec<MovedJob>, Failure> {
-        let target = format!(
-            "/v1/jobs?consistent&fields=name,disabled,disabled_reason,metadata&\
-             metadata%5B{CRONTAB_KEY}%5D={}",
-            in_path(&self.origin())
-        );
+        let origin = in_path(&self.origin());
+        let target = format!("{}&metadata%5B{CRONTAB_KEY}%5D={origin}", ListedJob::ALL);
         let listed: Vec<ListedJob> = Self::persist(|| self.cx.client.get(&target))?;
-        let moved = listed.into_iter().map(|mut job| MovedJob {
-            fingerprint: job.metadata.remove(LINE_KEY).unwrap_or_default(),
-            state: match (job.disabled, &*job.disabled_reason) {
-                (false, _) => JobState::Enabled,
-                (true, STAGED) => JobState::Staged,
-                (true, _) => JobState::Disabled,
-            },
-            name: job.name,
-        });
-        Ok(moved.collect())
+        Ok(listed.into_iter().filter_map(ListedJob::moved).map(|(_, job)| job).collect())
     }
 
     fn create(&mut self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure> {

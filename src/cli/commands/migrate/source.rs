@@ -1,7 +1,7 @@
 //! Finds, reads and replaces the crontabs of this host.
 
-use std::fs::{self, File};
-use std::io::{self, Read, Seek, Write};
+use std::fs;
+use std::io::{self, Seek, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -11,6 +11,7 @@ use crate::cli::commands::crontab::{
 };
 use crate::cli::datadir::shown;
 use crate::cli::replace::replace;
+use crate::config::World;
 use crate::text::escape_control;
 
 const SYSTEM_FILE: &str = "/etc/crontab";
@@ -36,6 +37,9 @@ impl Source {
         match whole.map(|(dir, name)| dir.join(name)) {
             Some(path) if path == Path::new(SYSTEM_FILE) => Ok(Self::System(path)),
             Some(path) if path.parent() == Some(Path::new(SYSTEM_DIR)) => Ok(Self::System(path)),
+            _ if ["undo", "all", "dry-run"].iter().any(|option| path == Path::new(option)) => {
+                Err(format!("there is no crontab {0}; did you mean --{0}?", shown(path)))
+            }
             _ => Err(format!(
                 "{} is neither {SYSTEM_FILE} nor a file in {SYSTEM_DIR}; see --user and --all",
                 shown(path)
@@ -58,6 +62,16 @@ impl Source {
         match self {
             Self::User { name, .. } => format!("crontab of {}", escape_control(name)),
             Self::System(path) => shown(path),
+        }
+    }
+
+    /// Identifies it in the `metadata` of jobs, so this must never change.
+    pub(super) fn key(&self) -> String {
+        match self {
+            Self::User { name, .. } => format!("user:{}", name.as_bytes().escape_ascii()),
+            Self::System(path) => {
+                format!("file:{}", path.as_os_str().as_encoded_bytes().escape_ascii())
+            }
         }
     }
 
@@ -91,23 +105,29 @@ impl Source {
     }
 
     /// Its content. A user without a crontab has an empty one.
-    pub(super) fn read(&self) -> Result<Vec<u8>, String> {
+    pub(super) fn read(&self, world: &World) -> Result<Vec<u8>, String> {
         let bytes = match self {
             Self::User { .. } => match self.crontab("-l", Stdio::null()) {
                 Err(why) if why.contains("no crontab for") => Vec::new(),
                 result => result?,
             },
             Self::System(path) => {
-                let mut bytes = Vec::new();
-                let read = |file: File| file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes);
-                File::open(path).and_then(read).map_err(|error| error.to_string())?;
-                bytes
+                (world.read_file)(path, FILE_MAX_BYTES + 1).map_err(|error| error.to_string())?
             }
         };
         if bytes.len() as u64 > FILE_MAX_BYTES {
             return Err(format!("it is larger than {FILE_MAX_BYTES} bytes"));
         }
         Ok(bytes)
+    }
+
+    /// Checks without a change that its file can be replaced. crontab(1) has no such check.
+    pub(super) fn check_writable(&self) -> Result<(), String> {
+        let Self::System(path) = self else { return Ok(()) };
+        let checked = path.canonicalize().and_then(|file| {
+            tempfile::tempfile_in(file.parent().unwrap_or(Path::new("/"))).map(drop)
+        });
+        checked.map_err(|error| format!("it cannot be replaced: {error}"))
     }
 
     /// Replaces its content atomically.
