@@ -201,7 +201,7 @@ job_fields! {
     run_as_user: String = String::new(), LABEL_MAX_BYTES, EMPTY, dkron = Some("su"),
         schema = |_| 3, example = r#""www-data""#;
     /// Whether the job is disabled; a disabled job has no due times, and none are caught up when
-    /// it is enabled.
+    /// it is enabled, except with `POST /v1/jobs/JOB/enable?since=TIME`.
     disabled: bool = false, (), "false", example = "true";
     /// The tags that a node must have to run the job; `"value:2"` chooses two of these nodes.
     tags: Texts = Texts::new(), LABELS, "{}", example = r#"{"role": "web:2"}"#;

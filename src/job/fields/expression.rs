@@ -2,21 +2,35 @@
 
 use regex_lite::{Error, Regex, RegexBuilder};
 
+use super::unicode;
 use super::value::Texts;
+use crate::exec::order::TAIL_MAX_BYTES;
+use crate::text::quoted;
 
 /// Most memory that a compiled expression takes.
 const COMPILED_MAX_BYTES: usize = 256 * 1024;
 /// The same for an expression that the leader may have to search for in the kept output of a run.
 /// With a larger one, that could take longer than a tenth of a second.
 const SMALL_MAX_BYTES: usize = 4 * 1024;
+/// Most Unicode classes in an expression. Each becomes up to 14 kB of ranges.
+const CLASSES_MAX: usize = 16;
 
 /// Compiles `text`.
 ///
 /// # Errors
-/// If it is invalid or too large.
-pub fn compile(text: &str) -> Result<Regex, Error> {
+/// If it is invalid or too large, as a clause.
+pub fn compile(text: &str) -> Result<Regex, String> {
+    let compiled = |text: String| build(&text, COMPILED_MAX_BYTES).map_err(|it| it.to_string());
     // Schemas before 7 have expressions in the syntax of regex-lite.
-    build(&translated(text), COMPILED_MAX_BYTES).or_else(|error| small(text).ok_or(error))
+    translated(text).and_then(compiled).or_else(|error| small(text).ok_or(error))
+}
+
+/// Whether the expression `text` matches `body`; `None` if the search would take a leader too long.
+pub(super) fn search_briefly(text: &str, body: &str) -> Option<bool> {
+    let affordable = SMALL_MAX_BYTES * TAIL_MAX_BYTES / body.len().max(1);
+    let max_bytes = affordable.clamp(SMALL_MAX_BYTES, COMPILED_MAX_BYTES);
+    let expression = translated(text).ok().and_then(|text| build(&text, max_bytes).ok());
+    Some(expression.or_else(|| small(text))?.is_match(body))
 }
 
 /// The expression as nodes before schema 7 read it; `None` if they cannot.
@@ -43,8 +57,10 @@ fn build(text: &str, max_bytes: usize) -> Result<Regex, Error> {
     RegexBuilder::new(text).size_limit(max_bytes).build()
 }
 
-/// `text` with escapes for the signs that stand for themselves in Go, but not in regex-lite.
-fn translated(text: &str) -> String {
+/// `text` with escapes for the signs that stand for themselves in Go, but not in regex-lite,
+/// and with ranges for Unicode classes.
+fn translated(text: &str) -> Result<String, String> {
+    let mut classes = 0;
     let (mut out, mut rest, mut is_in_class) = (String::new(), text, false);
     while let Some(c) = rest.chars().next() {
         let through = |end: &str| rest.find(end).map_or(rest.len(), |at| at + end.len());
@@ -55,6 +71,18 @@ fn translated(text: &str) -> String {
                 (through("\\E"), Some(regex_lite::escape(literal)))
             }
             ('\\', Some(sign @ ('<' | '>'))) => (2, Some(sign.to_string())),
+            ('\\', Some('p' | 'P')) => {
+                classes += 1;
+                if classes > CLASSES_MAX {
+                    return Err(format!("it has more than {CLASSES_MAX} Unicode classes"));
+                }
+                let (length, ranges) = unicode_class(rest)?;
+                match (is_in_class, rest[length..].starts_with('-')) {
+                    (true, true) => (length + 1, Some(format!("{ranges}\\-"))),
+                    (true, false) => (length, Some(ranges.to_owned())),
+                    (false, _) => (length, Some(format!("[{ranges}]"))),
+                }
+            }
             ('\\', Some('x')) if rest[2..].starts_with('{') => (through("}"), None),
             ('\\', Some('d' | 's' | 'w' | 'D' | 'S' | 'W'))
                 if is_in_class && rest[2..].starts_with('-') =>
@@ -79,7 +107,21 @@ fn translated(text: &str) -> String {
         out += replacement.as_deref().unwrap_or(&rest[..length]);
         rest = &rest[length..];
     }
-    out
+    Ok(out)
+}
+
+/// The length of the class such as `\pL` or `\P{^L}` with which `text` begins, and its ranges.
+fn unicode_class(text: &str) -> Result<(usize, &'static str), String> {
+    let (length, name) = match text[2..].strip_prefix('{').and_then(|it| it.split_once('}')) {
+        Some((name, _)) => (name.len() + 4, name),
+        None => (3, text.get(2..3).unwrap_or_default()),
+    };
+    let is_negated = text.starts_with("\\P") != name.starts_with('^');
+    let ranges = unicode::ranges(name.strip_prefix('^').unwrap_or(name), is_negated);
+    ranges.map(|ranges| (length, ranges)).ok_or_else(|| {
+        let (name, known) = (quoted(name), unicode::NAMES.join(", "));
+        format!("the Unicode class {name} is not supported; use {known}, or a range")
+    })
 }
 
 /// Whether `text` begins with `{n}`, `{n,}` or `{n,m}`.
@@ -106,11 +148,19 @@ mod tests {
             (r"^[\w-.]+\x{41}$", "a-.A", "a/A"),
             (r"^[][&&[:digit:]{]+[^]]$", "][&1{a", "1]"),
             (r"\\{", r"\{", "{"),
+            (r"^\p{L}+$", "aÉя中𠀀", "a1"),
+            (r"^\pL\PL\p{^L}\P{^L}$", "éⅣⒶa", "éa1a"),
+            (r"^[\p{Lu}\pN-]+\p{Ll}\pZ\p{Cc}\p{Any}$", "Я-٣ß\u{a0}\n\u{10fffe}", "я-٣ß \na"),
+            (r"^[^\P{L}a]\PN$", "b\u{10fffe}", "ab"),
+            (r"^\p{L}{1,20}\\p$", r"äö\p", r"\p"),
         ] {
             let expression = compile(text).unwrap();
             assert!(expression.is_match(matching) && !expression.is_match(other), "{text}");
         }
-        for text in ["(", "a\\", "[a", r"\p{L}", "(a{100}){100}"] {
+        let classes = r"\pZ".repeat(CLASSES_MAX + 1);
+        assert!(compile(&classes[3..]).is_ok());
+        let unknown = [r"\p{Han}", r"\p", r"\pé", r"\p{L", r"\p{}", &classes];
+        for text in ["(", "a\\", "[a", "(a{100}){100}"].into_iter().chain(unknown) {
             assert!(compile(text).is_err(), "{text}");
         }
     }

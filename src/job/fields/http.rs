@@ -46,6 +46,10 @@ pub const REQUEST_SCHEMA: u16 = 7;
 pub const UNEXPECTED: i32 = 22;
 /// The exit code of curl when nobody reads its output.
 pub const WRITE_FAILED: i32 = 23;
+/// The exit code of a run whose body nobody has searched. curl has it for a missing feature.
+const NOT_SEARCHED: i32 = 4;
+const OLD_LAUNCHER: &str = "the response is too long for a search for expectBody without the \
+                            current launcher; upgrade or restart the launcher of the node";
 const OTHER_BODY: &str = "expectBody does not match the response";
 /// The option with `expectBody`, which is a comment to curl.
 pub(super) const EXPECT_BODY: &str = "#expect-body";
@@ -298,12 +302,18 @@ pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
     let searched =
         verdicts.find_map(|(line, it)| Some((output.strip_suffix(line.as_bytes())?, it)));
     let (output, matches) = searched.map_or((output, None), |(rest, it)| (rest, Some(it)));
-    let is_unexpected = code == 0
-        && (unexpected_status(spec, output).is_some()
-            || !matches.unwrap_or_else(|| end_matches(spec, output)));
+    let verdict = match code {
+        0 if unexpected_status(spec, output).is_some() => Some(UNEXPECTED),
+        0 => match matches.or_else(|| end_matches(spec, output)) {
+            Some(true) => None,
+            Some(false) => Some(UNEXPECTED),
+            None => Some(NOT_SEARCHED),
+        },
+        _ => None,
+    };
     match status(output) {
-        Some((body, _)) if !is_unexpected && !has_debug(spec) => (code, body.len()),
-        Some(_) | None => (if is_unexpected { UNEXPECTED } else { code }, output.len()),
+        Some((body, _)) if verdict.is_none() && !has_debug(spec) => (code, body.len()),
+        Some(_) | None => (verdict.unwrap_or(code), output.len()),
     }
 }
 
@@ -321,8 +331,10 @@ pub fn is_request(stored: &[u8]) -> bool {
 /// of the definition that ran. Without it, returns `None` unless `output` is that of curl.
 pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String> {
     if code != UNEXPECTED {
+        let is_unsearched = code == NOT_SEARCHED && has_status(output);
         let output = String::from_utf8_lossy(output);
         let message = curl_error(&output, code).map(|line| output[line].to_owned());
+        let message = message.or_else(|| is_unsearched.then(|| OLD_LAUNCHER.to_owned()));
         return message.or_else(|| stored.map(|_| format!("curl failed with error {code}")));
     }
     let Some((_, status)) = status(output) else {
@@ -349,11 +361,12 @@ pub fn status(output: &[u8]) -> Option<(&[u8], u16)> {
     Some((&output[..at], std::str::from_utf8(code).ok()?.parse().ok()?))
 }
 
-/// Whether `expectBody` is in the end of the body, for a run whose process was plain curl.
-fn end_matches(spec: &Spec, output: &[u8]) -> bool {
+/// Whether `expectBody` is in the end of the body, for a run whose process was plain curl. `None`
+/// if that is not known.
+fn end_matches(spec: &Spec, output: &[u8]) -> Option<bool> {
     let body = status(output).map(|(body, _)| String::from_utf8_lossy(body)).unwrap_or_default();
     let text = get(spec, "expectBody");
-    text.is_empty() || expression::small(text).is_some_and(|expression| expression.is_match(&body))
+    if text.is_empty() { Some(true) } else { expression::search_briefly(text, &body) }
 }
 
 /// Says which other status the job expects, as a clause; `None` if it expects this one.
@@ -543,7 +556,7 @@ mod tests {
         let not = |status: u16, wanted: &str| {
             format!("the response has the status {status}, not {wanted}")
         };
-        let other_body = OTHER_BODY.to_owned();
+        let (other_body, long) = (OTHER_BODY.to_owned(), "x".repeat(8_000) + good);
         for (config, code, output, shown, wanted) in [
             (&[][..], 0, good, "ok", Ok(())),
             (&[], 0, bad, bad, Err(not(500, "200-299"))),
@@ -551,6 +564,9 @@ mod tests {
             (&[("expectCode", "200, 500,")], 0, bad, "no\n", Ok(())),
             (&[("expectCode", "201")], 0, good, good, Err(not(200, "201"))),
             (&[("expectBody", "^[a-o]k$")], 0, good, "ok", Ok(())),
+            (&[("expectBody", r"^{?\p{L}{2}$")], 0, good, "ok", Ok(())),
+            (&[("expectBody", ".{3,500}")], 0, good, good, Err(other_body.clone())),
+            (&[("expectBody", ".{3,500}")], 0, &long, &long, Err(OLD_LAUNCHER.into())),
             (&[("expectBody", "HTTP")], 0, good, good, Err(other_body.clone())),
             (&[("expectBody", "x")], 0, &format!("{good}{BODY_MATCHES}"), "ok", Ok(())),
             (&[("expectBody", "ok")], 0, &format!("{good}{BODY_DIFFERS}"), good, Err(other_body)),

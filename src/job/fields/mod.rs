@@ -15,4 +15,5 @@ pub mod recipient;
 pub mod request;
 pub mod secrets;
 pub mod success_codes;
+mod unicode;
 pub mod value;
