@@ -73,7 +73,7 @@ impl<'a> Agent<'a> {
         let node_settings = startup::node_settings(settings, &zones, seed, opened.warnings)?;
         let path = node_settings.notifications.path.clone();
         let mut node = Node::new(node_settings, Box::new(Rc::clone(&zones)), opened.found, now);
-        node.check_programs_with(Box::new(move |program| programs::is_missing(program, &path)));
+        node.check_programs_with(Box::new(programs::checker(path)));
         node.handle(Input::Problems(ProblemKind::NotJoined, Vec::from_iter(join_problem)), now);
         write_log(&startup::listening(&listeners, settings), "");
         Ok(Self {
