@@ -12,14 +12,14 @@ trap 'kill "$agent"; wait "$agent" || :; rm -rf "$dir"' EXIT
 curl -sf --retry 50 --retry-delay 1 --retry-all-errors --unix-socket "$dir/data/api.sock" \
     -o "$dir/openapi.json" http://localhost/v1/openapi.json
 
-# The generator does not know the type of a backup. Of the bodies of a restore, it can use only JSON.
+# The generator does not know the type of a backup.
 cat >"$dir/config.yml" <<CONFIG
 post_hooks: []
 content_type_overrides: {application/x-ndjson: text/plain}
 CONFIG
 "$PYTHON" -m openapi_python_client generate --meta none \
     --path "$dir/openapi.json" --config "$dir/config.yml" --output-path "$dir/generated" >"$dir/said" 2>&1
-if grep -E '^(WARNING|ERROR)' "$dir/said" | grep -v ' POST /v1/restore '; then
+if grep -E '^(WARNING|ERROR)' "$dir/said"; then
     cat "$dir/said"
     exit 1
 fi

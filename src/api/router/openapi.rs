@@ -122,11 +122,12 @@ fn request_body(body: BodyKind) -> Option<Value> {
             let properties: Map<String, Value> = keys.iter().map(property).collect();
             json!({ JSON: { "schema": { "type": "object", "properties": properties } } })
         }
-        BodyKind::Backup => json!({
-            JSON: { "schema": list(reference("JobDefinition")) },
-            "application/x-ndjson": {},
-            "multipart/form-data": {},
-        }),
+        // openapi-python-client writes broken code for a list beside another media type.
+        BodyKind::Backup => {
+            let help = "The jobs. The body may also be a backup as application/x-ndjson, or \
+                        multipart/form-data with one file.";
+            json!({ JSON: { "schema": described(list(reference("JobDefinition")), help) } })
+        }
     };
     let is_required = !matches!(body, BodyKind::Keys(_));
     Some(json!({ "required": is_required, "content": content }))
