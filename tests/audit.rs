@@ -83,7 +83,7 @@ fn the_log_says_who_changed_which_keys_and_what_was_refused() {
         sent.expect("a response").expect(403);
     }
     agent.restart();
-    let me = check(&agent, "echo uid $(id -u)", 0, &[]);
+    let me = check(&agent, "id -un", 0, &[]);
     let me = me.trim();
     let changed = format!(
         "  {me}  change  a1\n    command = \"false\" (was \"true\")\n    \
@@ -102,7 +102,7 @@ fn the_log_says_who_changed_which_keys_and_what_was_refused() {
     check(&agent, recipe("Search the log"), 0, &[]);
     for (options, lines) in [
         ("--job a2", 2),
-        ("--action delete --user \"uid $(id -u)\"", 1),
+        ("--action delete --user $(id -un)", 1),
         ("-n 3", 3),
         ("--user x", 0),
         ("--until 2001-01-01", 0),

@@ -199,6 +199,8 @@ impl Agent<'_> {
         if self.accounts.poll() {
             self.apply_socket_roles();
         }
+        self.dirty.extend(self.conns.take_user_names(self.now));
+        self.warn_of_expiring_tokens();
         self.tend_launcher();
         while let Some(run) = self.watches.take_late(self.poll.registry(), self.now.mono) {
             self.process_gone(run, None);

@@ -6,15 +6,19 @@
 use std::ops::Deref;
 
 use super::ApiView;
-use super::auth::authorize::{Caller, Role};
 use super::error::{ApiError, ErrorCode};
+use super::{Caller, Role, Scope};
 use crate::ident::JobId;
-use crate::job::{Concurrency, Spec, ValidJob};
-use crate::schedule::timing;
+use crate::job::fields::recipient::{Recipient, recipients};
+use crate::job::{Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob};
+use crate::schedule::{NODE_TAG, timing};
 use crate::store::{
     Claim, EndRules, Facts, Finished, Job, JobPut, Operation, Overlap, Record, Servers,
 };
 use crate::time::Second;
+
+/// How a message names a child job outside the scope.
+pub(super) const HIDDEN_CHILD: &str = "a job that is not yours";
 
 /// What a request may commit.
 #[derive(Debug)]
@@ -40,9 +44,10 @@ pub(super) enum Change {
 pub(super) struct Authorized<T>(T);
 
 /// A caller who has at least the role `write`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Editor {
     pub(super) is_admin: bool,
+    pub(super) scope: Scope,
 }
 
 /// The times that a new definition sets; `None` keeps that of the stored job.
@@ -57,8 +62,40 @@ pub(super) struct Times {
 impl Editor {
     /// The caller of a route that needs the role `write`.
     pub(super) fn of(caller: &Caller) -> Self {
-        debug_assert!(caller.role >= Some(Role::Write), "the route must require the role");
-        Self { is_admin: caller.role >= Some(Role::Admin) }
+        debug_assert!(caller.has(Role::Write), "the route must require the role");
+        let scope = caller.scope.clone();
+        Self { is_admin: caller.has(Role::Admin) && !scope.is_limited(), scope }
+    }
+
+    /// Begins to store `draft` as the job `name`: gives it the user and the node of the scope, if
+    /// it names none. This must come before any other look at the stored job.
+    ///
+    /// # Errors
+    /// 403 if the name is outside the scope, or if a job outside the scope has it.
+    pub(super) fn prepare(
+        &self,
+        view: &ApiView<'_>,
+        (name, mode): (&str, Mode),
+        draft: &mut Draft,
+    ) -> Result<(), ApiError> {
+        self.check_name(view, name)?;
+        let keeps_omitted = mode == Mode::Merge && view.state.job_named(name).is_some();
+        let is_replaced = |draft: &Draft, key| !keeps_omitted || draft.has(key);
+        if let Some(user) = self.scope.user().filter(|_| is_replaced(draft, "run_as_user")) {
+            draft.set_default("run_as_user", None, user);
+        }
+        if let Some(node) = self.scope.node().filter(|_| is_replaced(draft, "tags")) {
+            draft.set_default("tags", Some(NODE_TAG), node);
+        }
+        Ok(())
+    }
+
+    /// Whether the job `name` may follow the stored job `parent`: that one is in the scope, or
+    /// somebody else has linked the two already.
+    pub(super) fn may_follow(&self, view: &ApiView<'_>, name: &str, parent: &str) -> bool {
+        let is_linked =
+            || view.state.job_named(name).is_some_and(|job| job.timing.parent == parent);
+        view.state.job_named(parent).is_some_and(|job| self.scope.contains(job) || is_linked())
     }
 
     /// Authorizes a change of the stored `job`.
@@ -66,16 +103,17 @@ impl Editor {
     /// # Errors
     /// 403 if the job runs as a user whose jobs need the role `admin`, or if that is unknown.
     pub(super) fn change(
-        self,
+        &self,
         view: &ApiView<'_>,
         job: &Job,
     ) -> Result<Authorized<JobId>, ApiError> {
+        self.check_name(view, &job.name)?;
         if !self.is_admin {
             let unreadable = |error| {
                 let detail = format!("this needs the role admin: the stored definition {error}");
                 ApiError::new(ErrorCode::Forbidden, detail).of_job(&*job.name)
             };
-            check_user(view, &Spec::from_bytes(&job.spec).map_err(unreadable)?)?;
+            self.check_user(view, &Spec::from_bytes(&job.spec).map_err(unreadable)?)?;
         }
         Ok(Authorized(job.id))
     }
@@ -83,18 +121,19 @@ impl Editor {
     /// Authorizes storing `job`, against both its definition and the one that it replaces.
     ///
     /// # Errors
-    /// Those of [`Editor::change`], for either definition.
+    /// Those of [`Editor::change`], for either definition, and 403 if `job` is outside the scope.
     pub(super) fn put(
-        self,
+        &self,
         view: &ApiView<'_>,
         job: &ValidJob,
         times: Times,
     ) -> Result<Authorized<JobPut>, ApiError> {
+        self.check_scope(view, job.spec())?;
         if let Some(stored) = view.state.job_named(&job.spec().name) {
             self.change(view, stored)?;
         }
         if !self.is_admin {
-            check_user(view, job.spec())?;
+            self.check_user(view, job.spec())?;
         }
         Ok(Authorized(put_of(view, job, times)))
     }
@@ -102,7 +141,7 @@ impl Editor {
     /// Like [`Editor::put`], but a job that stays as it is needs no permission. The caller must not
     /// store such a job.
     pub(super) fn put_or_keep(
-        self,
+        &self,
         view: &ApiView<'_>,
         job: &ValidJob,
         times: Times,
@@ -110,9 +149,70 @@ impl Editor {
         self.put(view, job, times).or_else(|error| {
             let put = put_of(view, job, times);
             let stored = view.state.job_named(&put.name);
-            let is_kept = stored.is_some_and(|stored| put.leaves_unchanged(stored));
+            let is_kept =
+                stored.is_some_and(|job| self.scope.contains(job) && put.leaves_unchanged(job));
             if is_kept { Ok(Authorized(put)) } else { Err(error) }
         })
+    }
+
+    fn check_name(&self, view: &ApiView<'_>, name: &str) -> Result<(), ApiError> {
+        if !self.scope.allows_name(name) {
+            return Err(self.outside("name", name));
+        }
+        // All users share the names of jobs, so this cannot be hidden.
+        if view.state.job_named(name).is_some_and(|job| !self.scope.contains(job)) {
+            let detail = "is taken by a job that is not yours; choose another one";
+            return Err(ApiError::new(ErrorCode::Forbidden, detail).in_field("name").of_job(name));
+        }
+        Ok(())
+    }
+
+    /// Refuses a definition that is outside the scope, or has effects there.
+    fn check_scope(&self, view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
+        if !self.scope.is_limited() {
+            return Ok(());
+        }
+        self.check_name(view, &spec.name)?;
+        if let Some(key) = self.scope.key_outside(spec) {
+            return Err(self.outside(key, &spec.name));
+        }
+        if spec.ephemeral && view.within(&self.scope).has_hidden_child(&spec.name) {
+            let detail = format!("the job is the parent_job of {HIDDEN_CHILD}; use false");
+            let error = ApiError::new(ErrorCode::HasDependents, detail);
+            return Err(error.in_field("ephemeral").of_job(&*spec.name));
+        }
+        let Some(user) = self.scope.user() else { return Ok(()) };
+        let stored = view.state.job_named(&spec.name).map(|job| Spec::from_bytes(&job.spec));
+        let stored = stored.and_then(Result::ok).map(|spec| spec.notify).unwrap_or_default();
+        let is_mail = |to| matches!(to, Recipient::Mail(_));
+        let is_allowed =
+            |rule: &NotificationRule| stored.contains(rule) || recipients(rule).all(is_mail);
+        if spec.notify.iter().all(is_allowed) {
+            return Ok(());
+        }
+        let detail =
+            format!("programs and webhooks do not run as {user}, so you may only send mail");
+        Err(ApiError::new(ErrorCode::Forbidden, detail).in_field("notify").of_job(&*spec.name))
+    }
+
+    fn outside(&self, key: &str, job: &str) -> ApiError {
+        let detail = format!("you may only change {}", self.scope);
+        ApiError::new(ErrorCode::Forbidden, detail).in_field(key).of_job(job)
+    }
+
+    /// Refuses a job of a user, unless the scope names that user, or the policy of this node's
+    /// launcher leaves that user to the role `write`.
+    fn check_user(&self, view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
+        let user = &spec.run_as_user;
+        if user.is_empty() || self.scope.user() == Some(user) || view.host.any_writer.contains(user)
+        {
+            return Ok(());
+        }
+        let detail = format!(
+            "a job of \"{user}\" needs the role admin, or the line any-writer in the policy file \
+             of the launcher"
+        );
+        Err(ApiError::new(ErrorCode::Forbidden, detail).in_field("run_as_user").of_job(&*spec.name))
     }
 }
 
@@ -154,20 +254,6 @@ fn put_of(view: &ApiView<'_>, job: &ValidJob, Times { mark, anchor }: Times) -> 
         mark,
         anchor,
     }
-}
-
-/// Refuses a job of a user, unless the policy of this node's launcher leaves that user to the role
-/// `write`.
-fn check_user(view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
-    let user = &spec.run_as_user;
-    if user.is_empty() || view.host.any_writer.contains(user) {
-        return Ok(());
-    }
-    let detail = format!(
-        "a job of \"{user}\" needs the role admin, or the line any-writer in the policy file of \
-         the launcher"
-    );
-    Err(ApiError::new(ErrorCode::Forbidden, detail).in_field("run_as_user").of_job(&*spec.name))
 }
 
 /// The properties of a definition that the state keeps outside the stored bytes, so that it need

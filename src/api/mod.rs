@@ -27,10 +27,15 @@ mod status;
 pub mod types;
 
 pub use auth::authorize::{
-    ANSWER_FIELDS, Caller, CallerOrigin, EPOCH_FIELD, ForeignPage, HostRule, Role, SENT_FIELDS,
-    TokenError, check_origin, forwarded,
+    ANSWER_FIELDS, EPOCH_FIELD, ForeignPage, HostRule, SENT_FIELDS, check_origin, for_older_leader,
+    forwarded,
 };
-pub use auth::tokens::{ApiToken, TokenCheck, TokenFileError, read_tokens, token_line};
+pub use auth::caller::{Caller, CallerOrigin, TokenError};
+pub use auth::role::{Role, SocketRole};
+pub use auth::scope::Scope;
+pub use auth::tokens::{
+    ApiToken, TokenCheck, TokenFileError, TokenRights, read_tokens, token_line,
+};
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, streamed};
@@ -107,8 +112,11 @@ pub struct LeaderView<'a> {
 }
 
 /// The data that a handler may read.
+#[derive(Clone)]
 pub struct ApiView<'a> {
-    /// The applied state.
+    /// The jobs that the caller may see. [`handle`] sets it.
+    pub scope: Scope,
+    /// The applied state, with the jobs outside the scope. Find jobs with the view's own methods.
     pub state: &'a State,
     /// The records of the journal that follow. They may never be committed.
     pub unapplied: &'a Unapplied,
@@ -254,6 +262,8 @@ pub struct ChangeRequest {
     pub instead: Option<Response>,
     /// The name of the caller, for the journal.
     pub actor: String,
+    /// The scope of the caller, for the view that [`applied`] gets.
+    pub scope: Scope,
     /// The client's idempotency key. [`keyed`] adds it to the last record of the change.
     pub key: Option<RequestKey>,
     /// The response to send when the change is applied.
@@ -281,6 +291,7 @@ pub enum OnApplied {
 
 /// Handles one request of `peer`.
 pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAction {
+    view.scope = peer.scope.clone();
     let bound = view.api_address;
     view.api_address = bound.and_then(|bound| authorize::called_address(bound, request));
     let handled = match dashboard_page(request) {
@@ -303,6 +314,12 @@ pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAct
     }
 }
 
+/// `peer` with the first of its roles that allows `request`. Only local users have several.
+pub fn caller_for(peer: &Caller, request: &Request) -> Caller {
+    let needed = (!peer.others.is_empty()).then(|| table::find(request).ok()?.route.role).flatten();
+    needed.map_or_else(|| peer.clone(), |role| peer.acting_as(role))
+}
+
 /// Why the answer of this server to a read may differ from the leader's; `None` if it does not.
 pub fn staleness(view: &ApiView<'_>, request: &Request) -> Option<ErrorCode> {
     source::staleness(view, table::find(request).ok()?.route)
@@ -318,7 +335,7 @@ pub fn keyed(record: Record, key: Option<RequestKey>) -> Record {
 
 /// The response to a change of `lock` that is applied. `group` is the journal index of its record.
 pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: Index) -> Response {
-    match (then, lock.job(view.state)) {
+    match (then, lock.job(view.state).filter(|job| view.scope.contains(job))) {
         (OnApplied::Fixed(response), _) => response,
         (OnApplied::Voters { pretty }, _) => {
             let body = voters::shown(view);
@@ -390,7 +407,7 @@ fn answer(
     peer: &Caller,
     found: &table::RouteMatch,
 ) -> Handled {
-    authorize::admit(view, request, peer, found.route.role, found.route.changes)?;
+    authorize::admit(view, request, peer, found.route)?;
     if !view.is_server && !found.route.on_worker {
         let sentence = "this node is a worker, which keeps no jobs; send the request to a server";
         return Err(ApiError::new(ErrorCode::NotAServer, sentence));
@@ -405,7 +422,7 @@ fn answer(
     }
     let is_dry = found.route.changes && authorize::is_dry_run(request);
     let key = if found.route.changes && !is_dry {
-        idempotency::key_of(request, &found.object(), found.route.is_streamed)?
+        idempotency::key_of(request, &peer.scope, &found.object(), found.route.is_streamed)?
     } else {
         None
     };
@@ -435,6 +452,9 @@ fn answer(
         return Ok(ApiAction::Later);
     }
     let mut answer = (found.route.handler)(&call)?;
+    if let ApiAction::Stream(_, stream) = &mut answer {
+        stream.limit_to(&peer.scope);
+    }
     if is_dry {
         return Ok(dry_run::planned(view, answer));
     }

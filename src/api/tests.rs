@@ -26,6 +26,7 @@ mod restore;
 mod roles;
 mod routes;
 mod runs;
+mod scopes;
 mod steps;
 mod streams;
 mod timeline;
@@ -145,6 +146,7 @@ impl World {
     fn view(&self) -> ApiView<'_> {
         let leads = LeaderView { dispatch: &self.dispatch, sessions: &self.sessions };
         ApiView {
+            scope: Scope::default(),
             state: &self.state,
             unapplied: &self.unapplied,
             awaits_leader: false,
@@ -325,7 +327,7 @@ impl World {
     }
 
     fn change(&mut self, change: ChangeRequest) -> Response {
-        let ChangeRequest { lock, record, instead, key, mut then, .. } = change;
+        let ChangeRequest { lock, record, instead, scope, key, mut then, .. } = change;
         if let Some(response) = instead {
             return response;
         }
@@ -345,7 +347,7 @@ impl World {
                 self.apply(keyed(claim, key));
             }
         }
-        applied(&self.view(), &lock, then, self.state.applied())
+        applied(&self.view().within(&scope), &lock, then, self.state.applied())
     }
 
     /// Handles a request in the format of [`World::talk`].
@@ -502,7 +504,7 @@ fn member(number: u32, name: &str) -> Member {
 }
 
 fn peer(role: Option<Role>) -> Caller {
-    Caller { role, who: "uid 1".into(), origin: CallerOrigin::Network }
+    Caller::new(role, "uid 1", CallerOrigin::Network)
 }
 
 /// A POST request for a job without due times. `more` has further keys.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::given::{GivenSetting, SettingSource};
 use crate::agent::Account;
-use crate::api::Role;
+use crate::api::SocketRole;
 use crate::cron::duration;
 use crate::job::spec;
 use crate::settings::types::{Fallback, ValueKind};
@@ -28,7 +28,7 @@ pub(crate) enum Value {
     /// The name of a host, and a port.
     HostPort(String, u16),
     Pair(String, String),
-    SocketRole(Account, Role),
+    SocketRole(Account, SocketRole),
     Count(u64),
     /// `None` means never.
     Duration(Option<Duration>),
@@ -387,7 +387,7 @@ fn pair(text: &str) -> Result<(String, String), String> {
     Ok((key.into(), value.into()))
 }
 
-fn socket_role(text: &str) -> Result<(Account, Role), String> {
+fn socket_role(text: &str) -> Result<(Account, SocketRole), String> {
     // A name may contain spaces, as many do in Active Directory.
     let Some((who, role)) = text.trim().rsplit_once(char::is_whitespace) else {
         return Err(format!("{} is not WHO ROLE, as in user:alice write", quoted(text)));
@@ -397,9 +397,9 @@ fn socket_role(text: &str) -> Result<(Account, Role), String> {
         Some(("group", name)) if !name.is_empty() => Account::Group(name.into()),
         _ => return Err(format!("{} is neither user:NAME nor group:NAME", quoted(who))),
     };
-    match Role::from_name(role) {
+    match SocketRole::from_name(role) {
         Some(role) => Ok((account, role)),
-        None => Err(format!("{} is none of read, run, write, admin", quoted(role))),
+        None => Err(format!("{} is none of own, read, audit, run, write, admin", quoted(role))),
     }
 }
 

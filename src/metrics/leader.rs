@@ -70,15 +70,23 @@ impl LeaderMetrics {
 
     /// Appends the metrics of all jobs and runs together. `shown` is how many jobs have their own.
     pub fn write(&self, state: &State, scheduler: &Scheduler, shown: usize, out: &mut Vec<u8>) {
-        let (jobs, disabled) = (state.jobs().len(), self.attention.disabled());
-        let enabled = jobs.saturating_sub(disabled);
-        JOBS.by(out, "state", [("enabled", enabled as f64), ("disabled", disabled as f64)]);
-        HIDDEN.single(out, jobs.saturating_sub(shown) as f64);
+        write_job_counts(state.jobs().len(), self.attention.disabled(), shown, out);
         self.runs.write(out);
         NEXT_DUE.describe(out);
         if let Some(due) = scheduler.first_undecided() {
             NEXT_DUE.sample(out, &[], due.0 as f64);
         }
-        PAUSED.single(out, f64::from(u8::from(state.paused().is_some())));
+        write_paused(state, out);
     }
+}
+
+/// Appends how many `jobs` there are, and how many of them are `disabled`, and not `shown`.
+pub(super) fn write_job_counts(jobs: usize, disabled: usize, shown: usize, out: &mut Vec<u8>) {
+    let enabled = jobs.saturating_sub(disabled);
+    JOBS.by(out, "state", [("enabled", enabled as f64), ("disabled", disabled as f64)]);
+    HIDDEN.single(out, jobs.saturating_sub(shown) as f64);
+}
+
+pub(super) fn write_paused(state: &State, out: &mut Vec<u8>) {
+    PAUSED.single(out, f64::from(u8::from(state.paused().is_some())));
 }

@@ -9,10 +9,12 @@ mod attention;
 mod jobs;
 mod leader;
 mod runs;
+mod scoped;
 mod system;
 mod text;
 
 pub use jobs::JobSeries;
 pub use leader::LeaderMetrics;
+pub use scoped::ScopedJobs;
 pub use system::SystemMeasures;
 pub use text::{Histogram, Metric, MetricKind};

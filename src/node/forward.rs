@@ -176,9 +176,12 @@ impl Core {
             return None;
         }
         let number = self.forwards.next + 1;
-        let (peer, mut request) = api::forwarded(asked.peer.clone(), (*asked.request).clone());
+        let (mut peer, mut request) = api::forwarded(asked.peer.clone(), (*asked.request).clone());
         if self.checks_epoch(leader.0) {
             request.headers.push(api::EPOCH_FIELD, leader.1.to_string().as_str());
+        } else {
+            peer =
+                api::for_older_leader(peer).map_err(|error| self.reply(id, error.into())).ok()?;
         }
         let message = PeerMessage::Forward(number, peer, Box::new(request));
         if message.frame(self.identity.node, self.consensus.config_at()).is_err() {
@@ -191,7 +194,8 @@ impl Core {
         Some((number, leader))
     }
 
-    /// Whether `node`, as a leader, refuses the requests that were meant for another epoch.
+    /// Whether `node`, as a leader, refuses the requests that were meant for another epoch. Such a
+    /// node also knows scopes and all roles.
     fn checks_epoch(&self, node: NodeId) -> bool {
         self.state.member(node).is_some_and(|member| member.schema >= api::FORWARD_SCHEMA)
     }

@@ -2,15 +2,17 @@
 //!
 //! First the shell measures what only the system knows. The response is then produced in short
 //! steps, because a leader may have to read many jobs: a scrape must not delay a run.
+//!
+//! A caller with a scope gets only the metrics of its jobs, and whether this node leads.
 
 use super::effect::Produced;
 use super::leader::Leader;
 use super::unavailable::overloaded_by;
 use super::{Core, Node};
-use crate::api;
+use crate::api::{self, Scope};
 use crate::http::{Body, Response};
 use crate::ident::{JobId, RequestId, StreamId};
-use crate::metrics::{JobSeries, Metric, SystemMeasures};
+use crate::metrics::{JobSeries, Metric, ScopedJobs, SystemMeasures};
 use crate::run::dispatch::OpenRunCounts;
 use crate::schedule::Budget;
 
@@ -63,7 +65,9 @@ pub(super) struct Scrape {
 #[derive(Debug)]
 enum ScrapeStep {
     /// The metrics of the node, which are ready.
-    Node(Vec<u8>),
+    Node(Vec<u8>, Option<Scope>),
+    /// The jobs of a scope are found. This replaces the next two steps.
+    Scoped(Scope, ScopedJobs),
     /// The leader reads the jobs, if it has not done so since its election.
     ReadJobs,
     /// The open runs are counted.
@@ -82,15 +86,26 @@ impl Core {
         request: RequestId,
         measures: &SystemMeasures,
     ) {
-        if self.scrapes.len() >= SCRAPES_MAX {
-            return self.reply(request, overloaded_by("too many clients read the metrics"));
-        }
         let mut text = Vec::new();
         self.write_node_metrics(leader, &mut text);
         measures.write(&mut text);
+        self.add_scrape(request, ScrapeStep::Node(text, None));
+    }
+
+    /// Begins to answer the `request` of a caller with `scope`.
+    pub(super) fn begin_scoped_scrape(&mut self, leads: bool, request: RequestId, scope: Scope) {
+        let mut text = Vec::new();
+        LEADS.single(&mut text, f64::from(u8::from(leads)));
+        self.add_scrape(request, ScrapeStep::Node(text, Some(scope)));
+    }
+
+    fn add_scrape(&mut self, request: RequestId, step: ScrapeStep) {
+        if self.scrapes.len() >= SCRAPES_MAX {
+            return self.reply(request, overloaded_by("too many clients read the metrics"));
+        }
         self.next_stream += 1;
         let stream = StreamId(self.next_stream);
-        let (step, open_runs) = (ScrapeStep::Node(text), OpenRunCounts::default());
+        let open_runs = OpenRunCounts::default();
         let scrape = Scrape { step, open_runs, jobs: Vec::new(), series: Vec::new() };
         self.scrapes.insert(stream, scrape);
         let head = Response::new(200, Body::Stream(stream));
@@ -157,15 +172,24 @@ impl Node {
             (core.settings.values.metrics_jobs, core.settings.values.metrics_dkron);
         // A node that ceases to lead in the meantime leaves out the rest.
         let Some(leader) = leader else {
-            if let ScrapeStep::Node(text) = &mut scrape.step {
+            if let ScrapeStep::Node(text, _) = &mut scrape.step {
                 buf.append(text);
             }
             return Produced::Done;
         };
         let next = match &mut scrape.step {
-            ScrapeStep::Node(text) => {
+            ScrapeStep::Node(text, scope) => {
                 buf.append(text);
-                Some(ScrapeStep::ReadJobs)
+                let scoped = |scope| ScrapeStep::Scoped(scope, ScopedJobs::new(jobs_max));
+                Some(scope.take().map_or(ScrapeStep::ReadJobs, scoped))
+            }
+            ScrapeStep::Scoped(scope, jobs) => {
+                let is_in = |job: &_, budget: &mut _| scope.contains_within(job, budget);
+                jobs.read_on(&core.state, &core.scheduler, core.now, &is_in).then(|| {
+                    scrape.jobs = jobs.finish(&core.state, buf);
+                    scrape.jobs.reverse();
+                    ScrapeStep::Jobs
+                })
             }
             ScrapeStep::ReadJobs => {
                 let is_read = leader.metrics.read_on(&core.state, &core.scheduler);

@@ -1,11 +1,20 @@
 //! Answers requests, at once or when what they wait for has happened.
 
+use std::borrow::Cow;
+
 use super::effect::Effect;
 use super::forward::Effects;
 use super::leader::Leader;
 use super::unavailable::{disk_full, handing_over, stopping};
 use super::{ClientRequest, Core, DiskSpace, Leaving};
-use crate::api::{self, ApiAction, ApiView, LeaderView};
+use crate::api::{self, ApiAction, ApiView, LeaderView, Scope};
+
+impl ClientRequest {
+    /// The idempotency key of the request, as the state keeps it.
+    pub(super) fn key(&self) -> Option<Cow<'_, str>> {
+        api::key_text(&self.request, &self.peer.scope)
+    }
+}
 
 impl Core {
     /// Answers a request, or lets it wait.
@@ -38,6 +47,9 @@ impl Core {
             (ApiAction::Stream(head, stream), _) => self.reply_stream(id, head, *stream),
             (ApiAction::Output(wanted), _) => self.begin_output(id, wanted),
             (ApiAction::Audit(query), _) => self.search_audit(id, query),
+            (ApiAction::Metrics, leader) if asked.peer.scope.is_limited() => {
+                self.begin_scoped_scrape(leader.is_some(), id, asked.peer.scope);
+            }
             (ApiAction::Metrics, _) => self.effects.push_back(Effect::Measure(id)),
             (ApiAction::LeaderMetrics, _) => self.forward_streamed(asked),
             (ApiAction::Consistent, leader) => self.read(leader.as_deref(), asked),
@@ -87,6 +99,7 @@ impl Core {
         let leads =
             leader.map(|Leader { dispatch, sessions, .. }| LeaderView { dispatch, sessions });
         ApiView {
+            scope: Scope::default(),
             state: &self.state,
             unapplied: &self.log,
             overview: &self.searches.overview,

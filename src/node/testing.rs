@@ -195,11 +195,7 @@ fn give(node: &mut Node, method: Method, path: &str, body: &str, headers: Header
         host: None,
         version_10: false,
     };
-    let peer = Caller {
-        role: Some(Role::Admin),
-        who: "test".into(),
-        origin: crate::api::CallerOrigin::UnixSocket,
-    };
+    let peer = Caller::new(Some(Role::Admin), "test", crate::api::CallerOrigin::UnixSocket);
     let (now, request) = (node.core.now, Box::new(request));
     node.handle(Input::Request { id: RequestId(1), peer, request }, now);
 }

@@ -107,9 +107,11 @@ settings! {
     ) => socket: Option<PathBuf>;
     Setting::new("socket-role", "WHO ROLE", ValueKind::SocketRole).up_to(SOCKET_ROLES_MAX).help(
         "The role of a user or of the members of a group at the Unix sockets, as in \
-         \"user:alice write\" or \"group:ops run\". The highest one counts. The roles are those of \
-         anonymous. root and the user of the agent always have the role admin. A name may \
-         contain spaces. Names are looked up every 30 seconds; one that is not found has no role.",
+         \"user:alice write\" or \"group:ops run\". Several roles add up. The roles are those of \
+         anonymous, audit and own. audit is read with the audit log. own allows to see and change \
+         only the jobs that run as the caller on this node. root and the user of the agent always \
+         have the role admin. A name may contain spaces. Names are looked up every 30 seconds; one \
+         that is not found has no role.",
     );
     Setting::new("http-host", "NAME", ValueKind::Host).up_to(HOSTS_MAX).help(
         "Also accepts requests whose Host header is NAME. Addresses, the node's own name, names \
@@ -123,9 +125,9 @@ settings! {
     );
     Setting::new("token-file", "FILE", ValueKind::Path).help(
         "Lets only clients with a token use the TCP addresses of the API. Each line of FILE has a \
-         name, a role, and the SHA-256 of a token, as bellwether keygen token prints it. Only the \
-         user of the agent or root may have access to the file, but the group of the agent may \
-         read a file of root. SIGHUP reads it again.",
+         name, a role, and the SHA-256 of a token, as bellwether keygen token prints it; jobs=, \
+         user= and expires= may follow. Only the user of the agent or root may have access to the \
+         file, but the group of the agent may read a file of root. SIGHUP reads it again.",
     ) => token_file: Option<PathBuf>;
     Setting::new("cert-file", "FILE", ValueKind::Path).help(
         "Serves the TCP addresses of the API with TLS only. FILE has the certificate in the PEM \

@@ -14,7 +14,7 @@ const PAGE: &str = include_str!("../../man/bellwether.1");
 const ID: &str = "8123-db1-1";
 
 /// What differs from run to run, and what the record has instead.
-const VARIES: [(&str, &str); 9] = [
+const VARIES: [(&str, &str); 10] = [
     (r"\x1b\[(\d+)m", "<$1>"),
     (r"127\.0\.0\.1:\d+", "ADDRESS"),
     (r"\d{4}-\d\d-\d\d[T ][\d:.]+Z?", "TIME"),
@@ -23,6 +23,7 @@ const VARIES: [(&str, &str); 9] = [
     (r#""(version|index|anchor)": ?\d+"#, "\"$1\": N"),
     (r"/[^ ]*/bellwether-test-\w+", "HOME"),
     (r"\+\d+s", "+N"),
+    (r"uid \d+( \(\S+\))?", "USER"),
     (r"(\S)   +", "$1  "),
 ];
 

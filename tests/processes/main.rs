@@ -9,6 +9,7 @@ mod demands;
 mod descendants;
 mod faults;
 mod leftovers;
+mod own;
 mod requests;
 mod secrets;
 mod success_codes;

@@ -9,12 +9,21 @@ mod browser;
 #[path = "../common/mod.rs"]
 mod common;
 mod files;
+mod scopes;
 mod strangers;
 mod tokens;
 mod users;
 
 use common::{Agent, Client, Reply};
 use serde_json::Value;
+
+const ROLES: [&str; 5] = ["read", "audit", "run", "write", "admin"];
+
+/// Whether the role `has` allows what needs the role `needed`.
+fn may(has: &str, needed: &str) -> bool {
+    let rank = |name| ROLES.iter().position(|role| *role == name).expect("a role");
+    rank(has) >= rank(needed) && (has, needed) != ("run", "audit")
+}
 
 /// A route from the table in the program.
 struct Route {

@@ -1,15 +1,13 @@
 //! Clients with a token, over TCP.
 
 use crate::common::{Agent, Builder, Client, Reply};
-use crate::{jobs, routes, with_job};
+use crate::{ROLES, jobs, may, routes, with_job};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use tempfile::TempDir;
-
-const NAMES: [&str; 4] = ["read", "run", "write", "admin"];
 
 /// A token, and the line for the agent's file.
 pub(crate) struct Made {
@@ -44,11 +42,11 @@ impl TokenFile {
         file
     }
 
-    fn path(&self) -> PathBuf {
+    pub(crate) fn path(&self) -> PathBuf {
         self.dir.path().join("tokens")
     }
 
-    fn write(&self, lines: &str) {
+    pub(crate) fn write(&self, lines: &str) {
         write_private(&self.path(), lines);
     }
 
@@ -77,7 +75,7 @@ pub(crate) fn ask(
 
 #[test]
 fn each_route_needs_a_token_of_its_role_and_a_refused_request_changes_nothing() {
-    let made = NAMES.map(|role| make(role, role));
+    let made = ROLES.map(|role| make(role, role));
     let file = TokenFile::new(&made.iter().map(|made| made.line.as_str()).collect::<String>());
     let agent = file.agent().start();
     with_job(&agent);
@@ -86,12 +84,12 @@ fn each_route_needs_a_token_of_its_role_and_a_refused_request_changes_nothing() 
     let before = (index(), jobs(&agent));
     let mut refused = 0;
     for route in routes(&agent) {
-        let needed = route.role.as_ref().map(|role| NAMES.iter().position(|name| name == role));
+        let needed = route.role.as_deref();
         let path = route.path_for("quiet");
         let reply = tcp.request(&route.method, &path, Some("{}"));
         assert_eq!(reply.status == 401, needed.is_some(), "{path} without a token");
-        for (has, Made { token, .. }) in made.iter().enumerate() {
-            if needed.flatten().is_some_and(|needed| has < needed) {
+        for (has, Made { token, .. }) in ROLES.iter().zip(&made) {
+            if needed.is_some_and(|needed| !may(has, needed)) {
                 let reply = ask(&tcp, token, &route.method, &path, Some("{}")).expect(403);
                 let sentence = reply.json()["error"].as_str().expect("a sentence").to_owned();
                 assert!(sentence.starts_with("this needs the role "), "{sentence}");
@@ -102,12 +100,12 @@ fn each_route_needs_a_token_of_its_role_and_a_refused_request_changes_nothing() 
     assert!(refused > 40, "{refused}");
     assert_eq!((index(), jobs(&agent)), before);
     // With the role, the same requests work.
-    for (has, path) in [(1, "/v1/jobs/quiet/run"), (2, "/v1/pause"), (3, "/v1/members/x/drain")] {
+    for (has, path) in [(2, "/v1/jobs/quiet/run"), (3, "/v1/pause"), (4, "/v1/members/x/drain")] {
         let reply = ask(&tcp, &made[has].token, "POST", path, None);
-        assert_eq!(reply.status, if has == 3 { 404 } else { 200 }, "{}", reply.text());
+        assert_eq!(reply.status, if has == 4 { 404 } else { 200 }, "{}", reply.text());
     }
     assert_ne!(index(), before.0);
-    ask(&tcp, &made[2].token, "DELETE", "/v1/jobs/quiet?kill", None).expect(200);
+    ask(&tcp, &made[3].token, "DELETE", "/v1/jobs/quiet?kill", None).expect(200);
     assert_eq!(jobs(&agent), json!([]));
 }
 
@@ -132,10 +130,12 @@ fn the_journal_says_who_has_changed_something_and_from_where() {
     let dump = String::from_utf8(dump.stdout).expect("text");
     // SAFETY: geteuid takes nothing and cannot fail.
     let uid = unsafe { libc::geteuid() };
+    let user = Command::new("id").arg("-un").output().expect("id runs").stdout;
+    let user = format!("uid {uid} ({})", String::from_utf8_lossy(&user).trim());
     for (name, who) in [
         ("a", "ann from 127.0.0.1".to_owned()),
-        ("b", format!("uid {uid}")),
-        ("c", format!("uid {uid} from 127.0.0.1")),
+        ("b", user.clone()),
+        ("c", format!("{user} from 127.0.0.1")),
     ] {
         let name = format!("\"name\":\"{name}\"");
         let line = dump.lines().find(|line| line.contains(&name)).expect("the job is there");

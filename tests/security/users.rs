@@ -1,7 +1,7 @@
 //! Other users of the machine, over TCP and the Unix socket.
 
 use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, has_root_for, is_root, wait_until};
-use crate::{Route, jobs, routes, with_job};
+use crate::{Route, jobs, may, routes, with_job};
 use serde_json::json;
 use std::fs;
 use std::io::ErrorKind;
@@ -97,13 +97,12 @@ fn anybody_gets_the_role_that_was_opened_and_the_owner_keeps_admin() {
         as_nobody(|| {
             for route in routes.iter().filter(|route| route.path != "/v1/leave" || has < 3) {
                 let needs = route.role.as_deref().unwrap_or("read");
-                let needs = names.iter().position(|name| *name == needs).expect("a role");
                 let (method, path) = (&route.method, route.path_for("no-such-job"));
                 let reply = tcp.request(method, &path, Some(""));
-                assert_eq!(reply.status == 403, has < needs, "{name}: {method} {path}");
+                assert_eq!(reply.status != 403, may(name, needs), "{name}: {method} {path}");
                 assert_ne!(reply.status, 401, "{name}: {method} {path}");
-                if has < needs {
-                    let sentence = format!("this needs the role {}; you have {name}", names[needs]);
+                if !may(name, needs) {
+                    let sentence = format!("this needs the role {needs}; you have {name}");
                     assert_eq!(reply.json()["error"], json!(sentence));
                 }
             }

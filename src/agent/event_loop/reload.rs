@@ -46,6 +46,14 @@ impl Agent<'_> {
         self.report(ProblemKind::TokenFileInvalid, file.errors)
     }
 
+    /// Reports the tokens that expire soon, whenever they have changed.
+    pub(super) fn warn_of_expiring_tokens(&mut self) {
+        if let Some(messages) = self.conns.expiring_tokens(self.now) {
+            messages.iter().for_each(|why| warn!(why; "a token must be replaced"));
+            self.report(ProblemKind::TokenExpires, messages);
+        }
+    }
+
     fn read_keys(&mut self) -> Vec<String> {
         let Some(peers) = &mut self.peers else { return Vec::new() };
         let result = secrets::read(&peers.keys, secrets::Reader::Myself)

@@ -20,6 +20,7 @@ use crate::agent::metrics::Meter;
 use crate::agent::net::accounts::SocketAccounts;
 use crate::agent::net::dns::NameLookup;
 use crate::agent::net::listener::ApiAccess;
+use crate::agent::net::local_users::LocalUsers;
 use crate::agent::net::pool::Conns;
 use crate::agent::processes::launcher_client::LauncherLink;
 use crate::agent::processes::orphans::Watches;
@@ -51,11 +52,11 @@ impl<'a> Agent<'a> {
         changed_settings: ChangedSettings<'a>,
     ) -> Result<Self, StartupError> {
         let (signals, files_max) = prepare_process()?;
-        let conns = connections(settings, files_max)?;
-        let opened = opened.map_or_else(|| startup::directory(settings), Ok)?;
-        startup::spool(settings, &opened.dir)?;
         let poll = Poll::new().map_err(failed("wait for events"))?;
         let waker = Arc::new(Waker::new(poll.registry(), DISK).map_err(failed("make a waker"))?);
+        let conns = connections(settings, files_max, &waker)?;
+        let opened = opened.map_or_else(|| startup::directory(settings), Ok)?;
+        startup::spool(settings, &opened.dir)?;
         let accounts = SocketAccounts::start(&settings.guests.of_socket, &waker);
         let listeners = startup::listen(settings, &opened.dir, &poll)?;
         let now = clock::now();
@@ -177,7 +178,7 @@ fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink
 
 /// The connections to the API. Their maximum number is the value in `settings`, but at most half of
 /// the descriptors that are not reserved.
-fn connections(settings: &AgentSettings, descriptors: u64) -> Result<Conns, StartupError> {
+fn connections(settings: &AgentSettings, descriptors: u64, waker: &Arc<Waker>) -> Result<Conns, StartupError> {
     let room = usize::try_from(descriptors.saturating_sub(DESCRIPTORS_KEPT) / 2);
     let max = settings.values.connections_max.min(room.unwrap_or(usize::MAX)).max(1);
     let http = http::ListenerSettings {
@@ -190,5 +191,6 @@ fn connections(settings: &AgentSettings, descriptors: u64) -> Result<Conns, Star
     // An expired certificate must not keep the jobs from running.
     let tls = settings.tls.as_ref().map(|files| files.read(Reader::Myself)).transpose();
     let tls = tls.map_err(|why| StartupError { why, is_lasting: true })?.map(Rc::from);
-    Ok(Conns::new(http, max, ApiAccess { guests, tokens, hosts: settings.hosts.clone(), tls }))
+    let (users, hosts) = (LocalUsers::new(&settings.node_name, waker), settings.hosts.clone());
+    Ok(Conns::new(http, max, ApiAccess { users, guests, tokens, hosts, tls }))
 }

@@ -13,7 +13,7 @@ use mio::Waker;
 
 use super::dns::STACK_BYTES;
 use super::listener::SocketUser;
-use crate::api::Role;
+use crate::api::SocketRole;
 use crate::sys::user::{self, LOOKUP_INTERVAL};
 
 /// How long the start of an agent waits for the first results.
@@ -79,7 +79,7 @@ pub(in crate::agent) struct SocketAccounts(Vec<WatchedAccount>);
 
 #[derive(Debug)]
 struct WatchedAccount {
-    role: Role,
+    role: SocketRole,
     latest: Result<SocketUser, String>,
     results: Receiver<Result<SocketUser, String>>,
     again: Sender<()>,
@@ -92,7 +92,7 @@ impl SocketAccounts {
     /// # Errors
     /// If a thread cannot be started.
     pub(in crate::agent) fn start(
-        roles: &[(Account, Role)],
+        roles: &[(Account, SocketRole)],
         waker: &Arc<Waker>,
     ) -> io::Result<Self> {
         let mut accounts = Vec::new();
@@ -144,7 +144,7 @@ impl SocketAccounts {
     }
 
     /// The accounts that were found, with their roles.
-    pub(in crate::agent) fn roles(&self) -> Vec<(SocketUser, Role)> {
+    pub(in crate::agent) fn roles(&self) -> Vec<(SocketUser, SocketRole)> {
         self.0.iter().filter_map(|it| Some((*it.latest.as_ref().ok()?, it.role))).collect()
     }
 

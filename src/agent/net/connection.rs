@@ -100,14 +100,15 @@ impl Conn {
     pub(in crate::agent) fn group(&self) -> usize {
         match self.accepted.caller.role {
             None => 0,
-            Some(Role::Read | Role::Run | Role::Write) => 1,
+            Some(Role::Read | Role::Audit | Role::Run | Role::Write) => 1,
             Some(Role::Admin) => 2,
         }
     }
 
     /// The next request, if the last one is served.
     pub(super) fn next_request(&mut self, access: &mut ApiAccess, now: Now) -> Option<Request> {
-        if self.request.is_some() {
+        let AcceptedSocket { local, caller, .. } = &mut self.accepted;
+        if self.request.is_some() || !access.users.identify(local, caller, now.mono) {
             return None;
         }
         let request = self.http.peek_request(now)?;
@@ -115,7 +116,7 @@ impl Conn {
             let tls = self.accepted.socket.tls().zip(access.tls.as_ref());
             match tls.map_or(Admission::Full, |(tls, server)| tls.admit(request, server, now)) {
                 Admission::Full => {
-                    let caller = access.caller(request, self.accepted.token_from, now.mono);
+                    let caller = access.caller(request, self.accepted.token_from, now);
                     if let Some(caller) = caller {
                         self.accepted.caller = caller;
                     }

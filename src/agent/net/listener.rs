@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use mio::net::{TcpListener, TcpStream, UnixListener};
 
+use super::local_users::{LocalUser, LocalUsers};
 use super::socket::ClientSocket;
 use super::tls::TlsSocket;
-use crate::api::{Caller, CallerOrigin, HostRule, Role, TokenCheck, TokenError};
+use crate::api::{Caller, CallerOrigin, HostRule, Role, SocketRole, TokenCheck, TokenError};
 use crate::http::Request;
 use crate::sys::tcp::{self, SocketOwner};
 use crate::sys::{unix_socket, user};
-use crate::time::Mono;
+use crate::time::{Mono, Now};
 use crate::tls::Server;
 
 /// How long a client may be unreachable before its connection is closed.
@@ -26,7 +27,7 @@ pub struct Guests<A = SocketUser> {
     /// The role of everyone who reaches a TCP address.
     pub anonymous: Option<Role>,
     /// The roles of users and groups of this host at the Unix sockets.
-    pub of_socket: Vec<(A, Role)>,
+    pub of_socket: Vec<(A, SocketRole)>,
 }
 
 impl<A> Default for Guests<A> {
@@ -51,24 +52,25 @@ impl Guests {
         let admin = owner.filter(|&uid| is_admin(uid)).map(|_| Role::Admin);
         let who =
             owner.map_or_else(|| address.to_string(), |uid| format!("uid {uid} from {address}"));
-        Caller { role: self.anonymous.max(admin), who, origin: CallerOrigin::Network }
+        Caller::new(admin.or(self.anonymous), who, CallerOrigin::Network)
     }
 
-    /// The highest role of the client of a Unix socket. `groups` returns its groups.
-    fn role_at_socket(&self, uid: u32, groups: impl FnOnce() -> Vec<u32>) -> Option<Role> {
-        let has_group = |(user, _): &(SocketUser, Role)| matches!(user, SocketUser::Group(_));
+    /// The roles of the client of a Unix socket. `groups` returns its groups.
+    fn roles_at_socket(&self, uid: u32, groups: impl FnOnce() -> Vec<u32>) -> Vec<SocketRole> {
+        let has_group = |(user, _): &(SocketUser, SocketRole)| matches!(user, SocketUser::Group(_));
         let groups = if self.of_socket.iter().any(has_group) { groups() } else { Vec::new() };
         let mine = self.of_socket.iter().filter(|(user, _)| match user {
             SocketUser::User(user) => *user == uid && user::is_distinct(uid),
             SocketUser::Group(group) => groups.contains(group) && user::is_distinct(*group),
         });
-        mine.map(|(_, role)| *role).max()
+        mine.map(|(_, role)| *role).collect()
     }
 }
 
 /// Who may call the API, and whose pages.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(in crate::agent) struct ApiAccess {
+    pub(in crate::agent) users: LocalUsers,
     pub(in crate::agent) guests: Guests,
     /// The tokens that clients over TCP must send; `None` if they need none.
     pub(in crate::agent) tokens: Option<TokenCheck>,
@@ -83,7 +85,7 @@ impl ApiAccess {
         &mut self,
         request: &Request,
         token_from: Option<IpAddr>,
-        now: Mono,
+        now: Now,
     ) -> Option<Caller> {
         Some(self.tokens.as_mut()?.caller(request, token_from?, now))
     }
@@ -101,6 +103,8 @@ pub(in crate::agent) enum Listener {
 pub(in crate::agent) struct AcceptedSocket {
     pub(in crate::agent) socket: ClientSocket,
     pub(super) caller: Caller,
+    /// A user of this host, until [`LocalUsers::identify`] has completed `caller`.
+    pub(super) local: Option<LocalUser>,
     /// The address of a client that must send a token with each request.
     pub(super) token_from: Option<IpAddr>,
 }
@@ -122,11 +126,13 @@ impl Listener {
                 // Without this one, a client that vanishes while it waits is never noticed.
                 let _ = tcp::give_up_after(&stream, CLIENT_TIMEOUT);
                 let needs_token = access.tokens.is_some();
+                let uid = if needs_token { None } else { owner(&stream, from) };
+                let local = uid.map(|uid| LocalUser::Tcp(uid, address));
                 let caller = if needs_token {
                     let origin = CallerOrigin::WithoutToken(TokenError::Missing);
-                    Caller { role: None, who: address.to_string(), origin }
+                    Caller::new(None, address.to_string(), origin)
                 } else {
-                    guests.network_caller(address, owner(&stream, from))
+                    guests.network_caller(address, uid)
                 };
                 let token_from = needs_token.then_some(address);
                 let socket = match access.tls.clone() {
@@ -135,22 +141,21 @@ impl Listener {
                     }
                     None => ClientSocket::Tcp(stream),
                 };
-                Ok(AcceptedSocket { socket, caller, token_from })
+                Ok(AcceptedSocket { socket, caller, local, token_from })
             }
             Self::Unix(listener) => {
                 let (stream, _) = listener.accept()?;
                 let uid = unix_socket::peer_uid(&stream).ok();
                 let groups = || unix_socket::peer_groups(&stream).unwrap_or_default();
-                let role = uid.and_then(|uid| {
-                    if is_admin(uid) {
-                        Some(Role::Admin)
-                    } else {
-                        guests.role_at_socket(uid, groups)
-                    }
+                let local = uid.map(|uid| {
+                    let admin = is_admin(uid).then(|| vec![SocketRole::All(Role::Admin)]);
+                    LocalUser::Unix(
+                        uid,
+                        admin.unwrap_or_else(|| guests.roles_at_socket(uid, groups)),
+                    )
                 });
-                let who = uid.map_or_else(|| "unknown".to_owned(), |uid| format!("uid {uid}"));
-                let caller = Caller { role, who, origin: CallerOrigin::UnixSocket };
-                Ok(AcceptedSocket { socket: ClientSocket::Unix(stream), caller, token_from: None })
+                let caller = Caller::new(None, "unknown", CallerOrigin::UnixSocket);
+                Ok(AcceptedSocket { socket: ClientSocket::Unix(stream), caller, local, token_from: None })
             }
         }
     }
@@ -185,23 +190,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_of_the_socket_has_the_highest_of_its_roles() {
+    fn a_client_of_the_socket_has_the_roles_of_its_user_and_its_groups() {
+        let [read, write, run] = [Role::Read, Role::Write, Role::Run].map(SocketRole::All);
         let of_socket = vec![
-            (SocketUser::User(1_000), Role::Read),
-            (SocketUser::Group(7), Role::Write),
-            (SocketUser::Group(8), Role::Run),
+            (SocketUser::User(1_000), read),
+            (SocketUser::Group(7), write),
+            (SocketUser::Group(8), run),
         ];
         let guests = Guests { of_socket, ..Guests::default() };
-        for (uid, groups, role) in [
-            (1_000, vec![], Some(Role::Read)),
-            (1_000, vec![8], Some(Role::Run)),
-            (1_001, vec![8, 7], Some(Role::Write)),
-            (1_001, vec![1_000], None),
-            (7, vec![], None),
+        for (uid, groups, roles) in [
+            (1_000, vec![], vec![read]),
+            (1_000, vec![8], vec![read, run]),
+            (1_001, vec![8, 7], vec![write, run]),
+            (1_001, vec![1_000], vec![]),
+            (7, vec![], vec![]),
         ] {
-            assert_eq!(guests.role_at_socket(uid, || groups.clone()), role, "{uid} {groups:?}");
+            assert_eq!(guests.roles_at_socket(uid, || groups.clone()), roles, "{uid} {groups:?}");
         }
         let nobody = Guests { anonymous: Some(Role::Admin), ..Guests::default() };
-        assert_eq!(nobody.role_at_socket(1_000, || unreachable!("no group has a role")), None);
+        assert_eq!(nobody.roles_at_socket(1_000, || unreachable!("no group has a role")), []);
     }
 }

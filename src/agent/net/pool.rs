@@ -10,7 +10,7 @@ use mio::{Interest, Registry, Token};
 use super::connection::{Conn, ConnRequest};
 use super::listener::{AcceptedSocket, ApiAccess, Listener, SocketUser};
 use crate::agent::secrets::TokenFile;
-use crate::api::{self, Role};
+use crate::api::{self, SocketRole};
 use crate::http::{Body, Connection, Limits, ListenerSettings, Response};
 use crate::ident::RequestId;
 use crate::time::{Mono, Now};
@@ -91,7 +91,7 @@ impl Conns {
     }
 
     /// Replaces the roles that new clients of the Unix sockets get.
-    pub(in crate::agent) fn set_socket_roles(&mut self, roles: Vec<(SocketUser, Role)>) {
+    pub(in crate::agent) fn set_socket_roles(&mut self, roles: Vec<(SocketUser, SocketRole)>) {
         self.access.guests.of_socket = roles;
     }
 
@@ -103,6 +103,20 @@ impl Conns {
     /// When the certificate is valid; `None` without TLS.
     pub(in crate::agent) fn validity(&self) -> Option<Validity> {
         Some(self.access.tls.as_ref()?.validity())
+    }
+
+    /// Takes the names of users that were found, and returns the connections that wait for one.
+    pub(in crate::agent) fn take_user_names(&mut self, now: Now) -> Vec<Token> {
+        if !self.access.users.poll(now.mono) {
+            return Vec::new();
+        }
+        let waiting = self.conns.iter().filter(|(_, conn)| conn.accepted.local.is_some());
+        waiting.map(|(token, _)| *token).collect()
+    }
+
+    /// A message for each token that expires soon, if these have changed.
+    pub(in crate::agent) fn expiring_tokens(&mut self, now: Now) -> Option<Vec<String>> {
+        self.access.tokens.as_mut()?.expiring(now.wall)
     }
 
     /// Accepts connections that wait at `listener`, and returns whether more may wait: the runs
@@ -194,7 +208,7 @@ impl Conns {
                 let id = RequestId(self.next_request);
                 conn.request = Some(id);
                 self.requests.insert(id, token);
-                let caller = conn.accepted.caller.clone();
+                let caller = api::caller_for(&conn.accepted.caller, &request);
                 wanted.push(ConnRequest::Respond(id, caller, Box::new(request)));
             }
             if is_before_write {
@@ -408,6 +422,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::agent::net::local_users::LocalUsers;
     use crate::time::Wall;
     use crate::tls::Session;
 
@@ -439,14 +454,19 @@ mod tests {
     impl Port {
         /// A port that has accepted so many clients.
         fn with<const COUNT: usize>(has_tls: bool) -> (Self, [TcpStream; COUNT]) {
-            let mut conns = Conns::new(ListenerSettings::default(), COUNT, ApiAccess::default());
+            let (poll, now) = (mio::Poll::new().unwrap(), crate::sys::clock::now());
+            let waker = Arc::new(mio::Waker::new(poll.registry(), Token(0)).unwrap());
+            let (guests, hosts) = Default::default();
+            // With tokens, no connection waits for the name of its user.
+            let (users, tokens) = (LocalUsers::new("n", &waker), Some(api::TokenCheck::default()));
+            let access = ApiAccess { users, guests, tokens, hosts, tls: None };
+            let mut conns = Conns::new(ListenerSettings::default(), COUNT, access);
             if has_tls {
                 conns.set_tls(Box::new(Unused));
             }
             let listener = mio::net::TcpListener::bind(([127, 0, 0, 1], 0).into()).unwrap();
             let address = listener.local_addr().unwrap();
             let clients = [(); COUNT].map(|()| TcpStream::connect(address).unwrap());
-            let (poll, now) = (mio::Poll::new().unwrap(), crate::sys::clock::now());
             let listener = Listener::Tcp(listener);
             while conns.conns.len() < COUNT {
                 conns.accept(&listener, poll.registry(), now, &mut Vec::new()).unwrap();

@@ -1,93 +1,22 @@
 //! Authorisation of requests, and protection against web pages that misuse a user's browser.
 //!
 //! Two checks run before each handler. The first is whether the caller has the role that the route
-//! needs. The second applies to all callers, whatever their role: the name in `Host` prevents DNS
-//! rebinding, and `Sec-Fetch-Site`, or else `Origin`, prevents cross-site request forgery. The
-//! setting `cors-origin` makes exceptions, which [`ForeignPage`] tells the browser.
+//! needs, and no scope unless the route applies it. The second is for all callers: the name in
+//! `Host` prevents DNS rebinding, and `Sec-Fetch-Site`, or else `Origin`, prevents cross-site
+//! request forgery. The setting `cors-origin` makes exceptions, which [`ForeignPage`] tells the
+//! browser.
 
 use core::net::SocketAddr;
 use std::borrow::Cow;
 
+use super::caller::{Caller, CallerOrigin, TokenError};
+use super::role::Role;
 use crate::api::ApiView;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::router::params::{DRY_RUN, Param, SET};
+use crate::api::router::route::{Route, Scoping};
+use crate::cron::civil::format_utc;
 use crate::http::{Headers, Method, Request, Response};
-
-/// The rights of a caller. Each role includes the roles before it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Role {
-    /// May read jobs, executions and the cluster's status.
-    Read,
-    /// May also run existing jobs.
-    Run,
-    /// May also change jobs.
-    Write,
-    /// May also change the cluster.
-    Admin,
-}
-
-impl Role {
-    /// The name of the role in settings and messages.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Read => "read",
-            Self::Run => "run",
-            Self::Write => "write",
-            Self::Admin => "admin",
-        }
-    }
-
-    /// The role with this name; `None` if there is none.
-    pub fn from_name(name: &str) -> Option<Self> {
-        [Self::Read, Self::Run, Self::Write, Self::Admin].into_iter().find(|r| r.name() == name)
-    }
-}
-
-/// The client that sent a request.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Caller {
-    /// The role of the caller; `None` if it has no rights.
-    pub role: Option<Role>,
-    /// The caller's name in the journal: `uid 1000` over the Unix socket, else `uid 1000 from
-    /// ADDRESS`, `TOKEN-NAME from ADDRESS`, or the address alone. An address has no port.
-    pub who: String,
-    /// How the request reached this node.
-    pub origin: CallerOrigin,
-}
-
-impl Caller {
-    /// Whether the caller may see secrets in definitions. Whoever may change jobs can read them
-    /// anyway.
-    pub(in crate::api) fn sees_secrets(&self) -> bool {
-        self.role >= Some(Role::Write)
-    }
-}
-
-/// How a request reached this node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum CallerOrigin {
-    /// Over a network connection that needs no token, so it may come from any page in a browser.
-    Network,
-    /// Over a network connection, with a valid token.
-    WithToken,
-    /// Over a network connection that needs a token, without a valid one.
-    WithoutToken(TokenError),
-    /// Over the Unix socket, which browsers can't use.
-    UnixSocket,
-    /// From another node, which has already checked the request.
-    Forwarded,
-}
-
-/// Why a request that needs a token is not authorised.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum TokenError {
-    /// It has no token.
-    Missing,
-    /// Its token is unknown.
-    Wrong,
-    /// Too many wrong tokens have come from the same address.
-    TooMany,
-}
 
 /// The names that requests may contain in addition to those of this node itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -173,11 +102,25 @@ pub fn forwarded(peer: Caller, request: Request) -> (Caller, Request) {
     let path =
         if is_limited(&request) { LIMITED_PATH.to_owned() + &request.path } else { request.path };
     let request = Request { path, ..request };
-    (Caller { origin: CallerOrigin::Forwarded, ..peer }, request)
+    (Caller { origin: CallerOrigin::Forwarded, others: Vec::new(), expires: None, ..peer }, request)
 }
 
-/// Checks whether a request may reach its handler. `role` is the role that the route needs;
-/// `changes` is whether the handler changes anything.
+/// The caller as a leader of a released version can be told of it. Such a leader knows neither
+/// scopes nor the role `audit`.
+///
+/// # Errors
+/// 503 for a caller with a scope, which that leader would not apply.
+pub fn for_older_leader(peer: Caller) -> Result<Caller, ApiError> {
+    if peer.scope.is_limited() {
+        let sentence = "the leader is of an older version, which cannot limit you to some jobs; \
+                        upgrade all servers first";
+        return Err(ApiError::new(ErrorCode::NotUpgraded, sentence));
+    }
+    let role = peer.role.map(|role| if role == Role::Audit { Role::Read } else { role });
+    Ok(Caller { role, ..peer })
+}
+
+/// Checks whether a request may reach the handler of `route`.
 ///
 /// # Errors
 /// The error response: 401, 403, 405 or 421.
@@ -185,26 +128,26 @@ pub(in crate::api) fn admit(
     view: &ApiView<'_>,
     request: &Request,
     peer: &Caller,
-    role: Option<Role>,
-    changes: bool,
+    route: &Route,
 ) -> Result<(), ApiError> {
     // Health checks name an address, a load balancer, or nothing, and show only codes.
-    if role.is_some() {
+    if route.role.is_some() {
         check_host(view, request, peer)?;
     }
-    if changes {
+    if route.changes {
         check_not_looked_at(request)?;
         check_origin(view.hosts, request)?;
     }
-    match (role, peer.role) {
-        (None, _) => Ok(()),
-        (Some(needed), Some(has)) if has >= needed => Ok(()),
-        (Some(needed), Some(has)) => Err(ApiError::new(
-            ErrorCode::Forbidden,
-            format!("this needs the role {}; you have {}", needed.name(), has.name()),
-        )),
-        (Some(_), None) => Err(stranger(peer.origin)),
-    }
+    let Some(needed) = route.role else { return Ok(()) };
+    let has = peer.role.ok_or_else(|| stranger(peer.origin))?;
+    let sentence = if !has.includes(needed) {
+        format!("this needs the role {}; you have {}", needed.name(), has.name())
+    } else if peer.scope.is_limited() && route.scoping == Scoping::Refused {
+        format!("this concerns all jobs; your role {} is for {}", has.name(), peer.scope)
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::new(ErrorCode::Forbidden, sentence))
 }
 
 /// The response to a caller without any rights. It says how to get some.
@@ -215,6 +158,15 @@ fn stranger(origin: CallerOrigin) -> ApiError {
             let sentence = "this socket serves root, the user that the agent runs as, and the \
                             accounts in the setting socket-role";
             return ApiError::new(ErrorCode::Forbidden, sentence);
+        }
+        CallerOrigin::Nameless => {
+            let sentence = "socket-role gives you your own jobs, but the agent has found no name \
+                            for your user that a job can have in run_as_user";
+            return ApiError::new(ErrorCode::Forbidden, sentence);
+        }
+        CallerOrigin::WithoutToken(TokenError::Expired(at)) => {
+            let sentence = format!("the token expired at {}; {how}", format_utc(at));
+            ("Bearer error=\"invalid_token\"", sentence)
         }
         CallerOrigin::WithoutToken(TokenError::TooMany) => {
             let sentence = "too many invalid tokens from this address; try again in a second";

@@ -1,5 +1,10 @@
-//! Who may do what: `tokens` identifies clients over TCP, and `authorize` checks the role and the
-//! origin of each request.
+//! Who may do what. `tokens` identifies clients over TCP. A `caller` has a `role`, which says what
+//! it may do, and a `scope`, which says with which jobs. `authorize` checks these and the origin of
+//! each request, and `whoami` shows them.
 
 pub(super) mod authorize;
+pub(super) mod caller;
+pub(super) mod role;
+pub(super) mod scope;
 pub(super) mod tokens;
+pub(super) mod whoami;

@@ -12,11 +12,14 @@ use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 
-use super::authorize::{Caller, CallerOrigin, Role, TokenError};
+use super::caller::{Caller, CallerOrigin, TokenError};
+use super::role::Role;
+use super::scope::Scope;
+use crate::cron::civil::{format_utc, parse_rfc3339_strict};
 use crate::http::Request;
 use crate::ident;
 use crate::text::from_base64;
-use crate::time::Mono;
+use crate::time::{Mono, Now, Wall};
 
 /// Maximum number of tokens in a file.
 const TOKENS_MAX: usize = 1_000;
@@ -29,6 +32,8 @@ const WRONG_MAX: u32 = 10;
 const WINDOW: Duration = Duration::from_secs(1);
 /// For how many addresses wrong tokens are counted. Above this limit, the oldest count is lost.
 const ADDRESSES_MAX: usize = 4_096;
+/// How long before a token expires the agent warns of it, in milliseconds.
+const WARNING_MS: i64 = 7 * 24 * 3_600_000;
 
 /// The SHA-256 of a token.
 type TokenHash = [u8; 32];
@@ -37,10 +42,56 @@ type TokenHash = [u8; 32];
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiToken {
     name: String,
-    role: Role,
+    rights: TokenRights,
     hash: TokenHash,
     /// The address from which the token was accepted last.
     seen_at: Option<IpAddr>,
+}
+
+/// What a token allows.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TokenRights {
+    /// What the client may do.
+    pub role: Role,
+    /// With which jobs. The token file cannot limit it to a node.
+    pub scope: Scope,
+    /// The first moment at which the token is refused.
+    pub expires: Option<Wall>,
+}
+
+impl From<Role> for TokenRights {
+    fn from(role: Role) -> Self {
+        Self { role, scope: Scope::default(), expires: None }
+    }
+}
+
+impl TokenRights {
+    /// Checks that the role and the scope go together.
+    ///
+    /// # Errors
+    /// A message, if the role is for what no scope contains.
+    pub fn check(&self) -> Result<(), String> {
+        if self.scope.is_limited() && matches!(self.role, Role::Audit | Role::Admin) {
+            let role = self.role.name();
+            return Err(format!(
+                "the role {role} cannot be limited to some jobs; use read, run or write"
+            ));
+        }
+        Ok(())
+    }
+
+    /// What both allow; `None` if they have different scopes.
+    fn shared_with(&self, other: &Self) -> Option<Self> {
+        let (scope, rest) = if self.scope.is_limited() { (self, other) } else { (other, self) };
+        // A user in the scope also allows to change that user's jobs, which is not always less.
+        let is_wider = scope.scope.user().is_some() && rest.role == Role::Write;
+        let is_within = scope.scope == rest.scope || !(rest.scope.is_limited() || is_wider);
+        is_within.then(|| Self {
+            role: self.role.shared_with(other.role),
+            scope: scope.scope.clone(),
+            expires: self.expires.into_iter().chain(other.expires).min(),
+        })
+    }
 }
 
 /// A mistake in a token file. Its text begins with the number of the line, and shows nothing of the
@@ -58,8 +109,9 @@ impl fmt::Display for TokenFileError {
 }
 
 /// Reads a token file. Each line has a name, a role and the SHA-256 of the token in hexadecimal
-/// digits. Blank lines and comments after `#` are ignored. A file without tokens lets nobody in. A
-/// name may have several tokens, so that one can replace the other.
+/// digits. `jobs=PATTERNS`, `user=NAME` and `expires=TIME` may follow; released versions refuse a
+/// line that has them. Blank lines and comments after `#` are ignored. A file without tokens lets
+/// nobody in. A name may have several tokens, so that one can replace the other.
 ///
 /// # Errors
 /// The first mistake.
@@ -103,29 +155,64 @@ impl ApiToken {
 
 fn read_token(line: &str) -> Result<ApiToken, String> {
     let words: Vec<&str> = line.split_whitespace().collect();
-    let [name, role, hash] = words[..] else {
+    let [name, role, hash, ref limits @ ..] = words[..] else {
         return Err(
             "a line has a name, a role and the SHA-256 of a token, as \"bellwether keygen \
                     token\" prints it; the token itself belongs to the client"
                 .into(),
         );
     };
-    let role = Role::from_name(role).ok_or("the role must be read, run, write or admin")?;
+    let role = Role::from_name(role).ok_or("the role must be read, audit, run, write or admin")?;
     let hash = from_hex(hash).ok_or(
         "the SHA-256 of a token has 64 hexadecimal digits; \"bellwether keygen token\" prints it",
     )?;
     check_token_name(name).map_err(|why| format!("the name {why}"))?;
-    Ok(ApiToken { name: name.to_owned(), role, hash, seen_at: None })
+    let rights = limits.iter().try_fold(role.into(), |rights, word| read_limit(rights, word))?;
+    rights.check()?;
+    Ok(ApiToken { name: name.to_owned(), rights, hash, seen_at: None })
+}
+
+/// Adds the limit in `word` to `rights`.
+fn read_limit(mut rights: TokenRights, word: &str) -> Result<TokenRights, String> {
+    match word.split_once('=') {
+        Some(("jobs", patterns)) if rights.scope.patterns().is_empty() => {
+            rights.scope = rights.scope.with_jobs(patterns).map_err(|why| format!("jobs {why}"))?;
+        }
+        Some(("user", user)) if rights.scope.user().is_none() => {
+            rights.scope = rights.scope.with_user(user).map_err(|why| format!("user {why}"))?;
+        }
+        Some(("expires", time)) if rights.expires.is_none() => {
+            let why = "expires must be a time in the form YYYY-MM-DDThh:mm:ssZ";
+            rights.expires = Some(parse_rfc3339_strict(time).ok_or(why)?);
+        }
+        Some(_) | None => {
+            return Err("a line has a name, a role and the SHA-256 of a token, and then only \
+                        jobs=, user= and expires=, each at most once"
+                .into());
+        }
+    }
+    Ok(rights)
 }
 
 /// The line for a token file that accepts `token`, without a line end.
 ///
 /// # Errors
 /// If the name is invalid: a clause that can follow it.
-pub fn token_line(name: &str, role: Role, token: &str) -> Result<String, String> {
+pub fn token_line(
+    name: &str,
+    rights: impl Into<TokenRights>,
+    token: &str,
+) -> Result<String, String> {
     check_token_name(name)?;
     let hash: String = hash_of(token).iter().map(|byte| format!("{byte:02x}")).collect();
-    Ok(format!("{name} {} {hash}", role.name()))
+    let TokenRights { role, scope, expires } = rights.into();
+    let jobs = Some(scope.patterns().join(",")).filter(|patterns| !patterns.is_empty());
+    let limits = [
+        jobs.map(|patterns| format!(" jobs={patterns}")),
+        scope.user().map(|user| format!(" user={user}")),
+        expires.map(|at| format!(" expires={}", format_utc(at))),
+    ];
+    Ok(format!("{name} {} {hash}{}", role.name(), String::from_iter(limits.into_iter().flatten())))
 }
 
 fn check_token_name(name: &str) -> Result<(), String> {
@@ -135,9 +222,10 @@ fn check_token_name(name: &str) -> Result<(), String> {
     }
 }
 
-fn hash_of(token: &str) -> TokenHash {
+/// The SHA-256 of a token, or of other bytes.
+pub(in crate::api) fn hash_of(token: impl AsRef<[u8]>) -> TokenHash {
     let mut hash = [0; 32];
-    hash.copy_from_slice(digest(&SHA256, token.as_bytes()).as_ref());
+    hash.copy_from_slice(digest(&SHA256, token.as_ref()).as_ref());
     hash
 }
 
@@ -159,23 +247,49 @@ pub struct TokenCheck {
     tokens: Vec<ApiToken>,
     /// The wrong tokens of each address since the given time.
     wrong: BTreeMap<IpAddr, (Mono, u32)>,
+    /// The minute for which [`TokenCheck::expiring`] has looked at these tokens.
+    checked_minute: Option<i64>,
+    /// What it has found last.
+    expiring: Vec<String>,
 }
 
 impl TokenCheck {
     /// Accepts only these tokens from now on.
     pub fn accept_only(&mut self, tokens: Vec<ApiToken>) {
-        self.tokens = tokens;
+        (self.tokens, self.checked_minute) = (tokens, None);
     }
 
-    /// Applies the valid lines of a file that has an error. They can revoke a token or lower its
-    /// role, but grant nothing.
+    /// Applies the valid lines of a file that has an error. They can revoke a token or reduce its
+    /// rights, but grant nothing.
     pub fn narrow_to(&mut self, listed: &[ApiToken]) {
-        let roles: BTreeMap<_, _> = listed.iter().map(|token| (token.hash, token.role)).collect();
+        let listed: BTreeMap<_, _> = listed.iter().map(|it| (it.hash, &it.rights)).collect();
         self.tokens.retain_mut(|token| {
-            let Some(&role) = roles.get(&token.hash) else { return false };
-            token.role = token.role.min(role);
-            true
+            let shared = listed.get(&token.hash).and_then(|other| token.rights.shared_with(other));
+            shared.map(|shared| token.rights = shared).is_some()
         });
+        self.checked_minute = None;
+    }
+
+    /// A message for each name whose last token expires within a week; `None` if these are the same
+    /// as at the last call. Looks at the tokens once a minute, and after they have changed.
+    pub fn expiring(&mut self, now: Wall) -> Option<Vec<String>> {
+        let minute = now.second().0.div_euclid(60);
+        if self.checked_minute.replace(minute) == Some(minute) {
+            return None;
+        }
+        let mut last = BTreeMap::<&str, Wall>::new();
+        for ApiToken { name, rights, .. } in &self.tokens {
+            let at = rights.expires.unwrap_or(Wall(i64::MAX));
+            last.entry(name).and_modify(|last| *last = at.max(*last)).or_insert(at);
+        }
+        let soon = last.into_iter().filter(|(_, at)| now < *at && at.0 - WARNING_MS <= now.0);
+        let found: Vec<String> = soon
+            .map(|(name, at)| format!("the token {name} expires at {}", format_utc(at)))
+            .collect();
+        (found != self.expiring).then(|| {
+            self.expiring.clone_from(&found);
+            found
+        })
     }
 
     /// How many tokens are accepted.
@@ -188,31 +302,34 @@ impl TokenCheck {
     /// After too many wrong tokens from an address, only those are accepted that were accepted from
     /// there before. So nobody can guess quickly, and a client with a wrong token does not lock out
     /// the others behind the same proxy.
-    pub fn caller(&mut self, request: &Request, from: IpAddr, now: Mono) -> Caller {
+    pub fn caller(&mut self, request: &Request, from: IpAddr, now: Now) -> Caller {
         let from = from.to_canonical();
-        let refused = |why| Caller {
-            role: None,
-            who: from.to_string(),
-            origin: CallerOrigin::WithoutToken(why),
-        };
+        let refused = |why| Caller::new(None, from.to_string(), CallerOrigin::WithoutToken(why));
         let mut sent = request.headers.all("Authorization");
         let credentials = match (sent.next(), sent.next()) {
             (None, _) => return refused(TokenError::Missing),
             (Some(value), None) => Credentials::read(value),
             (Some(_), Some(_)) => None,
         };
-        let is_limited = self.is_limited(from, now);
+        let is_limited = self.is_limited(from, now.mono);
         let found = credentials.and_then(|credentials| self.find(&credentials));
         match found {
             Some(token) if !is_limited || token.seen_at == Some(from) => {
                 token.seen_at = Some(from);
                 let who = format!("{} from {from}", token.name);
-                Caller { role: Some(token.role), who, origin: CallerOrigin::WithToken }
+                let TokenRights { role, scope, expires } = token.rights.clone();
+                match expires.filter(|at| *at <= now.wall) {
+                    Some(at) => Caller { who, ..refused(TokenError::Expired(at)) },
+                    None => {
+                        let caller = Caller::new(Some(role), who, CallerOrigin::WithToken);
+                        Caller { scope, expires, ..caller }
+                    }
+                }
             }
             Some(_) => refused(TokenError::TooMany),
             None if is_limited => refused(TokenError::TooMany),
             None => {
-                self.count_wrong(from, now);
+                self.count_wrong(from, now.mono);
                 refused(TokenError::Wrong)
             }
         }

@@ -259,6 +259,7 @@ impl Restore {
     /// If this is a repetition of a completed restore, the response to that restore.
     pub fn commit(&self, view: &ApiView<'_>, id: u64) -> Result<RestoreCommit, Response> {
         let style = JobStyle { pretty: self.pretty, secrets: true };
+        let view = &view.within(&self.plan.editor.scope);
         let repeat = self.key.as_ref().and_then(|key| idempotency::repeat(view, key, style));
         if let Some(answer) = repeat {
             return Err(answer);
@@ -329,10 +330,11 @@ impl Restore {
     /// Makes a valid job ready to be staged, unless it must wait for its parent job.
     fn add(&mut self, view: &ApiView<'_>, part: RestorePart) {
         let parent = &part.put.timing.parent;
-        let is_there = parent.is_empty()
-            || self.names.get(parent) == Some(&true)
-            || (!self.replace && view.state.job_named(parent).is_some());
-        if is_there {
+        let is_stored = !self.replace && self.plan.editor.may_follow(view, &part.put.name, parent);
+        if is_stored && self.plan.editor.scope.is_limited() {
+            self.plan.depend_on(view, parent);
+        }
+        if parent.is_empty() || is_stored || self.names.get(parent) == Some(&true) {
             self.ready.push(part);
         } else {
             self.waiting.entry(parent.clone()).or_default().push(part);
@@ -443,7 +445,7 @@ impl Restore {
         id: u64,
         mut object: Map<String, Value>,
     ) -> Result<RestorePart, ApiError> {
-        let (kept, editor) = (Kept::take(&mut object)?, self.plan.editor);
+        let (kept, editor) = (Kept::take(&mut object)?, self.plan.editor.clone());
         if !editor.is_admin && kept != Kept::default() {
             let detail = "the run counts and times of a backup need the role admin";
             return Err(ApiError::new(ErrorCode::Forbidden, detail));
@@ -455,6 +457,7 @@ impl Restore {
         let own = context(view);
         let mut draft = Draft::of(object);
         let name = draft.name(None)?.to_owned();
+        editor.prepare(view, (&name, Mode::Replace), &mut draft)?;
         let follows_default = self.plan.follows_default(view.state.job_named(&name));
         let default_run_on = if follows_default { own.default_run_on } else { RunOn::All };
         let context = Context { zones: &zones, default_run_on, ..own };

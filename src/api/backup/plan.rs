@@ -171,7 +171,7 @@ impl RestorePlan {
     /// commit.
     pub(super) fn depend_on(&mut self, view: &ApiView<'_>, name: &str) {
         let version = view.state.job_named(name).map(|job| job.version);
-        self.dependencies.insert(name.to_owned(), version);
+        self.dependencies.entry(name.to_owned()).or_insert(version);
     }
 
     /// Adds a job. Returns whether it must be stored.
@@ -192,7 +192,8 @@ impl RestorePlan {
             };
             self.links.insert(put.name.clone(), link);
         }
-        let stored = view.state.job_named(&put.name);
+        // Another caller may have taken the name since the job was read. The commit then fails.
+        let stored = view.state.job_named(&put.name).filter(|job| self.editor.scope.contains(job));
         // A restore that replaces all jobs deletes those that it does not store.
         let same = stored.filter(|job| !self.replace && put.leaves_unchanged(job));
         if !self.is_dry {
@@ -260,6 +261,7 @@ impl RestorePlan {
     /// 409 if a job was changed at the same time, or if jobs can't be deleted; 403 if the caller
     /// may not delete them; and 400 if a parent job is wrong.
     pub(in crate::api) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
+        let view = &view.within(&self.editor.scope);
         loop {
             let step = std::mem::replace(&mut self.step, Step::Done);
             let before = std::mem::discriminant(&step);
@@ -319,7 +321,7 @@ impl RestorePlan {
         let names = view.state.names_in((last.as_deref().map_or(Unbounded, Excluded), Unbounded));
         let jobs = names.take(CHECKED_AT_ONCE).filter_map(|(_, id)| view.state.job(*id));
         let jobs: Vec<&Job> = jobs.collect();
-        for job in &jobs {
+        for job in jobs.iter().filter(|job| view.scope.contains(job)) {
             if self.prune && set_of(job) == self.set {
                 members.add(job, &self.links);
             } else if self.replace && !self.links.contains_key(&*job.name) {
@@ -330,7 +332,7 @@ impl RestorePlan {
             return Ok(Step::Removals(Some(Rc::clone(&last.name)), members));
         }
         let set = self.set.as_deref().unwrap_or_default();
-        let pruned = members.prune(view, self.editor, set, &self.links, self.delete_up_to)?;
+        let pruned = members.prune(view, &self.editor, set, &self.links, self.delete_up_to)?;
         if self.is_dry {
             pruned.iter().try_for_each(|(name, _)| {
                 self.say(RestoredJob::new(name, RestoreResult::Removed))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
-use crate::api::change::{Authorized, Editor};
+use crate::api::change::{Authorized, Editor, HIDDEN_CHILD};
 use crate::api::error::{ApiError, ErrorCode, Remedy};
 use crate::api::jobs::definition::ephemeral_parent;
 use crate::api::{ApiView, conflict};
@@ -73,7 +73,7 @@ impl SetMembers {
     pub(in crate::api) fn prune(
         &self,
         view: &ApiView<'_>,
-        editor: Editor,
+        editor: &Editor,
         set: &str,
         links: &Links,
         allowed: Option<usize>,
@@ -99,7 +99,13 @@ impl SetMembers {
             |child: &&Job| !links.contains_key(&*child.name) && !names.contains(&*child.name);
         let mut children = jobs.iter().flat_map(|job| view.state.children(&job.name));
         if let Some(child) = children.find(stays) {
-            return Err(orphaned(&child.name));
+            if view.scope.contains(child) {
+                return Err(orphaned(&child.name));
+            }
+            let parent = &child.timing.parent;
+            let detail =
+                format!("\"{parent}\" would be deleted, but is the parent_job of {HIDDEN_CHILD}");
+            return Err(ApiError::new(ErrorCode::HasDependents, detail));
         }
         let depth = |job: &&Job| {
             let parent = |job: &&Job| view.state.job_named(&job.timing.parent);
@@ -174,7 +180,7 @@ impl LinkCheck {
             return Err(ChainError::Ephemeral(name.to_owned(), parent.to_owned()));
         }
         if is_ephemeral(name) && !replace {
-            let mut children = view.state.children(name);
+            let mut children = view.children(name);
             if let Some(child) = children.find(|job| !links.contains_key(&*job.name)) {
                 return Err(ChainError::Ephemeral(child.name.to_string(), name.to_owned()));
             }

@@ -10,11 +10,14 @@ pub(super) mod voters;
 
 use std::collections::BTreeMap;
 
-use super::auth::authorize::CallerOrigin;
+use super::auth::caller::CallerOrigin;
 use super::error::{ApiError, ErrorCode};
 use super::host::DEFINITION_UNREADABLE;
-use super::response::paging::Page;
+use super::index::job_lists::ListQuery;
+use super::response::paging::{JobQuery, Page};
+use super::response::search::{self, Outcome};
 use super::router::params::{CLUSTER, MEMBER_SORT};
+use super::runs::open_runs;
 use super::runs::render::contact;
 use super::types::{
     self, AgentStatus, Health, JsonStr, MemberCounts, MemberRole, MemberStatus, NodeStatus,
@@ -37,7 +40,26 @@ const PROTOCOL_MIN: u16 = 1;
 const NAMESAKES_SHOWN_MAX: usize = 16;
 
 pub(super) fn status(call: &Call<'_>) -> Handled {
-    let (view, state) = (call.view, call.view.state);
+    let (view, role, pretty) = (call.view, call.peer.role, call.wants_pretty());
+    if !view.scope.is_limited() {
+        return Ok(ApiAction::Now(call.json(200, node_status(view, role).to_json())));
+    }
+    Ok(search::start(view, move |view, _| {
+        let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::default()))?.len();
+        let (runs, total) = open_runs(view);
+        let here = runs.filter(|(run, _)| run.node == view.me).count();
+        let mut status = node_status(view, role);
+        let agent = &mut status.agent;
+        [agent.jobs, agent.open_runs, agent.processes] =
+            [jobs, total, here].map(|count| count.to_string().into());
+        let body = if pretty { crate::job::pretty(&status.to_json()) } else { status.to_json() };
+        Ok(Outcome::Response(Response::json(200, body)))
+    }))
+}
+
+/// The state of this node, with the counts of all jobs and runs.
+fn node_status<'a>(view: &ApiView<'a>, role: Option<Role>) -> NodeStatus<'a> {
+    let state = view.state;
     let agent = AgentStatus {
         epoch: state.epoch().to_string().into(),
         jobs: state.jobs_by_name().len().to_string().into(),
@@ -48,7 +70,7 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
         open_runs: state.open_runs().len().to_string().into(),
         paused: state.paused().is_some().to_string().into(),
         processes: view.processes.to_string().into(),
-        role: call.peer.role.map_or("", Role::name).into(),
+        role: role.map_or("", Role::name).into(),
         servers: server_names(view).join(",").into(),
         tzdata: view.zones.version().unwrap_or_default().into(),
         uptime_seconds: view.uptime.as_secs().to_string().into(),
@@ -61,7 +83,7 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
         members: state.members().len().to_string().into(),
     };
     let tags = state.member(view.me).map(tags).unwrap_or_default();
-    Ok(ApiAction::Now(call.json(200, NodeStatus { agent, serf, tags }.to_json())))
+    NodeStatus { agent, serf, tags }
 }
 
 /// The name of the leader; empty if there is none.
@@ -151,11 +173,12 @@ pub(super) fn health(call: &Call<'_>) -> Handled {
     Ok(ApiAction::Now(call.json(200, Health { status: "healthy".into() }.to_json())))
 }
 
-/// This route needs no authorisation, so only a caller with a role sees names and paths.
+/// This route needs no authorisation, so only a caller with a role for all jobs sees names and
+/// paths.
 pub(super) fn ready(call: &Call<'_>) -> Handled {
     // `Host` is not checked here, so without a token the caller may be a foreign web page.
     let role = call.peer.role.filter(|_| call.peer.origin != CallerOrigin::Network);
-    let view = call.view;
+    let (view, role) = (call.view, role.filter(|_| !call.peer.scope.is_limited()));
     // A server that the leader rejects gets no journal, so waiting does not end its start.
     let is_cause = |code: &&str| *code != STARTING || view.host.rejection().is_none();
     let mut readiness = Readiness {

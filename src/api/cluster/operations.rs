@@ -194,16 +194,16 @@ fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
 fn execution<'a>(call: &Call<'a>) -> Result<(&'a Job, Execution), ApiError> {
     let (view, name, id) = (call.view, call.segment(0), call.segment(1));
     let is_meant = |&(run, of): &(RunId, JobId)| {
-        let job = view.state.job_or_deleted(of);
+        let job = view.job_or_deleted(of);
         job.is_some_and(|job| &*job.name == name) && execution_id(view.state, run) == id
     };
     if let Some((run, of)) = view.state.open_runs().chain(view.state.lost_runs()).find(is_meant) {
-        let job = view.state.job_or_deleted(of);
+        let job = view.job_or_deleted(of);
         if let Some(found) = job.and_then(|job| Some((job, job.execution(run)?))) {
             return Ok(found);
         }
     }
-    let job = view.state.job_named(name);
+    let job = view.job_named(name);
     let kept = job.and_then(|job| {
         let execution = job.executions().find(|one| execution_id(view.state, one.id()) == id)?;
         Some((job, execution))

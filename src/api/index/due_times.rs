@@ -147,6 +147,7 @@ impl DueTimes {
         steps: &Steps,
         budget: &mut Budget,
     ) -> bool {
+        debug_assert!(!view.scope.is_limited(), "all callers share these counts");
         if self.get(view, steps).is_some() {
             return true;
         }
@@ -163,7 +164,8 @@ impl DueTimes {
 }
 
 impl DueCounts {
-    fn new(view: &ApiView<'_>, steps: &Steps) -> Self {
+    /// Counts of the jobs in the scope of `view`, before the first [`DueCounts::step`].
+    pub(in crate::api) fn new(view: &ApiView<'_>, steps: &Steps) -> Self {
         Self {
             steps: *steps,
             counts: [steps.zeros(), steps.zeros()],
@@ -184,9 +186,16 @@ impl DueCounts {
     }
 
     /// Reads the next jobs. Returns whether all are read.
-    fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<bool, TooMuchWork> {
+    pub(in crate::api) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+    ) -> Result<bool, TooMuchWork> {
         while !budget.is_spent() {
             let Some(job) = self.cursor.next_job(view.state) else { return Ok(true) };
+            if !view.scope.contains_within(job, budget) {
+                continue;
+            }
             let Some(counts) = self.counter.count(view, job, budget)? else {
                 self.cursor.rewind_to(job.id);
                 break;

@@ -119,8 +119,13 @@ impl EndedRuns {
     /// The runs in the history of `job`.
     pub(in crate::api) fn of_job(state: &State, job: &Job, budget: &mut Budget) -> Self {
         let mut own = Self::default();
-        own.count_history(state, job, state.applied(), budget);
+        own.add_job(state, job, budget);
         own
+    }
+
+    /// Adds the runs in the history of `job`.
+    pub(in crate::api) fn add_job(&mut self, state: &State, job: &Job, budget: &mut Budget) {
+        self.count_history(state, job, state.applied(), budget);
     }
 
     /// Counts the runs that had ended with the record `until`.

@@ -3,16 +3,18 @@
 //! The first request for a list reads all jobs, in steps that delay no due job. From then on, every
 //! record that changes a job also moves the job in these lists, so that the next request costs only
 //! what it shows. Lists that are no longer requested are dropped. They are not part of the state.
+//!
+//! A list has only the jobs in the scope of the view that has requested it.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::order::{Order, Rank};
-use crate::api::ApiView;
 use crate::api::response::paging::JobQuery;
 use crate::api::runs::query::RunQuery;
 use crate::api::status::attention;
+use crate::api::{ApiView, Scope};
 use crate::ident::JobId;
 use crate::schedule::Budget;
 use crate::store::{DELETED_MAX, JOBS_MAX, Job, JobCursor, StateChange};
@@ -57,6 +59,7 @@ impl ListQuery {
 #[derive(Debug)]
 struct SortedJobs {
     query: ListQuery,
+    scope: Scope,
     ranks: BTreeMap<JobId, Rank>,
     order: Order,
     /// The first scan of all jobs.
@@ -79,17 +82,22 @@ struct Refresh {
 }
 
 impl SortedJobs {
-    fn new(query: &ListQuery, now: Mono) -> Self {
+    fn new(view: &ApiView<'_>, query: &ListQuery) -> Self {
         Self {
             query: query.clone(),
+            scope: view.scope.clone(),
             ranks: BTreeMap::new(),
             order: Order::default(),
             cursor: JobCursor::START,
             changed: BTreeSet::new(),
             refresh: None,
             is_refreshed: Cell::new(false),
-            used: Cell::new(now),
+            used: Cell::new(view.now.mono),
         }
+    }
+
+    fn is_for(&self, view: &ApiView<'_>, query: &ListQuery) -> bool {
+        self.query == *query && self.scope == view.scope
     }
 
     /// Whether the list is complete, and each job has the place that it has at `now`.
@@ -110,6 +118,7 @@ impl SortedJobs {
             ListQuery::Runs(_) => view.state.job_or_deleted(id),
         };
         budget.spend(1);
+        let job = job.filter(|job| self.scope.contains_within(job, budget));
         let rank = job.and_then(|job| self.query.rank(view, job, budget));
         if self.ranks.get(&id) == rank.as_ref() {
             return;
@@ -171,7 +180,7 @@ impl Default for JobLists {
 impl JobLists {
     /// The list for `query`, if it is ready. Otherwise, call [`JobLists::fill`] until it is.
     pub(in crate::api) fn get(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&Order> {
-        let list = self.lists.iter().find(|list| list.query == *query)?;
+        let list = self.lists.iter().find(|list| list.is_for(view, query))?;
         list.used.set(view.now.mono);
         let is_ready = list.is_refreshed.take() || list.is_current(view.now.wall.second());
         is_ready.then_some(&list.order)
@@ -187,10 +196,10 @@ impl JobLists {
     ) -> bool {
         // No list grows while there is garbage, so the limit also bounds the garbage.
         self.free_garbage(budget);
-        let at = self.lists.iter().position(|list| list.query == *query);
+        let at = self.lists.iter().position(|list| list.is_for(view, query));
         let mut list = match at {
             Some(at) => self.lists.swap_remove(at),
-            None => SortedJobs::new(query, view.now.mono),
+            None => SortedJobs::new(view, query),
         };
         list.used.set(view.now.mono);
         let is_ready = list.fill(view, budget);

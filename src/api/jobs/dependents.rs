@@ -7,10 +7,11 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::rc::Rc;
 
+use crate::api::ApiView;
 use crate::job::format::canonical::pairs;
 use crate::json::object::ToJson;
 use crate::schedule::Budget;
-use crate::store::{Job, JobCursor, State};
+use crate::store::{Job, JobCursor};
 
 /// How many names are sorted or written at once.
 const BATCH: usize = 1_000;
@@ -51,7 +52,7 @@ impl ParentObject {
     /// Sorts or appends one batch of names. Returns whether the object is complete.
     pub(in crate::api) fn write(
         &mut self,
-        state: &State,
+        view: &ApiView<'_>,
         budget: &mut Budget,
         out: &mut Vec<u8>,
     ) -> bool {
@@ -59,8 +60,9 @@ impl ParentObject {
         out.append(&mut self.head);
         if !self.cursor.is_done() {
             let (parent, cursor) = (&self.parent, &mut self.cursor);
-            let next = |_| cursor.next_in(|from| state.children_from(parent, from).next());
-            let mut names: Vec<&str> = (0..BATCH).map_while(next).map(|job| &*job.name).collect();
+            let next = |_| cursor.next_in(|from| view.state.children_from(parent, from).next());
+            let children = (0..BATCH).map_while(next).filter(|job| view.scope.contains(job));
+            let mut names: Vec<&str> = children.map(|job| &*job.name).collect();
             names.sort_unstable_by_key(|name| Reverse(*name));
             self.push(names.join(SEPARATOR));
             return false;

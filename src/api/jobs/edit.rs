@@ -7,7 +7,7 @@ use super::definition::{
 };
 use super::trigger::{claim_manually, unreadable};
 use super::{definition, render};
-use crate::api::change::{Authorized, Change, Times};
+use crate::api::change::{Authorized, Change, HIDDEN_CHILD, Times};
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::response::etag::check_version;
 use crate::api::response::fields::Fields;
@@ -83,12 +83,13 @@ pub(in crate::api) fn clear_history(call: &Call<'_>) -> Handled {
 }
 
 /// Stores `draft`. `warnings` are those about its file.
-fn put(call: &Call<'_>, mode: Mode, draft: Draft, mut warnings: Vec<String>) -> Handled {
+fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>) -> Handled {
     let view = call.view;
     let path_name = Some(call.segment(0)).filter(|name| !name.is_empty());
     let fields = Fields::of(call, known_keys().chain([FILE]))?;
     let name = draft.name(path_name)?.to_owned();
-    let stored = view.state.job_named(&name);
+    call.editor().prepare(view, (&name, mode), &mut draft)?;
+    let stored = view.job_named(&name);
     check_version(call, stored)?;
     if stored.is_none() && view.state.jobs_by_name().len() >= JOBS_MAX {
         let sentence = format!("there are {JOBS_MAX} jobs already, which is the limit");
@@ -105,7 +106,7 @@ fn put(call: &Call<'_>, mode: Mode, draft: Draft, mut warnings: Vec<String>) -> 
     let context = Context { zones: &zones, ..context(view) };
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
     let job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
-    check_parent(view, job.spec()).map_err(|error| error.of_job(&name))?;
+    check_parent(call, job.spec()).map_err(|error| error.of_job(&name))?;
     warnings.extend(launcher_warning(view, job.spec()));
     warnings.extend(super::recipients::notify_warnings(view, job.spec()));
     let run_once = if call.has(&RUN_ON_CREATE) { RunOnce::Wanted } else { RunOnce::No };
@@ -210,7 +211,7 @@ fn unchanged(
 fn about_dependents(view: &ApiView<'_>, name: &str, draft: &Draft) -> Option<String> {
     let is_child = |job: &Job| *job.timing.parent == *name;
     let other = draft.dependent_jobs().find(|other| {
-        check_job_name(other).is_ok() && !view.state.job_named(other).is_some_and(is_child)
+        check_job_name(other).is_ok() && !view.job_named(other).is_some_and(is_child)
     })?;
     let advice = format!("to run \"{other}\" after this job, set its parent_job to \"{name}\"");
     Some(format!("dependent_jobs: has no effect; {advice}"))
@@ -218,12 +219,13 @@ fn about_dependents(view: &ApiView<'_>, name: &str, draft: &Draft) -> Option<Str
 
 /// The child jobs of `job` as a list for an error message; `None` if there are none.
 fn children(view: &ApiView<'_>, job: &Job) -> Option<String> {
-    let mut names = view.state.children(&job.name).map(|child| format!("\"{}\"", child.name));
+    let mut names = view.children(&job.name).map(|child| format!("\"{}\"", child.name));
     let mut shown: Vec<String> = names.by_ref().take(CHILDREN_SHOWN_MAX).collect();
     let more = names.count();
     if more > 0 {
         shown.push(format!("{more} more"));
     }
+    shown.extend(view.has_hidden_child(&job.name).then(|| HIDDEN_CHILD.to_owned()));
     (!shown.is_empty()).then(|| shown.join(", "))
 }
 
@@ -246,12 +248,12 @@ pub(super) fn stored_spec(job: &Job) -> Result<Spec, ApiError> {
 
 /// Refuses a job whose parent job does not exist, runs after this job or is ephemeral, and an
 /// ephemeral job that is a parent job.
-fn check_parent(view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
-    let (name, parent) = (&*spec.name, &*spec.parent_job);
+fn check_parent(call: &Call<'_>, spec: &Spec) -> Result<(), ApiError> {
+    let (view, name, parent) = (call.view, &*spec.name, &*spec.parent_job);
     if parent.is_empty() && !spec.ephemeral {
         return Ok(());
     }
-    if view.state.job_named(parent).is_some_and(|parent| parent.facts.ends.is_ephemeral()) {
+    if view.job_named(parent).is_some_and(|parent| parent.facts.ends.is_ephemeral()) {
         return Err(invalid(ephemeral_parent(parent)).in_field("parent_job"));
     }
     let stored = spec.ephemeral.then(|| view.state.job_named(name)).flatten();
@@ -262,6 +264,8 @@ fn check_parent(view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
     let parent_of = |of: &str| {
         if of == name {
             Some(parent)
+        } else if of == parent && !call.editor().may_follow(view, name, parent) {
+            None
         } else {
             view.state.job_named(of).map(|job| &*job.timing.parent)
         }

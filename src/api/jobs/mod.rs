@@ -48,7 +48,7 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
     let (mut by_name, mut found) = (PageByName::default(), None);
     Ok(search::start(call.view, move |view, budget| {
         let (jobs, total, print) = once(&mut found, || {
-            let (jobs, total) = if query == JobQuery::default() {
+            let (jobs, total) = if query == JobQuery::default() && !view.scope.is_limited() {
                 (by_name.step(view.state, &page, budget)?, view.state.jobs().len())
             } else {
                 let order = view.overview.list(view, ListQuery::Jobs(query.clone()))?;

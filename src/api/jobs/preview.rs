@@ -108,7 +108,8 @@ fn explained(
     let mut preview = SchedulePreview { times, text, warnings, same_second: None };
     let (name, wants_pretty) = (name.to_owned(), call.wants_pretty());
     Ok(search::start(call.view, move |view, _| {
-        if let Some(at) = first {
+        // The count is that of all jobs.
+        if let Some(at) = first.filter(|_| !view.scope.is_limited()) {
             let steps = Steps::second(at);
             let counted = view.overview.due_at_once.get(view, &steps).ok_or(Need::Second(steps))?;
             let own = view.state.job_named(&name).and_then(|job| view.scheduler.due_times(job));

@@ -69,7 +69,8 @@ pub(super) fn undelivered_to(
     job: Option<JobId>,
 ) -> Option<UndeliveredNotification> {
     let (state, now) = (view.state, view.now.wall);
-    let is_wanted = |subject| job.is_none_or(|job| job == subject);
+    let is_visible = |subject| !view.scope.is_limited() || view.job(subject).is_some();
+    let is_wanted = |subject| job.is_none_or(|job| job == subject) && is_visible(subject);
     let shown = |subject, since, ends_alert| {
         let recipient = state.recipient(view.notification_rules, (subject, to), ends_alert)?;
         let job_name = state.notified_name((subject, to)).unwrap_or_default().to_owned().into();

@@ -174,8 +174,7 @@ fn childless(
 
 /// The names of the child jobs of `job`, sorted.
 fn dependents(view: &ApiView<'_>, job: &Job) -> Vec<JsonStr<'static>> {
-    let mut names =
-        JsonStr::all(view.state.children(&job.name).map(|child| child.name.to_string()));
+    let mut names = JsonStr::all(view.children(&job.name).map(|child| child.name.to_string()));
     names.sort_unstable();
     names
 }

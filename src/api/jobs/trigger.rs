@@ -9,7 +9,7 @@ use crate::api::response::stream::{ExecutionItem, Items, ResponseStream};
 use crate::api::router::call::bad_query;
 use crate::api::router::params::{FORCE, WAIT};
 use crate::api::runs::render::Style;
-use crate::api::{ApiView, Call, ChangeLock, Handled, OnApplied};
+use crate::api::{ApiView, Call, ChangeLock, Handled, OnApplied, Scope};
 use crate::http::{Body, Response};
 use crate::ident::{Index, JobId};
 use crate::job::Spec;
@@ -42,6 +42,7 @@ pub struct RunWait {
     pub time: Duration,
     /// Whether the JSON is indented for people (`?pretty`).
     pretty: bool,
+    scope: Scope,
 }
 
 /// How the client wants to wait; `None` if it does not, or if the route starts no run.
@@ -55,7 +56,8 @@ pub(in crate::api) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError>
     if time > WAIT_MAX {
         return Err(bad_query("wait must be at most 1h"));
     }
-    Ok(Some(RunWait { job: call.segment(0).to_owned(), time, pretty: call.wants_pretty() }))
+    let (job, scope) = (call.segment(0).to_owned(), call.peer.scope.clone());
+    Ok(Some(RunWait { job, time, pretty: call.wants_pretty(), scope }))
 }
 
 /// The claim that `response` names, if a run was started.
@@ -74,7 +76,8 @@ pub fn runs_of_group(
     let runs = state.job_or_deleted(job).into_iter().flat_map(Job::executions);
     let runs = runs.filter(|execution| execution.group == group);
     let items = runs.map(|execution| (job, ExecutionItem::Run(execution.id()))).collect();
-    let stream = ResponseStream::new(Items::Executions(items, Style::default()), wait.pretty);
+    let mut stream = ResponseStream::new(Items::Executions(items, Style::default()), wait.pretty);
+    stream.limit_to(&wait.scope);
     let status = if state.fire(job, group).is_some() { 202 } else { 200 };
     (Response::new(status, Body::Empty).header(GROUP, group.to_string()), stream)
 }

@@ -154,7 +154,7 @@ impl WhyQuestion<'_> {
     /// that the blockage explains.
     fn add_blockage(&self, explained: &mut Explained, is_latest: bool) {
         let (view, job) = (self.view, self.view.state.job(self.job.id));
-        let blockage = job.and_then(|job| Blockage::of(view.state, job, &|id| view.has_failed(id)));
+        let blockage = job.and_then(|job| view.blockage(job, &|id| view.has_failed(id)));
         let Some(Blockage { since, reason, advice, .. }) = blockage else { return };
         let is_effect = matches!(explained.slug, "overlap" | "parent" | "waiting" | "running");
         if is_latest || is_effect && since.second() < self.until {
@@ -307,9 +307,13 @@ impl WhyQuestion<'_> {
         let valid = self.in_force()?;
         let parent = &*valid.timing.parent;
         if !parent.is_empty() {
-            let before = self.view.state.job_named(parent);
+            let before = self.view.job_named(parent);
             let ended = before.and_then(|job| history::last_end(self, job));
-            let ended = ended.unwrap_or_else(|| "has no run before that time".to_owned());
+            let ended = match ended {
+                Some(ended) => ended,
+                None if before.is_none() && self.view.scope.is_limited() => "you cannot see".into(),
+                None => "has no run before that time".into(),
+            };
             let text = format!("It runs after each success of {parent}, which {ended}.");
             return Some(Explained::new("parent", text));
         }

@@ -52,7 +52,7 @@ pub(in crate::api) fn of_jobs(
 ) -> Result<Option<u64>, Pending> {
     let Print { unread: Some(unread), out } = print else { return Ok(None) };
     while let Some((_, id)) = next_within(budget, unread)? {
-        let Some(job) = view.state.job(id) else { continue };
+        let Some(job) = view.job(id) else { continue };
         budget.read_job(view.scheduler, job);
         let counts = job.counts();
         let time = |at: Option<Wall>| at.map_or(i64::MIN, |at| at.0) as u64;
@@ -67,7 +67,7 @@ pub(in crate::api) fn of_jobs(
             out.put(&view.state.applied());
             continue;
         }
-        for child in view.state.children(&job.name) {
+        for child in view.children(&job.name) {
             budget.spend(1);
             out.u64(child.id.0);
         }

@@ -2,13 +2,14 @@
 //!
 //! A handler parses its parameters once and passes a task to [`start`]. The task keeps its progress
 //! and is called again, with a new [`Budget`], until it has a response. The state may change
-//! between two calls, so a task keeps ids and snapshots, never references.
+//! between two calls, so a task keeps ids and snapshots, never references. Each call gets a view
+//! with the scope of the request.
 
 use std::fmt;
 
 use super::stream::ResponseStream;
 use crate::api::index::{Need, Overview, Pending};
-use crate::api::{ApiAction, ApiView};
+use crate::api::{ApiAction, ApiView, Scope};
 use crate::http::Response;
 use crate::schedule::Budget;
 
@@ -28,6 +29,7 @@ pub(in crate::api) enum Outcome {
 pub struct Search {
     task: Task,
     need: Option<Need>,
+    scope: Scope,
 }
 
 /// Takes the first step of `task`, which is the only one for most requests.
@@ -35,7 +37,7 @@ pub(in crate::api) fn start(
     view: &ApiView<'_>,
     task: impl FnMut(&ApiView<'_>, &mut Budget) -> Result<Outcome, Pending> + 'static,
 ) -> ApiAction {
-    let mut search = Search { task: Box::new(task), need: None };
+    let mut search = Search { task: Box::new(task), need: None, scope: view.scope.clone() };
     match search.resume(view) {
         Some((response, None)) => ApiAction::Now(response),
         Some((head, Some(stream))) => ApiAction::Stream(head, stream),
@@ -60,6 +62,7 @@ impl Search {
 
     /// Takes a step to fill the cache that the search waits for. Returns whether it can resume.
     pub fn prepare(&self, overview: &mut Overview, view: &ApiView<'_>) -> bool {
+        let view = &view.within(&self.scope);
         self.need.as_ref().is_none_or(|need| overview.fill(view, need, &mut Budget::step()))
     }
 
@@ -68,11 +71,14 @@ impl Search {
         &mut self,
         view: &ApiView<'_>,
     ) -> Option<(Response, Option<Box<ResponseStream>>)> {
-        let mut budget = Budget::step();
+        let (view, mut budget) = (&view.within(&self.scope), Budget::step());
         self.need = loop {
             match (self.task)(view, &mut budget) {
                 Ok(Outcome::Response(response)) => return Some((response, None)),
-                Ok(Outcome::Stream(head, stream)) => return Some((head, Some(stream))),
+                Ok(Outcome::Stream(head, mut stream)) => {
+                    stream.limit_to(&self.scope);
+                    return Some((head, Some(stream)));
+                }
                 Ok(Outcome::Next(task)) => self.task = task,
                 Err(Pending::Turn) => break None,
                 Err(Pending::Cache(need)) => break Some(*need),

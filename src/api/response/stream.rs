@@ -8,7 +8,6 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::fields::Fields;
-use crate::api::ApiView;
 use crate::api::backup::report::RestoreResults;
 use crate::api::index::order::Snapshot;
 use crate::api::jobs::dependents::ParentObject;
@@ -17,6 +16,7 @@ use crate::api::jobs::render::JobStyle;
 use crate::api::jobs::why::reply::WhyReply;
 use crate::api::runs::render::{Shown, Style};
 use crate::api::types::{BackupFooter, BackupHeader};
+use crate::api::{ApiView, Scope};
 use crate::ident::{Index, JobId, RunId};
 use crate::job::warnings::TagLookup;
 use crate::job::{Kept, Pretty, render, render_kept};
@@ -64,6 +64,7 @@ pub struct ResponseStream {
     /// The keys to show.
     fields: Fields,
     pretty: Option<Pretty>,
+    scope: Scope,
 }
 
 /// The objects that a stream still has to write.
@@ -99,7 +100,7 @@ impl ExecutionItem {
         view: &ApiView<'a>,
         job: JobId,
     ) -> Option<(&'a Job, Shown<'a>)> {
-        let job = view.state.job_or_deleted(job)?;
+        let job = view.job_or_deleted(job)?;
         let shown = match self {
             Self::Run(id) => Shown::Run(job.execution(id)?),
             Self::Skip(wanted) => {
@@ -126,8 +127,13 @@ impl ResponseStream {
     /// Creates the stream for an array of `items`, or for the lines of a backup.
     pub(in crate::api) fn new(items: Items, wants_pretty: bool) -> Self {
         let pretty = wants_pretty.then(Pretty::default);
-        let (outputs, fields) = (BTreeMap::new(), Fields::default());
-        Self { items, parent: None, outputs, is_array: true, is_empty: true, fields, pretty }
+        let (outputs, fields, scope) = Default::default();
+        Self { items, parent: None, outputs, is_array: true, is_empty: true, fields, pretty, scope }
+    }
+
+    /// Leaves out what is not in `scope` at the time of writing.
+    pub(in crate::api) fn limit_to(&mut self, scope: &Scope) {
+        self.scope = scope.clone();
     }
 
     /// Creates the stream for the object of one job.
@@ -148,6 +154,7 @@ impl ResponseStream {
 
     /// Appends the next piece to `out`, and returns what follows.
     pub fn produce(&mut self, view: &ApiView<'_>, out: &mut Vec<u8>) -> StreamProgress {
+        let view = &view.within(&self.scope);
         let mut piece = match self.pretty {
             None => std::mem::take(out),
             Some(_) => Vec::new(),
@@ -171,7 +178,7 @@ impl ResponseStream {
             && !budget.is_spent()
         {
             if self.parent.is_some() {
-                self.parent.take_if(|parent| parent.write(view.state, &mut budget, &mut piece));
+                self.parent.take_if(|parent| parent.write(view, &mut budget, &mut piece));
                 continue;
             }
             let (wanted, known_before) = (self.wanted(view), known.borrow().len());
@@ -246,7 +253,7 @@ impl ResponseStream {
             }),
             Items::Restored(results) => results.next(view, has_node, piece),
             Items::Jobs(jobs, style) => jobs.next().map(|(_, id)| {
-                if let Some(job) = view.state.job(id) {
+                if let Some(job) = view.job(id) {
                     let hot = render::hot_to_read(view, job, has_node);
                     parent = Some(job).filter(|job| render::has_many_children(view, job));
                     budget.read_job(view.scheduler, job);

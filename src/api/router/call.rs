@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::idempotency::has_own_key;
 use super::params::{CONSISTENT, LOCAL_ZONE, PRETTY, Param, ParamKind};
-use crate::api::auth::authorize::Caller;
+use crate::api::auth::caller::Caller;
 use crate::api::change::{Change, Editor};
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::{
@@ -225,7 +225,7 @@ impl<'a> Call<'a> {
     }
 
     pub(in crate::api) fn job_named(&self, name: &str) -> Result<&'a Job, ApiError> {
-        self.view.state.job_named(name).ok_or_else(|| {
+        self.view.job_named(name).ok_or_else(|| {
             let shown: String = crate::text::escape_control(name).chars().take(128).collect();
             ApiError::new(ErrorCode::NotFound, format!("there is no job named \"{shown}\""))
                 .of_job(shown)
@@ -252,6 +252,7 @@ impl<'a> Call<'a> {
             record,
             instead,
             actor,
+            scope: self.peer.scope.clone(),
             key,
             then,
         }))

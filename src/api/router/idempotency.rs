@@ -4,18 +4,24 @@
 //! the first response and the current definition of the job. A refused request changed nothing, so
 //! a repetition is handled like a new request. The node ensures that two changes with the same key
 //! are never in progress at the same time.
+//!
+//! Each scope has keys of its own, so that no caller can find or occupy those of another scope.
 
+use std::borrow::Cow;
+
+use crate::api::auth::tokens::hash_of;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::jobs::render;
 use crate::api::jobs::render::JobStyle;
 use crate::api::types::{DeletedJob, JsonStr};
-use crate::api::{ApiView, OnApplied, WAIT};
+use crate::api::{ApiView, OnApplied, Scope, WAIT};
 use crate::codec::Encoder;
 use crate::http::{Body, Method, Request, Response};
 use crate::ident::NodeId;
 use crate::json::object::ToJson;
 use crate::rng::stable_hash;
 use crate::store::{KEY_MAX_BYTES, Record, RequestKey};
+use crate::text::to_base64;
 
 /// The request header that contains the key.
 const HEADER: &str = "Idempotency-Key";
@@ -32,11 +38,25 @@ pub fn add_key(request: &mut Request, node: NodeId, number: u64) {
 
 /// Whether the client has given the request a key.
 pub(in crate::api) fn has_own_key(request: &Request) -> bool {
-    key_text(request).is_some_and(|key| !key.starts_with(OF_NODE))
+    sent_key(request).is_some_and(|key| !key.starts_with(OF_NODE))
 }
 
-/// The idempotency key of a request, without any check. `None` for methods that change nothing.
-pub fn key_text(request: &Request) -> Option<&str> {
+/// The idempotency key of a request as the state keeps it for `scope`, without any check. `None`
+/// for methods that change nothing.
+pub fn key_text<'r>(request: &'r Request, scope: &Scope) -> Option<Cow<'r, str>> {
+    sent_key(request).map(|key| stored_key(key, scope))
+}
+
+fn stored_key<'k>(key: &'k str, scope: &Scope) -> Cow<'k, str> {
+    if !scope.is_limited() {
+        return key.into();
+    }
+    let mut both = Encoder::new();
+    both.put(scope).str(key);
+    format!("scoped:{}", to_base64(&hash_of(both.into_bytes()))).into()
+}
+
+fn sent_key(request: &Request) -> Option<&str> {
     match request.method {
         Method::Get | Method::Head | Method::Options => None,
         Method::Post | Method::Put | Method::Patch | Method::Delete | Method::Other(_) => {
@@ -52,10 +72,11 @@ pub fn key_text(request: &Request) -> Option<&str> {
 /// 400 if the key is invalid or given more than once.
 pub(in crate::api) fn key_of(
     request: &Request,
+    scope: &Scope,
     object: &[String],
     is_streamed: bool,
 ) -> Result<Option<RequestKey>, ApiError> {
-    let Some(text) = key_text(request) else { return Ok(None) };
+    let Some(text) = sent_key(request) else { return Ok(None) };
     let visible = text.bytes().all(|byte| byte.is_ascii_graphic());
     let alone = request.headers.all(HEADER).count() == 1;
     if !alone || !visible || !(1..=KEY_MAX_BYTES).contains(&text.len()) {
@@ -66,7 +87,7 @@ pub(in crate::api) fn key_of(
     }
     let body = if is_streamed { &[] } else { request.body.as_slice() };
     let print = print(request, object, body);
-    Ok(Some(RequestKey { text: text.to_owned(), print, status: 200 }))
+    Ok(Some(RequestKey { text: stored_key(text, scope).into_owned(), print, status: 200 }))
 }
 
 /// The response to a repeated request; `None` if no change with this key is known.
@@ -80,11 +101,11 @@ pub(in crate::api) fn repeat(
         let sentence = format!("{HEADER} was used for another request less than an hour ago");
         return Some(ApiError::new(ErrorCode::IdempotencyKeyReused, sentence).into());
     }
-    let body = match view.state.job(answered.job) {
+    let body = match view.job(answered.job) {
         Some(job) => render::job(view, job, Vec::new(), style),
         // The change was a restore. The list in its response is not kept.
         None if answered.name.is_empty() => b"[]".to_vec(),
-        // The job is deleted, so the response has only its name.
+        // The job is deleted or has left the scope, so the response has only its name.
         None => {
             let name = JsonStr::from(&*answered.name);
             let named = DeletedJob { id: name.clone(), name }.to_json();

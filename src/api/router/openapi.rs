@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
-use super::route::{BodyKind, ReplyBody, Route};
+use super::route::{BodyKind, ReplyBody, Route, Scoping};
 use crate::api::types::{ErrorBody, Execution, JsonStr, Member, Readiness, SchedulePreview};
 use crate::audit::LogEntry;
 use crate::job::{definition_schema, job_schema};
@@ -57,7 +57,11 @@ fn operation(route: &Route) -> Value {
     let common = [PRETTY].into_iter().chain(reads_state.then_some(CONSISTENT));
     let in_query = route.query.iter().copied().chain(common).map(parameter);
     let role = route.role.map_or("This needs no role.".to_owned(), |role| {
-        format!("This needs the role {}.", role.name())
+        let scope = match route.scoping {
+            Scoping::Refused => " A caller that is limited to some jobs is refused.",
+            Scoping::Filtered | Scoping::Jobless => "",
+        };
+        format!("This needs the role {}.{scope}", role.name())
     });
     let mut operation = json!({
         "summary": route.summary,

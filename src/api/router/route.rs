@@ -3,8 +3,7 @@
 use serde_json::Value;
 
 use super::params::{DRY_RUN, Param};
-use crate::api::auth::authorize::Role;
-use crate::api::{Call, Handled};
+use crate::api::{Call, Handled, Role};
 use crate::http::Method;
 use crate::json::object::JsonSchema;
 
@@ -17,6 +16,8 @@ pub(in crate::api) struct Route {
     pub(in crate::api) path: &'static str,
     /// The role that the route needs; `None` if it needs no authorisation.
     pub(in crate::api) role: Option<Role>,
+    /// What a caller with a scope gets.
+    pub(in crate::api) scoping: Scoping,
     /// Whether the handler changes something. This does not depend on the method.
     pub(in crate::api) changes: bool,
     /// Whether a node that is not the leader calls the handler of a change itself.
@@ -40,6 +41,18 @@ pub(in crate::api) struct Route {
     /// What that response has as its body.
     pub(in crate::api) reply: ReplyBody,
     pub(in crate::api) handler: Handler,
+}
+
+/// How a route treats a caller whose role is only for some jobs. The tests compare the responses of
+/// each route with what its row says.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::api) enum Scoping {
+    /// The handler responds as if the other jobs did not exist.
+    Filtered,
+    /// The response tells nothing of any job.
+    Jobless,
+    /// The caller gets 403, because the route concerns all jobs or the cluster.
+    Refused,
 }
 
 /// What the response to a read depends on.
@@ -106,6 +119,7 @@ pub(super) fn reads(path: &'static str, reply: ReplyBody, handler: Handler) -> R
         method: Method::Get,
         path,
         role: Some(Role::Read),
+        scoping: Scoping::Refused,
         changes: false,
         is_local: true,
         is_unrecorded: false,
@@ -148,9 +162,9 @@ pub(in crate::api) fn open(path: &'static str, reply: ReplyBody, handler: Handle
 }
 
 impl Route {
-    /// Says what the route does.
-    pub(super) fn does(self, summary: &'static str) -> Self {
-        Self { summary, ..self }
+    /// Says what the route does, and how it treats a caller with a scope.
+    pub(super) fn does(self, summary: &'static str, scoping: Scoping) -> Self {
+        Self { summary, scoping, ..self }
     }
 
     /// Says who answers a read, if not the leader.

@@ -1,5 +1,5 @@
-//! The table of routes. Each route has a method, a path, the role that it needs, and a handler.
-//! The document of the API is written from this table.
+//! The table of routes. Each route has a method, a path, the role that it needs, a handler, and
+//! a way to treat scopes. The document of the API is written from this table.
 
 use std::sync::LazyLock;
 
@@ -14,8 +14,10 @@ use super::params::{
     REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START,
     STATE, STEP, TIMEZONE, TO, UNTIL, WAIT,
 };
+use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
-use crate::api::auth::authorize::Role;
+use crate::api::auth::role::Role;
+use crate::api::auth::whoami;
 use crate::api::cluster::operations::{forget, kill};
 use crate::api::cluster::{audit, operations, voters};
 use crate::api::error::{ApiError, ErrorCode};
@@ -23,7 +25,7 @@ use crate::api::jobs::{edit, notify, preview, trigger, why};
 use crate::api::runs::{all_jobs, output};
 use crate::api::status::{summary, timeline};
 use crate::api::types::{
-    AllowedMethods, AttentionItem, AuditItem, Explanation, Health, JsonStr, NodeStatus,
+    AllowedMethods, AttentionItem, AuditItem, Explanation, Health, Identity, JsonStr, NodeStatus,
     NotifyResult, PauseState, RestoredJob, Summary, Timeline, UpcomingJob, VoterList,
 };
 use crate::api::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
@@ -73,45 +75,53 @@ fn jobs_routes() -> Vec<Route> {
     let attention = json::<Vec<AttentionItem<'_>>>("the jobs that need attention");
     vec![
         reads("/v1/jobs", ReplyBody::Jobs, jobs::list)
-            .does("List the jobs")
+            .does("List the jobs", Filtered)
             .served_by(Source::Copy)
             .takes(&JOB_FILTERS)
             .takes(&PAGE)
             .takes(&[JOB_SORT, FIELDS]),
-        stores(Post, "/v1/jobs", edit::replace).does("Create a job, or replace its definition"),
-        merges("/v1/jobs").does("Create a job, or change the given keys"),
-        reads("/v1/jobs/{job}", ReplyBody::Job, jobs::show).does("Show a job").takes(&[FIELDS]),
+        stores(Post, "/v1/jobs", edit::replace)
+            .does("Create a job, or replace its definition", Filtered),
+        merges("/v1/jobs").does("Create a job, or change the given keys", Filtered),
+        reads("/v1/jobs/{job}", ReplyBody::Job, jobs::show)
+            .does("Show a job", Filtered)
+            .takes(&[FIELDS]),
         stores(Put, "/v1/jobs/{job}", edit::replace)
-            .does("Create the job of this name, or replace its definition"),
-        merges("/v1/jobs/{job}").does("Create the job of this name, or change the given keys"),
+            .does("Create the job of this name, or replace its definition", Filtered),
+        merges("/v1/jobs/{job}")
+            .does("Create the job of this name, or change the given keys", Filtered),
         changes(Delete, "/v1/jobs/{job}", Role::Write, ReplyBody::Job, edit::delete)
-            .does("Delete a job")
+            .does("Delete a job", Filtered)
             .takes(&[KILL]),
-        runs("/v1/jobs/{job}").does("Run a job now, even a disabled one"),
-        runs("/v1/jobs/{job}/run").does("Run a job now"),
+        runs("/v1/jobs/{job}").does("Run a job now, even a disabled one", Filtered),
+        runs("/v1/jobs/{job}/run").does("Run a job now", Filtered),
         sets("/v1/jobs/{job}/toggle", edit::toggle, &[REASON, JOB_NOTE])
-            .does("Enable a disabled job, or disable an enabled one"),
+            .does("Enable a disabled job, or disable an enabled one", Filtered),
         sets("/v1/jobs/{job}/enable", edit::enable, &[JOB_NOTE])
-            .does("Enable a job")
+            .does("Enable a job", Filtered)
             .takes(&[OWED_SINCE, LOCAL_ZONE]),
-        sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE]).does("Disable a job"),
+        sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE])
+            .does("Disable a job", Filtered),
         changes(Post, "/v1/jobs/{job}/notify-test", Role::Run, results, notify::test)
-            .does("Send a test notification to each recipient of a job")
+            .does("Send a test notification to each recipient of a job", Filtered)
             .unrecorded(),
         reads("/v1/jobs/{job}/next", ReplyBody::Preview, preview::of_job)
-            .does("List the next due times of a job")
+            .does("List the next due times of a job", Filtered)
             .takes(&[COUNT, EXPLAIN]),
         reads("/v1/jobs/{job}/why", reason, why::explain)
-            .does("Explain why a job did or did not run")
+            .does("Explain why a job did or did not run", Filtered)
             .takes(&[AT]),
         reads("/v1/upcoming", upcoming, timeline::upcoming)
-            .does("List the jobs that are due next, soonest first")
+            .does("List the jobs that are due next, soonest first", Filtered)
             .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, FIELDS]),
         reads("/v1/attention", attention, timeline::attention)
-            .does("List the jobs that fail, are late, or run longer than usual, newest first")
+            .does(
+                "List the jobs that fail, are late, or run longer than usual, newest first",
+                Filtered,
+            )
             .takes(&[START, END]),
         reads("/v1/schedule/next", ReplyBody::Preview, preview::of_schedule)
-            .does("List the next due times of a schedule")
+            .does("List the next due times of a schedule", Filtered)
             .takes(&[SCHEDULE, TIMEZONE, NAME, COUNT, EXPLAIN]),
     ]
 }
@@ -128,9 +138,9 @@ fn execution_routes() -> Vec<Route> {
         Route { is_local: true, ..route }
     };
     vec![
-        lists("/v1/jobs/{job}/executions").does("List the executions of a job"),
+        lists("/v1/jobs/{job}/executions").does("List the executions of a job", Filtered),
         reads("/v1/executions", ReplyBody::Executions, all_jobs::list)
-            .does("List the executions of all jobs, newest first")
+            .does("List the executions of all jobs, newest first", Filtered)
             .takes(&[START, END, STATE, JOB, NODE, SINCE, UNTIL, LOCAL_ZONE, BEFORE])
             .takes(&[OUTPUT_MAX, FIELDS]),
         reads(
@@ -138,7 +148,7 @@ fn execution_routes() -> Vec<Route> {
             json::<Timeline>("what ended and what is due in each step"),
             timeline::show,
         )
-        .does("Count the runs of all jobs or of one, and the due times, in equal steps")
+        .does("Count the runs of all jobs or of one, and the due times, in equal steps", Filtered)
         .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT]),
         reads(
             "/v1/summary",
@@ -147,10 +157,11 @@ fn execution_routes() -> Vec<Route> {
             ),
             summary::show,
         )
-        .does("Show the jobs that need attention, the open runs, and what is due next"),
-        lists("/v1/executions/{job}").does("List the executions of a job, as in Dkron 0.7"),
+        .does("Show the jobs that need attention, the open runs, and what is due next", Filtered),
+        lists("/v1/executions/{job}")
+            .does("List the executions of a job, as in Dkron 0.7", Filtered),
         reads("/v1/jobs/{job}/executions/{id}", ReplyBody::Execution, runs::show)
-            .does("Show an execution")
+            .does("Show an execution", Filtered)
             .takes(&[OUTPUT_MAX]),
         changes(
             Delete,
@@ -159,16 +170,16 @@ fn execution_routes() -> Vec<Route> {
             ReplyBody::Job,
             edit::clear_history,
         )
-        .does("Clear the history of a job"),
+        .does("Clear the history of a job", Filtered),
         reads("/v1/jobs/{job}/executions/{id}/output", ReplyBody::Output, output::show)
-            .does("Show the full output of a run")
+            .does("Show the full output of a run", Filtered)
             .served_by(Source::Copy)
             .takes(&[FOLLOW]),
-        ends("/v1/jobs/{job}/executions/{id}/kill", Role::Run, kill).does("Kill a run"),
+        ends("/v1/jobs/{job}/executions/{id}/kill", Role::Run, kill).does("Kill a run", Filtered),
         ends("/v1/jobs/{job}/executions/{id}/forget", Role::Write, forget)
-            .does("Abandon a run on a node that will not return"),
+            .does("Abandon a run on a node that will not return", Filtered),
         reads("/v1/busy", ReplyBody::Executions, runs::busy)
-            .does("List the open runs of all jobs")
+            .does("List the open runs of all jobs", Filtered)
             .takes(&PAGE)
             .takes(&[OPEN_RUN_SORT, OUTPUT_MAX, FIELDS]),
     ]
@@ -183,42 +194,43 @@ fn cluster_routes() -> Vec<Route> {
     let status = json::<NodeStatus<'_>>("the state of this node");
     vec![
         Route { on_worker: true, ..reads("/v1", status, cluster::status) }
-            .does("Show the state of this node")
+            .does("Show the state of this node", Filtered)
             .served_by(Source::Node),
         reads("/v1/members", ReplyBody::Members, cluster::members)
-            .does("List the nodes of the cluster")
+            .does("List the nodes of the cluster", Jobless)
             .takes(&PAGE)
             .takes(&[MEMBER_SORT, CLUSTER]),
-        reads("/v1/leader", ReplyBody::Member, cluster::leader).does("Show the leader"),
+        reads("/v1/leader", ReplyBody::Member, cluster::leader).does("Show the leader", Jobless),
         reads("/v1/isleader", ReplyBody::Leads, cluster::is_leader)
-            .does("Check whether this node is the leader")
+            .does("Check whether this node is the leader", Jobless)
             .served_by(Source::Node),
         local(Get, "/v1/leave", ReplyBody::Members, cluster::leave)
-            .does("Leave the cluster and stop, for old clients"),
+            .does("Leave the cluster and stop, for old clients", Refused),
         local(Post, "/v1/leave", ReplyBody::Members, cluster::leave)
-            .does("Make this node leave the cluster and stop"),
+            .does("Make this node leave the cluster and stop", Refused),
         manages(Delete, "/v1/members/{node}", ReplyBody::Member, operations::remove_member)
-            .does("Remove a node permanently"),
+            .does("Remove a node permanently", Refused),
         manages(Post, "/v1/members/{node}/drain", ReplyBody::Member, operations::drain)
-            .does("Drain a node: start no new runs on it"),
+            .does("Drain a node: start no new runs on it", Refused),
         manages(Post, "/v1/members/{node}/undrain", ReplyBody::Member, operations::undrain)
-            .does("Allow new runs on a node again"),
+            .does("Allow new runs on a node again", Refused),
         reads("/v1/pause", pause_state, operations::pause_state)
-            .does("Show whether the cluster is paused"),
+            .does("Show whether the cluster is paused", Jobless),
         pauses("/v1/pause", operations::pause)
-            .does("Pause all schedules")
+            .does("Pause all schedules", Refused)
             .with(BodyKind::Keys(&[NOTE])),
-        pauses("/v1/unpause", operations::unpause).does("Resume all schedules"),
-        reads("/v1/voters", voter_list, voters::list).does("List the voters"),
+        pauses("/v1/unpause", operations::unpause).does("Resume all schedules", Refused),
+        reads("/v1/voters", voter_list, voters::list).does("List the voters", Jobless),
         manages(Post, "/v1/voters", voter_list, voters::change)
-            .does("Add and remove voters")
+            .does("Add and remove voters", Refused)
             .with(BodyKind::Keys(&[ADD, REMOVE])),
-        manages(Delete, "/v1/voters/{node}", voter_list, voters::remove).does("Remove a voter"),
+        manages(Delete, "/v1/voters/{node}", voter_list, voters::remove)
+            .does("Remove a voter", Refused),
         manages(Post, "/v1/voters/replace", voter_list, voters::replace)
-            .does("Replace a voter by another server")
+            .does("Replace a voter by another server", Refused)
             .with(BodyKind::Keys(&[OLD, NEW])),
         manages(Post, "/v1/voters/transfer", ReplyBody::Member, voters::transfer)
-            .does("Transfer the leadership")
+            .does("Transfer the leadership", Refused)
             .unrecorded()
             .with(BodyKind::Keys(&[TO])),
     ]
@@ -226,36 +238,40 @@ fn cluster_routes() -> Vec<Route> {
 
 fn data_routes() -> Vec<Route> {
     let restored = json::<Vec<RestoredJob<'_>>>("what was done with each job");
+    let identity = json::<Identity<'_>>("the name and the rights of the caller");
     let restore = |path, handler| Route {
         is_streamed: true,
         ..changes(Method::Post, path, Role::Write, restored, handler)
     };
     vec![
         restore("/v1/restore", backup::restore)
-            .does("Store all jobs of a backup or a list")
+            .does("Store all jobs of a backup or a list", Filtered)
             .takes(&[REPLACE, PARTIAL, SET, ADOPT, PRUNE, DELETE_UP_TO, APPLY])
             .with(BodyKind::Backup),
         Route { role: Some(Role::Admin), ..reads("/v1/backup", ReplyBody::Backup, backup::backup) }
-            .does("Download all jobs")
+            .does("Download all jobs", Refused)
             .served_by(Source::Copy),
+        Route { on_worker: true, ..reads("/v1/whoami", identity, whoami::show) }
+            .does("Show who the caller is, and what it may do", Filtered)
+            .served_by(Source::Node),
         reads("/v1/openapi.json", ReplyBody::Document, describe)
-            .does("Describe this API")
+            .does("Describe this API", Jobless)
             .served_by(Source::Node)
             .takes(&[SCHEMA]),
         Route { on_worker: true, ..reads("/metrics", ReplyBody::Metrics, cluster::metrics) }
-            .does("Show metrics for Prometheus")
+            .does("Show metrics for Prometheus", Filtered)
             .served_by(Source::Node)
             .takes(&[CLUSTER]),
         open("/health", json::<Health>("the agent runs"), cluster::health)
-            .does("Check that the agent is running"),
+            .does("Check that the agent is running", Jobless),
         open("/ready", ReplyBody::Readiness, cluster::ready)
-            .does("Check whether this node is ready"),
+            .does("Check whether this node is ready", Filtered),
     ]
 }
 
 fn audit_routes() -> Vec<Route> {
     let audits = |path, reply, handler| {
-        let route = Route { role: Some(Role::Write), ..reads(path, reply, handler) };
+        let route = Route { role: Some(Role::Audit), ..reads(path, reply, handler) };
         route.served_by(Source::Copy).takes(&AUDIT_FILTERS)
     };
     let searches = |path, handler| {
@@ -270,14 +286,14 @@ fn audit_routes() -> Vec<Route> {
     };
     vec![
         audits("/v1/audit", json::<Vec<AuditItem<'_>>>("the changes"), audit::list)
-            .does("List the last changes, and who requested them")
+            .does("List the last changes, and who requested them", Refused)
             .takes(&PAGE),
         searches("/v1/audit/changes", audit::changes)
-            .does("Search the audit log for changes of jobs and of the cluster"),
+            .does("Search the audit log for changes of jobs and of the cluster", Refused),
         searches("/v1/audit/runs", audit::runs)
-            .does("Search the audit log for runs that were started or killed on request"),
+            .does("Search the audit log for runs that were started or killed on request", Refused),
         Route { on_worker: true, ..searches("/v1/audit/refusals", audit::refusals) }
-            .does("Search the audit log for requests that this node has refused")
+            .does("Search the audit log for requests that this node has refused", Refused)
             .served_by(Source::Node),
     ]
 }

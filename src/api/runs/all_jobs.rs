@@ -84,7 +84,7 @@ impl NewestRuns {
     /// Adds the wanted runs of a job, except those after `newest`, which came during the search.
     fn read_job(&mut self, view: &ApiView<'_>, id: JobId, newest: i64, budget: &mut Budget) {
         let mut follows = self.wanted.follows(view);
-        for shown in view.state.job_or_deleted(id).into_iter().flat_map(newest_first) {
+        for shown in view.job_or_deleted(id).into_iter().flat_map(newest_first) {
             budget.scan_entries(1);
             let group = group(&shown);
             if !self.has_room(group) {

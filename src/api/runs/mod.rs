@@ -78,10 +78,10 @@ pub(super) fn find_named<'a>(
     id: &str,
 ) -> Result<(&'a Job, Shown<'a>), ApiError> {
     let (view, group) = (call.view, group_in(id));
-    let deleted = view.state.deleted_jobs().filter(|job| &*job.name == name);
+    let deleted = view.deleted_named(name);
     // The id of a job is the index of the record that created it, which precedes all its claims.
     let older = |job: &&Job| Some(Index(job.id.0)) < group;
-    let owner = deleted.chain(view.state.job_named(name)).filter(older).last();
+    let owner = deleted.chain(view.job_named(name)).filter(older).last();
     let is_meant = |shown: &Shown<'_>| Some(shown.group()) == group && id_of(view, shown) == id;
     let found = owner.and_then(|job| Some((job, newest_first(job).find(is_meant)?)));
     found.ok_or_else(|| existing_job(call, name).err().unwrap_or_else(unknown))
@@ -93,7 +93,7 @@ pub(super) fn find_named<'a>(
 /// 404, which says who deleted the job and when, if that is known.
 pub(super) fn existing_job<'a>(call: &Call<'a>, name: &str) -> Result<&'a Job, ApiError> {
     call.job_named(name).map_err(|error| {
-        let deleted = call.view.state.deleted_jobs().filter(|job| &*job.name == name).last();
+        let deleted = call.view.deleted_named(name).last();
         let Some(deletion) = deleted.and_then(Job::deletion) else { return error };
         let (at, who) = (format_utc(deletion.until.second().wall()), &deletion.actor);
         let message = format!("{}; it was deleted at {at} by {who}", error.message);
@@ -155,15 +155,21 @@ pub(super) fn busy(call: &Call<'_>) -> Handled {
     }))
 }
 
-/// All open runs, and those that were given up as lost but are still alive, oldest first; and their
-/// number.
+/// The open runs in the scope, and those that were given up as lost but are still alive, oldest
+/// first; and their number.
 pub(super) fn open_runs<'a>(
     view: &ApiView<'a>,
 ) -> (impl Iterator<Item = (RunId, JobId)> + use<'a>, usize) {
     let is_found = |run| view.leads.is_some_and(|leads| leads.dispatch.is_found(run));
-    let found: Vec<_> = view.state.lost_runs().filter(|&(run, _)| is_found(run)).collect();
-    let (mut open, mut found) = (view.state.open_runs().peekable(), found.into_iter().peekable());
-    let total = open.len() + found.len();
+    let (state, scope) = (view.state, view.scope.clone());
+    let is_shown = move |&(_, job): &(RunId, JobId)| {
+        !scope.is_limited() || state.job_or_deleted(job).is_some_and(|job| scope.contains(job))
+    };
+    let found = state.lost_runs().filter(|&(run, _)| is_found(run)).filter(&is_shown);
+    let mut found = found.collect::<Vec<_>>().into_iter().peekable();
+    let all = state.open_runs();
+    let count = if view.scope.is_limited() { all.filter(&is_shown).count() } else { all.len() };
+    let (mut open, total) = (state.open_runs().filter(is_shown).peekable(), count + found.len());
     // Run ids increase with the time of the claim.
     let merged = std::iter::from_fn(move || {
         found.next_if(|lost| open.peek().is_none_or(|open| lost < open)).or_else(|| open.next())

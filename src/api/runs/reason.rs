@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
+use crate::api::ApiView;
 use crate::codec::Codec;
 use crate::cron::civil::format_utc;
 use crate::exec::order::StartStage;
@@ -17,7 +18,6 @@ use crate::job::warnings::lasting;
 use crate::run::dispatch::{Dispatch, RunContact};
 use crate::store::{Ending, Execution, FinalState, Job, Reason, RunState, SkipReason};
 use crate::text::shortened;
-use crate::time::Now;
 
 /// Most bytes of output that a cause quotes.
 const QUOTE_MAX_BYTES: usize = 1_024;
@@ -157,18 +157,24 @@ pub(super) fn start_errno(ending: &Ending) -> Option<i32> {
 
 /// Why an open run has no process yet, as a clause; empty if it may have one. The leader knows this
 /// from `dispatch`.
-pub(in crate::api) fn of_waiting(dispatch: &Dispatch, execution: &Execution, now: Now) -> String {
+pub(in crate::api) fn of_waiting(
+    view: &ApiView<'_>,
+    dispatch: &Dispatch,
+    execution: &Execution,
+) -> String {
     if execution.run.state == RunState::Queued {
         return "it waits until another run of the job has ended".into();
     }
     let run = execution.id();
-    let retried_at = execution.run.not_before.filter(|&at| at > now.wall);
+    let retried_at = execution.run.not_before.filter(|&at| at > view.now.wall);
     match (dispatch.contact(run), retried_at) {
         (RunContact::Starting | RunContact::Running(_) | RunContact::Concluding, _) => "".into(),
         (_, Some(at)) => format!("it is retried at {}", format_utc(at)),
         (RunContact::Ordered, None) => match dispatch.waiting() {
-            ..=1 => "it waits until its node accepts it".into(),
-            all => format!("it waits until its node accepts it; {all} runs wait in all"),
+            all @ 2.. if !view.scope.is_limited() => {
+                format!("it waits until its node accepts it; {all} runs wait in all")
+            }
+            _ => "it waits until its node accepts it".into(),
         },
         _ if !dispatch.is_reachable(run.node) => "its node cannot be reached".into(),
         (RunContact::Nothing | RunContact::Unsent, None) => {

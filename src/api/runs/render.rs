@@ -167,7 +167,7 @@ fn progress(
     let reason = match execution.run.state {
         RunState::Open | RunState::Queued => view
             .leads
-            .map_or(String::new(), |leads| reason::of_waiting(leads.dispatch, execution, view.now)),
+            .map_or(String::new(), |leads| reason::of_waiting(view, leads.dispatch, execution)),
         // The list of open runs contains a finished run only if it was given up and is still alive.
         RunState::Ended(_) if style.contact => "it was abandoned, but is still running".into(),
         RunState::Ended(ending) => {

@@ -41,7 +41,7 @@ impl BlockedJobs {
             budget.spend(1);
             // Each run of the parent's newest fire may be read.
             budget.scan_entries(view.state.members().len());
-            let blockage = Blockage::of(view.state, job, &|node| failed.contains(&node));
+            let blockage = view.blockage(job, &|node| failed.contains(&node));
             let Some(Blockage { node, since, reason, advice }) = blockage else { continue };
             self.count += 1;
             if self.found.len() < max {

@@ -45,21 +45,19 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
         blocked.step(view, budget, SHOWN_MAX)?;
         let by_next = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
         let next = by_next.first().filter(|&(at, _)| at < Rank::LAST).and_then(|(at, id)| {
-            Some(NextJob { job_name: (&*view.state.job(id)?.name).into(), next: Second(at).wall() })
+            Some(NextJob { job_name: (&*view.job(id)?.name).into(), next: Second(at).wall() })
         });
         let (open, open_runs) = open_runs(view);
         let open = open.take(SHOWN_MAX).map(|(run, job)| (job, ExecutionItem::Run(run)));
         let open: Vec<_> = open.collect();
         let summary = Summary {
-            jobs: view.state.jobs_by_name().len(),
+            jobs: if view.scope.is_limited() { by_next.len() } else { view.state.jobs().len() },
             attention: attention.iter().map(JobAlerts::object).collect(),
             blocked: blocked.found.clone(),
             blocked_jobs: blocked.count,
             unstarted: brief(view, unstarted),
             undelivered: undelivered(view, SHOWN_MAX),
-            notify_warnings: JsonStr::all(
-                view.delivery.warnings(view.notification_rules, view.node_name),
-            ),
+            notify_warnings: notify_warnings(view),
             open_runs,
             open: brief(view, &open),
             next,
@@ -76,4 +74,10 @@ fn brief<'a>(view: &ApiView<'a>, runs: &[(JobId, ExecutionItem)]) -> BriefExecut
     let style = Style { output_max: Some(0), ..Style::default() };
     let found = runs.iter().filter_map(|(job, item)| item.find(view, *job));
     BriefExecutions(found.map(|(job, shown)| shown.object(view, job, style, None).into()).collect())
+}
+
+/// Why recipients in the settings can get no notification. A scope does not contain the settings.
+fn notify_warnings(view: &ApiView<'_>) -> Vec<JsonStr<'static>> {
+    let rules = if view.scope.is_limited() { &[] } else { view.notification_rules };
+    JsonStr::all(view.delivery.warnings(rules, view.node_name))
 }

@@ -2,7 +2,7 @@
 
 use super::attention::JobAlerts;
 use crate::api::index::due_counter::{DueCounter, TooMuchWork, add};
-use crate::api::index::due_times::Steps;
+use crate::api::index::due_times::{DueCounts, Steps};
 use crate::api::index::ended_runs::EndedRuns;
 use crate::api::index::job_lists::ListQuery;
 use crate::api::index::order::Snapshot;
@@ -19,7 +19,7 @@ use crate::cron::duration;
 use crate::cron::moment::Direction;
 use crate::json::object::ToJson;
 use crate::schedule::Budget;
-use crate::store::FinalState;
+use crate::store::{FinalState, JobCursor};
 use crate::time::{Second, Wall};
 
 /// Most jobs in one list of the next due times.
@@ -37,6 +37,9 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
     if let Some(name) = call.text(&JOB) {
         return of_job(call, steps, name);
     }
+    if call.view.scope.is_limited() {
+        return of_scope(call, steps, frequent);
+    }
     let responder = Responder::of(call);
     Ok(search::start(call.view, move |view, _| {
         let ended = &view.overview.ended;
@@ -48,12 +51,38 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
     }))
 }
 
+/// The node keeps counts only for all jobs together, so this reads the histories.
+fn of_scope(call: &Call<'_>, steps: Steps, frequent: Option<bool>) -> Handled {
+    let (responder, mut due) = (Responder::of(call), DueCounts::new(call.view, &steps));
+    let (mut ended, mut cursor) = (EndedRuns::default(), JobCursor::START);
+    Ok(search::start(call.view, move |view, budget| {
+        while !budget.is_spent() {
+            let Some(job) = cursor.next_with_runs(view.state) else { break };
+            if view.scope.contains_within(job, budget) {
+                ended.add_job(view.state, job, budget);
+            }
+        }
+        // Due times are known only when all schedules are read.
+        if !cursor.is_done() || view.scheduler.is_behind() {
+            return Err(Pending::Turn);
+        }
+        match due.step(view, budget) {
+            Ok(true) => {}
+            Ok(false) => return Err(Pending::Turn),
+            Err(TooMuchWork) => return Ok(too_much_work()),
+        }
+        let mut timeline = timeline(&steps, &ended, frequent, &due.of(frequent));
+        timeline.frequent_jobs = Some(due.frequent_jobs);
+        Ok(responder.json(timeline.to_json(), None))
+    }))
+}
+
 fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {
     let (id, responder) = (call.job_named(name)?.id, Responder::of(call));
     let mut counter = steps.counter(call.view);
     Ok(search::start(call.view, move |view, budget| {
         let (mut due, mut ended) = (steps.zeros(), EndedRuns::default());
-        if let Some(job) = view.state.job_or_deleted(id) {
+        if let Some(job) = view.job_or_deleted(id) {
             let Ok(counts) = counter.count(view, job, budget) else { return Ok(too_much_work()) };
             add(&mut due, &counts.ok_or(Pending::Turn)?);
             ended = EndedRuns::of_job(view.state, job, budget);
@@ -107,7 +136,7 @@ pub(in crate::api) fn upcoming(call: &Call<'_>) -> Handled {
             Ok((jobs.snapshot(page.positions(total)).peekable(), total, counter))
         })?;
         while let Some(&(next, id)) = jobs.peek() {
-            if let Some(job) = view.state.job(id) {
+            if let Some(job) = view.job(id) {
                 let Ok(counts) = counter.count(view, job, budget) else {
                     return Ok(too_much_work());
                 };
@@ -161,7 +190,7 @@ impl Troubles {
         while self.found.len() < self.page.items_needed() {
             let Some((_, id)) = next_within(budget, jobs)? else { break };
             budget.spend(1);
-            let job = view.state.job(id);
+            let job = view.job(id);
             self.found.extend(job.and_then(|job| JobAlerts::of(view, job, now, is_paused, budget)));
         }
         Ok(self.page.window(self.found.drain(..)))

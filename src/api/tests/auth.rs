@@ -18,11 +18,17 @@ fn check(lines: &[(&str, Role, &str)]) -> TokenCheck {
 
 /// The role, the name in the journal, and the reason for a refusal.
 fn ask(check: &mut TokenCheck, Sent(ms, from, field): Sent<'_>) -> String {
-    let now = Mono(ms * 1_000_000);
+    let now = Now { mono: Mono(ms * 1_000_000), wall: Wall(NOON.0 + ms as i64) };
     let request = request(&format!("GET /v1\nX: y\n{field}"));
     let caller = check.caller(&request, from.parse().unwrap(), now);
     match (caller.role, caller.origin) {
+        (Some(role), CallerOrigin::WithToken) if caller.scope.is_limited() => {
+            format!("{} for {}", role.name(), caller.scope)
+        }
         (Some(role), CallerOrigin::WithToken) => format!("{} {}", role.name(), caller.who),
+        (None, CallerOrigin::WithoutToken(TokenError::Expired(_))) => {
+            format!("Expired {}", caller.who)
+        }
         (None, CallerOrigin::WithoutToken(why)) => {
             assert_eq!(caller.who, from.parse::<IpAddr>().unwrap().to_canonical().to_string());
             format!("{why:?}")
@@ -66,6 +72,68 @@ fn a_client_has_the_role_and_the_name_of_its_token() {
     }
     check.accept_only(Vec::new());
     assert_eq!(ask(&mut check, Sent(0, HOME, "Authorization: Bearer bw_1")), "Wrong");
+}
+
+/// The tokens of `lines`, each of which has a name, a role, the token itself, and its limits.
+fn listed(lines: &[&str]) -> Vec<ApiToken> {
+    let line = |text: &&str| {
+        let words: Vec<&str> = text.split(' ').collect();
+        let start = token_line(words[0], Role::from_name(words[1]).unwrap(), words[2]).unwrap();
+        format!("{start} {}\n", words[3..].join(" "))
+    };
+    read_tokens(&lines.iter().map(line).collect::<String>()).unwrap()
+}
+
+#[test]
+fn a_token_has_its_scope_until_it_expires() {
+    let scope = Scope::default().with_jobs("a-*,b").unwrap().with_user("shop").unwrap();
+    let rights = TokenRights { role: Role::Run, scope, expires: Some(Wall(NOON.0 + 1_000)) };
+    let line = token_line("ci", rights, "t").unwrap();
+    assert!(line.ends_with(" jobs=a-*,b user=shop expires=2026-06-01T12:00:01Z"), "{line}");
+    let mut check = TokenCheck::default();
+    check.accept_only(read_tokens(&line).unwrap());
+    let mut at = |ms| ask(&mut check, Sent(ms, HOME, "Authorization: Bearer t"));
+    assert_eq!(at(999), "run for jobs named a-* or b that run as shop");
+    assert_eq!(at(1_000), "Expired ci from 192.0.2.1");
+    let mut world = World::new();
+    world.peer = Caller::new(None, "ci", CallerOrigin::WithoutToken(TokenError::Expired(NOON)));
+    world.talk(&[("GET /v1/jobs", "401 | ~ the token expired at 2026-06-01T12:00:00Z")]);
+}
+
+#[test]
+fn a_file_with_an_error_can_narrow_a_token_but_not_widen_it() {
+    let expired = "Expired a from 192.0.2.1";
+    for (before, after, wanted) in [
+        ("a run t", "a write t jobs=x", "run for jobs named x"),
+        ("a run t jobs=x", "a run t", "run for jobs named x"),
+        ("a run t jobs=x", "a read t jobs=x", "read for jobs named x"),
+        ("a run t jobs=x", "a run t jobs=x,y", "Wrong"),
+        ("a write t", "a write t user=root", "Wrong"),
+        ("a run t", "a audit t", "read a from 192.0.2.1"),
+        ("a run t", "a run t expires=2026-01-01T00:00:00Z", expired),
+        ("a run t expires=2026-01-01T00:00:00Z", "a run t", expired),
+    ] {
+        let mut check = TokenCheck::default();
+        check.accept_only(listed(&[before]));
+        check.narrow_to(&listed(&[after]));
+        let got = ask(&mut check, Sent(0, HOME, "Authorization: Bearer t"));
+        assert_eq!(got, wanted, "{before}, then {after}");
+    }
+}
+
+#[test]
+fn a_token_is_reported_in_its_last_week_unless_it_has_a_successor() {
+    let (old, day) = ("ci run t expires=2026-06-09T12:00:00Z", 86_400_000);
+    let mut check = TokenCheck::default();
+    check.accept_only(listed(&[old, "ann read u"]));
+    let warning = vec!["the token ci expires at 2026-06-09T12:00:00Z".to_owned()];
+    for (days, wanted) in
+        [(0, None), (1, Some(&warning)), (2, None), (8, Some(&vec![])), (3, Some(&warning))]
+    {
+        assert_eq!(check.expiring(Wall(NOON.0 + days * day)).as_ref(), wanted, "{days}");
+    }
+    check.accept_only(listed(&[old, "ci run v expires=2026-09-01T12:00:00Z"]));
+    assert_eq!(check.expiring(Wall(NOON.0 + 3 * day)), Some(vec![]));
 }
 
 #[test]
@@ -138,7 +206,15 @@ fn a_mistake_in_a_token_file_is_told_with_its_line_and_without_its_text() {
         (&format!("\nsecret read {hash} x"), "2: a line has a name, a role"),
         ("secret read secret", "1: the SHA-256 of a token has 64 hexadecimal digits"),
         (&format!("secret read {}", "g".repeat(64)), "1: the SHA-256 of a token has 64"),
-        (&format!("secret root {hash}"), "1: the role must be read, run, write or admin"),
+        (&format!("secret root {hash}"), "1: the role must be read, audit, run, write or admin"),
+        (&format!("a run {hash} job=secret"), "1: a line has a name, a role"),
+        (&format!("a run {hash} jobs=a jobs=secret"), "1: a line has a name, a role"),
+        (&format!("a run {hash} jobs=a, secret"), "1: jobs must be names of jobs"),
+        (&format!("a run {hash} jobs="), "1: jobs must be names of jobs"),
+        (&format!("a run {hash} user=secret:x"), "1: user must be the name of a user"),
+        (&format!("a run {hash} expires=90d"), "1: expires must be a time"),
+        (&format!("a admin {hash} jobs=a"), "1: the role admin cannot be limited"),
+        (&format!("a audit {hash} user=a"), "1: the role audit cannot be limited"),
         (&format!("secret! read {hash}"), "1: the name has '!' at column 7"),
         (&format!("{} read {hash}", "n".repeat(101)), "1: the name is 101 bytes long, at most 100"),
         (&format!("{}\n\n{0}", good("a")), "3: this token is already in line 1"),

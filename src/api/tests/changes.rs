@@ -187,7 +187,7 @@ fn only_who_may_change_a_job_sees_its_secrets() {
             let request = format!("{run}{}", role.name());
             world.talk(&[(&request, shown), (&request, shown)]);
         }
-        if role < Role::Admin {
+        if role != Role::Admin {
             world.talk(&[("GET /v1/backup", "403")]);
         }
     }

@@ -1,11 +1,10 @@
 //! The effect of each route, with each method and each role.
 
-use super::routes::{ROUTES, world};
+use super::routes::{ROLES, ROUTES, may, world};
 use super::*;
 use crate::http::Method;
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
-const ROLES: [&str; 5] = ["none", "read", "run", "write", "admin"];
 
 /// Whether the node leaves or hands over, which changes nothing in the state.
 fn is_told_to_the_node(world: &World, text: &str) -> bool {
@@ -34,10 +33,8 @@ fn only_a_caller_with_the_role_of_a_route_has_an_effect() {
                 let answer = world.ask(&text);
                 let has_changed = is_told || world.state.applied() > before;
                 let what = format!("{text} as {has}: {}", answer.status);
-                let needed = row.map(|row| ROLES.iter().position(|role| role == &row.1));
-                let may = ROLES.iter().position(|role| *role == has) >= needed.flatten();
                 match row {
-                    Some((_, _, status, _)) if may => {
+                    Some((_, needed, status, _)) if may(has, needed) => {
                         assert_eq!(answer.status, *status, "{what}");
                         let is_change =
                             request(&text).method != Method::Get || target_of_row == "/v1/leave";

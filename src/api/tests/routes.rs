@@ -54,20 +54,29 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
     ("POST /v1/unpause", "write", 200, "POST"),
     ("POST /v1/restore\n\n[]", "write", 200, "POST"),
     ("GET /v1/backup", "admin", 200, "GET, HEAD"),
-    ("GET /v1/audit", "write", 200, "GET, HEAD"),
-    ("GET /v1/audit/changes", "write", 200, "GET, HEAD"),
-    ("GET /v1/audit/runs", "write", 200, "GET, HEAD"),
-    ("GET /v1/audit/refusals", "write", 200, "GET, HEAD"),
+    ("GET /v1/audit", "audit", 200, "GET, HEAD"),
+    ("GET /v1/audit/changes", "audit", 200, "GET, HEAD"),
+    ("GET /v1/audit/runs", "audit", 200, "GET, HEAD"),
+    ("GET /v1/audit/refusals", "audit", 200, "GET, HEAD"),
     ("GET /v1/voters", "read", 200, "GET, HEAD, POST"),
     ("POST /v1/voters", "admin", 400, ""),
     ("DELETE /v1/voters/n2", "admin", 404, "DELETE"),
     ("POST /v1/voters/replace", "admin", 400, "DELETE, POST"),
     ("POST /v1/voters/transfer", "admin", 409, ""),
+    ("GET /v1/whoami", "read", 200, "GET, HEAD"),
     ("GET /v1/openapi.json", "read", 200, "GET, HEAD"),
     ("GET /metrics", "read", 200, "GET, HEAD"),
     ("GET /health", "none", 200, "GET, HEAD"),
     ("GET /ready", "none", 200, "GET, HEAD"),
 ];
+
+pub(super) const ROLES: [&str; 6] = ["none", "read", "audit", "run", "write", "admin"];
+
+/// Whether the role `has` allows what needs the role `needed`.
+pub(super) fn may(has: &str, needed: &str) -> bool {
+    let rank = |name| ROLES.iter().position(|role| *role == name);
+    rank(has) >= rank(needed) && (has, needed) != ("run", "audit")
+}
 
 /// The job `a` (3) with the fire 4, whose run on n1 is open.
 pub(super) fn world() -> World {
@@ -82,14 +91,12 @@ fn every_route_responds_and_requires_its_role() {
     assert_eq!(ROUTES.len(), table::ROUTES.len(), "a route is missing in this test");
     for (text, role, status, _) in ROUTES {
         world().talk(&[(text, &status.to_string())]);
-        let all = ["none", "read", "run", "write", "admin"];
-        for (has, name) in all.iter().enumerate() {
+        for name in ROLES {
             let mut world = world();
             world.peer = peer(Role::from_name(name));
-            let needed = all.iter().position(|each| each == role).unwrap();
-            let wanted = match (has >= needed, has) {
+            let wanted = match (may(name, role), name) {
                 (true, _) => *status,
-                (false, 0) => 401,
+                (false, "none") => 401,
                 (false, _) => 403,
             };
             world.talk(&[(text, &wanted.to_string())]);

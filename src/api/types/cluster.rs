@@ -41,7 +41,7 @@ json_struct! {
         pub paused: JsonStr<'a>,
         /// How many runs have a process on this node.
         pub processes: JsonStr<'a>,
-        /// What the caller may do: read, run, write or admin.
+        /// What the caller may do: read, audit, run, write or admin.
         pub role: JsonStr<'a>,
         /// The names of the servers that respond, separated by commas.
         pub servers: JsonStr<'a>,

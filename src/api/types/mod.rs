@@ -6,6 +6,7 @@
 //! [`JsonStr`]s, which escape control characters when they are printed.
 
 mod backup;
+mod caller;
 mod cluster;
 mod error;
 mod jobs;
@@ -14,6 +15,7 @@ mod runs;
 mod status;
 
 pub use backup::{BackupFooter, BackupHeader, JobDifference, RestoreResult, RestoredJob};
+pub use caller::{CallerRole, Identity};
 pub use cluster::{
     AgentStatus, AuditItem, Health, Member, MemberCounts, MemberRole, MemberStatus, NodeStatus,
     PauseState, Problem, Readiness, Voter, VoterList,

@@ -102,12 +102,14 @@ fn kind_of_line(line: &str) -> Option<FileKind> {
     let line = line.split('#').next().unwrap_or_default();
     let mut words = line.split([' ', '\t', '=', ':']).filter(|word| !word.is_empty());
     let key = words.clone().next()?;
-    let of_token = |word: &str| {
-        let is_hash = word.len() == 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
-        is_hash || word.starts_with("bw_") || Role::from_name(word).is_some()
-    };
+    let is_hash = |word: &str| word.len() == 64 && word.bytes().all(|b| b.is_ascii_hexdigit());
+    let of_token =
+        |word: &str| is_hash(word) || word.starts_with("bw_") || Role::from_name(word).is_some();
     let is_setting = settings::find(key).is_some();
     match (is_setting, POLICY_KEYS.iter().any(|known| known.name == key)) {
+        _ if line.split(['=', ':']).next()?.split_whitespace().any(is_hash) => {
+            Some(FileKind::Tokens)
+        }
         _ if !line.contains(['=', ':']) && words.any(of_token) => Some(FileKind::Tokens),
         (true, false) => Some(FileKind::Configuration),
         (false, true) => Some(FileKind::Policy),

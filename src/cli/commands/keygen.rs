@@ -5,13 +5,16 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use crate::agent::secrets;
-use crate::api::{self, Role};
+use crate::api::{self, Role, Scope, TokenRights};
 use crate::cli::command::CommandLine;
 use crate::cli::print;
+use crate::cron::Zone;
+use crate::cron::moment::{self, Direction};
 use crate::ident;
 use crate::mesh::seal::{KeyPurpose, generate};
-use crate::sys::random;
+use crate::sys::{clock, random};
 use crate::text::quoted;
+use crate::time::Wall;
 
 /// The worker for which a key is derived, and the file with the server-key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -20,29 +23,56 @@ pub struct WorkerKey {
     server_key: PathBuf,
 }
 
-/// The caller for whom a token is made, and the role.
+/// The caller for whom a token is made, and what it allows.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TokenCommand {
     name: String,
-    role: Role,
+    /// Without the expiry, which depends on the clock.
+    rights: TokenRights,
+    expires: Option<String>,
 }
 
 /// The name of a token that nobody has named.
 const TOKEN_NAME: &str = "client";
 /// The number of random bytes in a token.
 const TOKEN_BYTES: usize = 20;
+/// The warning about a token that may change some jobs, whatever their user.
+const SHARED_USER: &str = "warning: the jobs of this token can run any command as the default \
+                           user, like\nother jobs; --user gives them a user of their own.\n\n";
 
 /// Interprets the command line of `keygen token`.
 ///
 /// # Errors
-/// A message about an invalid name or role.
+/// A message about an invalid name, role or limit.
 pub(in crate::cli) fn parse_token(line: &CommandLine) -> Result<TokenCommand, String> {
     let name = line.args.first().map_or(TOKEN_NAME, String::as_str);
     let role = line.args.get(1).map_or("read", String::as_str);
     let role = Role::from_name(role).ok_or_else(|| format!("{} is not a role", quoted(role)))?;
     // The token does not matter here.
     api::token_line(name, role, "").map_err(|why| format!("the name {} {why}", quoted(name)))?;
-    Ok(TokenCommand { name: name.to_owned(), role })
+    let mut scope = Scope::default();
+    if let Some(jobs) = line.option("jobs") {
+        scope = scope.with_jobs(jobs).map_err(|why| format!("--jobs: {} {why}", quoted(jobs)))?;
+    }
+    if let Some(user) = line.option("user") {
+        scope = scope.with_user(user).map_err(|why| format!("--user: {} {why}", quoted(user)))?;
+    }
+    let rights = TokenRights { role, scope, expires: None };
+    rights.check()?;
+    let expires = line.option("expires");
+    expires.map(|text| expiry(text, Wall(0))).transpose()?;
+    Ok(TokenCommand { name: name.to_owned(), rights, expires: expires.map(str::to_owned) })
+}
+
+/// The second that the value of `--expires` means at `now`.
+fn expiry(text: &str, now: Wall) -> Result<Wall, String> {
+    let at = moment::parse(text, now, &Zone::utc(), Direction::Future);
+    let why = match at.map(|moment| moment.at.second().wall()) {
+        Ok(at) if at > now => return Ok(at),
+        Ok(_) => "is not in the future",
+        Err(_) => "is neither a duration such as 90d nor a time such as 2030-01-31",
+    };
+    Err(format!("--expires: {} {why}", quoted(text)))
 }
 
 /// Interprets the command line of `keygen`.
@@ -75,16 +105,21 @@ pub(in crate::cli) fn line(worker: Option<&WorkerKey>) -> Result<String, String>
 /// `out`, so that a shell can add the line to the file without the token itself.
 ///
 /// # Errors
-/// When there are no random numbers, or the token cannot be shown.
+/// When the expiry has passed, there are no random numbers, or the token cannot be shown.
 pub(in crate::cli) fn make_token(
     command: &TokenCommand,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<ExitCode, String> {
-    let TokenCommand { name, role } = command;
+    let TokenCommand { name, rights, expires } = command;
+    let expires = expires.as_ref().map(|text| expiry(text, clock::now().wall)).transpose()?;
     let token = new_token()?;
-    let line = api::token_line(name, *role, &token)?;
-    let text = include_str!("../help/token.txt").replace("{token}", &token).replace("{name}", name);
+    let line = api::token_line(name, TokenRights { expires, ..rights.clone() }, &token)?;
+    let mut text =
+        include_str!("../help/token.txt").replace("{token}", &token).replace("{name}", name);
+    if rights.role == Role::Write && rights.scope.is_limited() && rights.scope.user().is_none() {
+        text.insert_str(0, SHARED_USER);
+    }
     let shown = err.write_all(text.as_bytes()).and_then(|()| err.flush());
     shown.map_err(|error| format!("cannot write the token to standard error: {error}"))?;
     Ok(print(&format!("{line}\n"), out))

@@ -23,6 +23,7 @@ pub(super) mod setup;
 pub(super) mod status;
 pub(super) mod ui;
 pub(super) mod voters;
+pub(super) mod whoami;
 
 use std::cell::{Cell, OnceCell};
 use std::io::{self, IsTerminal, Write};

@@ -184,7 +184,7 @@ impl<'a> Gate<'a> {
     fn check_secret(&self, request: &Request, stream: &TcpStream) -> Result<(), Response> {
         let from = stream.peer_addr().map_or(Ipv4Addr::LOCALHOST.into(), |peer| peer.ip());
         let mut tokens = self.tokens.lock().unwrap_or_else(PoisonError::into_inner);
-        match tokens.caller(request, from, clock::now().mono).role {
+        match tokens.caller(request, from, clock::now()).role {
             Some(_) => Ok(()),
             None => {
                 let sentence = "open the whole address that bellwether ui has printed";

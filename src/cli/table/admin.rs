@@ -1,10 +1,10 @@
 //! The rows of the commands about the cluster, its data, and the program itself.
 
-use super::{NO_HEADER, OUTPUT, OUTPUT_NARROW, Row, YES, changes, reads, serves};
+use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, OUTPUT_NARROW, Row, YES, changes, reads, serves};
 use crate::cli;
 use crate::cli::Invocation;
 use crate::cli::command::{Arg, Kind, Opt};
-use crate::cli::commands::{api, backup, cluster, keygen, lists, reload, voters};
+use crate::cli::commands::{api, backup, cluster, keygen, lists, reload, voters, whoami};
 use crate::cli::datadir::journal::JournalCommand;
 use crate::cli::datadir::{journal, reset};
 
@@ -257,15 +257,30 @@ To replace a server-key, give the workers their new keys between steps 2 and 3."
     reads("keygen token", "print a new token for a client")
         .args(&[
             Arg::new("NAME", Kind::Text).optional(),
-            Arg::new("ROLE", Kind::Choice(&["read", "run", "write", "admin"])).optional(),
+            Arg::new("ROLE", Kind::Choice(&["read", "audit", "run", "write", "admin"])).optional(),
+        ])
+        .takes(&[
+            Opt::value("jobs", "PATTERNS").help(
+                "Limits the token to the jobs with these names, which are separated by commas. * \
+                 stands for any characters.",
+            ),
+            Opt::value("user", "USER").help(
+                "Limits the token to the jobs that run as USER. With the role write, it may change \
+                 them, and its new jobs run as USER.",
+            ),
+            Opt::value("expires", "TIME").help(
+                "Refuses the token after a duration such as 90d, or from a time such as 2030-01-31 \
+                 on, which is in UTC.",
+            ),
         ])
         .help(
             "Generates a token for a client that calls the API over TCP. It shows the token for
 the client, and prints the line for the token-file of the agents, which does not contain the token:
   bellwether keygen token ann read >> /etc/bellwether/tokens
+  bellwether keygen token ci run --jobs 'shop-*' --expires 90d
 
-Then send SIGHUP to the agents. ROLE is read, run, write or admin. Without it, the client may only
-read.
+Then send SIGHUP to the agents. ROLE is read, audit, run, write or admin. Without it, the client may
+only read. For a token with --jobs or --user, other jobs do not exist.
 
 Clients send the token as \"Authorization: Bearer TOKEN\". This program reads it from
 $BELLWETHER_TOKEN_FILE or ~/.config/bellwether/token, which only its owner may read.",
@@ -288,6 +303,14 @@ on a terminal:
   bellwether api PATCH '/v1/jobs/backup?fields=retries' -d '{\"retries\": 3}'",
         )
         .remote(api::api),
+    reads("whoami", "show your name and what you may do")
+        .takes(&[OUTPUT_JSON])
+        .help(
+            "Shows as whom the agent knows you, your roles with the jobs that they apply to, and
+when your token expires:
+  bellwether whoami",
+        )
+        .remote(whoami::whoami),
     reads("completion", "print the completion for bash, zsh or fish")
         .args(&[Arg::new("SHELL", Kind::Choice(&["bash", "zsh", "fish"])).optional()])
         .takes(&[Opt::value("job-names", "PREFIX")

@@ -67,7 +67,23 @@ fn a_wrong_line_is_refused_with_one_clause() {
             "\"leave\" is not a command; to let a node leave: bellwether api POST /v1/leave",
         ),
         (&["keygen", "x"], "\"x\" is not an action of keygen, which has: token"),
-        (&["keygen", "token", "a", "root"], "ROLE: \"root\" is none of read, run, write, admin"),
+        (
+            &["keygen", "token", "a", "root"],
+            "ROLE: \"root\" is none of read, audit, run, write, admin",
+        ),
+        (
+            &["keygen", "token", "a", "admin", "--jobs", "a"],
+            "the role admin cannot be limited to some jobs; use read, run or write",
+        ),
+        (
+            &["keygen", "token", "--jobs", "a b"],
+            "--jobs: \"a b\" must be names of jobs, separated by commas; * stands for any text",
+        ),
+        (
+            &["keygen", "token", "--expires", "90"],
+            "--expires: \"90\" is neither a duration such as 90d nor a time such as 2030-01-31",
+        ),
+        (&["keygen", "token", "--expires", "0s"], "--expires: \"0s\" is not in the future"),
         (&["keygen", "token", "a", "run", "x"], "unexpected argument \"x\""),
         (
             &["keygen", "token", "a b"],

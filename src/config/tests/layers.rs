@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::agent::Guests;
-use crate::api::{HostRule, Role};
+use crate::api::{HostRule, Role, SocketRole};
 use crate::config::{file, load};
 use crate::job::RunOn;
 use crate::node::Level;
@@ -553,8 +553,8 @@ fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
     assert_eq!(settings.http_addrs, []);
     assert_eq!(settings.values.socket.as_deref(), Some(Path::new("/run/a.sock")));
     let roles = [
-        (Account::User("alice".into()), Role::Write),
-        (Account::Group("domain admins".into()), Role::Run),
+        (Account::User("alice".into()), SocketRole::All(Role::Write)),
+        (Account::Group("domain admins".into()), SocketRole::All(Role::Run)),
     ];
     assert_eq!(settings.guests.of_socket, roles);
     let both = load(&["--socket", "/run/a.sock", "--http-addr", "127.0.0.1:9"], &[]).unwrap();
@@ -563,7 +563,7 @@ fn the_socket_replaces_the_default_address_and_serves_whom_the_roles_name() {
         ("alice write", "\"alice\" is neither user:NAME nor group:NAME"),
         ("user: write", "\"user:\" is neither user:NAME nor group:NAME"),
         ("user:alice", "\"user:alice\" is not WHO ROLE, as in user:alice write"),
-        ("user:alice none", "\"none\" is none of read, run, write, admin"),
+        ("user:alice none", "\"none\" is none of own, read, audit, run, write, admin"),
     ] {
         let refused = load(&["--socket-role", role], &[]).unwrap_err();
         assert_eq!(refused, [format!("--socket-role: {error}")], "{role}");

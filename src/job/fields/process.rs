@@ -50,7 +50,7 @@ pub(in crate::job) fn secret_headers(
 ///
 /// # Errors
 /// If it is not the name of a user.
-pub(in crate::job) fn check_user(name: &str) -> Result<(), DefinitionError> {
+pub(crate) fn check_user(name: &str) -> Result<(), DefinitionError> {
     let is_strange = |c: char| !c.is_alphanumeric() && !"_.-@$\\".contains(c);
     let detail = match name.split_once(':') {
         Some((user, _)) => format!(

@@ -102,6 +102,26 @@ impl Draft {
         old.as_str().map(str::to_owned)
     }
 
+    /// Whether the body has `key`, with any value.
+    pub fn has(&self, key: &str) -> bool {
+        self.object.contains_key(key)
+    }
+
+    /// Sets `key`, or this `part` of the object under `key`, to `value` unless it has a value.
+    pub fn set_default(&mut self, key: &str, part: Option<&str>, value: &str) {
+        let mut place = self.object.entry(key).or_insert(Value::Null);
+        if let Some(part) = part {
+            if is_unset(place) {
+                *place = Map::new().into();
+            }
+            let Value::Object(parts) = place else { return };
+            place = parts.entry(part).or_insert(Value::Null);
+        }
+        if is_unset(place) {
+            *place = value.into();
+        }
+    }
+
     /// Replaces each NUL in the note by a space, and returns a warning if there was one. Version
     /// 0.1.0 stored such notes, so its backups may have them.
     pub fn repair_note(&mut self) -> Option<String> {

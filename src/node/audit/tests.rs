@@ -69,7 +69,7 @@ fn a_request_is_remembered_until_its_response_and_only_a_refusal_is_logged() {
         host: None,
         version_10: false,
     };
-    let peer = Caller { role: None, who: "eve".into(), origin: CallerOrigin::Network };
+    let peer = Caller::new(None, "eve", CallerOrigin::Network);
     (0..=REQUESTS_MAX as u64)
         .for_each(|id| node.core.auditor.watch(RequestId(id), &peer, &request));
     for (id, status) in [(0, Some(401)), (1, Some(404)), (2, None), (3, Some(403)), (4, Some(403))]

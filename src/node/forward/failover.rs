@@ -69,7 +69,7 @@ impl Forwards {
         self.failover.compared = entry.index;
         for sent in self.sent.values_mut().filter(|sent| sent.effects == Effects::NoRecord) {
             let is_cause = match &entry.record {
-                Record::Keyed(keyed) => api::key_text(&sent.asked.request) == Some(&keyed.key.text),
+                Record::Keyed(keyed) => sent.asked.key().as_deref() == Some(&keyed.key.text),
                 _ => entry.actor == sent.asked.peer.who,
             };
             if is_cause {

@@ -96,7 +96,7 @@ fn request(path: &str, body: &str) -> Request {
 }
 
 fn peer() -> Caller {
-    Caller { role: Some(Role::Admin), who: "10.0.0.9:5".into(), origin: api::CallerOrigin::Network }
+    Caller::new(Some(Role::Admin), "10.0.0.9:5", api::CallerOrigin::Network)
 }
 
 /// The message that a follower sends to its leader for an authorised request, or its own answer.
@@ -424,11 +424,49 @@ fn the_key_that_a_node_adds_makes_no_new_version_of_an_unchanged_job() {
     let mut node = follower_of(api::FORWARD_SCHEMA);
     ask(&mut node, Method::Post, "/v1/jobs/a/enable", "");
     let (_, sent) = forwards(&mut node).remove(0);
-    assert!(api::key_text(&sent).is_some(), "{sent:?}");
+    assert!(api::key_text(&sent, &api::Scope::default()).is_some(), "{sent:?}");
     let mut leader = node_after(records_of(&every_second()), 0);
     sync(&mut leader);
     let (peer, sent) = api::forwarded(peer(), sent);
     let before = leader.state().applied();
     let answer = answered(&mut leader, PeerMessage::Forward(1, peer, Box::new(sent)));
     assert_eq!((answer.status, leader.state().applied()), (200, before));
+}
+
+/// The message that a follower sends to a leader with `schema` for a request of `peer`.
+fn forwarded_for(peer: Caller, schema: u16, request: Request) -> Result<PeerMessage, Vec<u16>> {
+    let mut node = follower_of(schema);
+    let (now, request) = (node.core.now, Box::new(request));
+    node.handle(Input::Request { id: RequestId(1), peer, request }, now);
+    let sent = node.core.effects.iter().find_map(|effect| match effect {
+        Effect::Send(_, message @ PeerMessage::Forward(..)) => Some(message.clone()),
+        _ => None,
+    });
+    sent.map(|message| wired(&node, message)).ok_or_else(|| replies(&mut node))
+}
+
+#[test]
+fn a_scope_reaches_the_leader_or_the_request_does_not() {
+    let (old, new) = (api::FORWARD_SCHEMA - 1, api::FORWARD_SCHEMA);
+    let scope = api::Scope::default().with_jobs("b*").unwrap();
+    let scoped =
+        Caller { scope, ..Caller::new(Some(Role::Write), "ci", api::CallerOrigin::WithToken) };
+    let query = vec![("cluster".to_owned(), String::new())];
+    let metrics = Request { method: Method::Get, query, ..request("/metrics", "") };
+    for request in [request("/v1/jobs/a/run", ""), request("/v1/restore", ""), metrics.clone()] {
+        assert_eq!(forwarded_for(scoped.clone(), old, request), Err(vec![503]));
+    }
+    let mut leader = node_after(records_of(&every_second()), 0);
+    sync(&mut leader);
+    let message = forwarded_for(scoped.clone(), new, request("/v1/jobs/a/run", ""));
+    let Ok(PeerMessage::Forward(number, received, sent)) = message else { panic!("{message:?}") };
+    assert_eq!(received.scope, scoped.scope);
+    let (received, sent) = api::forwarded(received, *sent);
+    let answer = answered(&mut leader, PeerMessage::Forward(number, received, Box::new(sent)));
+    assert_eq!(answer.status, 404);
+    for (schema, role) in [(old, Role::Read), (new, Role::Audit)] {
+        let auditor = Caller::new(Some(Role::Audit), "x", api::CallerOrigin::WithToken);
+        let message = forwarded_for(auditor, schema, metrics.clone());
+        assert!(matches!(message, Ok(PeerMessage::Forward(_, peer, _)) if peer.role == Some(role)));
+    }
 }

@@ -5,7 +5,7 @@
 //! that, the request is handled from the beginning.
 
 use super::Leader;
-use crate::api::{self, ChangeLock, ChangeRequest, OnApplied, RunOnce, StoredJobResponse};
+use crate::api::{self, ChangeLock, ChangeRequest, OnApplied, RunOnce, Scope, StoredJobResponse};
 use crate::http::Response;
 use crate::ident::{Index, JobId, RequestId};
 use crate::node::unavailable::{clock_untrusted, disk_full, not_upgraded, overloaded};
@@ -30,6 +30,7 @@ pub(super) struct PendingChange {
     late_at: Mono,
     lock: ChangeLock,
     actor: String,
+    scope: Scope,
     key: Option<RequestKey>,
     then: OnApplied,
 }
@@ -63,10 +64,10 @@ impl Leader {
             self.dispatch.end_decided(finished.run);
         }
         let record = api::keyed(change.record, change.key.clone().filter(|_| last));
-        let ChangeRequest { lock, actor, key, then, .. } = change;
+        let ChangeRequest { lock, actor, scope, key, then, .. } = change;
         self.locked.insert(lock.clone());
         let (request, late_at) = (Some(asked.id), core.now.mono + OUTCOME_WAIT);
-        let pending = PendingChange { request, late_at, lock, actor, key, then };
+        let pending = PendingChange { request, late_at, lock, actor, scope, key, then };
         self.append_change(core, record, pending);
     }
 
@@ -135,8 +136,8 @@ impl Leader {
         core: &mut Core,
         asked: ClientRequest,
     ) -> Option<ClientRequest> {
-        let key = api::key_text(&asked.request);
-        let first = key.and_then(|key| self.pending.get(self.keys.get(key)?));
+        let key = asked.key();
+        let first = key.and_then(|key| self.pending.get(self.keys.get(&*key)?));
         match first.map(|first| (first.request, first.lock.clone())) {
             None => return Some(asked),
             Some((None, _)) => core.reply(asked.id, api::outcome_unknown()),
@@ -203,7 +204,7 @@ impl Leader {
                 RunOnce::Wanted | RunOnce::Done | RunOnce::No => {}
             }
         }
-        let PendingChange { request, lock, key, then, .. } = pending;
+        let PendingChange { request, lock, scope, key, then, .. } = pending;
         self.locked.remove(&lock);
         if let Some(key) = key {
             self.keys.remove(&key.text);
@@ -211,7 +212,7 @@ impl Leader {
         let response = if is_void {
             api::overtaken()
         } else {
-            api::applied(&core.view(Some(self)), &lock, then, index)
+            api::applied(&core.view(Some(self)).within(&scope), &lock, then, index)
         };
         core.reply(request, response);
     }
@@ -230,8 +231,7 @@ impl Leader {
         for pending in late.filter(|pending| pending.request.is_some()) {
             core.reply(pending.request.take(), api::outcome_unknown());
             if let Some(key) = &pending.key {
-                let repeats =
-                    |waiting: &ClientRequest| api::key_text(&waiting.request) == Some(&key.text);
+                let repeats = |waiting: &ClientRequest| waiting.key().as_deref() == Some(&key.text);
                 for (_, waiting) in self.waiting.extract_if(.., |(_, waiting)| repeats(waiting)) {
                     core.reply(waiting.id, api::outcome_unknown());
                 }
@@ -243,7 +243,7 @@ impl Leader {
     /// requests continue to wait for the answer of the first one.
     pub(super) fn refuse_waiting(&mut self, core: &mut Core) {
         let repeats = |waiting: &ClientRequest| {
-            api::key_text(&waiting.request).is_some_and(|key| self.keys.contains_key(key))
+            waiting.key().is_some_and(|key| self.keys.contains_key(&*key))
         };
         for (_, waiting) in self.waiting.extract_if(.., |(_, waiting)| !repeats(waiting)) {
             core.reply(waiting.id, disk_full());

@@ -616,11 +616,7 @@ mod tests {
     }
 
     fn admin() -> Caller {
-        Caller {
-            role: Some(api::Role::Admin),
-            who: "test".into(),
-            origin: api::CallerOrigin::UnixSocket,
-        }
+        Caller::new(Some(api::Role::Admin), "test", api::CallerOrigin::UnixSocket)
     }
 
     /// Begins a restore whose body arrives in pieces.

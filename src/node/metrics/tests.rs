@@ -274,3 +274,31 @@ fn further_clients_are_refused_while_many_read_the_metrics() {
     node.handle(Input::StreamClosed(streams[0]), now);
     assert!(begin(&mut node).is_ok());
 }
+
+#[test]
+fn a_caller_with_a_scope_gets_only_the_metrics_of_its_jobs() {
+    let failed = vec![claim(None), finished(5, FinalState::Failed, 0, 1)];
+    // The scope, the setting metrics-jobs, the jobs in the scope, and whether `a` has metrics.
+    for (patterns, max, count, is_shown) in
+        [("a", 1, 1.0, true), ("b", 1, 0.0, false), ("a", 0, 1.0, false)]
+    {
+        let mut node = leader(failed.clone(), 10);
+        node.core.settings.values.metrics_jobs = max;
+        let scope = crate::api::Scope::default().with_jobs(patterns).unwrap();
+        node.core.begin_scoped_scrape(true, crate::ident::RequestId(1), scope);
+        let (stream, mut text) = (StreamId(node.core.next_stream), Vec::new());
+        while node.produce(stream, &mut text) == Produced::More {}
+        let mut found = samples(&String::from_utf8(text).unwrap());
+        let failures = found.get("bellwether_job_failures_in_a_row{job_name=\"a\"}");
+        assert_eq!(failures, is_shown.then_some(&1.0), "{patterns} {max}");
+        found.retain(|name, _| !(is_shown && name.contains("job_name")));
+        let wanted = [
+            ("bellwether_jobs_hidden", if is_shown { 0.0 } else { count }),
+            ("bellwether_jobs{state=\"disabled\"}", 0.0),
+            ("bellwether_jobs{state=\"enabled\"}", count),
+            ("bellwether_leader", 1.0),
+            ("bellwether_paused", 0.0),
+        ];
+        assert_eq!(found, wanted.map(|(name, value)| (name.to_owned(), value)).into());
+    }
+}

@@ -113,7 +113,7 @@ impl Client {
             version_10: false,
         });
         let (role, origin) = (Some(Role::Read), CallerOrigin::UnixSocket);
-        let peer = Caller { role, who: "test".into(), origin };
+        let peer = Caller::new(role, "test", origin);
         let now = node.core.now;
         node.handle(Input::Request { id: RequestId(1), peer, request }, now);
         self.step(node, left);

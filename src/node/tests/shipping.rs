@@ -198,11 +198,7 @@ impl Group {
         let (query, headers) = (Vec::new(), Headers::default());
         let (host, version_10) = (None, false);
         let request = Box::new(Request { method, path, query, headers, body, host, version_10 });
-        let peer = Caller {
-            role: Some(Role::Admin),
-            who: "test".into(),
-            origin: crate::api::CallerOrigin::UnixSocket,
-        };
+        let peer = Caller::new(Some(Role::Admin), "test", crate::api::CallerOrigin::UnixSocket);
         let input = Input::Request { id: RequestId(1), peer, request };
         self.servers.get_mut(&id(of)).unwrap().inbox.push_back(input);
         self.pass(10);

@@ -587,11 +587,8 @@ impl World {
             host: Some("localhost".into()),
             version_10: false,
         };
-        let peer = Caller {
-            role: Some(Role::Admin),
-            who: format!("r{id}"),
-            origin: crate::api::CallerOrigin::UnixSocket,
-        };
+        let peer =
+            Caller::new(Some(Role::Admin), format!("r{id}"), crate::api::CallerOrigin::UnixSocket);
         let (id, request) = (RequestId(id), Box::new(request));
         self.input(Input::Request { id, peer, request });
     }

@@ -3,8 +3,8 @@
 //! Methods and the names of header fields are sent as positions in fixed lists. So a peer can't add
 //! a name of its own to the header of a response.
 
-use crate::api::{ANSWER_FIELDS, Caller, CallerOrigin, Role, SENT_FIELDS};
-use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields};
+use crate::api::{ANSWER_FIELDS, Caller, CallerOrigin, Role, SENT_FIELDS, Scope};
+use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 use crate::http::{Body, Headers, Method, Request, Response};
 use crate::store::ACTOR_MAX_BYTES;
 
@@ -21,9 +21,42 @@ const METHODS: [Method; 7] = [
     Method::Options,
 ];
 
-const ROLES: [Role; 4] = [Role::Read, Role::Run, Role::Write, Role::Admin];
+/// Released versions know the first four, and refuse a message with another number.
+const ROLES: [Role; 5] = [Role::Read, Role::Run, Role::Write, Role::Admin, Role::Audit];
+/// Added to the number of a role that a scope follows. So no version can miss the scope.
+const SCOPED: u8 = 0x80;
 
-fields!(Caller { role: role, who, origin: origin });
+/// The origin is sent as a boolean: false if a browser may have sent the request over the network.
+/// Forwarded requests are decoded with the origin `Forwarded`.
+impl Codec for Caller {
+    fn encode(&self, out: &mut Encoder) {
+        out.option(self.role, |out, role| {
+            if self.scope.is_limited() {
+                out.u8(place_of(&ROLES, &role) | SCOPED).put(&self.scope);
+            } else {
+                out.u8(place_of(&ROLES, &role));
+            }
+        });
+        out.put(&self.who).bool(self.origin != CallerOrigin::Network);
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (role, scope) = input.option(decode_role)?.unzip();
+        let who: String = input.get()?;
+        let origin = if input.bool()? { CallerOrigin::Forwarded } else { CallerOrigin::Network };
+        Ok(Self { scope: scope.unwrap_or_default(), ..Self::new(role, who, origin) })
+    }
+}
+
+fn decode_role(input: &mut Decoder<'_>) -> Decoded<(Role, Scope)> {
+    let number = input.u8()?;
+    let role = *ROLES.get(usize::from(number & !SCOPED)).ok_or(DecodeError::Invalid("role"))?;
+    if number & SCOPED == 0 {
+        return Ok((role, Scope::default()));
+    }
+    let scope = Some(input.get()?).filter(Scope::is_limited);
+    Ok((role, scope.ok_or(DecodeError::Invalid("scope"))?))
+}
 
 /// What makes a request unfit for another node.
 pub(super) fn check_forward(caller: &Caller, request: &Request) -> Result<(), &'static str> {
@@ -60,33 +93,6 @@ pub(super) fn check_answer(response: &Response) -> Result<(), &'static str> {
     match response.body {
         Body::Empty | Body::Bytes(_) => Ok(()),
         Body::Stream(_) => Err("a body that is made piece by piece"),
-    }
-}
-
-mod role {
-    use super::{Codec, Decoded, Decoder, Encoder, ROLES, Role, at_place, place_of};
-
-    pub(super) fn encode(role: &Option<Role>, out: &mut Encoder) {
-        role.map(|role| place_of(&ROLES, &role)).encode(out);
-    }
-
-    pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<Option<Role>> {
-        input.option(|input| at_place(&ROLES, input, "role"))
-    }
-}
-
-/// The origin is sent as a boolean: false if a browser may have sent the request over the network.
-/// Forwarded requests are decoded with the origin `Forwarded`.
-mod origin {
-    use super::{CallerOrigin, Codec, Decoded, Decoder, Encoder};
-
-    pub(super) fn encode(origin: &CallerOrigin, out: &mut Encoder) {
-        (*origin != CallerOrigin::Network).encode(out);
-    }
-
-    pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<CallerOrigin> {
-        let is_forwarded = bool::decode(input)?;
-        Ok(if is_forwarded { CallerOrigin::Forwarded } else { CallerOrigin::Network })
     }
 }
 

@@ -75,11 +75,7 @@ fn said(said: SessionBody) -> PeerMessage {
 }
 
 fn peer() -> Caller {
-    Caller {
-        role: Some(Role::Write),
-        who: "uid 0".into(),
-        origin: crate::api::CallerOrigin::Forwarded,
-    }
+    Caller::new(Some(Role::Write), "uid 0", crate::api::CallerOrigin::Forwarded)
 }
 
 fn request() -> Request {
@@ -605,7 +601,7 @@ fn only_listed_header_names_are_forwarded() {
     let of_report = framed(&said(SessionBody::Report(run(), RunReport::Starting)));
     let end = of_forward.len();
     for (frame, at, byte, what) in [
-        (&of_forward, HEADER + 8 + 1, 4, "role"),
+        (&of_forward, HEADER + 8 + 1, 5, "role"),
         (&of_forward, HEADER + 8 + 2 + 9, 2, "truth value"),
         (&of_forward, HEADER + 8 + 2 + 9 + 1, 7, "method"),
         (&of_forward, end - 6 - 8, 5, "header field of a request"),
@@ -762,4 +758,20 @@ fn each_message_has_only_one_encoding() {
         taken += 1;
     }
     assert!(taken > 1_000, "only {taken} inputs were messages");
+}
+
+/// Released versions refuse a message in which the number of the role is above 3.
+#[test]
+fn a_caller_with_a_scope_has_a_role_that_no_released_version_knows() {
+    use crate::codec::Codec as _;
+    let scope = crate::api::Scope::default().with_jobs("a*,b").and_then(|it| it.with_user("ann"));
+    let scope = scope.and_then(|it| it.with_node("n1")).unwrap();
+    for role in Role::ALL {
+        let caller = Caller { role: Some(role), scope: scope.clone(), ..peer() };
+        let bytes = caller.to_bytes();
+        assert!(bytes[0] == 1 && bytes[1] > 3, "{bytes:?}");
+        assert_eq!(Caller::from_bytes(&bytes), Ok(caller));
+    }
+    let without_limits = [1, 0x80, 0, 0, 0, 0, 0, 0, 0, 1];
+    assert_eq!(Caller::from_bytes(&without_limits), Err(DecodeError::Invalid("scope")));
 }

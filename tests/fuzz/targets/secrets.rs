@@ -5,7 +5,7 @@ use bellwether::api::{ApiToken, Role, TokenCheck, read_tokens, token_line};
 use bellwether::http::{Headers, Method, Request};
 use bellwether::mesh::seal::{KEY_LENGTHS, KEYS_MAX, KeyPurpose, Keys};
 use bellwether::text::{from_base64, to_base64};
-use bellwether::time::Mono;
+use bellwether::time::Now;
 use std::net::Ipv4Addr;
 
 /// The tokens whose hashes are in the seed inputs, with their roles before the file is read.
@@ -37,7 +37,10 @@ pub(crate) fn tokens_read(bytes: &[u8]) {
     listed.accept_only(tokens);
     for (token, before) in TOKENS {
         let header = format!("Bearer {token}");
-        assert_eq!(role(&mut check, &header), before.min(role(&mut listed, &header)), "{token}");
+        let shared = before.zip(role(&mut listed, &header)).map(|(old, new)| old.shared_with(new));
+        // A token with a new user is revoked.
+        let after = role(&mut check, &header);
+        assert!(after == shared || (after.is_none() && file.contains("user=")), "{token}");
     }
 }
 
@@ -83,5 +86,5 @@ fn role(check: &mut TokenCheck, authorization: &str) -> Option<Role> {
         host: None,
         version_10: true,
     };
-    check.caller(&request, Ipv4Addr::LOCALHOST.into(), Mono(1)).role
+    check.caller(&request, Ipv4Addr::LOCALHOST.into(), Now::default()).role
 }

@@ -143,7 +143,7 @@ impl WhyQuestion<'_> {
             return Explained::new("running", format!("It runs since {since} on {node}."));
         }
         let leads = self.view.leads;
-        let why = leads.map(|leads| reason::of_waiting(leads.dispatch, run, self.view.now));
+        let why = leads.map(|leads| reason::of_waiting(self.view, leads.dispatch, run));
         let why = why.filter(|why| !why.is_empty());
         let why = why.unwrap_or_else(|| format!("{node} is about to start it"));
         Explained::new("waiting", format!("It was claimed and waits: {why}."))

@@ -31,7 +31,7 @@ pub(super) enum Subject<'a> {
 /// 404 for an unknown job or execution, 400 if `at` is neither a time nor an id.
 pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), ApiError> {
     let (name, view) = (call.segment(0), call.view);
-    let deleted = || view.state.deleted_jobs().filter(|job| &*job.name == name);
+    let deleted = || view.deleted_named(name);
     let newest = call.job().or_else(|error| deleted().last().ok_or(error))?;
     let Some(text) = call.text(&AT) else { return Ok((newest, Subject::Latest)) };
     let zone = zone_of(view, &newest.timing);

@@ -239,8 +239,7 @@ impl World {
             version_10: false,
         };
         let who = wish.who.clone();
-        let peer =
-            Caller { role: Some(Role::Admin), who, origin: crate::api::CallerOrigin::UnixSocket };
+        let peer = Caller::new(Some(Role::Admin), who, crate::api::CallerOrigin::UnixSocket);
         self.clients.asked.insert(id, SentRequest { machine, wish, at: t, sees });
         let request = Box::new(request);
         self.input(machine, Input::Request { id: RequestId(id), peer, request });

@@ -1,0 +1,109 @@
+//! Who sends a request, and with which rights.
+
+use super::role::{Role, SocketRole};
+use super::scope::Scope;
+use crate::time::Wall;
+
+/// The client that sent a request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Caller {
+    /// The role of the caller; `None` if it has no rights.
+    pub role: Option<Role>,
+    /// The jobs for which it has this role.
+    pub scope: Scope,
+    /// The other roles of a local user who has several. They count only when
+    /// [`caller_for`](crate::api::caller_for) chooses one.
+    pub others: Vec<(Role, Scope)>,
+    /// The caller's name in the journal: `uid 1000 (ann)` over the Unix socket, else `uid 1000
+    /// (ann) from ADDRESS`, `TOKEN-NAME from ADDRESS`, or the address alone. An address has no
+    /// port. The name of a user is left out if it is not known.
+    pub who: String,
+    /// How the request reached this node.
+    pub origin: CallerOrigin,
+    /// When the caller's token expires. Only the node that has checked the token knows this.
+    pub expires: Option<Wall>,
+}
+
+/// How a request reached this node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CallerOrigin {
+    /// Over a network connection that needs no token, so it may come from any page in a browser.
+    Network,
+    /// Over a network connection, with a valid token.
+    WithToken,
+    /// Over a network connection that needs a token, without a valid one.
+    WithoutToken(TokenError),
+    /// Over the Unix socket, which browsers can't use.
+    UnixSocket,
+    /// The same from a user with `own` whose name is not known, so that no job is theirs.
+    Nameless,
+    /// From another node, which has already checked the request.
+    Forwarded,
+}
+
+/// Why a request that needs a token is not authorised.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TokenError {
+    /// It has no token.
+    Missing,
+    /// Its token is unknown.
+    Wrong,
+    /// Its token has expired at this time.
+    Expired(Wall),
+    /// Too many wrong tokens have come from the same address.
+    TooMany,
+}
+
+impl Caller {
+    /// A caller that has `role` for all jobs.
+    pub fn new(role: Option<Role>, who: impl Into<String>, origin: CallerOrigin) -> Self {
+        let (scope, others) = Default::default();
+        Self { role, scope, others, who: who.into(), origin, expires: None }
+    }
+
+    /// The client of a Unix socket to whom `roles` apply. `own` is the scope of the user's own
+    /// jobs; `None` if the name of the user is not known.
+    pub fn at_socket(who: String, roles: &[SocketRole], own: Option<Scope>) -> Self {
+        let mut all: Vec<(Role, Scope)> = Vec::new();
+        for role in Role::ALL.into_iter().rev() {
+            let is_new = !all.iter().any(|(other, _)| other.includes(role));
+            if is_new && roles.contains(&SocketRole::All(role)) {
+                all.push((role, Scope::default()));
+            }
+        }
+        let has_own = roles.contains(&SocketRole::Own);
+        // It comes last, so that it serves only the requests that no other role allows.
+        all.extend(own.filter(|_| has_own).map(|scope| (Role::Write, scope)));
+        if all.is_empty() {
+            let origin = if has_own { CallerOrigin::Nameless } else { CallerOrigin::UnixSocket };
+            return Self::new(None, who, origin);
+        }
+        let (role, scope) = all.remove(0);
+        Self { scope, others: all, ..Self::new(Some(role), who, CallerOrigin::UnixSocket) }
+    }
+
+    /// The caller with the first of its roles that includes `needed`.
+    pub(in crate::api) fn acting_as(&self, needed: Role) -> Self {
+        let mut caller = self.clone();
+        if self.has(needed) {
+            return caller;
+        }
+        let other = caller.others.iter_mut().find(|(role, _)| role.includes(needed));
+        if let Some(((role, scope), first)) = other.zip(caller.role.as_mut()) {
+            std::mem::swap(role, first);
+            std::mem::swap(scope, &mut caller.scope);
+        }
+        caller
+    }
+
+    /// Whether the caller's role includes `role`.
+    pub fn has(&self, role: Role) -> bool {
+        self.role.is_some_and(|own| own.includes(role))
+    }
+
+    /// Whether the caller may see secrets in definitions. Whoever may change jobs can read them
+    /// anyway.
+    pub(in crate::api) fn sees_secrets(&self) -> bool {
+        self.has(Role::Write)
+    }
+}

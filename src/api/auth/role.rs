@@ -1,0 +1,69 @@
+//! What a caller may do.
+
+/// The rights of a caller. Roles have no order, because neither of `run` and `audit` includes the
+/// other: compare them with [`Role::includes`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Role {
+    /// May read jobs, executions and the cluster's status.
+    Read,
+    /// Like `read`, and may read the audit log.
+    Audit,
+    /// Like `read`, and may run existing jobs.
+    Run,
+    /// Like `audit` and `run`, and may change jobs.
+    Write,
+    /// Like `write`, and may change the cluster.
+    Admin,
+}
+
+impl Role {
+    /// All roles. None includes one that follows it.
+    pub const ALL: [Self; 5] = [Self::Read, Self::Audit, Self::Run, Self::Write, Self::Admin];
+
+    /// The name of the role in settings and messages.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Audit => "audit",
+            Self::Run => "run",
+            Self::Write => "write",
+            Self::Admin => "admin",
+        }
+    }
+
+    /// The role with this name; `None` if there is none.
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|role| role.name() == name)
+    }
+
+    /// Whether this role may do all that `other` may.
+    pub fn includes(self, other: Self) -> bool {
+        match self {
+            Self::Read | Self::Audit | Self::Run => other == self || other == Self::Read,
+            Self::Write => other != Self::Admin,
+            Self::Admin => true,
+        }
+    }
+
+    /// The role with the rights that both roles have.
+    pub fn shared_with(self, other: Self) -> Self {
+        let is_shared = |role: &Self| self.includes(*role) && other.includes(*role);
+        Self::ALL.into_iter().rfind(is_shared).unwrap_or(Self::Read)
+    }
+}
+
+/// What `socket-role` gives to an account.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SocketRole {
+    /// This role for all jobs.
+    All(Role),
+    /// The role `write` for the jobs that run as the caller on this node.
+    Own,
+}
+
+impl SocketRole {
+    /// The value with this name; `None` if there is none.
+    pub fn from_name(name: &str) -> Option<Self> {
+        if name == "own" { Some(Self::Own) } else { Role::from_name(name).map(Self::All) }
+    }
+}

@@ -1,0 +1,24 @@
+//! Tells a caller who it is, and what it may do.
+
+use crate::api::types::{CallerRole, Identity, JsonStr};
+use crate::api::{ApiAction, Call, Caller, Handled, Role, Scope};
+use crate::json::object::ToJson;
+
+/// Handles `GET /v1/whoami`.
+pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+    let Caller { role, scope, others, who, expires, .. } = call.peer;
+    let others = others.iter().map(|(role, scope)| (*role, scope));
+    let roles = role.map(|role| (role, scope)).into_iter().chain(others).map(shown).collect();
+    let name = who.split_once(" from ").map_or(who.as_str(), |(name, _)| name).into();
+    let identity = Identity { name, roles, expires_at: *expires };
+    Ok(ApiAction::Now(call.json(200, identity.to_json())))
+}
+
+fn shown((role, scope): (Role, &Scope)) -> CallerRole<'_> {
+    CallerRole {
+        role: role.name().into(),
+        jobs: JsonStr::all(scope.patterns().iter().map(String::as_str)),
+        user: scope.user().map(Into::into),
+        node: scope.node().map(Into::into),
+    }
+}

@@ -1,0 +1,40 @@
+//! `bellwether whoami`: as whom the agent knows the caller, and what the caller may do.
+
+use std::process::ExitCode;
+
+use crate::api::ErrorCode;
+use crate::api::types::{CallerRole, Identity};
+use crate::cli::client::failure::Failure;
+use crate::cli::client::read_json;
+use crate::cli::context::Context;
+use crate::cli::format::table::{Format, copy};
+use crate::cron::civil::format_in;
+
+pub(in crate::cli) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let answer = cx.client.open("/v1/whoami").map_err(|failure| {
+        let old = || Failure::refused("the agent is of an older version, which does not tell this");
+        if failure.is(ErrorCode::NotFound) { old() } else { failure }
+    })?;
+    if Format::of(cx) == Format::Json {
+        return copy(cx, answer).map(|()| ExitCode::SUCCESS);
+    }
+    let identity: Identity<'_> = read_json(answer)?;
+    let mut lines = vec![format!("name     {}\n", identity.name)];
+    lines.extend(identity.roles.iter().map(|role| format!("role     {}\n", in_words(role))));
+    let expires = identity.expires_at.map(|at| format_in(at.second(), cx.zone()));
+    lines.extend(expires.map(|at| format!("expires  {at}\n")));
+    cx.print(lines.concat().as_bytes()).map(|()| ExitCode::SUCCESS)
+}
+
+fn in_words(CallerRole { role, jobs, user, node }: &CallerRole<'_>) -> String {
+    let names = Vec::from_iter(jobs.iter().map(ToString::to_string)).join(" or ");
+    let limits = [
+        (!jobs.is_empty()).then(|| format!(" named {names}")),
+        user.as_ref().map(|user| format!(" that run as {user}")),
+        node.as_ref().map(|node| format!(" on {node}")),
+    ];
+    match String::from_iter(limits.into_iter().flatten()) {
+        limits if limits.is_empty() => role.to_string(),
+        limits => format!("{role}, for jobs{limits}"),
+    }
+}
