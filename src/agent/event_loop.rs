@@ -308,6 +308,9 @@ impl Agent<'_> {
             ConnRequest::Respond(id, peer, request) => {
                 self.input(Input::Request { id, peer, request });
             }
+            ConnRequest::Refused(peer, request, status) => {
+                self.input(Input::Refused { peer, request, status });
+            }
             ConnRequest::Body(id, piece) => self.input(Input::Body(id, piece)),
             ConnRequest::Piece(token, stream) => {
                 let mut piece = Vec::new();

@@ -72,8 +72,7 @@ impl Auditor {
         if self.requests.len() >= REQUESTS_MAX {
             self.requests.pop_first();
         }
-        let line = [request.method.name(), " ", shortened(&request.path, PATH_MAX_BYTES)].concat();
-        self.requests.insert(id, (peer.who.clone(), line));
+        self.requests.insert(id, (peer.who.clone(), request_line(request)));
     }
 }
 
@@ -124,7 +123,16 @@ impl Core {
         let watched = self.auditor.requests.remove(&id);
         let status = status.filter(|status| REFUSING.contains(status));
         let Some(((actor, request), status)) = watched.zip(status) else { return };
-        let entry = self.auditor.refusals.add(&actor, &request, status, self.now);
+        self.add_refusal(&actor, &request, status);
+    }
+
+    /// Logs a request that has not reached the API.
+    pub(super) fn audit_refusal(&mut self, peer: &Caller, request: &Request, status: u16) {
+        self.add_refusal(&peer.who, &request_line(request), status);
+    }
+
+    fn add_refusal(&mut self, actor: &str, request: &str, status: u16) {
+        let entry = self.auditor.refusals.add(actor, request, status, self.now);
         self.effects.extend(entry.map(AuditTask::Refuse).map(Effect::Audit));
     }
 
@@ -259,6 +267,11 @@ impl Core {
         let error = error.iter().map(|why| format!("the audit log cannot be written: {why}"));
         self.host.set_problems(ProblemKind::AuditLog, error.chain(waits).collect());
     }
+}
+
+/// The method and the path. The query is left out, because a client may have put a secret there.
+fn request_line(request: &Request) -> String {
+    [request.method.name(), " ", shortened(&request.path, PATH_MAX_BYTES)].concat()
 }
 
 #[cfg(test)]

@@ -38,6 +38,15 @@ pub enum Input {
         /// The request.
         request: Box<Request>,
     },
+    /// A request that the shell has refused by itself, for the audit log.
+    Refused {
+        /// The client.
+        peer: Caller,
+        /// The request.
+        request: Box<Request>,
+        /// The status of the response.
+        status: u16,
+    },
     /// The piece of a body that [`Effect::ReadBody`] has requested. `None` if the client is gone:
     /// the rest of the body will not arrive, and the request needs no answer.
     Body(RequestId, Option<BodyPiece>),

@@ -348,6 +348,7 @@ impl Node {
                 }
             }
             Input::Body(id, piece) => core.receive_body(leader, id, piece),
+            Input::Refused { peer, request, status } => core.audit_refusal(&peer, &request, status),
             Input::Audit(news) => core.audit_news(news),
             Input::StreamClosed(id) => core.close_stream(id),
             Input::Durable(durable) => self.batch_durable(durable),

@@ -127,6 +127,9 @@ fn a_client_certificate_is_a_gate_before_the_token() {
         site.check(&format!("{CURL} --path-as-is {own} {options} https://{at}{path}"), 0, wanted);
     }
 
+    let refusals = agent.unix().get("/v1/audit/refusals").expect(200).text();
+    assert!(refusals.contains(r#""request":"GET /metrics","status":403"#), "{refusals}");
+
     let mut without = site.certificate.client(None).connect(at).expect("a handshake");
     assert!(get(&mut *without, "/health").starts_with("200"));
     assert!(get(&mut *without, "/v1/members").starts_with("403"), "/health opens no gate");

@@ -262,7 +262,7 @@ fn open(dir: &Dir, store: StoreId) -> io::Result<FileStorage> {
     let mut owner = Vec::new();
     match audit.file(OWNER, Access::Read) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            audit.replace(OWNER, id.as_bytes())?
+            audit.replace(OWNER, id.as_bytes())?;
         }
         file => {
             file?.take(id.len() as u64).read_to_end(&mut owner)?;

@@ -178,7 +178,11 @@ fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink
 
 /// The connections to the API. Their maximum number is the value in `settings`, but at most half of
 /// the descriptors that are not reserved.
-fn connections(settings: &AgentSettings, descriptors: u64, waker: &Arc<Waker>) -> Result<Conns, StartupError> {
+fn connections(
+    settings: &AgentSettings,
+    descriptors: u64,
+    waker: &Arc<Waker>,
+) -> Result<Conns, StartupError> {
     let room = usize::try_from(descriptors.saturating_sub(DESCRIPTORS_KEPT) / 2);
     let max = settings.values.connections_max.min(room.unwrap_or(usize::MAX)).max(1);
     let http = http::ListenerSettings {

@@ -63,6 +63,8 @@ pub(super) struct Conn {
 pub(in crate::agent) enum ConnRequest {
     /// The response to this request.
     Respond(RequestId, Caller, Box<Request>),
+    /// Nothing. The connection itself has refused this request, with this status.
+    Refused(Caller, Box<Request>, u16),
     /// Nothing. The connection delivers the piece of the body that the node waits for, or `None` if
     /// the body was truncated.
     Body(RequestId, Option<BodyPiece>),
@@ -106,7 +108,12 @@ impl Conn {
     }
 
     /// The next request, if the last one is served.
-    pub(super) fn next_request(&mut self, access: &mut ApiAccess, now: Now) -> Option<Request> {
+    pub(super) fn next_request(
+        &mut self,
+        access: &mut ApiAccess,
+        now: Now,
+        wanted: &mut Vec<ConnRequest>,
+    ) -> Option<Request> {
         let AcceptedSocket { local, caller, .. } = &mut self.accepted;
         if self.request.is_some() || !access.users.identify(local, caller, now.mono) {
             return None;
@@ -140,6 +147,8 @@ impl Conn {
         let request = self.http.poll_request(now)?;
         self.is_identified = false;
         if let Some(response) = self.refusal.take() {
+            let caller = self.accepted.caller.clone();
+            wanted.push(ConnRequest::Refused(caller, Box::new(request), response.status));
             self.http.respond(response, now);
             return None;
         }

@@ -155,7 +155,12 @@ impl Listener {
                     )
                 });
                 let caller = Caller::new(None, "unknown", CallerOrigin::UnixSocket);
-                Ok(AcceptedSocket { socket: ClientSocket::Unix(stream), caller, local, token_from: None })
+                Ok(AcceptedSocket {
+                    socket: ClientSocket::Unix(stream),
+                    caller,
+                    local,
+                    token_from: None,
+                })
             }
         }
     }

@@ -203,7 +203,7 @@ impl Conns {
         // Check for a request before and after the write. The write may free the output buffer for
         // a pipelined request that has waited behind a long response, and no event reports that.
         for is_before_write in [true, false] {
-            if let Some(request) = conn.next_request(&mut self.access, now) {
+            if let Some(request) = conn.next_request(&mut self.access, now, wanted) {
                 self.next_request += 1;
                 let id = RequestId(self.next_request);
                 conn.request = Some(id);
