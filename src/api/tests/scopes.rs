@@ -156,7 +156,8 @@ fn no_response_depends_on_a_job_outside_the_scope() {
             }
         }
     }
-    assert_eq!(exceptions.len(), 5, "{exceptions:?}");
+    // The five routes that create jobs, and the one that deletes them.
+    assert_eq!(exceptions.len(), 6, "{exceptions:?}");
     // The test proves nothing about a route that shows no hidden job to an administrator, either.
     let filtered = table::ROUTES.iter().filter(|route| route.scoping == Scoping::Filtered);
     let untold = filtered.filter(|route| !told.contains(&(route.method.name(), route.path)));
