@@ -165,9 +165,10 @@ fn notification_lines(
     warnings: &[JsonStr<'_>],
 ) -> String {
     let about = |UndeliveredNotification { job_name, to, since }: &UndeliveredNotification| {
-        let (subject, test) = match job_name.is_empty() {
-            true => ("a node".to_owned(), "the log of the leader".to_owned()),
-            false => (job_name.to_string(), format!("bellwether job notify-test {job_name}")),
+        let (subject, test) = if job_name.is_empty() {
+            ("a node".to_owned(), "the log of the leader".to_owned())
+        } else {
+            (job_name.to_string(), format!("bellwether job notify-test {job_name}"))
         };
         let since = cx.since(*since);
         format!("a notification to {to} about {subject} is undelivered {since}; see {test}")

@@ -95,9 +95,10 @@ impl Host<'_> {
             let mut path = job.get("env.PATH").unwrap_or_default().split(':');
             if is_user && !path.any(|dir| self.has(&format!("{dir}/{first}"))) {
                 let first = quoted(first);
-                let hint = match self.is_installed {
-                    true => "only lines in /etc/crontab and /etc/cron.d name a user",
-                    false => "if the lines name a user, give --system",
+                let hint = if self.is_installed {
+                    "only lines in /etc/crontab and /etc/cron.d name a user"
+                } else {
+                    "if the lines name a user, give --system"
                 };
                 remarks.push(format!(
                     "the command begins with {first}, which is a user and not a program; {hint}"

@@ -100,9 +100,10 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// Tries a run as `user`. A dry run makes the checks that need no run.
 fn try_user(cx: &Context<'_>, host: &Host, user: &str) -> Result<(), Failure> {
     let (name, node) = (escape_control(user), escape_control(&host.node));
-    let (result, fails) = match cx.line.is_dry_run() {
-        true => (host.check_user(cx, user), "would fail"),
-        false => (host.try_user(cx, user), "fails"),
+    let (result, fails) = if cx.line.is_dry_run() {
+        (host.check_user(cx, user), "would fail")
+    } else {
+        (host.try_user(cx, user), "fails")
     };
     result.map_err(|mut failure| {
         let why = &failure.message;
@@ -270,9 +271,12 @@ impl<'a, 'b> Planner<'a, 'b> {
             let jobs = format!("{} of an interrupted migration", named_jobs(&names));
             self.cx.report(&format!("Enabled {jobs}."), &format!("enable {jobs}"))?;
         }
-        let resumed = |job: &MovedJob| match stranded.contains_key(&*job.name) {
-            true => MovedJob { state: JobState::Enabled, ..job.clone() },
-            false => job.clone(),
+        let resumed = |job: &MovedJob| {
+            if stranded.contains_key(&*job.name) {
+                MovedJob { state: JobState::Enabled, ..job.clone() }
+            } else {
+                job.clone()
+            }
         };
         Ok(stored.iter().map(resumed).collect())
     }
