@@ -5,7 +5,7 @@ import { form, h, input, section } from "./dom.js";
 import { KEYS, scheduleOf, stateOf } from "./jobs.js";
 import { changeTable } from "./nodes.js";
 import { line, undelivered } from "./now.js";
-import { action, may, notice, send } from "./page.js";
+import { action, may, mayForAll, notice, send } from "./page.js";
 import { SLIM, isOpen, runTable } from "./runs.js";
 import { away, mark, runPath, short, span, stamp, time, zoneOf } from "./text.js";
 
@@ -30,7 +30,7 @@ export function jobView(name, why) {
           get(`${own}/next?count=5`),
           get(`/timeline${query({ job: name })}`),
           why !== undefined && get(`${own}/why${query({ at: why })}`),
-          may("write") ? get(`/audit${query({ name, _end: 10 })}`) : [],
+          mayForAll("audit") ? get(`/audit${query({ name, _end: 10 })}`) : [],
         ]);
         details = { job, times, hours, reason, changes };
       }

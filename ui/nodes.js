@@ -2,7 +2,7 @@
 
 import { get, path } from "./api.js";
 import { form, h, input, section, table } from "./dom.js";
-import { action, may, send } from "./page.js";
+import { action, may, mayForAll, send } from "./page.js";
 import { mark, quote, time } from "./text.js";
 
 export function nodesView() {
@@ -13,7 +13,7 @@ export function nodesView() {
     title: "Cluster",
     command: "bellwether nodes",
     load: async ({ journal_index: index, paused }) => {
-      if (known !== index && may("write")) changes = await get("/audit?_end=30");
+      if (known !== index && mayForAll("audit")) changes = await get("/audit?_end=30");
       known = index;
       return { nodes: await get("/members?cluster"), isPaused: paused === "true" };
     },
@@ -27,7 +27,7 @@ export function nodesView() {
           [node.version, node.tzdata && h("small", `tzdata ${node.tzdata}`)],
           h("span.off", Object.entries(node.Tags).map((tag) => `${tag.join("=")} `)),
           may("admin") && changeNode(node)])),
-      may("write") && section("Schedules", changePause(isPaused)),
+      mayForAll("write") && section("Schedules", changePause(isPaused)),
       changes.length > 0 && section("Changes", changeTable(changes)),
     ],
   };
@@ -39,7 +39,7 @@ export const changeTable = (changes, isOfOne) => table(null, changes.map((change
   time(change.time),
   change.action.replaceAll("_", " "),
   isOfOne ? null : h("span.name", change.name),
-  `${change.who}${change.from && ` from ${change.from}`}`]));
+  `${change.user || change.who}${change.from && ` from ${change.from}`}`]));
 
 function changeNode({ Name: name, statusText, drained }) {
   const verb = drained ? "undrain" : "drain";

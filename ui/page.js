@@ -11,7 +11,13 @@ const TICK_MS = 1_000;
 const LIVE_MS = 2_000;
 const QUIET_MS = 4_000;
 const NOTICE_MS = 12_000;
-const ROLES = ["read", "run", "write", "admin"];
+// The roles that include each right.
+const ROLES = {
+  audit: ["audit", "write", "admin"],
+  run: ["run", "write", "admin"],
+  write: ["write", "admin"],
+  admin: ["admin"],
+};
 
 export const $ = (id) => document.getElementById(id);
 
@@ -21,9 +27,27 @@ let shown = {};
 let timer = 0;
 // What the agent says about itself, the cluster, and the role of the caller.
 let agent = {};
+// The roles of the caller with their scopes; empty until they are read.
+let roles = [];
 
-/** Whether the caller has this role, or a higher one. What it may not do is not on the page. */
-export const may = (needed) => ROLES.indexOf(agent.role) >= ROLES.indexOf(needed);
+const allows = (needed) => ({ role }) => ROLES[needed].includes(role);
+const hasScope = ({ jobs, user, node }) => jobs?.length || user || node;
+
+/** Whether the caller has this right for some jobs. What it may not do is not on the page. */
+export const may = (needed) => roles.some(allows(needed));
+
+/** The same for what concerns all jobs. */
+export const mayForAll = (needed) => roles.filter((role) => !hasScope(role)).some(allows(needed));
+
+async function readRoles() {
+  try {
+    return (await get("/whoami")).roles;
+  } catch (failure) {
+    // An older agent has one role for all jobs.
+    if (failure.status === 404) return [{ role: agent.role }];
+    throw failure;
+  }
+}
 
 /** Goes to another view. The old one stays on the screen until the new one has its data. */
 export function open(next) {
@@ -40,6 +64,7 @@ export async function refresh(isByTimer) {
   $("bar").hidden = false;
   try {
     ({ agent } = await get(""));
+    if (roles[0]?.role !== agent.role) roles = await readRoles();
     const data = await requested.load(agent);
     const pause = agent.paused === "true" && await get("/pause");
     if (requested !== view) return;
@@ -90,6 +115,7 @@ const complain = ({ message }) => h("p",
 function askToken({ message }) {
   const enter = ({ token }) => {
     setToken(token.trim());
+    roles = [];
     refresh();
   };
   return form(enter, message, input("token", "Token", "", { type: "password", autofocus: true }),

@@ -102,33 +102,43 @@ fn the_second_of_two_editors_sees_what_the_first_has_saved() {
 #[test]
 fn what_a_role_may_not_do_is_not_on_the_page() {
     let Some(browser) = Browser::start() else { return };
-    let roles = [Role::Read, Role::Run, Role::Write];
-    let lines = roles.map(|role| token_line(role.name(), role, role.name()).expect("a name"));
+    let edits = "Run Edit disable Delete Why…?";
+    // The token, its role and its limits, its buttons, and whether it sees the changes of the job.
+    let rows = [
+        ("read", Role::Read, "", "Why…?", false),
+        ("audit", Role::Audit, "", "Why…?", true),
+        ("run", Role::Run, "", "Run Why…?", false),
+        ("scoped", Role::Write, " jobs=back*", edits, false),
+        ("write", Role::Write, "", edits, true),
+    ];
+    let lines =
+        rows.map(|(name, role, limits, ..)| token_line(name, role, name).expect("a name") + limits);
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("tokens");
     fs::write(&file, lines.join("\n")).expect("room");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("it is ours");
     let agent = Agent::builder().flag("--token-file", file.to_str().expect("a path")).start();
     add_job(&agent, "backup", json!({"command": "true"}));
-    for (role, buttons) in roles.iter().zip(["Why…?", "Run Why…?", "Run Edit disable Delete Why…?"])
-    {
+    for (name, _, _, buttons, sees_changes) in rows {
         let tab = browser.tab();
         tab.load(&address(&agent));
         tab.wait("document.activeElement.name === 'token'");
         tab.load("about:blank");
-        tab.load(&format!("{}#t={}", address(&agent), role.name()));
+        tab.load(&format!("{}#t={name}", address(&agent)));
         tab.sees("All jobs are healthy");
         tab.go("#/jobs/backup", "Definition");
         let shown = tab.eval(
             "[...document.querySelectorAll('main > .tools button, main > .tools a')]
                 .map((one) => one.textContent).join(' ')",
         );
-        assert_eq!(shown, buttons, "{}", role.name());
+        assert_eq!(shown, buttons, "{name}");
+        assert_eq!(tab.text().to_lowercase().contains("changes"), sees_changes, "{name}");
+        tab.go("#/nodes", "leader");
+        assert_eq!(tab.text().to_lowercase().contains("schedules"), name == "write", "{name}");
         let refused = tab.eval(&format!(
-            "fetch('../v1/pause', {{method: 'POST', headers: {{Authorization: 'Bearer {}'}}}})
-                .then((answer) => answer.status)",
-            role.name()
+            "fetch('../v1/pause', {{method: 'POST', headers: {{Authorization: 'Bearer {name}'}}}})
+                .then((answer) => answer.status)"
         ));
-        assert_eq!(refused, if *role == Role::Write { 200 } else { 403 }, "{}", role.name());
+        assert_eq!(refused, if name == "write" { 200 } else { 403 }, "{name}");
     }
 }

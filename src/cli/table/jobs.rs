@@ -50,8 +50,8 @@ the nodes of the cluster:
 It warns of recipients that get no notifications. A worker shows its own state and the names of the
 servers.
 
-The exit code is 1 if this node is not ready, or if it has found an error in its configuration,
-policy, token or key file.",
+The exit code is 1 if this node is not ready, if it has found an error in its configuration,
+policy, token, key or certificate file, or if its audit log is not complete.",
         )
         .remote(status::status),
     reads("jobs", "list the jobs with their next run and last result")
