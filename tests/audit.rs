@@ -102,6 +102,7 @@ fn the_log_says_who_changed_which_keys_and_what_was_refused() {
     check(&agent, recipe("Search the log"), 0, &[]);
     for (options, lines) in [
         ("--job a2", 2),
+        ("--job a1 --action refuse", 2),
         ("--action delete --user $(id -un)", 1),
         ("-n 3", 3),
         ("--user x", 0),
@@ -121,6 +122,9 @@ fn the_log_says_who_changed_which_keys_and_what_was_refused() {
         ("audit a1", 2, "verify"),
         ("audit --cursor-file /nowhere/cursor", 1, "/nowhere/cursor"),
         ("audit --cursor-file shop.conf", 1, "line 1 was not written by bellwether audit"),
+        ("audit --job 'a*'", 1, "not a pattern"),
+        ("audit --job a1 --cursor-file cursor", 2, "--job excludes --cursor-file"),
+        ("audit verify > head; bellwether audit --cursor-file head", 1, "is a head, not a cursor"),
         ("audit verify --head missing", 1, "no such file"),
         ("audit verify /dev/null", 1, "no entry"),
     ] {
@@ -142,12 +146,17 @@ fn an_export_continues_at_its_cursor_and_says_what_has_expired() {
         0,
         &["2\n", "1 to 2"],
     );
+    let repeated = "tail -n 1 audit.jsonl >> audit.jsonl; bellwether audit verify audit.jsonl";
+    check(&agent, repeated, 1, &["entry 2 is repeated"]);
+    check(&agent, recipe("Verify an export"), 0, &["1 to 2"]);
     let job =
         |number| json!({"name": format!("j{number}"), "schedule": "@manually", "command": "true"});
     agent.post("/v1/restore", Value::from_iter((0..400).map(job))).expect(200);
     check(&agent, export, 0, &["changes: the entries 3 to ", "expired"]);
     check(&agent, "bellwether audit verify audit.jsonl", 1, &["entries 3 to "]);
-    check(&agent, "bellwether audit verify", 0, &["to 403"]);
+    check(&agent, "bellwether audit verify", 0, &["to 402"]);
+    let late = "bellwether audit -o json --cursor-file new > late; bellwether audit verify late";
+    check(&agent, late, 0, &["the entries 1 to ", "expired", "to 402"]);
     assert!(agent.log().contains("has reached audit-size"));
 
     let mut follower = shell(&agent, "exec bellwether audit -f -n 1")
@@ -156,10 +165,29 @@ fn an_export_continues_at_its_cursor_and_says_what_has_expired() {
         .expect("a shell");
     let mut lines = BufReader::new(follower.stdout.take().expect("a pipe")).lines();
     let mut next = || lines.next().expect("a line").expect("text");
-    assert!(next().ends_with("restore  400 jobs"));
+    assert!(next().contains("create  j"));
     put(&agent, "late");
-    assert!(next().ends_with("create  late"));
+    while !next().ends_with("create  late") {}
     follower.kill().and_then(|()| follower.wait()).expect("it can be ended");
+}
+
+#[test]
+fn an_export_does_not_continue_in_a_log_that_has_begun_again() {
+    let mut agent = Agent::start();
+    let refuse = |agent: &Agent, path: &str| {
+        let sent = agent.tcp().try_request("DELETE", path, &[("Origin", "http://x.example")], None);
+        sent.expect("a response").expect(403);
+    };
+    refuse(&agent, "/v1/jobs/a");
+    check(&agent, recipe("Export the log"), 0, &[]);
+    agent.stop();
+    check(&agent, "rm $DIR/audit/refusals-*", 0, &[]);
+    agent.restart();
+    check(&agent, recipe("Export the log"), 1, &["the log ends at entry 0"]);
+    ["/v1/jobs/b", "/v1/jobs/c"].into_iter().for_each(|path| refuse(&agent, path));
+    for _ in 0..2 {
+        check(&agent, recipe("Export the log"), 1, &["does not continue after entry 1"]);
+    }
 }
 
 #[test]
@@ -167,15 +195,13 @@ fn a_changed_or_truncated_log_is_detected() {
     let mut agent = Agent::builder().flag("--snapshot-after", "4096").start();
     (0..4).for_each(|number| put(&agent, &format!("job{number}")));
     check(&agent, recipe("Verify the log"), 0, &["unchanged up to the head"]);
+    let only_runs = "bellwether audit verify --log runs --head audit.head | cmp - audit.head";
+    check(&agent, only_runs, 0, &[]);
     let file = segments(&agent).remove(0);
     let text = fs::read_to_string(&file).expect("the segment");
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
-    check(
-        &agent,
-        "tail -n 1 $DIR/audit/changes-* | tr -d '\\n' | sha256sum | cut -c -64 | grep -f - audit.head",
-        0,
-        &[],
-    );
+    let hash = "tail -n 1 $DIR/audit/changes-* | tr -d '\\n' | sha256sum | cut -c -64";
+    check(&agent, &format!("{hash} | grep -f - audit.head"), 0, &[]);
     for (changed, part) in [
         (text.replace("job1", "jobX"), "entry 3 or the one before it was changed"),
         (text.replace("job3", "jobX"), "differ from those of the head"),

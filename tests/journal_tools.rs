@@ -620,7 +620,9 @@ fn a_reset_moves_all_files_aside_and_the_next_start_creates_new_ones() {
     check(&["reset", "--yes"], &stopped.dir, 0, &["was moved into reset-"]);
     let after = stopped.contents();
     // The snapshot may have moved the end of the output into a file of its own.
-    let is_moved = |path: &str| path.contains("/reset-") && !path.contains("/tails-");
+    let is_moved = |path: &str| {
+        path.contains("/reset-") && !path.contains("/tails-") && !path.contains("/audit")
+    };
     let moved = after.keys().filter(|path| is_moved(&path.to_string_lossy()));
     assert_eq!(moved.count(), 1 + 3 + 2, "{:?}", after.keys());
     assert_eq!(stopped.read("notes.txt"), b"somebody's");

@@ -1,7 +1,7 @@
 //! The audit log: numbered entries in append-only files, each with the hash of the one before it.
 //!
 //! The replicated state numbers the changes. Each server turns them into the same lines, and writes
-//! these to its [`Archive`]. The journal keeps a change until its line is durable, and a server that
+//! these to its [`Archive`]. The journal keeps a change until its line is durable. A server that
 //! has skipped records copies the lines from another one. The rules are in `docs/audit.md`.
 //!
 //! `entry` defines a line, and `chain` its hash. `archive`, `files` and `read` write and search the
@@ -20,7 +20,7 @@ mod verify;
 pub use archive::{Archive, ArchiveStatus, AuditNews, AuditTask, Excerpt, Gap, Reader};
 pub use entry::{Actor, AuditedChange, GAP, KeyChange, LogEntry, REFUSE};
 pub use files::Retention;
-pub use positions::{Position, Positions};
+pub use positions::{Position, Positions, PositionsKind};
 pub use read::{AuditFilter, AuditPage, AuditQuery, Bound, PAGE_BYTES};
 pub use refusals::{Refusal, Refusals};
 pub use verify::{Finding, Verifier};

@@ -5,10 +5,11 @@
 use std::ops::RangeInclusive;
 
 use super::LogName;
-use super::entry::{DAMAGED, EXPIRED, LogEntry};
+use super::entry::{Actor, DAMAGED, EXPIRED, LogEntry};
 use super::files::{Log, lines, parse};
 use crate::journal::storage::{Storage, Stored};
 use crate::json::object::ToJson;
+use crate::text::percent_encoded;
 use crate::time::Wall;
 
 /// A page ends with the line that reaches this size, in bytes.
@@ -43,9 +44,9 @@ pub enum Bound {
 /// The conditions that an entry must meet.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct AuditFilter {
-    /// The name of the user or token, `uid N`, or the address.
+    /// The name of the user or token, the ID of the user, or the address.
     pub who: Option<String>,
-    /// The job or the node.
+    /// The job or the node. A refused request is about the job in its path.
     pub name: Option<String>,
     /// The action.
     pub action: Option<&'static str>,
@@ -78,14 +79,18 @@ struct Item {
 impl AuditFilter {
     fn admits(&self, entry: &LogEntry) -> bool {
         let is_by = |who: &String| {
-            let is_uid = |uid| who.strip_prefix("uid ").is_some_and(|it| it.parse() == Ok(uid));
-            entry.user == &**who || entry.from == &**who || entry.uid.is_some_and(is_uid)
+            let who = Actor::of(who).who;
+            let uid = who.strip_prefix("uid ").unwrap_or(who).parse().ok();
+            entry.user == who || entry.from == who || (uid.is_some() && entry.uid == uid)
+        };
+        let is_about = |name: &String| {
+            let path = entry.request.raw().split_once(" /v1/jobs/");
+            let requested = path.and_then(|(_, path)| path.split('/').next());
+            entry.name.raw().split('/').next() == Some(name)
+                || requested.is_some_and(|job| job == name || job == percent_encoded(name))
         };
         self.who.as_ref().is_none_or(is_by)
-            && self
-                .name
-                .as_ref()
-                .is_none_or(|name| entry.name.raw().split('/').next() == Some(name))
+            && self.name.as_ref().is_none_or(is_about)
             && self.action.is_none_or(|action| entry.action == action)
             && self.since.is_none_or(|since| entry.time >= Some(since))
             && self.until.is_none_or(|until| entry.time <= Some(until))

@@ -279,6 +279,8 @@ fn a_search_covers_its_range_with_entries_and_gaps_in_pages_of_any_size() {
         (Bound::After(u64::MAX), any(), ""),
         (Bound::Before(u64::MAX), by("ann"), "20 18 16 11-15:damaged 10 8 6"),
         (Bound::Before(13), by("uid 1000"), "11-12:damaged 10 8 6"),
+        (Bound::Before(10), by("1000"), "8 6"),
+        (Bound::Before(10), by("uid 1000 (ann)"), "8 6"),
         (Bound::Before(10), by("192.0.2.7"), "9 7"),
         (Bound::Before(10), days, "8 7"),
         (Bound::Before(0), any(), ""),
@@ -427,7 +429,7 @@ fn a_changed_or_truncated_log_is_detected() {
         (of(&[1, 2, 2, 3, 4]), "changes: entry 2 is repeated or out of order"),
         (of(&[1, 2, 3]), "changes: the log ends before entry 4 of the head"),
         (String::new(), "changes: the log ends before entry 4 of the head"),
-        (of(&[6]), "entry 4 of the head is no longer kept, so it proves nothing"),
+        (of(&[6]), "entry 4 of the head has expired or was removed"),
         (text.clone() + "x", "a line is not an entry of the audit log"),
         (text.replacen("\"0000", "\"1000", 1), "changes: entry 2 or the one before it was changed"),
     ] {
@@ -459,16 +461,16 @@ fn a_flood_of_refusals_is_counted_in_few_entries_and_hides_no_other_caller() {
 
 #[test]
 fn positions_are_read_as_they_were_written() {
-    let head = format!("node a\nchanges 12 {}\nruns 0\n", "ab".repeat(32));
+    let head = format!("head a\nchanges 12 {}\nruns 0\n", "ab".repeat(32));
     for (text, wanted) in [
         (head.clone(), Ok(head.clone())),
         (format!("\u{feff}{}\r\n", head.replace('\n', " \r\n")), Ok(head.clone())),
-        ("node".into(), Ok("node\n".into())),
+        ("cursor".into(), Ok("cursor\n".into())),
         (String::new(), Err(1)),
         ("changes 1".into(), Err(1)),
-        ("node a\nchanges 1 abc".into(), Err(2)),
-        ("node a\nchanges -1".into(), Err(2)),
-        ("node a\nruns 1\nruns 2".into(), Err(3)),
+        ("head a\nchanges 1 abc".into(), Err(2)),
+        ("head a\nchanges -1".into(), Err(2)),
+        ("head a\nruns 1\nruns 2".into(), Err(3)),
     ] {
         assert_eq!(text.parse::<Positions>().map(|read| read.to_string()), wanted, "{text}");
     }

@@ -8,6 +8,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use super::chain::{self, ORIGIN};
+use super::entry::EXPIRED;
 use super::files::parse;
 use super::{LogName, Position};
 use crate::ident::Digest;
@@ -70,6 +71,8 @@ impl Verifier {
         let before = self.chains.get(&log).map(|chain| chain.last);
         let previous = chain::unlink(line).map(|(_, previous)| previous);
         match before {
+            // An export that has begun late says so. The log of the server looks no different.
+            None if previous.is_none() && entry.is_gap() && entry.reason == EXPIRED => return,
             Some(before) if first <= before.number => {
                 return self.find(Finding::Repeated(log, first));
             }
@@ -89,7 +92,7 @@ impl Verifier {
         } else if entry.is_gap() && self.head.get(&log).is_none_or(|head| head.number < number) {
             self.find(Finding::Lost(log, first..=number));
         }
-        let last = Position { number, hash: previous.map(|_| chain::hash(line)) };
+        let last = Position::of(&entry, line);
         last.hash.inspect(|hash| self.compare(log, number, hash));
         self.chains.entry(log).or_insert(Chain { first, begun: entry.time, last }).last = last;
     }
@@ -148,7 +151,7 @@ impl fmt::Display for Finding {
                 (log, format!("the log ends before entry {at} of the head"))
             }
             Self::HeadGone(log, at) => {
-                (log, format!("entry {at} of the head is no longer kept, so it proves nothing"))
+                (log, format!("entry {at} of the head has expired or was removed"))
             }
         };
         write!(f, "{}: {what}", log.name())

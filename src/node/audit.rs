@@ -1,7 +1,7 @@
 //! Feeds the audit log of this node, and fills its holes from the other servers.
 //!
-//! A server that takes a snapshot from the leader skips records, and so lacks their entries. It asks
-//! the other servers in turn. It records a gap only if none of them has the entries.
+//! A server that takes a snapshot from the leader skips records, and so lacks their entries. It
+//! asks the other servers in turn. It records a gap only if none of them has the entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -326,11 +326,14 @@ impl Node {
             told_late: None,
             effects: VecDeque::new(),
         };
-        let mut node = Self { core, leader: None };
-        node.core.expect_audit();
-        node.core.consensus.tick(now);
-        node.end_turn();
-        node
+        Self { core, leader: None }.first_turn(now)
+    }
+
+    fn first_turn(mut self, now: Now) -> Self {
+        self.core.expect_audit();
+        self.core.consensus.tick(now);
+        self.end_turn();
+        self
     }
 
     /// Handles an input. Afterwards, poll the effects with [`Node::poll_effect`], and both

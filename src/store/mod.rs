@@ -25,7 +25,8 @@ mod snapshot;
 mod unapplied;
 
 pub use crate::job::{Counts, Status};
-pub use audit::{AUDIT_LOG_SCHEMA, AUDIT_MAX, AuditCounts, AuditEntry, AuditEvent};
+pub use audit::entry::{AuditAction, AuditEntry, AuditEvent};
+pub use audit::{AUDIT_LOG_SCHEMA, AUDIT_MAX, AuditCounts};
 pub use idempotency::{ANSWERS_MAX, KEY_MAX_BYTES, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
@@ -42,7 +43,7 @@ pub use notifications::{
     NotifiedAlert, RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications,
     Subscriber, Subscription, TOLD_MAX, WAITING_MAX, node_subject, subject_node,
 };
-pub use record::change::{AuditAction, ChainError, Restored, StateChange};
+pub use record::change::{ChainError, Restored, StateChange};
 pub use record::codec::{ACTOR_MAX_BYTES, MEMORY_SCHEMA, NOTIFICATIONS_SCHEMA, SCHEMA, output_in};
 pub use record::report::RunReport;
 pub use record::{

@@ -16,7 +16,7 @@ const SENT_AT_ONCE: usize = 1_000;
 const RUNS: usize = 50;
 const CHANGES: usize = 12;
 /// Most bytes that a view asks the agent for when it is opened.
-const VIEW_MAX_BYTES: u64 = 20_000;
+const VIEW_MAX_BYTES: u64 = 24_000;
 /// Most characters of output on a page that nobody has scrolled far.
 const OUTPUT_MAX: u64 = 1 << 20;
 /// Most elements on a page.

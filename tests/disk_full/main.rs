@@ -95,7 +95,7 @@ fn a_disk_that_fills_up_stops_changes_then_runs_and_loses_nothing() {
     tick.wait_for_fires(&agent, 2);
     tick.check_books(&agent);
     let audited = agent.get("/v1/audit/changes").expect(200).text();
-    assert!(audited.lines().count() == 2 && !audited.contains("\"gap\""), "{audited}");
+    assert!(audited.lines().count() == 3 && !audited.contains("\"gap\""), "{audited}");
     let log = agent.log();
     for state in [NEARLY_FULL, FULL, ROOM_AGAIN] {
         assert!(log.matches(state).count() <= 3, "a flood: {log}");

@@ -2,7 +2,7 @@
 //!
 //! No response waits for it: the journal has each change, and keeps it until the thread confirms
 //! that its entry is durable. The thread therefore collects entries for a moment, and syncs them
-//! together. A failed write does not stop the agent; the node reports it, and the thread repeats it.
+//! together. A failed write does not stop the agent: it is reported and repeated.
 
 use std::io::{self, Read};
 use std::sync::Arc;

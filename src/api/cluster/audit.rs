@@ -106,6 +106,7 @@ fn search(call: &Call<'_>, log: LogName) -> Handled {
 fn subject<'a>(call: &Call<'a>) -> Result<Option<&'a str>, ApiError> {
     match (call.text(&SUBJECT), call.text(&JOB)) {
         (Some(_), Some(_)) => Err(JOB.invalid("cannot be combined with name")),
+        (_, Some(job)) if job.contains('*') => Err(JOB.invalid("must be a name, not a pattern")),
         (name, job) => Ok(name.or(job)),
     }
 }
@@ -132,6 +133,6 @@ mod tests {
     #[test]
     fn each_action_can_be_asked_for() {
         let all = (0..=u8::MAX).filter_map(|kind| AuditAction::from_bytes(&[kind]).ok());
-        assert_eq!(all.map(|action| action.name()).collect::<Vec<_>>(), ACTIONS);
+        assert_eq!(all.map(|action| action.name()).chain(["refuse"]).collect::<Vec<_>>(), ACTIONS);
     }
 }

@@ -249,8 +249,8 @@ pub(in crate::api) const OLD: Param = text("old", "The voter to replace");
 pub(in crate::api) const NEW: Param = text("new", "The server that replaces it");
 pub(in crate::api) const TO: Param = text("to", "The voter that is to lead; by default any");
 
-/// The names of [`crate::store::AuditAction`].
-pub(in crate::api) const ACTIONS: [&str; 16] = [
+/// The names of [`crate::store::AuditAction`], and that of a refused request.
+pub(in crate::api) const ACTIONS: [&str; 17] = [
     "create",
     "change",
     "enable",
@@ -267,6 +267,7 @@ pub(in crate::api) const ACTIONS: [&str; 16] = [
     "undrain",
     "remove_node",
     "change_voters",
+    crate::audit::REFUSE,
 ];
 
 /// `all`, followed by the names of the states.

@@ -155,13 +155,13 @@ fn only_an_admin_replaces_or_deletes_a_job_that_cannot_be_read() {
 #[test]
 fn what_a_reader_exports_has_no_secret_and_can_be_applied() {
     let mut world = upgraded();
-    let job = r#"{"name":"a","schedule":"@daily","executor":"http","env":{"PW":"secret"},
-        "notify":{"webhook":"http://h/secret"},
-        "executor_config":{"url":"http://u:secret@h/","headers":"[\"K: secret\"]"}}"#;
+    let job = r#"{"name":"a","schedule":"@daily","executor":"http","env":{"PW":"hunter2"},
+        "notify":{"webhook":"http://h/hunter2"},
+        "executor_config":{"url":"http://u:hunter2@h/","headers":"[\"K: hunter2\"]"}}"#;
     world.body(&format!("POST /v1/jobs\n\n{job}"), 201);
     world.peer = peer(Some(Role::Read));
     for path in ["/v1/jobs", "/v1/jobs/a", "/v1/jobs/a?fields=file"] {
-        world.talk(&[(&format!("GET {path}"), "200 | ~ http://u:********@h/ | ! secret")]);
+        world.talk(&[(&format!("GET {path}"), "200 | ~ http://u:********@h/ | ! hunter2")]);
     }
     let file = world.body("GET /v1/jobs/a?fields=file", 200);
     let keys = crate::job::format::file::parse_one(file["file"].as_str().unwrap()).unwrap().keys;

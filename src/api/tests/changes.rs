@@ -168,10 +168,10 @@ fn names_in_every_language_are_found_by_their_path() {
 #[test]
 fn only_who_may_change_a_job_sees_its_secrets() {
     let mut world = upgraded();
-    world.body(&put("a", r#""env":{"KEY":"secret"}"#), 201);
-    world.body(&put("b", r#""executor_config":{"env":"KEY=secret,A=1"}"#), 201);
-    let masked = "200 | ~ ******** | ! secret";
-    let sees_all = "200 | ~ secret | ! ********";
+    world.body(&put("a", r#""env":{"KEY":"hunter2"}"#), 201);
+    world.body(&put("b", r#""executor_config":{"env":"KEY=hunter2,A=1"}"#), 201);
+    let masked = "200 | ~ ******** | ! hunter2";
+    let sees_all = "200 | ~ hunter2 | ! ********";
     for (role, shown) in [
         (Role::Read, masked),
         (Role::Run, masked),

@@ -9,6 +9,7 @@ fn world() -> World {
     let mut world = World::new();
     world.zones.insert("Europe/Paris".into(), Zone::paris());
     world.talk(&[(&put("a", ""), "201"), ("POST /v1/jobs/a", "200")]);
+    world.state.continue_audit_log(store::AuditCounts { changes: 1, runs: 1 });
     world
 }
 
@@ -34,7 +35,8 @@ fn every_time_parameter_takes_every_form() {
 fn an_invalid_value_names_its_parameter() {
     let mut world = world();
     for (param, request) in all_params() {
-        let response = world.ask(&format!("{request}nonsense&schedule=@daily"));
+        let needed = if request.contains("/schedule/") { "&schedule=@daily" } else { "" };
+        let response = world.ask(&format!("{request}nonsense{needed}"));
         let is_free = matches!(param.kind, ParamKind::Flag | ParamKind::Text | ParamKind::Texts);
         if response.status == 400 || !is_free {
             let body = body_text(&response);

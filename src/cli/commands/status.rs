@@ -129,7 +129,7 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
             let times = match job.failures_in_a_row {
                 Some(1) => String::new(),
                 Some(count) => format!(" {count} times"),
-                None => " again and again".into(),
+                None => " at least once".into(),
             };
             let since = cx.since(since);
             // Only the jobs that are shown are asked about.

@@ -24,9 +24,10 @@ pub(super) const AUDIT: &[Row] = &[
             Opt::flag("all").excludes("count").help("Shows all entries."),
             Opt::value("cursor-file", "PATH").kind(Kind::File).excludes("count").help(
                 "Shows all entries after the position in PATH, and then stores the new position \
-                 there. Without that file, begins with the oldest entry.",
+                 there. Without that file, begins with the oldest entry. Excludes all filters but \
+                 --log.",
             ),
-            Opt::flag("follow").short('f').help("Also shows new entries, until interrupted."),
+            Opt::flag("follow").short('f').help("Also shows new entries, while the agent runs."),
             OUTPUT_JSON.help("json for the lines as they are stored."),
         ])
         .help(

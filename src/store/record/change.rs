@@ -2,9 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::codec::variants;
 use crate::ident::{Index, JobId, NodeId, RunId};
-use crate::store::audit::{AuditEvent, Audited};
+use crate::store::audit::entry::{AuditEvent, Audited};
 use crate::store::runs::fires::Execution;
 
 /// What a record changed, so that the caller can react to it.
@@ -132,59 +131,3 @@ pub enum Restored {
     /// The job was not part of the restore and was deleted.
     Removed,
 }
-
-/// The kind of a change in the audit trail.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum AuditAction {
-    /// A job was created.
-    Create,
-    /// The definition of a job was changed.
-    Change,
-    /// A disabled job was enabled.
-    Enable,
-    /// A job was disabled.
-    Disable,
-    /// A job was deleted.
-    Delete,
-    /// A job was started manually.
-    Run,
-    /// The history of a job was cleared.
-    ClearHistory,
-    /// A run was killed.
-    Kill,
-    /// A run whose node is away was given up.
-    Forget,
-    /// Jobs were restored.
-    Restore,
-    /// The cluster was paused.
-    Pause,
-    /// The pause of the cluster was ended.
-    Unpause,
-    /// A node was drained.
-    Drain,
-    /// The draining of a node was ended.
-    Undrain,
-    /// A node was removed.
-    RemoveNode,
-    /// The voters were changed.
-    ChangeVoters,
-}
-
-variants!(AuditAction "action" {
-    Create = 0 "create",
-    Change = 1 "change",
-    Enable = 2 "enable",
-    Disable = 3 "disable",
-    Delete = 4 "delete",
-    Run = 5 "run",
-    ClearHistory = 6 "clear_history",
-    Kill = 7 "kill",
-    Forget = 8 "forget",
-    Restore = 9 "restore",
-    Pause = 10 "pause",
-    Unpause = 11 "unpause",
-    Drain = 12 "drain",
-    Undrain = 13 "undrain",
-    RemoveNode = 14 "remove_node",
-    ChangeVoters = 15 "change_voters",
-});

@@ -12,7 +12,8 @@ use super::{
 use crate::codec::{DecodeError, Decoder};
 use crate::ident::{Index, JobId, NodeId};
 use crate::store::State;
-use crate::store::audit::{AuditCounts, AuditEntry};
+use crate::store::audit::AuditCounts;
+use crate::store::audit::entry::AuditEntry;
 use crate::store::idempotency::{ANSWERS_MAX, StoredResponse};
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
 use crate::store::jobs::revisions::DELETED_MAX;

@@ -16,7 +16,8 @@ pub(super) mod walk;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use super::audit::{AuditCounts, AuditEntry, AuditTrail};
+use super::audit::entry::AuditEntry;
+use super::audit::{AuditCounts, AuditTrail};
 use super::idempotency::StoredResponse;
 use super::jobs::Job;
 use super::record::RestorePart;

@@ -205,9 +205,7 @@ fn runs_do_not_displace_changes_unless_an_older_server_would_disagree() {
 
 #[test]
 fn a_restore_has_an_entry_for_each_job_that_it_changes() {
-    for (schema, wanted) in
-        [(SCHEMA, "4 disable b <>, 5 create d >, 6 delete c <, 7 restore 3 jobs "), (5, "")]
-    {
+    for (schema, wanted) in [(SCHEMA, "4 disable b <>, 5 create d >, 6 delete c <"), (5, "")] {
         let mut world = world(schema);
         let parts = ["part put a", "part put b off", "part put d", "restore 3 replace"];
         run(&mut world, &[&["put a", "put b", "put c"], &parts[..]].concat());

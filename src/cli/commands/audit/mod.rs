@@ -13,7 +13,7 @@ use std::process::ExitCode;
 use serde_json::Value;
 
 use super::follow::pause;
-use crate::audit::{Bound, KeyChange, LogEntry, LogName, Position, Positions};
+use crate::audit::{Bound, KeyChange, LogEntry, LogName, Position, Positions, PositionsKind};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::NO_RESPONSE;
 use crate::cli::context::Context;
@@ -50,6 +50,11 @@ struct Feed {
 pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let count = cx.line.number("count", COUNT_MAX).map_err(Failure::usage)?;
     let path = cx.line.option("cursor-file");
+    let filter = cx.line.options.iter().find(|(option, _)| option.parameter.is_some());
+    if let Some((filter, _)) = filter.filter(|_| path.is_some()) {
+        let why = "the cursor would pass entries that were not shown";
+        return Err(Failure::usage(format!("--{} excludes --cursor-file: {why}", filter.name)));
+    }
     let mut cursor = path.map(|path| read_cursor(cx, path)).transpose()?;
     let is_whole = cursor.is_some() || cx.line.has("all") || cx.line.has("since");
     let count = count.or((!is_whole).then_some(COUNT));
@@ -57,7 +62,7 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     for log in feed::selected(cx) {
         feeds.push(match count {
             Some(count) => Feed::of_last(cx, log, count)?,
-            None => Feed::after(log, cursor.as_ref().and_then(|cursor| cursor.logs.get(&log))),
+            None => Feed::at(log, cursor.as_ref().map_or(Bound::Oldest, |it| bound_of(it, log))),
         });
     }
     if let Some(count) = count {
@@ -84,14 +89,13 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 impl Feed {
-    fn after(log: LogName, position: Option<&Position>) -> Self {
-        let bound = position.map_or(Bound::Oldest, |position| Bound::After(position.number));
+    fn at(log: LogName, bound: Bound) -> Self {
         Self { log, items: VecDeque::new(), bound, is_at_end: false, pending: 0 }
     }
 
     /// A feed that begins with the last `count` entries.
     fn of_last(cx: &Context<'_>, log: LogName, count: u64) -> Result<Self, Failure> {
-        let mut feed = Self { is_at_end: true, ..Self::after(log, None) };
+        let mut feed = Self { is_at_end: true, ..Self::at(log, Bound::Oldest) };
         let mut next = Some(Bound::Before(u64::MAX));
         while let Some(bound) = next.filter(|_| (feed.items.len() as u64) < count) {
             let page = feed::page(cx, log, bound, count - feed.items.len() as u64)?;
@@ -157,7 +161,16 @@ fn print_new(
     let mut shown = 0;
     loop {
         feeds.iter_mut().try_for_each(|feed| feed.fill(cx, cursor.as_deref_mut()))?;
-        let Some((entry, mut line)) = take_oldest(feeds) else { break };
+        let Some((log, (entry, mut line))) = take_oldest(feeds) else { return Ok(shown) };
+        let position = Position::of(&entry, &line);
+        let before = cursor.as_deref_mut().and_then(|cursor| cursor.logs.insert(log, position));
+        if let Some(Position { number, .. }) = before.filter(|before| !before.precedes(&line)) {
+            return Err(Failure::refused(format!(
+                "{}: the log does not continue after entry {number} of the cursor; it was changed \
+                 or replaced. Move the cursor file away to export the log from its beginning",
+                log.name()
+            )));
+        }
         if Format::of(cx) != Format::Json {
             line = text(cx, &entry).into_bytes();
         } else if entry.is_gap() {
@@ -167,17 +180,17 @@ fn print_new(
         cx.print(&line)?;
         shown += 1;
     }
-    for feed in feeds {
-        if let (Some(cursor), Bound::After(number)) = (cursor.as_deref_mut(), feed.bound) {
-            cursor.logs.insert(feed.log, Position { number, hash: None });
-        }
-    }
-    Ok(shown)
 }
 
-fn take_oldest(feeds: &mut [Feed]) -> Option<Item> {
+fn take_oldest(feeds: &mut [Feed]) -> Option<(LogName, Item)> {
     let waiting = feeds.iter_mut().filter(|feed| !feed.items.is_empty());
-    waiting.min_by_key(|feed| feed.items[0].0.time)?.items.pop_front()
+    let feed = waiting.min_by_key(|feed| feed.items[0].0.time)?;
+    Some((feed.log, feed.items.pop_front()?))
+}
+
+/// Where an export continues. A new one also shows what has expired already.
+fn bound_of(cursor: &Positions, log: LogName) -> Bound {
+    Bound::After(cursor.logs.get(&log).map_or(0, |position| position.number))
 }
 
 /// Each node numbers its own refusals, so a cursor belongs to one node.
@@ -193,20 +206,28 @@ fn check_node(cursor: &mut Positions, page: &Page) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The positions in the file `path`; `None` if it does not exist.
-fn read_positions(cx: &Context<'_>, path: &str) -> Result<Option<Positions>, Failure> {
+/// The positions of this `kind` in the file `path`; `None` if it does not exist.
+fn read_positions(
+    cx: &Context<'_>,
+    path: &str,
+    kind: PositionsKind,
+) -> Result<Option<Positions>, Failure> {
     let failed = |why: String| Failure::refused(format!("{}: {why}", escape_control(path)));
     let bytes = match (cx.world.read_file)(Path::new(path), POSITIONS_MAX_BYTES) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         bytes => bytes.map_err(|error| failed(error.to_string()))?,
     };
-    let positions = String::from_utf8_lossy(&bytes).parse().map(Some);
-    positions.map_err(|line| failed(format!("line {line} was not written by bellwether audit")))
+    match String::from_utf8_lossy(&bytes).parse::<Positions>() {
+        Ok(found) if found.kind == kind => Ok(Some(found)),
+        Ok(found) => Err(failed(format!("is a {}, not a {}", found.kind.name(), kind.name()))),
+        Err(line) => Err(failed(format!("line {line} was not written by bellwether audit"))),
+    }
 }
 
 /// Reads the cursor, and makes sure that it can be written before anything is printed.
 fn read_cursor(cx: &Context<'_>, path: &str) -> Result<Positions, Failure> {
-    let cursor = read_positions(cx, path)?.unwrap_or_default();
+    let kind = PositionsKind::Cursor;
+    let cursor = read_positions(cx, path, kind)?.unwrap_or(Positions::new(kind));
     write_cursor(path, &cursor).map(|()| cursor)
 }
 

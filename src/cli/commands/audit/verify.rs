@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::ExitCode;
 
 use super::{PAGE_ENTRIES, feed, read_positions};
-use crate::audit::{Bound, LogName, PAGE_BYTES, Positions, Verifier};
+use crate::audit::{Bound, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier};
 use crate::cli::client::failure::Failure;
 use crate::cli::context::Context;
 use crate::cron::civil;
@@ -16,16 +16,20 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if has_files && cx.line.has("log") {
         return Err(Failure::usage("--log cannot be combined with FILE"));
     }
-    let Positions { mut node, logs: mut head } = read_head(cx)?;
-    head.retain(|log, _| logs.contains(log));
+    let mut head = read_head(cx)?;
     if !has_files {
-        let theirs = feed::page(cx, logs[0], Bound::Before(0), 1)?.node;
-        if !node.is_empty() && node != theirs && head.remove(&LogName::Refusals).is_some() {
-            log::warn!("refusals: not checked against the head, which is of {}", quoted(&node));
+        let node = feed::page(cx, logs[0], Bound::Before(0), 1)?.node;
+        let is_of_other = !head.node.is_empty() && head.node != node;
+        if is_of_other && head.logs.remove(&LogName::Refusals).is_some() {
+            log::warn!("refusals: the head has those of {}, not of this node", quoted(&head.node));
         }
-        node = theirs;
+        head.node = node;
     }
-    let (is_anchored, mut verifier) = (!head.is_empty(), Verifier::new(head));
+    let anchored: Vec<_> = logs.iter().filter(|log| head.logs.contains_key(log)).collect();
+    // The new head keeps the positions of the logs that are not checked now.
+    let (checked, others) = head.logs.into_iter().partition(|(log, _)| logs.contains(log));
+    let mut verifier = Verifier::new(checked);
+    head.logs = others;
     let mut problems = Vec::new();
     for path in &cx.line.args {
         let checked = check_file(path, &mut verifier);
@@ -43,31 +47,34 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if has_files && seen.is_empty() {
         problems.push("the files have no entry of the audit log".to_owned());
     }
-    let (findings, head) = verifier.finish();
-    if let Some(logs) = head.filter(|_| problems.is_empty()) {
-        cx.print(Positions { node, logs }.to_string().as_bytes())?;
+    let (findings, ends) = verifier.finish();
+    if let Some(ends) = ends.filter(|_| problems.is_empty()) {
+        head.logs.extend(ends);
+        cx.print(head.to_string().as_bytes())?;
     }
     problems.extend(findings.iter().map(ToString::to_string));
     if !problems.is_empty() {
         return Err(Failure::refused(problems.join("\n")));
     }
-    if is_anchored {
-        log::info!("the chains are intact, and unchanged up to the head");
-    } else {
-        log::info!("the chains are intact; only --head can show that they are the original ones");
+    for (log, _) in seen {
+        if anchored.contains(&log) {
+            log::info!("{}: the chain is intact, and unchanged up to the head", log.name());
+        } else {
+            log::info!(
+                "{}: the chain is intact; no head shows that it is the original",
+                log.name()
+            );
+        }
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// The head that the command line names; an empty one if it names none.
 fn read_head(cx: &Context<'_>) -> Result<Positions, Failure> {
-    let Some(path) = cx.line.option("head") else { return Ok(Positions::default()) };
-    let failed = |why: &str| Failure::refused(format!("{}: {why}", escape_control(path)));
-    let head = read_positions(cx, path)?.ok_or_else(|| failed("there is no such file"))?;
-    if head.logs.values().any(|position| position.hash.is_none()) {
-        return Err(failed("this is a cursor, not the output of bellwether audit verify"));
-    }
-    Ok(head)
+    let kind = PositionsKind::Head;
+    let Some(path) = cx.line.option("head") else { return Ok(Positions::new(kind)) };
+    let missing = || Failure::refused(format!("{}: there is no such file", escape_control(path)));
+    read_positions(cx, path, kind)?.ok_or_else(missing)
 }
 
 /// Checks all lines of `log` on the agent. Returns a message if these are not all entries.

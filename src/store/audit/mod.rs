@@ -5,15 +5,18 @@
 //! entries, and hands them to the node for the audit log. A cluster does each of these only if all
 //! of its servers can, because they must all have the same state.
 
+pub(super) mod entry;
+
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::record::{FireTrigger, Operation, Reason, Record};
-use super::{AuditAction, State, StateChange};
+use super::{State, StateChange};
 use crate::codec::fields;
 use crate::ident::{Index, NodeId, RunId};
 use crate::text::shortened;
 use crate::time::Wall;
+use entry::{AuditAction, AuditEntry, AuditEvent, Audited};
 
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
 /// Before [`AUDIT_LOG_SCHEMA`], this limits their sum.
@@ -22,24 +25,6 @@ pub const AUDIT_MAX: usize = 10_000;
 pub const AUDIT_LOG_SCHEMA: u16 = 7;
 /// Maximum length of the note of a pause in an entry, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
-
-/// One change in the audit trail.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct AuditEntry {
-    /// Index of the record that made the change. For a job, this is its new version.
-    pub index: Index,
-    /// When the change was made.
-    pub wall: Wall,
-    /// Who requested the change: see [`super::Entry::actor`].
-    pub actor: String,
-    /// The kind of change.
-    pub action: AuditAction,
-    /// What was changed: the name of a job or a node, a job and a run as `JOB/RUN`, the note of a
-    /// pause, or the new voters.
-    pub subject: String,
-}
-
-fields!(AuditEntry { index, wall, actor, action, subject });
 
 /// How many entries were numbered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -52,44 +37,12 @@ pub struct AuditCounts {
 
 fields!(AuditCounts { changes, runs });
 
-/// A new entry with its details.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct AuditEvent {
-    /// Its number among the entries of its kind in [`AuditCounts`], from 1.
-    pub number: u64,
-    /// The entry.
-    pub entry: Rc<AuditEntry>,
-    /// The definition that a changed or deleted job had.
-    pub before: Option<Rc<[u8]>>,
-    /// The definition that a created or changed job has.
-    pub after: Option<Rc<[u8]>>,
-}
-
-/// What a record is going to do, if it has an effect.
-#[derive(Debug)]
-pub(super) struct Audited {
-    action: AuditAction,
-    subject: String,
-    before: Option<Rc<[u8]>>,
-}
-
 /// The newest entries. Each list is oldest first.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct AuditTrail {
     changes: VecDeque<Rc<AuditEntry>>,
     runs: VecDeque<Rc<AuditEntry>>,
     pub(super) counts: AuditCounts,
-}
-
-impl AuditAction {
-    /// Whether the role `run` can cause it. Such entries never displace others.
-    pub fn is_about_run(self) -> bool {
-        matches!(self, Self::Run | Self::Kill)
-    }
-
-    fn defines_job(self) -> bool {
-        matches!(self, Self::Create | Self::Change | Self::Enable | Self::Disable)
-    }
 }
 
 impl AuditTrail {
@@ -263,13 +216,14 @@ impl State {
         let after = job.map(|job| Rc::clone(&job.spec));
         let actor = self.news.actor.clone();
         let entry = Rc::new(AuditEntry { index, wall, actor, action, subject });
-        if has_log {
+        // The log has the jobs of a restore. Its summary would also call `job apply` a restore.
+        if has_log && action != AuditAction::Restore {
             let AuditCounts { changes, runs } = &mut self.audit.counts;
             let count = if action.is_about_run() { runs } else { changes };
             *count = count.saturating_add(1);
             let (number, entry) = (*count, Rc::clone(&entry));
             self.news.audit_events.push(AuditEvent { number, entry, before, after });
-        } else if self.audit.len() >= AUDIT_MAX {
+        } else if !has_log && self.audit.len() >= AUDIT_MAX {
             self.audit.pop();
         }
         self.audit.push(entry);
