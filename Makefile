@@ -20,7 +20,7 @@ release:
 
 # The whole suite, from a fresh machine that has a Rust toolchain.
 test: setup check
-	$(CARGO) test --locked --no-fail-fast
+	CARGO="$(CARGO)" sh tests/run.sh
 
 # The released versions beside this one. Each is a row in tests/golden/baselines.rs.
 RELEASED ?= 8a78954 035225a
