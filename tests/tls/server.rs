@@ -45,6 +45,8 @@ fn curl_and_openssl_get_tls_1_2_and_1_3_and_nothing_else() {
         (format!("{openssl} -tls1_2"), 0, "closed\n"),
         (format!("{openssl} -tls1_3 -sess_out session"), 0, "closed\n"),
         (format!("{openssl} -tls1_3 -sess_in session"), 0, "Reused, TLSv1.3"),
+        (format!("{openssl} -groups X25519:P-256:P-384"), 0, "secp384r1"),
+        (format!("{openssl} -groups X25519"), 0, "X25519"),
         (format!("{openssl} -tls1_1 -cipher DEFAULT@SECLEVEL=0"), 1, "alert"),
         (format!("{openssl} -tls1_2 -cipher ECDHE-ECDSA-AES128-SHA"), 1, "alert handshake failure"),
         (format!("{CURL} {job} http://{at}/v1/jobs"), 0, r#""https_required"} status 400"#),
