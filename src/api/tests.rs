@@ -339,13 +339,13 @@ impl World {
         let entry = Entry::decode(index, Epoch(1), kind, store::SCHEMA, &payload);
         assert_eq!(entry.unwrap().record, record);
         assert!(!matches!(self.apply(record), store::StateChange::Void(_)));
-        if let OnApplied::Stored(StoredJobResponse { run_once, .. }) = &mut then {
-            if wanted {
-                *run_once = RunOnce::Done;
-                let job = lock.job(&self.state).unwrap();
-                let claim = claim_manually(&self.view(), job).unwrap();
-                self.apply(keyed(claim, key));
-            }
+        if let OnApplied::Stored(StoredJobResponse { run_once, .. }) = &mut then
+            && wanted
+        {
+            *run_once = RunOnce::Done;
+            let job = lock.job(&self.state).unwrap();
+            let claim = claim_manually(&self.view(), job).unwrap();
+            self.apply(keyed(claim, key));
         }
         applied(&self.view().within(&scope), &lock, then, self.state.applied())
     }

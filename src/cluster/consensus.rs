@@ -153,10 +153,10 @@ impl Consensus {
     pub fn log_durable(&mut self, last: Index, generation: u64, now: Now) {
         self.now = now;
         self.log.log_durable(last, generation);
-        if let Some(leadership) = &mut self.log.leadership {
-            if self.log.durable > leadership.written.0 {
-                leadership.written = (self.log.durable, now.mono);
-            }
+        if let Some(leadership) = &mut self.log.leadership
+            && self.log.durable > leadership.written.0
+        {
+            leadership.written = (self.log.durable, now.mono);
         }
         self.commit();
         self.settle();
@@ -173,10 +173,10 @@ impl Consensus {
     /// # Panics
     /// When this node does not lead.
     pub fn append(&mut self) -> EntryId {
-        if let Some(leadership) = &mut self.log.leadership {
-            if self.log.durable == self.log.shape.last().index {
-                leadership.written = (self.log.durable, self.now.mono);
-            }
+        if let Some(leadership) = &mut self.log.leadership
+            && self.log.durable == self.log.shape.last().index
+        {
+            leadership.written = (self.log.durable, self.now.mono);
         }
         self.log.append()
     }

@@ -10,10 +10,10 @@ use crate::{key_value, settings, text};
 pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {
     let (entries, mut errors) = key_value::parse(name, bytes, setting);
     let content = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
-    if let Some((why, error)) = key_value::format_of_dkron(content).zip(errors.first_mut()) {
-        if error.message.ends_with(why) {
-            error.message += &dkron::translation(&String::from_utf8_lossy(content));
-        }
+    if let Some((why, error)) = key_value::format_of_dkron(content).zip(errors.first_mut())
+        && error.message.ends_with(why)
+    {
+        error.message += &dkron::translation(&String::from_utf8_lossy(content));
     }
     let place = |line, column| SettingSource::File(name.into(), line, column);
     let given = entries.into_iter().map(|entry| GivenSetting {

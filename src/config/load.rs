@@ -250,11 +250,11 @@ impl Sum {
         let notifications = self.found.notifications(values, world);
         let job_env = pass_env::choose(values, &world.variables, &mut self.found);
         self.found.unused_proxies(&job_env, world);
-        if let Some(given) = values.given("spool-dir") {
-            if values.flag("own-launcher") == Some(false) {
-                let what = "is for an agent with own-launcher; write it into the policy file";
-                self.found.add_error(given, what);
-            }
+        if let Some(given) = values.given("spool-dir")
+            && values.flag("own-launcher") == Some(false)
+        {
+            let what = "is for an agent with own-launcher; write it into the policy file";
+            self.found.add_error(given, what);
         }
         let usual = if world.is_first_process { CONTAINER_WAIT } else { LEAVE_TIMEOUT };
         let leave_timeout = values.duration("leave-timeout").unwrap_or(usual);
@@ -333,11 +333,11 @@ impl Sum {
         for (given, value) in
             ["tag", "datacenter", "region"].iter().flat_map(|name| values.all(name))
         {
-            if let Value::Pair(key, value) = value {
-                if tags.insert(key.clone(), value.clone()).is_some() {
-                    let what = format!("the key {} is given twice", quoted(key));
-                    self.found.add_error(given, what);
-                }
+            if let Value::Pair(key, value) = value
+                && tags.insert(key.clone(), value.clone()).is_some()
+            {
+                let what = format!("the key {} is given twice", quoted(key));
+                self.found.add_error(given, what);
             }
         }
         tags.into_iter().collect()

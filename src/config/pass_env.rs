@@ -77,15 +77,15 @@ pub(super) fn choose(
         }
     }
     let bytes: usize = texts.iter().map(|(name, value)| name.len() + value.len() + 2).sum();
-    if let Some((given, _)) = values.all("pass-env").next() {
-        if texts.len() > PASSED_MAX || bytes > PASSED_MAX_BYTES {
-            let count = texts.len();
-            let why = format!(
-                "{count} variables with {bytes} bytes are too many; at most {PASSED_MAX} with \
-                 {PASSED_MAX_BYTES} bytes are passed to jobs"
-            );
-            found.add_error(given, why);
-        }
+    if let Some((given, _)) = values.all("pass-env").next()
+        && (texts.len() > PASSED_MAX || bytes > PASSED_MAX_BYTES)
+    {
+        let count = texts.len();
+        let why = format!(
+            "{count} variables with {bytes} bytes are too many; at most {PASSED_MAX} with \
+             {PASSED_MAX_BYTES} bytes are passed to jobs"
+        );
+        found.add_error(given, why);
     }
     texts
 }

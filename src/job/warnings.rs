@@ -73,10 +73,11 @@ pub fn lasting(stored: &[u8], has_node: TagLookup<'_>) -> Vec<String> {
     let keys = ["command", "shell", "tags", "executor"];
     let [command, shell, tags, executor] = canonical::peek(stored, keys);
     let mut warnings = Vec::new();
-    if may_need_warning(command) && executor == b"\"shell\"" {
-        if let Ok(command) = serde_json::from_slice::<String>(command) {
-            warnings.extend(about_command(&command, shell != b"false"));
-        }
+    if may_need_warning(command)
+        && executor == b"\"shell\""
+        && let Ok(command) = serde_json::from_slice::<String>(command)
+    {
+        warnings.extend(about_command(&command, shell != b"false"));
     }
     if tags != b"{}" && !has_node(tags) {
         warnings.push(about_tags(&serde_json::from_slice(tags).unwrap_or_default()));

@@ -15,10 +15,10 @@ impl Node {
         while !self.core.state.is_applying() {
             let core = &mut self.core;
             let Some(entry) = core.log.pop(core.committed, &core.state) else { break };
-            if let Record::Checkpoint { previous } = entry.record {
-                if !core.has_same_snapshot(previous) {
-                    return;
-                }
+            if let Record::Checkpoint { previous } = entry.record
+                && !core.has_same_snapshot(previous)
+            {
+                return;
             }
             core.forwards.compare(&entry);
             let notes = match self.leader {
@@ -76,11 +76,11 @@ impl Node {
             core.begin_snapshot();
         }
         let elected = core.consensus.election().leads();
-        if let (StateChange::EpochStarted(_), Some(epoch)) = (&change, elected) {
-            if epoch == core.state.epoch() {
-                self.leader = Some(Leader::new(core, epoch));
-                return;
-            }
+        if let (StateChange::EpochStarted(_), Some(epoch)) = (&change, elected)
+            && epoch == core.state.epoch()
+        {
+            self.leader = Some(Leader::new(core, epoch));
+            return;
         }
         if core.is_scheduled {
             core.update_scheduler(&change);

@@ -61,11 +61,11 @@ impl Node {
         (logs.journal_bytes, logs.outputs_old) = (disk.journal_bytes, disk.outputs_old);
         let due = core.settings.values.snapshot_bytes.max(disk.snapshot_bytes).max(logs.not_below);
         let is_due = disk.journal_bytes > due && logs.taking.is_none();
-        if let Some(leader) = self.leader.as_mut().filter(|_| is_due) {
-            if leader.checkpoint <= core.state.applied() {
-                let previous = logs.made;
-                leader.checkpoint = core.append(Record::Checkpoint { previous }, BY_NODE);
-            }
+        if let Some(leader) = self.leader.as_mut().filter(|_| is_due)
+            && leader.checkpoint <= core.state.applied()
+        {
+            let previous = logs.made;
+            leader.checkpoint = core.append(Record::Checkpoint { previous }, BY_NODE);
         }
         // Batches from before the last rewrite still report the old length.
         let is_news = disk.ticket > core.checkpoints.runs_compacted_after;

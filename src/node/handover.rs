@@ -103,10 +103,10 @@ impl Leader {
             core.reply(request, api::unavailable(api::ErrorCode::NoLeader, sentence));
             if matches!(core.leaving, Leaving::Registry { .. }) {
                 core.append(Record::Node(core.registration()), BY_NODE);
-            } else if let Some(next) = self.next_config(core) {
-                if !next.voters.contains(core.identity.node) {
-                    core.configure(next);
-                }
+            } else if let Some(next) = self.next_config(core)
+                && !next.voters.contains(core.identity.node)
+            {
+                core.configure(next);
             }
             return;
         }

@@ -52,10 +52,10 @@ impl Node {
         let (core, leader) = (&mut self.core, self.leader.as_mut());
         match message {
             PeerMessage::Consensus(mut envelope) => {
-                if let Message::Append(append) = &mut envelope.message {
-                    if core.transfers.is_whole() {
-                        append.records.clear();
-                    }
+                if let Message::Append(append) = &mut envelope.message
+                    && core.transfers.is_whole()
+                {
+                    append.records.clear();
                 }
                 core.consensus.handle(from, envelope, core.now);
                 core.server_heard(from);

@@ -120,15 +120,15 @@ impl Unapplied {
             self.records.shrink_to(KEPT_ROOM);
             return Some(entry);
         }
-        if let Some(job) = job_affected(&entry.record, state) {
-            if self.jobs.get(&job) == Some(&entry.index) {
-                self.jobs.remove(&job);
-            }
+        if let Some(job) = job_affected(&entry.record, state)
+            && self.jobs.get(&job) == Some(&entry.index)
+        {
+            self.jobs.remove(&job);
         }
-        if let Some(job) = job_completed(&entry.record, state) {
-            if self.completed.get(&job) == Some(&entry.index) {
-                self.completed.remove(&job);
-            }
+        if let Some(job) = job_completed(&entry.record, state)
+            && self.completed.get(&job) == Some(&entry.index)
+        {
+            self.completed.remove(&job);
         }
         Some(entry)
     }

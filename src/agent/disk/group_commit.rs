@@ -48,10 +48,8 @@ impl WriteGroup {
             done => return (done, false),
         }
         let has_room = room.release(&mut files.storage) || has_snapshot;
-        if has_snapshot {
-            if let Err(error) = files.journal.snapshot_abort(&mut files.storage) {
-                return (Err(error), false);
-            }
+        if has_snapshot && let Err(error) = files.journal.snapshot_abort(&mut files.storage) {
+            return (Err(error), false);
         }
         let done = if has_room { self.write(files) } else { Err(WriteError::NoSpace) };
         (done, has_snapshot)

@@ -78,11 +78,11 @@ impl<'o> Printer<'o> {
         let mut inspection = begun.map_err(|error| error.to_string())?;
         let (mut replay, secrets) = (Replay::new(), self.secrets);
         let mut visit = |item: JournalItem<'_>| {
-            if let JournalItem::Record(_) = item {
-                if let Some(entry) = replay.take(item)? {
-                    let index = entry.index.0;
-                    self.record(index, || entry_json(&entry, secrets));
-                }
+            if let JournalItem::Record(_) = item
+                && let Some(entry) = replay.take(item)?
+            {
+                let index = entry.index.0;
+                self.record(index, || entry_json(&entry, secrets));
             }
             Ok(())
         };

@@ -65,10 +65,10 @@ fn times(seconds: u64, minutes: u64, hours: u64) -> Vec<String> {
 fn minutes_text(calendar: &Calendar) -> String {
     let minutes = Pattern::of(Field::Minute, calendar.plain(Field::Minute));
     let hours = calendar.plain(Field::Hour);
-    if let ([(from, to)], true) = (runs(hours).as_slice(), minutes.is_even) {
-        if !calendar.is_full(Field::Hour) {
-            return minutes.head + &from_to((*from, minutes.first), (*to, minutes.last));
-        }
+    if let ([(from, to)], true) = (runs(hours).as_slice(), minutes.is_even)
+        && !calendar.is_full(Field::Hour)
+    {
+        return minutes.head + &from_to((*from, minutes.first), (*to, minutes.last));
     }
     let whole = minutes.is_even && minutes.first == 0 && calendar.is_full(Field::Hour);
     let text = minutes.with_start();

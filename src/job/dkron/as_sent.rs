@@ -72,16 +72,16 @@ impl SentValues {
         }
         let masked = self.masked();
         let processors = request.get_mut("processors");
-        if let (Some(processors), Some(stored)) = (processors, self.get("processors")) {
-            if Some(&*processors) == masked.get("processors") {
-                processors.clone_from(stored);
-            }
+        if let (Some(processors), Some(stored)) = (processors, self.get("processors"))
+            && Some(&*processors) == masked.get("processors")
+        {
+            processors.clone_from(stored);
         }
         let env = request.get_mut(CONFIG).and_then(|config| config.get_mut("env"));
-        if let (Some(env), Some(stored)) = (env, self.env()) {
-            if env.as_str() == masked.env() {
-                *env = stored.into();
-            }
+        if let (Some(env), Some(stored)) = (env, self.env())
+            && env.as_str() == masked.env()
+        {
+            *env = stored.into();
         }
     }
 }

@@ -31,10 +31,10 @@ pub(super) fn match_keys<'k>(
     let others: Vec<String> = object.keys().filter(has_capital).cloned().collect();
     for key in others {
         let known = known.clone().find(|known| known.eq_ignore_ascii_case(&key));
-        if let Some(known) = known.filter(|known| !object.contains_key(*known)) {
-            if let Some(value) = object.remove(&key) {
-                object.insert(known.to_owned(), value);
-            }
+        if let Some(known) = known.filter(|known| !object.contains_key(*known))
+            && let Some(value) = object.remove(&key)
+        {
+            object.insert(known.to_owned(), value);
         }
     }
 }

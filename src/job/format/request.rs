@@ -139,11 +139,11 @@ impl Draft {
             Some(Value::String(name)) => Some(name.as_str()),
             Some(other) => return Err(invalid(format!("must be a string, not {}", kind(other)))),
         };
-        if let (Some(body), Some(path)) = (body_name, path_name) {
-            if body != path {
-                let (body, path) = (quoted(body), quoted(path));
-                return Err(invalid(format!("{body} differs from {path} in the path")));
-            }
+        if let (Some(body), Some(path)) = (body_name, path_name)
+            && body != path
+        {
+            let (body, path) = (quoted(body), quoted(path));
+            return Err(invalid(format!("{body} differs from {path} in the path")));
         }
         let Some(name) = body_name.or(path_name) else {
             let near = misspelt("name", &self.object);

@@ -123,10 +123,10 @@ impl World {
                 machine.founding.iter_mut().for_each(|founding| founding.kept(now));
             }
             let is_due = |at: Mono| at <= now.mono;
-            if let Some(founding) = &mut machine.founding {
-                if founding.poll_timeout().is_some_and(is_due) {
-                    founding.tick(now);
-                }
+            if let Some(founding) = &mut machine.founding
+                && founding.poll_timeout().is_some_and(is_due)
+            {
+                founding.tick(now);
             }
             self.act(at);
         }

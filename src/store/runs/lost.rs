@@ -73,10 +73,10 @@ impl State {
         let known = self.lost_run(run).filter(|_| !report.is_given_up());
         let Some(id) = known else { return StateChange::Void(None) };
         self.save_before(id);
-        if report.end.may_have_started() {
-            if let Some(job) = self.job_mut(id) {
-                job.past_mut().history.tell_late(run, report, index);
-            }
+        if report.end.may_have_started()
+            && let Some(job) = self.job_mut(id)
+        {
+            job.past_mut().history.tell_late(run, report, index);
         }
         self.forget_lost(run);
         StateChange::Ended(id, run)

@@ -355,10 +355,10 @@ impl SnapshotLoader {
 
     fn close_job(&mut self) -> Result<(), SnapshotError> {
         let Some((job, deleted)) = self.current.take() else { return Ok(()) };
-        if let Some(past) = &job.past {
-            if past.history.exceeds(usize::from(job.facts.keep)) {
-                return Err(SnapshotError::Order("more fires than their job keeps"));
-            }
+        if let Some(past) = &job.past
+            && past.history.exceeds(usize::from(job.facts.keep))
+        {
+            return Err(SnapshotError::Order("more fires than their job keeps"));
         }
         let State { open, owed, lost, .. } = &mut self.state;
         let is_other = job.open_runs().any(|run| open.insert(run, job.id).is_some())

@@ -145,10 +145,11 @@ impl State {
 
     /// Saves a response that is about to be dropped, if the unfinished snapshot still needs it.
     pub(super) fn save_response(&mut self, index: Index, answered: StoredResponse) {
-        if let Some(cursor) = &mut self.cursor {
-            if index <= cursor.walk.index() && cursor.place <= SnapshotPosition::Response(index) {
-                cursor.dropped.insert(index, answered);
-            }
+        if let Some(cursor) = &mut self.cursor
+            && index <= cursor.walk.index()
+            && cursor.place <= SnapshotPosition::Response(index)
+        {
+            cursor.dropped.insert(index, answered);
         }
     }
 

@@ -46,10 +46,9 @@ pub(super) fn wait_until_ready(
         };
         if let Some(problem) =
             problems.iter().find(|it| it.code.raw() == ProblemKind::NotJoined.code())
+            && !LocalNode::ask(cx).is_ok_and(|node| is_wanted(&node))
         {
-            if !LocalNode::ask(cx).is_ok_and(|node| is_wanted(&node)) {
-                return Err(Failure::refused(problem.message.to_string()));
-            }
+            return Err(Failure::refused(problem.message.to_string()));
         }
         if let Some(node) = ready.then(|| LocalNode::ask(cx).ok()).flatten().filter(is_wanted) {
             return Ok(Step::Done(node));

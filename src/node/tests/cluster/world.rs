@@ -531,12 +531,12 @@ impl World {
             println!("  {:.3}: n{} hears n{}: {what}", self.t as f64 / 1e9, to + 1, from + 1);
         }
         let from = self.machines[from].id;
-        if let PeerMessage::Session(message) = &message {
-            if let SessionBody::Order(order) = &message.body {
-                let machine = &mut self.machines[to];
-                if order.epoch >= machine.disk.runs_epoch() {
-                    machine.orders.insert(order.spawn.run, order.epoch);
-                }
+        if let PeerMessage::Session(message) = &message
+            && let SessionBody::Order(order) = &message.body
+        {
+            let machine = &mut self.machines[to];
+            if order.epoch >= machine.disk.runs_epoch() {
+                machine.orders.insert(order.spawn.run, order.epoch);
             }
         }
         self.input(to, Input::Peer(from, message));
