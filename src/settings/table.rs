@@ -108,7 +108,7 @@ settings! {
     Setting::new("socket-role", "WHO ROLE", ValueKind::SocketRole).up_to(SOCKET_ROLES_MAX).help(
         "The role of a user or of the members of a group at the Unix sockets, as in \
          \"user:alice write\" or \"group:ops run\". Several roles add up. The roles are those of \
-         anonymous, audit and own. audit is read with the audit log. own allows to see and change \
+         anonymous, audit and own. audit is read with the audit log. own may see and change \
          only the jobs that run as the caller on this node. root and the user of the agent always \
          have the role admin. A name may contain spaces. Names are looked up every 30 seconds; one \
          that is not found has no role.",

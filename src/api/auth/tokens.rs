@@ -83,7 +83,7 @@ impl TokenRights {
     /// What both allow; `None` if they have different scopes.
     fn shared_with(&self, other: &Self) -> Option<Self> {
         let (scope, rest) = if self.scope.is_limited() { (self, other) } else { (other, self) };
-        // A user in the scope also allows to change that user's jobs, which is not always less.
+        // A user in the scope also permits changes to that user's jobs, which is not always less.
         let is_wider = scope.scope.user().is_some() && rest.role == Role::Write;
         let is_within = scope.scope == rest.scope || !(rest.scope.is_limited() || is_wider);
         is_within.then(|| Self {
