@@ -8,23 +8,31 @@ use super::router::table::not_taken;
 use crate::http::{Body, Method, Request, Response};
 use crate::rng::stable_hash;
 
-/// All files of the dashboard. The first one is the page itself.
-pub(super) static FILES: [(&str, &str); 15] = [
-    ("index.html", include_str!("../../ui/index.html")),
-    ("api.js", include_str!("../../ui/api.js")),
-    ("dom.js", include_str!("../../ui/dom.js")),
-    ("edit.js", include_str!("../../ui/edit.js")),
-    ("icon.svg", include_str!("../../ui/icon.svg")),
-    ("job.js", include_str!("../../ui/job.js")),
-    ("jobs.js", include_str!("../../ui/jobs.js")),
-    ("main.js", include_str!("../../ui/main.js")),
-    ("nodes.js", include_str!("../../ui/nodes.js")),
-    ("now.js", include_str!("../../ui/now.js")),
-    ("page.js", include_str!("../../ui/page.js")),
-    ("run.js", include_str!("../../ui/run.js")),
-    ("runs.js", include_str!("../../ui/runs.js")),
-    ("style.css", include_str!("../../ui/style.css")),
-    ("text.js", include_str!("../../ui/text.js")),
+macro_rules! files {
+    ($($name:literal,)*) => { &[$(($name, include_str!(concat!("../../ui/", $name))),)*] };
+}
+
+/// The name and the text of each file of the dashboard. The first one is the page itself.
+pub(super) static FILES: &[(&str, &str)] = files![
+    "index.html",
+    "api.js",
+    "dom.js",
+    "edit.js",
+    "form-controls.js",
+    "form-fields.js",
+    "form-preview.js",
+    "form.css",
+    "icon.svg",
+    "job.js",
+    "jobs.js",
+    "main.js",
+    "nodes.js",
+    "now.js",
+    "page.js",
+    "run.js",
+    "runs.js",
+    "style.css",
+    "text.js",
 ];
 
 /// What each file is sent with. A browser then runs only the scripts of this directory, sends

@@ -37,9 +37,9 @@ fn the_table_has_every_file_of_the_folder() {
 
 #[test]
 fn the_editor_has_a_field_for_every_key_of_a_job() {
-    let (_, editor) = FILES.iter().find(|(name, _)| *name == "edit.js").unwrap();
-    let groups = editor.split("const GROUPS = {").nth(1).unwrap().split("};").next().unwrap();
-    let shown: BTreeSet<&str> = groups.split(['"', ' ']).collect();
+    let form = FILES.iter().filter(|(name, _)| ["edit.js", "form-fields.js"].contains(name));
+    let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && letter != '_';
+    let shown: BTreeSet<&str> = form.flat_map(|(_, text)| text.split(is_separator)).collect();
     for field in FIELDS.iter().filter(|field| field.key != "name") {
         assert!(shown.contains(field.key), "{}", field.key);
     }
@@ -47,7 +47,7 @@ fn the_editor_has_a_field_for_every_key_of_a_job() {
 
 #[test]
 fn every_file_is_served_to_everybody_with_its_type_and_its_tag() {
-    for (name, text) in FILES {
+    for (name, text) in FILES.iter().copied() {
         let kind = match name.rsplit_once('.').unwrap().1 {
             "html" => "text/html; charset=utf-8",
             "css" => "text/css; charset=utf-8",

@@ -1,0 +1,1 @@
+// The controls with which the job form edits each kind of value.

@@ -1,0 +1,1 @@
+// The fields of the job form: their groups, labels and hints.
