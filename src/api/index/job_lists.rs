@@ -14,6 +14,7 @@ use super::order::{Order, Rank};
 use crate::api::response::paging::JobQuery;
 use crate::api::runs::query::RunQuery;
 use crate::api::status::attention;
+use crate::api::status::period::Period;
 use crate::api::{ApiView, Scope};
 use crate::ident::JobId;
 use crate::schedule::Budget;
@@ -23,8 +24,8 @@ use crate::time::{Mono, Second};
 /// Most lists that are kept.
 const LISTS_MAX: usize = 16;
 /// Most jobs in all lists together, each of which takes about 120 bytes: the three lists of the
-/// summary, with as many jobs as there may be.
-const ENTRIES_MAX: usize = 3 * JOBS_MAX + DELETED_MAX;
+/// summary and that of the lanes, with as many jobs as there may be.
+const ENTRIES_MAX: usize = 4 * JOBS_MAX + DELETED_MAX;
 /// How long a list is kept after the last request for it.
 const UNUSED_MAX: Duration = Duration::from_secs(60);
 
@@ -37,6 +38,8 @@ pub(in crate::api) enum ListQuery {
     Runs(RunQuery),
     /// For the jobs that need attention, in the order of the time from which they do.
     Attention { is_paused: bool },
+    /// For the lanes of a timeline: all jobs, by what has happened to them in the period.
+    Lanes(Period),
 }
 
 impl ListQuery {
@@ -46,6 +49,7 @@ impl ListQuery {
             Self::Jobs(query) => query.rank(view, job, budget),
             Self::Runs(query) => query.rank(view, job, budget),
             Self::Attention { is_paused } => attention::rank(view, job, *is_paused, budget),
+            Self::Lanes(period) => Some(period.rank(view, job, budget)),
         }
     }
 
@@ -114,7 +118,9 @@ impl SortedJobs {
     /// Gives a job the place that it has now.
     fn update(&mut self, view: &ApiView<'_>, id: JobId, budget: &mut Budget) {
         let job = match self.query {
-            ListQuery::Jobs(_) | ListQuery::Attention { .. } => view.state.job(id),
+            ListQuery::Jobs(_) | ListQuery::Attention { .. } | ListQuery::Lanes(_) => {
+                view.state.job(id)
+            }
             ListQuery::Runs(_) => view.state.job_or_deleted(id),
         };
         budget.spend(1);

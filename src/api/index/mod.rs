@@ -4,12 +4,13 @@
 //! requests it, in steps that delay no due job, and is then kept up to date by each record.
 //!
 //! `job_lists` keeps lists of jobs, each in an `order`. `due_times`, with its `due_counter`, and
-//! `ended_runs` keep the counts of the timeline.
+//! `ended_runs` keep the counts of the timeline, and `metadata_counts` those of the metadata.
 
 pub(super) mod due_counter;
 pub(super) mod due_times;
 pub(super) mod ended_runs;
 pub(super) mod job_lists;
+pub(super) mod metadata_counts;
 pub(super) mod order;
 
 use super::ApiView;
@@ -18,6 +19,7 @@ use crate::store::{State, StateChange};
 use due_times::{DueTimes, Steps};
 use ended_runs::EndedRuns;
 use job_lists::{JobLists, ListQuery};
+use metadata_counts::SharedMetadata;
 use order::Order;
 
 /// What must be read from the state before a request can be served.
@@ -29,6 +31,8 @@ pub(super) enum Need {
     Timeline(Steps),
     /// The number of jobs that are due in this second.
     Second(Steps),
+    /// The numbers of jobs by their metadata.
+    Metadata,
 }
 
 /// What a task waits for.
@@ -53,6 +57,7 @@ pub struct Overview {
     pub(super) ended: EndedRuns,
     pub(super) due: DueTimes,
     pub(super) due_at_once: DueTimes,
+    pub(super) metadata: SharedMetadata,
 }
 
 impl Overview {
@@ -71,6 +76,7 @@ impl Overview {
                 self.ended.step(view, budget) && self.due.fill(view, steps, budget)
             }
             Need::Second(steps) => self.due_at_once.fill(view, steps, budget),
+            Need::Metadata => self.metadata.fill(view, budget),
         }
     }
 

@@ -239,7 +239,8 @@ impl JobQuery {
     }
 }
 
-fn is_failing(job: &Job) -> bool {
+/// Whether `job` is enabled, and some run of its last fire has failed.
+pub(in crate::api) fn is_failing(job: &Job) -> bool {
     let has_failed = matches!(job.counts().status, Status::Failed | Status::PartiallyFailed);
     has_failed && !job.facts.disabled
 }

@@ -47,7 +47,7 @@ pub(in crate::api) fn start(
 
 impl Search {
     /// The number of values of [`Search::queue`].
-    pub const QUEUES: usize = 4;
+    pub const QUEUES: usize = 5;
 
     /// The queue in which this search must wait. Searches that fill the same cache would displace
     /// each other's results, so only the first of a queue may be prepared.
@@ -56,7 +56,8 @@ impl Search {
             Some(Need::List(_)) => 0,
             Some(Need::Timeline(_)) => 1,
             Some(Need::Second(_)) => 2,
-            None => 3,
+            Some(Need::Metadata) => 3,
+            None => 4,
         }
     }
 

@@ -23,10 +23,11 @@ use crate::api::cluster::{audit, operations, voters};
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::jobs::{edit, notify, preview, trigger, why};
 use crate::api::runs::{all_jobs, output};
-use crate::api::status::{summary, timeline};
+use crate::api::status::{lanes, metadata, summary, timeline};
 use crate::api::types::{
-    AllowedMethods, AttentionItem, AuditItem, Explanation, Health, Identity, JsonStr, NodeStatus,
-    NotifyResult, PauseState, RestoredJob, Summary, Timeline, UpcomingJob, VoterList,
+    AllowedMethods, AttentionItem, AuditItem, Explanation, Health, Identity, JsonStr, Lanes,
+    MetadataSummary, NodeStatus, NotifyResult, PauseState, RestoredJob, Summary, Timeline,
+    UpcomingJob, VoterList,
 };
 use crate::api::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 use crate::http::{Method, Request, Response};
@@ -49,10 +50,17 @@ impl RouteMatch {
 
 /// All routes. A request for a listed path with an unlisted method gets the response 405.
 pub(in crate::api) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
-    [jobs_routes(), execution_routes(), cluster_routes(), data_routes(), audit_routes()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        jobs_routes(),
+        execution_routes(),
+        overview_routes(),
+        cluster_routes(),
+        data_routes(),
+        audit_routes(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 });
 
 fn jobs_routes() -> Vec<Route> {
@@ -182,6 +190,18 @@ fn execution_routes() -> Vec<Route> {
             .does("List the open runs of all jobs", Filtered)
             .takes(&PAGE)
             .takes(&[OPEN_RUN_SORT, OUTPUT_MAX, FIELDS]),
+    ]
+}
+
+fn overview_routes() -> Vec<Route> {
+    let spans = json::<Lanes>("the runs and due times of each job");
+    let counts = json::<MetadataSummary>("the values of each key, with their numbers of jobs");
+    vec![
+        reads("/v1/timeline/lanes", spans, lanes::show)
+            .does("Show the runs and due times of each job, jobs with problems first", Filtered)
+            .takes(&[START, END, FROM, REACHES, LOCAL_ZONE, JOB]),
+        reads("/v1/metadata", counts, metadata::show)
+            .does("Count the jobs and the failing jobs by set and by metadata", Filtered),
     ]
 }
 

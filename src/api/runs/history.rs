@@ -37,7 +37,7 @@ pub(in crate::api) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>>
 }
 
 /// The id of an execution.
-pub(super) fn id_of(view: &ApiView<'_>, shown: &Shown<'_>) -> String {
+pub(in crate::api) fn id_of(view: &ApiView<'_>, shown: &Shown<'_>) -> String {
     match shown {
         Shown::Run(execution) => execution_id(view.state, execution.id()),
         Shown::Skip(index, _, _) => format!("{index}-skip"),

@@ -97,7 +97,7 @@ impl Shown<'_> {
     }
 
     /// When the run ended, or when the due times were skipped; `None` while the run is open.
-    pub(super) fn finished_at(&self) -> Option<Wall> {
+    pub(in crate::api) fn finished_at(&self) -> Option<Wall> {
         match self {
             Shown::Run(execution) => match execution.run.state {
                 RunState::Open | RunState::Queued => None,

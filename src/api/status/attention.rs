@@ -8,9 +8,11 @@ use std::rc::Rc;
 
 use crate::api::ApiView;
 use crate::api::index::order::Rank;
+use crate::api::runs::history::{id_of, newest_first};
+use crate::api::runs::render::Shown;
 use crate::api::types::AttentionItem;
 use crate::schedule::{Budget, JobHealth, RecentRuns};
-use crate::store::Job;
+use crate::store::{FinalState, Job};
 use crate::time::{Second, Wall};
 
 /// What is wrong with a job, or will be from these times on.
@@ -21,6 +23,8 @@ pub(in crate::api) struct JobAlerts {
     failing_since: Option<Second>,
     late_since: Option<Second>,
     long_since: Option<Second>,
+    /// See [`JobAlerts::with_execution`].
+    execution_id: Option<String>,
 }
 
 impl JobAlerts {
@@ -31,6 +35,7 @@ impl JobAlerts {
             failures_in_a_row: self.failures,
             late_since: self.late_since.map(Second::wall),
             long_since: self.long_since.map(Second::wall),
+            execution_id: self.execution_id.as_deref().map(Into::into),
         }
     }
 
@@ -53,7 +58,16 @@ impl JobAlerts {
             failing_since: failing_since.map(Wall::second),
             late_since: health.late_from,
             long_since: health.long_from,
+            execution_id: None,
         })
+    }
+
+    /// Adds the run that shows the problem: the newest failure, or else the oldest open run.
+    pub(super) fn with_execution(self, view: &ApiView<'_>, job: &Job) -> Self {
+        let failure = self.failing_since.and_then(|_| newest_first(job).find(has_failed));
+        let open = self.long_since.and_then(|_| job.execution(job.open_runs().next()?));
+        let execution_id = failure.or(open.map(Shown::Run)).map(|shown| id_of(view, &shown));
+        Self { execution_id, ..self }
     }
 
     fn first(&self) -> Option<Second> {
@@ -70,4 +84,14 @@ pub(in crate::api) fn rank(
 ) -> Option<Rank> {
     let first = JobAlerts::of(view, job, Second(i64::MAX), is_paused, budget)?.first()?;
     Some(Rank { number: first.0, text: job.name.clone() })
+}
+
+/// Whether a run counts as a failure of its job.
+fn has_failed(shown: &Shown<'_>) -> bool {
+    let Shown::Run(execution) = shown else { return false };
+    execution.run.outcome().is_some_and(|ending| {
+        ending.end != FinalState::Succeeded
+            && ending.end.may_have_started()
+            && !ending.is_replaced()
+    })
 }

@@ -1,7 +1,10 @@
-//! The routes about all jobs at once: the `summary`, the `timeline`, and the jobs that need
-//! `attention`.
+//! The routes about all jobs at once: the `summary`, the `timeline` and its `lanes` for a
+//! `period`, the jobs that need `attention`, and their `metadata`.
 
 pub(super) mod attention;
 mod blocked;
+pub(super) mod lanes;
+pub(super) mod metadata;
+pub(super) mod period;
 pub(super) mod summary;
 pub(super) mod timeline;

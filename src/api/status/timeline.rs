@@ -190,8 +190,9 @@ impl Troubles {
         while self.found.len() < self.page.items_needed() {
             let Some((_, id)) = next_within(budget, jobs)? else { break };
             budget.spend(1);
-            let job = view.job(id);
-            self.found.extend(job.and_then(|job| JobAlerts::of(view, job, now, is_paused, budget)));
+            let Some(job) = view.job(id) else { continue };
+            let alerts = JobAlerts::of(view, job, now, is_paused, budget);
+            self.found.extend(alerts.map(|alerts| alerts.with_execution(view, job)));
         }
         Ok(self.page.window(self.found.drain(..)))
     }

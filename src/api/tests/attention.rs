@@ -38,10 +38,14 @@ fn jobs_that_fail_are_late_or_hang_are_listed_newest_first() {
     wait(&mut world, 10);
     run(&mut world, "bad", FinalState::TimedOut);
     world.body("POST /v1/jobs/hangs", 200);
-    let bad = r#"{"job_name":"bad","failing_since":"2026-06-01T12:00:01Z","failures_in_a_row":2}"#;
+    let bad = concat!(
+        r#"{"job_name":"bad","failing_since":"2026-06-01T12:00:01Z","failures_in_a_row":2,"#,
+        r#""execution_id":"23-n1-1"}"#
+    );
     world.talk(&[("GET /v1/attention", &format!("200 | X-Total-Count: 1 | = [{bad}]"))]);
     wait(&mut world, 1);
-    let hangs = r#"{"job_name":"hangs","long_since":"2026-06-01T12:11:00Z"}"#;
+    let hangs =
+        r#"{"job_name":"hangs","long_since":"2026-06-01T12:11:00Z","execution_id":"25-n1-1"}"#;
     world.talk(&[
         ("GET /v1/attention", &format!("200 | X-Total-Count: 2 | = [{hangs},{bad}]")),
         ("GET /v1/attention?_end=1", &format!("200 | -X-Total-Count | = [{hangs}]")),
@@ -51,7 +55,7 @@ fn jobs_that_fail_are_late_or_hang_are_listed_newest_first() {
     world.body("PATCH /v1/jobs/good\n\n{\"keep\":1}", 201);
     run(&mut world, "good", FinalState::Failed);
     run(&mut world, "good", FinalState::Failed);
-    let good = r#"{"job_name":"good","failing_since":"2026-06-01T12:00:01Z"}"#;
+    let good = r#"{"job_name":"good","failing_since":"2026-06-01T12:00:01Z","execution_id""#;
     world.talk(&[("GET /v1/attention", &format!("200 | ~ {good}"))]);
     world.body("DELETE /v1/jobs/good", 200);
     let (id, due) = (world.state.job_named("late").unwrap().id, NOON.second().plus(3_600));

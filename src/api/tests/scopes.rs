@@ -16,7 +16,7 @@ const THEIRS: &str = r#""run_as_user":"bob","tags":{"node":"n1"},"metadata":{"se
 const LATER: Wall = Wall(NOON.0 + 120_000);
 
 /// Requests that reach other code than the one for each route.
-const MORE: [&str; 18] = [
+const MORE: [&str; 19] = [
     "GET /v1/jobs?_sort=next&fields=name,dependent_jobs,open_runs",
     "GET /v1/jobs?q=hid",
     "GET /v1/jobs?_start=1&_end=2&_order=DESC",
@@ -26,6 +26,7 @@ const MORE: [&str; 18] = [
     "GET /v1/executions?state=all",
     "GET /v1/executions?job=a",
     "GET /v1/timeline?job=a",
+    "GET /v1/timeline/lanes?job=a",
     "GET /v1/schedule/next?schedule=@hourly&explain",
     "POST /v1/jobs/a/run?wait=1s",
     "POST /v1/jobs\n\n{\"name\":\"a\",\"command\":\"x\",\"schedule\":\"@daily\"}",

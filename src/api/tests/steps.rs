@@ -6,6 +6,8 @@ use super::*;
 use crate::api::backup::plan::COMPARED_MAX;
 use crate::api::backup::settle::CHECKED_AT_ONCE;
 use crate::api::index::due_counter::WORK_MAX;
+use crate::api::index::metadata_counts::COUNTED_MAX;
+use crate::api::status::lanes::LANES_MAX;
 use crate::job::Spec;
 use crate::store::{Facts, JobPut};
 
@@ -154,6 +156,37 @@ fn long_histories_are_read_in_steps_also_from_a_cached_list() {
             assert_eq!(check(&mut world, target, 3).as_array().unwrap().len(), items, "{target}");
         }
     }
+}
+
+#[test]
+fn lanes_are_sorted_in_steps_once_and_their_number_is_limited() {
+    let mut world = world_of(5_000, |_| scheduled("* * * * * *"));
+    let first = check(&mut world, "timeline/lanes?_end=1", 10);
+    assert_eq!((&first["jobs"], &first["omitted_jobs"]), (&json!(5_000), &json!(4_999)));
+    world.now.wall.0 += 30_000;
+    assert_eq!(get_while(&mut world, "timeline/lanes?_end=1", |_| {}).0, 1);
+    let most = check(&mut world, &format!("timeline/lanes?_end={LANES_MAX}"), 10);
+    assert_eq!(most["lanes"].as_array().unwrap().len(), LANES_MAX);
+    let beyond = format!("GET /v1/timeline/lanes?_end={}", LANES_MAX + 1);
+    world.talk(&[(&beyond, "400 | ~ at most 200")]);
+}
+
+#[test]
+fn metadata_are_counted_in_steps_and_the_counts_of_many_jobs_are_used_again() {
+    // The value 0 is the most common one, but comes too late to be counted.
+    let value = |number: usize| (COUNTED_MAX - number.min(COUNTED_MAX)).to_string();
+    let metadata = |number| [("id".to_owned(), value(number))].into();
+    let mut world = world_of(5_000, |n| Spec { metadata: metadata(n), ..scheduled("@daily") });
+    let first_value = |world: &mut World| {
+        let (turns, body) = get_while(world, "metadata", |_| {});
+        (turns > 5, body["keys"][0]["values"][0].clone())
+    };
+    let counted = |failing: u64| json!({ "value": "1", "jobs": 1, "failing": failing });
+    assert_eq!(first_value(&mut world), (true, counted(0)));
+    run_all(&mut world, Some(FinalState::Failed));
+    assert_eq!(first_value(&mut world), (false, counted(0)));
+    world.now.mono = world.now.mono + Duration::from_secs(2);
+    assert_eq!(first_value(&mut world), (true, counted(1)));
 }
 
 #[test]

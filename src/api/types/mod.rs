@@ -25,7 +25,8 @@ pub use jobs::{DeletedJob, Explanation, Job, NotifyResult, SchedulePreview};
 pub use keyword::Keyword;
 pub use runs::{BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount};
 pub use status::{
-    AttentionItem, BlockedJob, NextJob, Summary, Timeline, TimelineStep, UpcomingJob,
+    AttentionItem, BlockedJob, DueSpan, Lane, Lanes, MetadataKey, MetadataSummary, MetadataValue,
+    NextJob, RunSpan, Summary, Timeline, TimelineStep, UpcomingJob,
 };
 
 pub use crate::json::string::JsonStr;

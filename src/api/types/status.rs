@@ -1,6 +1,6 @@
 //! The responses about all jobs at once.
 
-use super::{BriefExecutions, JsonStr, PauseState};
+use super::{BriefExecutions, ExecutionState, JsonStr, Keyword, PauseState};
 use crate::job::UndeliveredNotification;
 use crate::json::object::{is_default, json_struct};
 use crate::time::Wall;
@@ -55,6 +55,9 @@ json_struct! {
         /// Since when an open run has been taking much longer than usual.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub long_since: Option<Wall>,
+        /// The newest failed run of a failing job, or else the oldest run of one that runs long.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub execution_id: Option<JsonStr<'a>>,
     }
 
     /// A job that cannot run because a node does not respond.
@@ -132,5 +135,93 @@ json_struct! {
         /// Due times that are still to come.
         #[serde(skip_serializing_if = "is_default")]
         pub due: u64,
+    }
+
+    /// The runs and due times of a period, job by job.
+    pub struct Lanes {
+        /// The beginning of the period.
+        pub from: Wall,
+        /// The end of the period.
+        pub until: Wall,
+        /// The number of jobs.
+        pub jobs: usize,
+        /// How many of them have no lane in this response.
+        pub omitted_jobs: usize,
+        /// The lanes, those of jobs with problems first.
+        pub lanes: Vec<Lane>,
+    }
+
+    /// The runs and due times of one job.
+    pub struct Lane {
+        /// The name of the job.
+        pub job_name: JsonStr<'static>,
+        /// Whether the job needs attention, or a run in the period failed or was missed.
+        #[serde(skip_serializing_if = "is_default")]
+        pub problem: bool,
+        /// Whether the job is disabled.
+        #[serde(skip_serializing_if = "is_default")]
+        pub disabled: bool,
+        /// The time in the period before which the history may have dropped runs.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub complete_since: Option<Wall>,
+        /// The runs, and the skipped and missed due times, oldest first.
+        pub runs: Vec<RunSpan>,
+        /// The due times that are still to come.
+        pub due: Vec<DueSpan>,
+    }
+
+    /// One run in a [`Lane`], or several that are close to each other.
+    pub struct RunSpan {
+        /// The id of the execution; of several, that of the worst.
+        pub id: JsonStr<'static>,
+        /// The state of that execution.
+        pub state: Keyword<ExecutionState>,
+        /// The first start, or the first due time that was skipped or missed.
+        pub start: Wall,
+        /// The last end, or the last such due time; omitted while a run is open.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub end: Option<Wall>,
+        /// The number of runs and due times.
+        pub count: u64,
+    }
+
+    /// One due time in a [`Lane`], or several that are close to each other.
+    pub struct DueSpan {
+        /// The first due time.
+        pub start: Wall,
+        /// None of the due times is later than this.
+        pub end: Wall,
+        /// The number of due times.
+        pub count: u64,
+    }
+
+    /// The metadata that jobs have.
+    pub struct MetadataSummary {
+        /// The keys: first `set`, then the others by name.
+        pub keys: Vec<MetadataKey>,
+        /// Whether jobs have further keys.
+        #[serde(skip_serializing_if = "is_default")]
+        pub more_keys: bool,
+    }
+
+    /// One key of a [`MetadataSummary`].
+    pub struct MetadataKey {
+        /// The key.
+        pub key: JsonStr<'static>,
+        /// Its values: first those with the most failing jobs, then those with the most jobs.
+        pub values: Vec<MetadataValue>,
+        /// Whether jobs have further values.
+        #[serde(skip_serializing_if = "is_default")]
+        pub more_values: bool,
+    }
+
+    /// One value of a [`MetadataKey`].
+    pub struct MetadataValue {
+        /// The value.
+        pub value: JsonStr<'static>,
+        /// The number of jobs that have it.
+        pub jobs: u64,
+        /// How many of them are enabled, and have failed in their last run.
+        pub failing: u64,
     }
 }

@@ -1,0 +1,156 @@
+//! Counts the jobs that have each value of each metadata key.
+//!
+//! Counting reads all jobs, so a result is used again: the longer it took, the longer.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::api::ApiView;
+use crate::api::response::paging::is_failing;
+use crate::api::router::params::SET;
+use crate::api::types::{MetadataKey, MetadataSummary, MetadataValue};
+use crate::ident::Index;
+use crate::job::fields::value::Texts;
+use crate::job::format::canonical::peek;
+use crate::schedule::Budget;
+use crate::store::JobCursor;
+use crate::time::Mono;
+
+/// Most keys, one of which is reserved for sets.
+pub(in crate::api) const KEYS_MAX: usize = 32;
+/// Most values of a key that are counted, and most that are shown.
+pub(in crate::api) const COUNTED_MAX: usize = 1_000;
+pub(in crate::api) const SHOWN_MAX: usize = 50;
+/// A longer value is no label that someone would filter by.
+pub(in crate::api) const VALUE_MAX_BYTES: usize = 256;
+/// How long a result is used for each step after the first. A step takes about 2 ms, so counting
+/// takes at most 2 % of the time.
+const USED_PER_STEP: Duration = Duration::from_millis(100);
+
+/// The counts of all jobs, which the callers without a scope share.
+#[derive(Debug, Default)]
+pub(in crate::api) struct SharedMetadata {
+    counter: Option<MetadataCounter>,
+    /// The last result, the newest record when its scan began, and until when it is used after
+    /// further records.
+    result: Option<(MetadataSummary, Index, Mono)>,
+}
+
+impl SharedMetadata {
+    /// The counts; `None` if [`SharedMetadata::fill`] must make them first.
+    pub(in crate::api) fn get(&self, view: &ApiView<'_>) -> Option<&MetadataSummary> {
+        let (summary, begun, used_until) = self.result.as_ref()?;
+        (*begun == view.state.applied() || view.now.mono < *used_until).then_some(summary)
+    }
+
+    /// Counts the next jobs. Returns whether [`SharedMetadata::get`] has a result.
+    pub(super) fn fill(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
+        debug_assert!(!view.scope.is_limited(), "all callers share these counts");
+        if self.get(view).is_some() {
+            return true;
+        }
+        let mut counter = self.counter.take().unwrap_or_else(|| MetadataCounter::new(view));
+        let Some(summary) = counter.step(view, budget) else {
+            self.counter = Some(counter);
+            return false;
+        };
+        let used_until = view.now.mono + USED_PER_STEP * counter.full_steps;
+        self.result = Some((summary, counter.begun, used_until));
+        true
+    }
+}
+
+/// A scan of the jobs in the scope of a view, in steps.
+#[derive(Debug)]
+pub(in crate::api) struct MetadataCounter {
+    cursor: JobCursor,
+    /// The newest record when the scan began.
+    begun: Index,
+    /// How many steps have spent their budget.
+    full_steps: u32,
+    keys: BTreeMap<String, Values>,
+    has_more_keys: bool,
+}
+
+#[derive(Debug, Default)]
+struct Values {
+    /// The number of failing jobs and of all jobs, by value.
+    counts: BTreeMap<String, (u64, u64)>,
+    has_more: bool,
+}
+
+impl MetadataCounter {
+    pub(in crate::api) fn new(view: &ApiView<'_>) -> Self {
+        Self {
+            cursor: JobCursor::START,
+            begun: view.state.applied(),
+            full_steps: 0,
+            keys: [(SET.key.to_owned(), Values::default())].into(),
+            has_more_keys: false,
+        }
+    }
+
+    /// Reads the next jobs. The last step returns the result.
+    pub(in crate::api) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+    ) -> Option<MetadataSummary> {
+        while !budget.is_spent() {
+            let Some(job) = self.cursor.next_job(view.state) else { return Some(self.summary()) };
+            budget.spend(1);
+            if !view.scope.contains_within(job, budget) {
+                continue;
+            }
+            budget.scan_bytes(job.spec.len());
+            let [json] = peek(&job.spec, ["metadata"]);
+            for (key, value) in serde_json::from_slice::<Texts>(json).unwrap_or_default() {
+                budget.spend(1);
+                self.count(key, value, is_failing(job));
+            }
+        }
+        self.full_steps += 1;
+        None
+    }
+
+    fn count(&mut self, key: String, value: String, is_failing: bool) {
+        if self.keys.len() >= KEYS_MAX && !self.keys.contains_key(&key) {
+            self.has_more_keys = true;
+            return;
+        }
+        let values = self.keys.entry(key).or_default();
+        let has_room = values.counts.len() < COUNTED_MAX || values.counts.contains_key(&value);
+        if !has_room || value.len() > VALUE_MAX_BYTES {
+            values.has_more = true;
+            return;
+        }
+        let (failing, jobs) = values.counts.entry(value).or_default();
+        *failing += u64::from(is_failing);
+        *jobs += 1;
+    }
+
+    fn summary(&self) -> MetadataSummary {
+        let used = self.keys.iter().filter(|(_, values)| !values.counts.is_empty());
+        let mut keys: Vec<_> = used.map(|(key, values)| values.object(key)).collect();
+        keys.sort_by_key(|key| key.key != SET.key);
+        MetadataSummary { keys, more_keys: self.has_more_keys }
+    }
+}
+
+impl Values {
+    fn object(&self, key: &str) -> MetadataKey {
+        let mut sorted: Vec<_> = self.counts.iter().collect();
+        sorted.sort_by_key(|(_, counts)| Reverse(**counts));
+        let object = |(value, &(failing, jobs)): (&String, _)| MetadataValue {
+            value: value.clone().into(),
+            jobs,
+            failing,
+        };
+        MetadataKey {
+            key: key.to_owned().into(),
+            more_values: self.has_more || sorted.len() > SHOWN_MAX,
+            values: sorted.into_iter().take(SHOWN_MAX).map(object).collect(),
+        }
+    }
+}

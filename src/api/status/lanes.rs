@@ -1,0 +1,129 @@
+//! The timeline with a lane for each job, which shows overlaps and gaps.
+//!
+//! A dashboard asks for this twice a minute. The order of the jobs is kept from one request to the
+//! next, see [`crate::api::index::job_lists`], so a request reads only the histories that it shows.
+
+use std::collections::BTreeSet;
+
+use crate::api::index::Pending;
+use crate::api::index::job_lists::ListQuery;
+use crate::api::index::order::Snapshot;
+use crate::api::response::etag::Responder;
+use crate::api::response::paging::Page;
+use crate::api::response::search::{self, next_within, once};
+use crate::api::router::params::JOB;
+use crate::api::runs::render::Shown;
+use crate::api::status::attention::JobAlerts;
+use crate::api::status::period::{Period, Severity, Span};
+use crate::api::types::{DueSpan, Lane, Lanes};
+use crate::api::{ApiView, Call, Handled};
+use crate::ident::JobId;
+use crate::json::object::ToJson;
+use crate::schedule::Budget;
+use crate::store::Job;
+use crate::time::Wall;
+
+/// Most lanes in a response, and how many it has if the query does not say.
+pub(in crate::api) const LANES_MAX: usize = 200;
+const LANES_DEFAULT: usize = 20;
+/// Most runs in a lane, and most due times. More are merged by the slot in which they start.
+pub(in crate::api) const SPANS_MAX: usize = 100;
+/// The number of skips at which a history begins to drop the oldest.
+const SKIPS_KEPT: usize = 100;
+
+/// Shows the runs and due times of each job, the jobs with problems first.
+pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+    let (period, page) = (Period::of(call)?, Page::limited(call, LANES_DEFAULT, LANES_MAX)?);
+    let one = call.text(&JOB).map(|name| call.job_named(name)).transpose()?;
+    let mut chosen = one.map(|job| (page.cut([job.id]).into_iter(), 1));
+    let (responder, mut troubled, mut lanes) = (Responder::of(call), None, Vec::new());
+    Ok(search::start(call.view, move |view, budget| {
+        let (ids, jobs) = once(&mut chosen, || {
+            let troubled = once(&mut troubled, || needing_attention(view))?.clone();
+            let all = view.overview.list(view, ListQuery::Lanes(period.in_whole_hours()))?;
+            let mut seen = BTreeSet::new();
+            let ids = troubled.chain(all.snapshot(0..LANES_MAX)).map(|(_, id)| id);
+            Ok((page.cut(ids.filter(|id: &JobId| seen.insert(*id))).into_iter(), all.len()))
+        })?;
+        while let Some(id) = next_within(budget, ids)? {
+            lanes.extend(view.job(id).map(|job| lane(view, job, period, budget)));
+        }
+        let shown = Lanes {
+            from: period.from.wall(),
+            until: period.until.wall(),
+            jobs: *jobs,
+            omitted_jobs: jobs.saturating_sub(lanes.len()),
+            lanes: std::mem::take(&mut lanes),
+        };
+        Ok(responder.json(shown.to_json(), None))
+    }))
+}
+
+/// The jobs that need attention, the newest problem first.
+fn needing_attention(view: &ApiView<'_>) -> Result<Snapshot, Pending> {
+    let is_paused = view.state.paused().is_some();
+    let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
+    let count = jobs.count_before(view.now.wall.second().0.saturating_add(1));
+    Ok(jobs.snapshot(count.saturating_sub(LANES_MAX)..count).reversed())
+}
+
+fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> Lane {
+    let mut runs: Vec<_> = period.runs(view, job).collect();
+    budget.scan_entries(job.history_len());
+    budget.spend(runs.len());
+    runs.sort_by_key(|run| (run.start, run.shown.group(), run.shown.attempt()));
+    if runs.len() > SPANS_MAX {
+        let slot = |run: &Span<'_>| period.slot_end(run.start.second());
+        runs.dedup_by(|later, run| (slot(later) == slot(run)).then(|| run.merge(later)).is_some());
+    }
+    let (now, is_paused) = (view.now.wall.second(), view.state.paused().is_some());
+    let alerts = JobAlerts::of(view, job, now, is_paused, budget);
+    Lane {
+        job_name: job.name.to_string().into(),
+        problem: alerts.is_some() || runs.iter().any(|run| run.severity() >= Severity::Missed),
+        disabled: job.facts.disabled,
+        complete_since: complete_since(view, job).filter(|since| *since > period.from.wall()),
+        runs: runs.iter().map(|run| run.object(view)).collect(),
+        due: due_times(view, job, period, budget),
+    }
+}
+
+/// The time before which the history of `job` may have dropped runs; `None` if it has all.
+fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
+    let (mut runs, mut fires, mut oldest) = (0, 0, None::<Shown<'_>>);
+    for run in job.newest_executions().map(Shown::Run) {
+        runs += 1;
+        fires += u64::from(oldest.is_none_or(|newer| newer.group() != run.group()));
+        oldest = Some(run);
+    }
+    let counts = job.counts();
+    let last_end = counts.last_success.max(counts.last_error);
+    let of_runs = match oldest {
+        Some(oldest) => {
+            // Retries are kept but not counted, so the counts alone may not show a loss.
+            let is_full = fires >= u64::from(job.facts.keep)
+                || runs < counts.success_count + counts.error_count;
+            last_end.and(is_full.then(|| oldest.started_at(view)))
+        }
+        // A restore brings the counts without the runs.
+        None => last_end,
+    };
+    let oldest_skip = job.skips().nth_back(SKIPS_KEPT - 1);
+    of_runs.max(oldest_skip.map(|(_, _, skip)| skip.first.wall()))
+}
+
+/// The due times of `job` in the period that are still to come.
+fn due_times(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> Vec<DueSpan> {
+    let Some(times) = view.scheduler.due_times(job) else { return Vec::new() };
+    let mut after = view.now.wall.second().max(job.decided_until).max(period.from.plus(-1));
+    let is_merged = times.count(after, period.until) > SPANS_MAX as u64;
+    let mut spans = Vec::new();
+    while let Some(due) = times.next_after(after).filter(|due| *due <= period.until) {
+        budget.spend(2 * (1 + times.search_cost()));
+        after = if is_merged { period.slot_end(due).min(period.until) } else { due };
+        let count = 1 + times.count(due, after);
+        let end = if count > 1 { after } else { due };
+        spans.push(DueSpan { start: due.wall(), end: end.wall(), count });
+    }
+    spans
+}

@@ -1,0 +1,21 @@
+//! The route that says which sets and metadata the jobs have, and where jobs fail.
+
+use crate::api::index::metadata_counts::MetadataCounter;
+use crate::api::index::{Need, Pending};
+use crate::api::response::etag::Responder;
+use crate::api::response::search;
+use crate::api::{Call, Handled};
+use crate::json::object::ToJson;
+
+pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+    let (responder, mut own) = (Responder::of(call), MetadataCounter::new(call.view));
+    Ok(search::start(call.view, move |view, budget| {
+        // The node keeps counts only for all jobs together.
+        let body = if view.scope.is_limited() {
+            own.step(view, budget).ok_or(Pending::Turn)?.to_json()
+        } else {
+            view.overview.metadata.get(view).ok_or(Need::Metadata)?.to_json()
+        };
+        Ok(responder.json(body, None))
+    }))
+}

@@ -1,0 +1,144 @@
+//! The period of the [`super::lanes`], and the runs of a job that reach into it.
+
+use std::rc::Rc;
+
+use crate::api::index::order::Rank;
+use crate::api::router::params::{FROM, REACHES};
+use crate::api::runs::history::{id_of, newest_first};
+use crate::api::runs::render::Shown;
+use crate::api::types::{ExecutionState, RunSpan};
+use crate::api::{ApiError, ApiView, Call};
+use crate::cron::moment::Direction;
+use crate::schedule::Budget;
+use crate::store::{FinalState, Job};
+use crate::time::{Second, Wall};
+
+/// Into how many slots a period is divided.
+const SLOTS: i64 = 96;
+/// The longest period, and how far it reaches back and ahead by default, in seconds.
+const PERIOD_MAX: i64 = 31 * 86_400;
+const REACH: i64 = 12 * 3_600;
+/// All periods that begin and end in the same hours share one list of jobs.
+const HOUR: i64 = 3_600;
+
+/// The time that the lanes cover, with its first and its last second.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::api) struct Period {
+    pub(super) from: Second,
+    pub(super) until: Second,
+}
+
+impl Period {
+    /// The place of `job` among the lanes: first the jobs with a bad run in this period, then those
+    /// that have a run or a schedule, then the idle ones.
+    pub(in crate::api) fn rank(self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Rank {
+        budget.scan_entries(job.history_len());
+        let number = match self.runs(view, job).map(|run| run.severity()).max() {
+            Some(Severity::Missed | Severity::Failed) => 0,
+            Some(_) => 1,
+            None if view.scheduler.due_times(job).is_some() && has_schedule(job) => 1,
+            None => 2,
+        };
+        Rank { number, text: Rc::clone(&job.name) }
+    }
+
+    /// Reads `from` and `until` from the query.
+    ///
+    /// # Errors
+    /// 400 for an invalid time, and for a period that is empty or too long.
+    pub(super) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
+        let now = call.view.now.wall.second();
+        let start = call.time(&FROM, Direction::Past)?;
+        let end = call.end_time(&REACHES, Direction::Future, start)?;
+        let from = start.map_or(now.plus(-REACH), Wall::second);
+        let until = end.map_or(now.plus(REACH), Wall::second);
+        if !(1..=PERIOD_MAX).contains(&(until - from)) {
+            return Err(FROM.invalid("must be before until, by at most 31 days"));
+        }
+        Ok(Self { from, until })
+    }
+
+    pub(super) fn in_whole_hours(self) -> Self {
+        let floor = |at: Second| Second(at.0.div_euclid(HOUR) * HOUR);
+        Self { from: floor(self.from), until: floor(self.until).plus(HOUR) }
+    }
+
+    /// The last second of the slot that contains `at`. Slots don't move with the period, so a lane
+    /// looks the same in the next response. A period touches at most [`SLOTS`] + 1 of them.
+    pub(super) fn slot_end(self, at: Second) -> Second {
+        let length = (self.until - self.from + SLOTS - 1) / SLOTS;
+        Second((at.max(self.from).0.div_euclid(length) + 1) * length - 1)
+    }
+
+    /// The runs and skips of `job` that reach into this period.
+    pub(super) fn runs<'a>(
+        self,
+        view: &ApiView<'_>,
+        job: &'a Job,
+    ) -> impl Iterator<Item = Span<'a>> {
+        newest_first(job).map(|shown| Span::of(view, shown)).filter(move |span| {
+            span.start.second() <= self.until && span.end.is_none_or(|end| end >= self.from.wall())
+        })
+    }
+}
+
+/// One run or one range of skipped due times, or several of them merged.
+pub(super) struct Span<'a> {
+    /// The worst of them, and its state.
+    pub(super) shown: Shown<'a>,
+    state: ExecutionState,
+    pub(super) start: Wall,
+    /// `None` while a run is open.
+    end: Option<Wall>,
+    count: u64,
+}
+
+/// How much a state matters to a reader, least first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Severity {
+    Succeeded,
+    Skipped,
+    Open,
+    Killed,
+    Missed,
+    Failed,
+}
+
+impl<'a> Span<'a> {
+    fn of(view: &ApiView<'_>, shown: Shown<'a>) -> Self {
+        let (start, end, count) = match shown {
+            Shown::Run(_) => (shown.started_at(view), shown.finished_at(), 1),
+            Shown::Skip(_, _, skip) => (skip.first.wall(), Some(skip.until.wall()), skip.count),
+        };
+        Self { shown, state: shown.state(view), start, end, count: count.into() }
+    }
+
+    pub(super) fn severity(&self) -> Severity {
+        let ExecutionState::Ended(end) = self.state else { return Severity::Open };
+        match end {
+            FinalState::Succeeded => Severity::Succeeded,
+            FinalState::Skipped => Severity::Skipped,
+            FinalState::Killed => Severity::Killed,
+            FinalState::Missed => Severity::Missed,
+            FinalState::Failed | FinalState::TimedOut | FinalState::Lost => Severity::Failed,
+        }
+    }
+
+    /// Takes in a span that starts no earlier.
+    pub(super) fn merge(&mut self, later: &Self) {
+        if later.severity() >= self.severity() {
+            (self.shown, self.state) = (later.shown, later.state);
+        }
+        self.end = self.end.zip(later.end).map(|(one, other)| one.max(other));
+        self.count += later.count;
+    }
+
+    pub(super) fn object(&self, view: &ApiView<'_>) -> RunSpan {
+        let Self { start, end, count, .. } = *self;
+        RunSpan { id: id_of(view, &self.shown).into(), state: self.state.into(), start, end, count }
+    }
+}
+
+fn has_schedule(job: &Job) -> bool {
+    !matches!(job.timing.schedule.trim(), "" | "@manually")
+}
