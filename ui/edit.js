@@ -1,273 +1,425 @@
 // The form for a job. The agent checks each change while it is typed, and says what it would do.
+//
+// form-fields.js lists the fields, form-controls.js has their controls, and form-preview.js shows
+// the next runs. A stored job gets only the keys that the user has changed.
 
-import { get, path, query, request } from "./api.js";
-import { h, section, table } from "./dom.js";
-import { $, draw, notice } from "./page.js";
-import { count, ownZone, short, time } from "./text.js";
+import { get, now, path, query, request } from "./api.js";
+import { h } from "./dom.js";
+import {
+  ESSENTIALS, FIELDS, GROUPS, defaultOf, definitionOf, difference, fieldAt, isSame, patched,
+  schemaOf, valueOf, withEntries,
+} from "./form-fields.js";
+import { conflict, preview } from "./form-preview.js";
+import { $, draw, may, notice } from "./page.js";
+import { quote } from "./text.js";
 
 const TYPING_MS = 250;
-// A key whose value may be this long gets a field with several lines.
-const MULTILINE_MIN_LENGTH = 4_096;
-// The defaults that users of cron expect.
-const NEW = { shell: true, run_on: "any" };
+const PREVIEWED_RUNS = 5;
+// The preview is renewed when its first run is this far in the past.
+const PREVIEW_STALE_MS = 60_000;
+const SUGGESTED_JOBS = 200;
+// The title of a folded group shows values up to this length.
+const BRIEF_MAX_LENGTH = 32;
+// The states that users of cron expect in a new job.
+const NEW_JOB = { shell: true, run_on: "any" };
 
-/** Edits the job `name`, or makes a new one, which may begin as a copy of the job `from`. */
+/**
+ * The view that edits a job, or creates one.
+ * @param {?string} name The job to edit; null for a new one.
+ * @param {string} [from] The job of which the new one is a duplicate.
+ * @returns {object} A view for page.js.
+ */
 export function editView(name, from) {
-  // The job that the edit is based on, and its values as strings by key.
-  let stored = null;
-  let base = null;
-  // The strings in the form. While the job is edited as a job file, `file` is the only key.
-  let texts = null;
-  // The job that another user has stored since the edit began.
-  let theirs = null;
-  // The result of the last check.
-  let preview = {};
-  let error = null;
-  let typingTimer = 0;
-  let pendingCheck = null;
-  const lists = { timezone: Intl.supportedValuesOf("timeZone") };
-  // An error waits until the user has visited its field.
-  const seen = new Set();
-
-  const isFile = () => "file" in texts;
-  const changed = () => Object.keys(texts).filter((key) => texts[key] !== (name ? base[key] : ""));
-  const store = async (more, headers) => {
-    const body = isFile() ? texts : Object.fromEntries(
-      changed().map((key) => [key, valueOf(key, texts[key], base[key])]));
-    return name
-      ? request(isFile() ? "PUT" : "PATCH", path("jobs", name) + more, { body, headers })
-      : request("POST", `/jobs${more}`, { body, headers: { "If-None-Match": "*" } });
+  let editor = null;
+  const newTitle = from ? `Duplicate ${from}` : "New job";
+  return {
+    title: name ? `Edit ${name}` : newTitle,
+    command: `bellwether job ${name ? `export ${quote(name)} >` : "apply -f"} jobs.conf`,
+    load: async () => {
+      if (!editor) {
+        const loaded = await loadEditor(name, from);
+        // The page may have asked twice.
+        editor = editor ?? loaded;
+        editor.check();
+      } else if (now() - Date.parse(editor.checked.schedule?.times[0]) > PREVIEW_STALE_MS) {
+        editor.check();
+      }
+    },
+    render: () => renderEditor(editor),
   };
+}
 
-  const isComplete = () => Boolean(texts.file || name || (texts.name && texts.command));
+async function loadEditor(name, from) {
+  const [{ properties: schema }, daily, job] = await Promise.all([
+    get("/openapi.json?schema=JobDefinition"),
+    get("/schedule/next?schedule=@daily&explain"),
+    (name ?? from) && get(path("jobs", name ?? from)),
+  ]);
+  const editor = new Editor(schema, name ? job : null);
+  // The words for a schedule end with its time zone.
+  editor.defaultZone = daily.text.split(" ").at(-1);
+  if (job) editor.restart({ ...definitionOf(job, schema), name: name ?? "" });
+  else for (const [key, state] of Object.entries(NEW_JOB)) editor.entered.set(fieldAt(key), state);
+  return editor;
+}
 
-  // Validates the schedule and, with `isWhole`, the whole job in a dry run.
-  const check = async (isWhole = isComplete()) => {
-    const typed = texts;
-    const { schedule, timezone } = texts;
-    const plan = `?dry-run${isFile() ? "" : "&fields=next,warnings,file"}`;
+/** An error of the API, with the field and the column that its message names. */
+function located({ message }) {
+  const [, key = "", part, detail] = message.match(/^(\w+)((?:[.[][^:]*)?): ([^]*)/) ?? [];
+  const wrongPath = key.toLowerCase() + part;
+  const field = key && fieldAt(wrongPath);
+  if (!field) return { message };
+  const text = field.path === wrongPath ? detail[0].toUpperCase() + detail.slice(1) : message;
+  return { field, wrongPath, message: text, column: detail.match(/column (\d+)/)?.[1] };
+}
+
+/** What the user has entered, and what the agent says about it. */
+class Editor {
+  constructor(schema, stored) {
+    this.schema = schema;
+    // The job that the edit is based on; null for a new one.
+    this.stored = stored;
+    // The job that another user has stored since then.
+    this.theirs = null;
+    this.jobNames = [];
+    this.defaultZone = "UTC";
+    // The definition that the fields began with, and the states of those that were touched.
+    this.source = {};
+    this.entered = new Map();
+    // While the job is edited as text: that text, and what the form had made of it.
+    this.file = null;
+    this.fileOfForm = null;
+    // The results of the last check. An error waits until the user has been at its field.
+    this.checked = {};
+    this.error = null;
+    this.visited = new Set();
+    // Fields that do not matter for this job, but that the agent has complained about.
+    this.revealed = new Set();
+    // Counts the changes, so that a late response is recognized, and the restarts.
+    this.revision = 0;
+    this.generation = 0;
+    this.typingTimer = 0;
+    this.isSaving = false;
+  }
+
+  /** Fills all fields anew. */
+  restart(source) {
+    this.source = source;
+    this.entered = new Map();
+    this.generation += 1;
+  }
+
+  isShown(field, definition) {
+    if (!schemaOf(this.schema, field) || (field.name === "name" && this.stored)) return false;
+    return !field.when || Boolean(field.when(definition, this.source)) || this.revealed.has(field);
+  }
+
+  stateOf(field) {
+    return this.entered.get(field) ?? field.control.read(valueOf(this.source, field));
+  }
+
+  definition() {
+    return withEntries(this.source, this.entered, (field, job) => this.isShown(field, job));
+  }
+
+  changesTo(definition) {
+    return difference(definitionOf(this.stored, this.schema), definition);
+  }
+
+  zoneOf({ schedule, timezone }) {
+    return schedule?.match(/^\s*(?:CRON_)?TZ=(\S+)/)?.[1] || timezone?.trim() || this.defaultZone;
+  }
+
+  enter(field, state) {
+    this.entered.set(field, state);
+    this.visited.add(field);
+    this.checkSoon();
+  }
+
+  enterFile(file) {
+    this.file = file;
+    this.checkSoon();
+  }
+
+  checkSoon() {
+    this.revision += 1;
+    clearTimeout(this.typingTimer);
+    this.typingTimer = setTimeout(() => this.check(), TYPING_MS);
+    draw();
+  }
+
+  /** Keeps the result of a check from replacing that of what the user does next. */
+  cancelCheck() {
+    this.revision += 1;
+    clearTimeout(this.typingTimer);
+  }
+
+  /** Whether the text counts. Until it is changed, the form does, which knows what was changed. */
+  isFileChanged() {
+    return this.file !== null && this.file !== this.fileOfForm;
+  }
+
+  /** Sends the job, and returns the response. It never replaces a job that it does not edit. */
+  async send(search, headers) {
+    const file = this.isFileChanged() && { file: this.file };
+    const response = this.stored
+      ? await request(file ? "PUT" : "PATCH", path("jobs", this.stored.name) + search,
+        { body: file || this.changesTo(this.definition()), headers })
+      : await request("POST", `/jobs${search}`,
+        { body: file || this.definition(), headers: { "If-None-Match": "*" } });
+    return response.json();
+  }
+
+  errorOf(failure) {
+    // Other errors are bugs in the page.
+    if (failure.status === undefined) throw failure;
+    if (failure.status !== 412 || this.stored) return located(failure);
+    return { field: fieldAt("name"), message: "A job of this name already exists." };
+  }
+
+  /** A mistake in the form that would not reach the agent. */
+  mistake() {
+    const definition = this.definition();
+    for (const field of FIELDS.filter((one) => this.isShown(one, definition))) {
+      const inputs = [...$(`field-${field.name}`)?.querySelectorAll("input") ?? []];
+      // The browser reports half a date, or letters in a number, as an empty value.
+      const message = inputs.some((input) => input.validity.badInput)
+        ? "This value is incomplete or invalid."
+        : field.control.mistake?.(this.stateOf(field));
+      if (message) return { field, message };
+    }
+    return null;
+  }
+
+  /** Reads names for the field of the parent job, which works without them, too. */
+  async suggestJobs() {
+    const jobs = await get(`/jobs?fields=name&_end=${SUGGESTED_JOBS}`).catch(() => []);
+    this.jobNames = jobs.map(({ name }) => name).filter((name) => name !== this.stored?.name);
+    draw();
+  }
+
+  /** Asks for the next times of the schedule, and for its meaning in words. */
+  explain({ name, schedule, timezone }) {
+    const wanted = { count: PREVIEWED_RUNS, explain: 1 };
+    // Only the stored job knows when its interval began.
+    const isSameInterval = this.stored?.next && schedule === this.stored.schedule
+      && schedule.startsWith("@every");
+    return get(isSameInterval
+      ? path("jobs", name, "next") + query(wanted)
+      : `/schedule/next${query({ schedule, timezone, name, ...wanted })}`);
+  }
+
+  /** Asks the agent about the schedule and, once the job is complete, about the job. */
+  async check() {
+    const { revision } = this;
+    const definition = this.definition();
+    const { name, schedule, command, executor_config: config } = definition;
+    const isComplete = this.isFileChanged() || this.stored || (name && (command || config?.url));
     const [times, job] = await Promise.allSettled([
-      schedule && get(`/schedule/next${query({ schedule, timezone, name, count: 5, explain: 1 })}`),
-      isWhole && store(plan).then((response) => response.json()),
+      schedule && this.file === null && this.explain(definition),
+      isComplete && may("write") && this.send("?dry-run&fields=next,warnings"),
     ]);
-    if (texts !== typed) return;
-    preview = { ...times.value, job: job.value };
-    error = times.reason ?? job.reason;
+    if (revision !== this.revision) return;
+    this.checked = { schedule: times.value, job: job.value };
+    const refusals = [job.reason, times.reason].map((failure) => failure && this.errorOf(failure));
+    this.error = [this.mistake(), ...refusals]
+      .find((error) => error && (!error.field || this.visited.has(error.field)));
     draw();
-  };
+  }
 
-  const type = ({ target }) => {
-    texts = { ...texts, [target.name]: target.value };
-    seen.add(target.name);
-    clearTimeout(typingTimer);
-    typingTimer = setTimeout(() => {
-      pendingCheck = check();
-    }, TYPING_MS);
-  };
-
-  const showError = (failure) => {
-    error = failure;
-    const key = fieldOf(error);
-    const column = error.message.match(/column (\d+)/)?.[1];
-    seen.add(key);
+  /** Shows an error, and moves the focus to it. */
+  showError(error) {
+    this.error = error;
+    const { field, wrongPath, column } = error;
+    if (field) this.visited.add(field);
+    if (field && !this.isShown(field, this.definition())) this.revealed.add(field);
     draw();
-    $(key)?.focus();
-    if (column) $(key)?.setSelectionRange?.(column - 1, column);
-  };
+    const place = field && $(`field-${field.name}`);
+    if (!place) return;
+    place.closest("details")?.setAttribute("open", "");
+    const inputs = [...place.querySelectorAll("input, select, textarea, button")];
+    const input = inputs.find((one) => one.name === wrongPath) ?? inputs[0];
+    input.focus();
+    if (column && typeof input.selectionStart === "number") {
+      // The agent counts bytes.
+      const bytes = new TextEncoder().encode(input.value).slice(0, column - 1);
+      const { length } = new TextDecoder().decode(bytes);
+      input.setSelectionRange(length, length + 1);
+    }
+  }
 
-  // Turns the form into text, or back. The agent translates, and only what is valid.
-  const turn = async () => {
-    const typed = texts;
-    clearTimeout(typingTimer);
-    const isBlank = isFile() ? texts.file === "" : !name && !from && seen.size === 0;
-    await check(!isBlank);
-    if (error) return showError(error);
-    if (texts !== typed) return;
-    texts = isFile() ? textsOf(preview.job || stored) : { file: preview.job?.file ?? "" };
-    await check();
-  };
-
-  const save = async (event) => {
-    event.preventDefault();
-    clearTimeout(typingTimer);
-    await pendingCheck;
+  /** Runs an action of the user, unless the form has a mistake, and shows what goes wrong. */
+  async attempt(action) {
+    this.cancelCheck();
+    const mistake = this.mistake();
+    if (mistake) return this.showError(mistake);
     try {
-      const job = await (await store("", { "If-Match": stored.tag })).json();
-      notice(`${job.name} is saved.`, `bellwether job show ${job.name}`);
+      await action();
+    } catch (failure) {
+      this.showError(this.errorOf(failure));
+    }
+  }
+
+  /** Turns the form into text, or back. The agent translates, and only what is valid. */
+  async turn() {
+    const { revision } = this;
+    if (this.file === null) {
+      const isBlank = isSame(this.source, {}) && this.visited.size === 0;
+      const { file } = isBlank ? { file: "" } : await this.send("?dry-run&fields=file");
+      if (revision !== this.revision) return;
+      this.file = file;
+      this.fileOfForm = file;
+    } else {
+      const job = this.isFileChanged() && await this.send("?dry-run");
+      if (revision !== this.revision) return;
+      if (job) this.restart(definitionOf(job, this.schema));
+      this.file = null;
+    }
+    this.error = null;
+    draw();
+    await this.check();
+  }
+
+  async save() {
+    if (this.isSaving) return;
+    this.isSaving = true;
+    try {
+      const job = await this.send("", this.stored && { "If-Match": this.stored.tag });
+      notice(`${job.name} is saved.`, `bellwether job show ${quote(job.name)}`);
       location.hash = path("jobs", job.name);
     } catch (failure) {
-      if (failure.status === 412 && name) {
-        theirs = await get(path("jobs", name));
-        // Only the form shows what differs.
-        if (isFile()) await turn();
-      }
-      showError(failure);
+      if (failure.status !== 412 || !this.stored) throw failure;
+      const theirs = await get(path("jobs", this.stored.name));
+      // Only the form knows which keys were changed.
+      if (this.file !== null) await this.turn();
+      this.theirs = theirs;
+      draw();
+      $("edit-conflict")?.focus();
+    } finally {
+      this.isSaving = false;
     }
-  };
-
-  const field = (key) => {
-    const isWrong = error && fieldOf(error) === key && seen.has(key);
-    const help = `${key}-help`;
-    const attributes = {
-      id: key,
-      name: key,
-      "aria-describedby": help,
-      "aria-invalid": isWrong && "true",
-      "data-first": key === (name ? "schedule" : "name"),
-    };
-    return h("div.field", { key }, h("label", { for: key }, key),
-      control(key, texts[key] ?? "", attributes),
-      h("small", { id: help }, schema[key].description.split(" Value:")[0]),
-      lists[key] && h("datalist", { id: `${key}-list` }, lists[key].map((value) =>
-        h("option", { value }))),
-      isWrong && h("p.broken", error.message),
-      key === "schedule" && preview.times && explain(preview, texts, stored));
-  };
-
-  const group = ([title, keys]) => h("details", { key: title, open: OPEN_GROUPS.includes(title) },
-    h("summary", title),
-    // An older server does not know every key.
-    keys.filter((key) => key in schema && isOwn(texts, key)).map(field));
-
-  // Another user has changed the job. Only keys that both have changed conflict.
-  const compare = () => {
-    const mine = changed();
-    const other = textsOf(theirs);
-    const keep = () => {
-      texts = { ...other, ...Object.fromEntries(mine.map((key) => [key, texts[key]])) };
-      stored = theirs;
-      base = other;
-      theirs = null;
-      check();
-    };
-    return section("This job was changed concurrently",
-      table(["", "Yours", "Stored now"], Object.keys(other)
-        .filter((key) => mine.includes(key) || other[key] !== base[key])
-        .map((key) => [key, key, mine.includes(key) ? texts[key] : "–", other[key]])),
-      h("button", { onclick: keep }, "Merge, keeping my changes"));
-  };
-
-  return {
-    title: name ? `Edit ${name}` : "New job",
-    command: `bellwether job ${name ? `export ${name} >` : "apply -f"} jobs.conf`,
-    load: async () => {
-      if (texts) return;
-      schema = (await get("/openapi.json?schema=JobDefinition")).properties;
-      lists.parent_job = (await get("/jobs?fields=name&_end=200")).map((job) => job.name);
-      stored = name || from ? await get(path("jobs", name ?? from)) : NEW;
-      base = textsOf(stored);
-      texts = { ...base, name };
-      check();
-    },
-    render: () => [
-      theirs && !isFile() && compare(),
-      h("form.edit", { autocomplete: "off", oninput: type, onsubmit: save },
-        isFile()
-          ? h("textarea", { name: "file", rows: 24, "aria-label": "Job file" }, texts.file)
-          : [!name && field("name"), Object.entries(GROUPS).map(group)],
-        error && !schema[fieldOf(error)] && h("p.broken", error.message),
-        h("div.tools", h("button.main.last", "Save"),
-          h("button", { type: "button", onclick: turn }, isFile() ? "As a form" : "As text"),
-          name && h("a.button", { href: `#/new${query({ from: name })}` }, "Copy"))),
-    ],
-  };
-}
-
-/** The element in which the value of `key` is edited. */
-function control(key, text, attributes) {
-  const { enum: words, type, examples, maxLength } = schema[key];
-  const options = type === "boolean" ? ["false", "true"] : words;
-  if (options) {
-    return h("select", attributes,
-      options.map((word) => h("option", { selected: word === text }, word)));
   }
-  if (isObject(key) || maxLength >= MULTILINE_MIN_LENGTH) return h("textarea", attributes, text);
-  return h("input",
-    { ...attributes, value: text, placeholder: examples?.[0], list: `${key}-list` });
+
+  /** Applies the changes of this user to the job of the other one. */
+  merge() {
+    const mine = this.changesTo(this.definition());
+    this.stored = this.theirs;
+    this.theirs = null;
+    this.restart(patched(definitionOf(this.stored, this.schema), mine));
+    this.checkSoon();
+    $("edit-save")?.focus();
+  }
 }
 
-/** The key that an error is about, as in "schedule: hour field: …". */
-const fieldOf = ({ message }) => message.match(/^(\w+):/)?.[1].toLowerCase();
-
-function explain({ text, times, warnings, job, same_second: others }, { timezone }, stored) {
-  const zone = timezone || stored.zone || ownZone;
-  const isMoved = job?.next && stored.next && job.next !== stored.next;
-  return h("div.explained", h("p", text),
-    [...warnings, ...(job?.warnings ?? [])].map((warning) => h("p.absent", warning)),
-    isMoved && h("p",
-      `The next run moves from ${short(stored.next, zone)} to ${short(job.next, zone)}.`),
-    others > 0 && h("p", `In the same second: ${count(others, "other job")}.`),
-    h("ol", times.map((at) => h("li", time(at, { timezone: zone }),
-      short(at, zone) !== short(at) && h("small", `${short(at)} here`)))));
+function renderEditor(editor) {
+  const definition = editor.definition();
+  const { theirs, schema, file, stored } = editor;
+  const zone = editor.zoneOf(definition);
+  const shown = (fields) => fields.filter((field) => editor.isShown(field, definition));
+  const onsubmit = (event) => {
+    event.preventDefault();
+    if (may("write")) editor.attempt(() => editor.save());
+  };
+  return [
+    theirs && file === null && conflict(editor.changesTo(definition),
+      editor.changesTo(definitionOf(theirs, schema)), () => editor.merge()),
+    h("form.edit", { key: editor.generation, autocomplete: "off", novalidate: true, onsubmit },
+      h("div.edit-main",
+        file === null
+          ? h("div.edit-essentials", { key: "essentials" },
+            shown(ESSENTIALS).map((field) => renderField(editor, field, zone)))
+          : renderFile(editor),
+        renderActions(editor),
+        file === null && h("div.edit-groups", { key: "groups" }, GROUPS.map((group) =>
+          renderGroup(editor, { ...group, fields: shown(group.fields) }, zone)))),
+      file === null && preview(editor.checked, definition, zone, stored)),
+  ];
 }
 
-const GROUPS = {
-  When: ["schedule", "timezone", "parent_job", "starts_at", "expires_at"],
-  What: [
-    "command", "shell", "payload", "env", "secrets", "cwd", "run_as_user", "executor",
-    "executor_config", "processors",
-  ],
-  Where: ["run_on", "tags"],
-  "If it fails": [
-    "notify", "retries", "retry_backoff", "idempotent", "catchup", "catchup_window", "catchup_max",
-  ],
-  Limits: [
-    "timeout", "warn_after", "expect", "start_deadline", "concurrency", "queue_max", "kill_grace",
-    "limits", "success_codes",
-  ],
-  About: [
-    "displayname", "owner", "owner_email", "note", "metadata", "disabled", "disabled_reason",
-    "ephemeral", "keep", "output_limit",
-  ],
-};
-const OPEN_GROUPS = ["When", "What", "Where"];
+const renderFile = (editor) => h("div.edit-field", { key: "file" },
+  h("label", { for: "edit-file" }, "Job file"),
+  h("textarea.edit-code", {
+    id: "edit-file",
+    name: "file",
+    rows: 18,
+    spellcheck: "false",
+    oninput: ({ target }) => editor.enterFile(target.value),
+  }, editor.file));
 
-// What the API says about each key: its type, its choices, an example, and what it is for.
-let schema;
-
-function isObject(key) {
-  if (schema[key].items?.type === "integer") return false;
-  const types = [schema[key].type].flat();
-  return types.includes("object") || types.includes("array");
+function renderActions(editor) {
+  const { error, file, stored } = editor;
+  if (!may("write")) {
+    return h("p.edit-actions.edit-quiet", { key: "actions" }, "Your role cannot change jobs.");
+  }
+  const isAtField = error?.field && file === null && schemaOf(editor.schema, error.field);
+  return h("div.edit-actions", { key: "actions" },
+    h("button.main", { id: "edit-save" }, "Save"),
+    h("a.button", { href: `#${stored ? path("jobs", stored.name) : "/jobs"}` }, "Cancel"),
+    h("button", { type: "button", onclick: () => editor.attempt(() => editor.turn()) },
+      file === null ? "As text" : "As a form"),
+    stored && h("a.button", { href: `#/new${query({ from: stored.name })}` }, "Duplicate"),
+    error && !isAtField && h("p.edit-error", { role: "alert" },
+      error.field && `${error.field.label}: `, error.message));
 }
 
-// For commands, `executor_config` has only what other keys have, too.
-const isOwn = (job, key) => key !== "executor_config" || job.executor === "http";
+const errorAt = ({ error }, field) => error?.field === field && error;
 
-/** The definition of a job as a string for each key. */
-const textsOf = (job) => Object.fromEntries(
-  Object.keys(schema).map((key) => [key, isOwn(job, key) ? textOf(job[key]) : ""]));
-
-// A value as people write it. An object has a line for each part, as in role=web.
-function textOf(value) {
-  if (!(value instanceof Object)) return String(value ?? "");
-  if (Array.isArray(value) && typeof value[0] === "number") return value.join(", ");
-  // The only other list is `notify`. A single rule is written like an object.
-  const isSingleRule = Array.isArray(value) && value.length === 1;
-  const parts = Object.entries(isSingleRule ? value[0] : value);
-  const isNested = parts.some(([, part]) => part?.constructor === Object);
-  const lines = parts.map(([key, part]) => `${key}=${part ?? ""}`);
-  if (isNested || lines.some((line) => line.includes("\n"))) return JSON.stringify(value);
-  const text = lines.join("\n");
-  // A rule without events turns notifications off.
-  return isSingleRule && text === "on=" ? "none" : text;
+/** A folded group. Its title says which of its fields are set. */
+function renderGroup(editor, { title, about, fields }, zone) {
+  if (fields.length === 0) return null;
+  const isSet = (field) => [undefined, defaultOf(editor.schema, field)]
+    .every((usual) => !isSame(field.control.read(usual), editor.stateOf(field)));
+  const brief = (field) => {
+    const value = field.control.brief?.(editor.stateOf(field), zone);
+    return value && value.length <= BRIEF_MAX_LENGTH ? `${field.label}: ${value}` : field.label;
+  };
+  const wrong = fields.find((field) => errorAt(editor, field));
+  const set = fields.filter(isSet).map(brief).join(" · ");
+  const onclick = fields.includes(fieldAt("parent_job")) && (() => editor.suggestJobs());
+  return h("details", { key: title },
+    h("summary", { onclick }, h("b", title), " ", wrong
+      ? h("span.edit-error", `Error in ${wrong.label}`)
+      : h(set ? "span" : "span.edit-quiet", set || about)),
+    h("div.edit-fields", fields.map((field) => renderField(editor, field, zone))));
 }
 
-/** The value for the API, which accepts numbers as strings. Null stands for the default. */
-function valueOf(key, text, before) {
-  if (!isObject(key) || !/[[{=]/.test(text)) return text || null;
-  const value = partsOf(text);
-  // The API keeps the parts that a change does not name.
-  for (const part in partsOf(before)) value[part] ??= null;
-  return value;
+function placeholderOf({ schema, defaultZone }, field) {
+  if (field.name === "timezone") return defaultZone;
+  const usual = field.control.read(defaultOf(schema, field));
+  return field.empty ?? (typeof usual === "string" && usual);
 }
 
-/** Parses JSON, or lines of the form key=value. */
-function partsOf(text) {
-  if (text.startsWith("[") || text.startsWith("{")) return JSON.parse(text);
-  const lines = text.split("\n").filter(Boolean);
-  return Object.fromEntries(lines.map((line) => {
-    const [key, ...value] = line.split("=");
-    return [key.trim(), value.join("=")];
-  }));
+function renderField(editor, field, zone) {
+  const { name, label, control } = field;
+  const id = `input-${name}`;
+  const error = errorAt(editor, field);
+  const words = name === "schedule" && editor.checked.schedule?.text;
+  const input = control.render({
+    state: editor.stateOf(field),
+    set: (state) => editor.enter(field, state),
+    attributes: {
+      id,
+      name,
+      "aria-describedby": `${id}-note`,
+      "aria-invalid": error && "true",
+      "data-first": name === (editor.stored ? "schedule" : "name"),
+    },
+    placeholder: placeholderOf(editor, field) || null,
+    schema: schemaOf(editor.schema, field),
+    wrongPath: error?.wrongPath,
+    zone,
+    jobNames: editor.jobNames,
+  });
+  const note = h("div.edit-note", { key: "note", id: `${id}-note`, "aria-live": "polite" },
+    error ? h("span.edit-error", error.message) : h(words ? "b" : "span", words || field.hint));
+  const place = { key: name, id: `field-${name}` };
+  if (control.layout === "group") {
+    return h("fieldset.edit-field.edit-wide", { ...place, "aria-describedby": `${id}-note` },
+      h("legend", label), input, note);
+  }
+  if (control.layout === "inline") {
+    return h("div.edit-field.edit-wide", place, h("label.edit-inline", input, label), note);
+  }
+  return h(field.isWide ? "div.edit-field.edit-wide" : "div.edit-field", place,
+    h("label", { for: id }, label), input, note);
 }
