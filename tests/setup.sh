@@ -41,6 +41,28 @@ component() {
     fi
 }
 
+# axe-core checks the accessibility of the dashboard. Debian has no package of it.
+AXE_VERSION=4.14.1
+AXE_SHA256=29348999450cdf2849a8e70b7912fc2da85a849da39c0d0d5394f51d4a9ed95c
+axe=${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/tmp/axe.min.js
+
+has_axe() { echo "$AXE_SHA256  $axe" | sha256sum --check --status 2>/dev/null; }
+
+install_axe() {
+    need npm "npm, to get axe-core" command -v npm
+    folder=$(mktemp -d)
+    mkdir -p "$(dirname "$axe")"
+    if (cd "$folder" && npm pack --silent "axe-core@$AXE_VERSION" >/dev/null); then
+        tar -xzOf "$folder"/*.tgz package/axe.min.js >"$axe"
+    fi
+    rm -rf "$folder"
+    if ! has_axe; then
+        rm -f "$axe"
+        echo "the tests need axe.min.js of the npm package axe-core $AXE_VERSION as $axe" >&2
+        status=1
+    fi
+}
+
 cargo=${CARGO:-cargo}
 need "gcc libc6-dev" "a linker" command -v cc
 need tzdata "the time zones" test -e /usr/share/zoneinfo/Europe/Berlin
@@ -58,6 +80,7 @@ need prometheus-alertmanager "Alertmanager" command -v prometheus-alertmanager
 need faketime "faketime" command -v faketime
 need shellcheck "shellcheck" command -v shellcheck
 need eslint "eslint" command -v eslint
+has_axe || install_axe
 component rustfmt "$cargo" fmt --version
 component clippy "$cargo" clippy --version
 exit "$status"

@@ -1,72 +1,127 @@
 // The API client. All paths are relative, so that a proxy can add any prefix.
 
 const TIMEOUT_MS = 30_000;
-const KNOWN_MAX = 40;
+const CACHED_MAX = 60;
 // The Date header has whole seconds, so smaller differences between the clocks mean nothing.
 const CLOCK_TOLERANCE_MS = 1_500;
 
 // The last response to each request, with its entity tag.
-const known = new Map();
-// How far the clock of the server is ahead of that of the browser, in milliseconds.
-let ahead = 0;
+const cache = new Map();
+let serverAheadMs = 0;
 
-/** The time by the clock of the server, in milliseconds. The browser's may be wrong. */
-export const now = () => Date.now() + ahead;
+/**
+ * The time by the clock of the server, in milliseconds. The browser's may be wrong.
+ * @returns {number}
+ */
+export const now = () => Date.now() + serverAheadMs;
 
-// The token is kept for this tab only, and is never a part of a URL that is sent.
+/**
+ * The token is kept for this tab only, and is never a part of a URL that is sent.
+ * @returns {string | undefined}
+ */
 export const token = () => sessionStorage.token;
-export const setToken = (value) => {
+
+/** @param {string} value */
+export function setToken(value) {
   sessionStorage.token = value;
-  known.clear();
-};
+  cache.clear();
+}
 
-const failure = (status, message) => Object.assign(new Error(message), { status });
-
-/** Sends a request. An error has the `status`; 0 means no response. */
-export async function request(method, path, { body, headers, timeout = TIMEOUT_MS } = {}) {
-  let response;
-  try {
-    response = await fetch("../v1" + path, {
-      method,
-      body: JSON.stringify(body),
-      headers: { ...(token() && { Authorization: `Bearer ${token()}` }), ...headers },
-      cache: "no-store",
-      signal: AbortSignal.timeout(timeout),
-    });
-  } catch {
-    throw failure(0, "The agent does not respond.");
-  }
-  const difference = Date.parse(response.headers.get("Date")) - Date.now();
-  if (Math.abs(difference - ahead) > CLOCK_TOLERANCE_MS) ahead = difference;
-  if (!response.ok && response.status !== 304) {
-    const { error } = await response.json().catch(() => ({}));
-    const message = error ?? `The request failed with status ${response.status}.`;
-    throw failure(response.status, message[0].toUpperCase() + message.slice(1));
-  }
-  return response;
+/**
+ * Sends a request. An error has the keys of the API's error and the `status`, which is 0 without a
+ * response.
+ * @param {string} method
+ * @param {string} path below /v1
+ * @param {{body?: object, headers?: object, timeout?: number, signal?: AbortSignal}} [options]
+ * @returns {Promise<Response>}
+ */
+export async function request(method, path, options) {
+  const response = await exchange(method, `../v1${path}`, options);
+  if (response.ok || response.status === 304) return response;
+  const { error, ...details } = await response.json().catch(() => ({}));
+  const message = error || `The request failed with status ${response.status}.`;
+  throw failure(response.status, message[0].toUpperCase() + message.slice(1), details);
 }
 
 /**
  * Reads JSON, and adds its entity `tag`, and to a list the `total` number of its items. While
  * nothing changes, this is the same value again, and only a few bytes are sent.
+ * @param {string} path
+ * @returns {Promise<any>}
  */
 export async function get(path) {
-  const last = known.get(path);
+  const last = cache.get(path);
   const response = await request("GET", path, { headers: last && { "If-None-Match": last.tag } });
-  if (response.status === 304) return last.value;
+  if (response.status === 304) return last;
   const tag = response.headers.get("ETag");
   const total = Number(response.headers.get("X-Total-Count"));
-  const value = Object.assign(await response.json(), { tag, total });
-  if (known.size > KNOWN_MAX) known.clear();
-  if (tag) known.set(path, { tag, value });
+  const value = Object.assign(await response.json().catch(brokenOff), { tag, total });
+  if (cache.size > CACHED_MAX) cache.clear();
+  if (tag) cache.set(path, value);
   return value;
 }
 
-/** A path of the API or of a page: path("jobs", name) is "/jobs/backup". */
+/**
+ * Like `get`, for what a view can do without. Null if the agent refuses the request.
+ * @param {string} path
+ * @returns {Promise<any>}
+ */
+export const getOptional = (path) => get(path).catch((error) => {
+  if (error.status) return null;
+  throw error;
+});
+
+/**
+ * Whether the node that serves the page is ready. Null if a proxy answers in its place.
+ * @returns {Promise<{ready: boolean, reasons: string[], problems: object[]} | null>}
+ */
+export async function getReadiness() {
+  const readiness = await (await exchange("GET", "../ready")).json().catch(() => null);
+  return readiness?.reasons ? readiness : null;
+}
+
+/**
+ * Throws the error for a response whose body ends too early.
+ * @returns {never}
+ */
+export function brokenOff() {
+  throw failure(0, "The response of the agent broke off.");
+}
+
+/**
+ * A path of the API or of a page: path("jobs", name) is "/jobs/backup".
+ * @param {...string} parts
+ * @returns {string}
+ */
 export const path = (...parts) => parts.map((part) => `/${encodeURIComponent(part)}`).join("");
 
-/** The query of a URL with these parameters. Empty ones are left out. */
+/**
+ * The query of a URL with these parameters. Empty ones are left out.
+ * @param {object} parameters
+ * @returns {string}
+ */
 export function query(parameters) {
   const given = Object.entries(parameters).filter(([, value]) => value);
   return given.length ? `?${new URLSearchParams(given)}` : "";
 }
+
+async function exchange(method, url, { body, headers, signal, timeout = TIMEOUT_MS } = {}) {
+  let response;
+  try {
+    response = await fetch(url, {
+      method,
+      body: JSON.stringify(body),
+      headers: { ...(token() && { Authorization: `Bearer ${token()}` }), ...headers },
+      cache: "no-store",
+      signal: AbortSignal.any([AbortSignal.timeout(timeout), signal].filter(Boolean)),
+    });
+  } catch {
+    throw failure(0, "The agent does not respond.");
+  }
+  const aheadMs = Date.parse(response.headers.get("Date")) - Date.now();
+  if (Math.abs(aheadMs - serverAheadMs) > CLOCK_TOLERANCE_MS) serverAheadMs = aheadMs;
+  return response;
+}
+
+const failure = (status, message, details) =>
+  Object.assign(new Error(message), details, { status });

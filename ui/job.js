@@ -1,111 +1,133 @@
-// One job: its status, why it did not run, its history, and its next due times.
+// One job: its state, what it runs when and where, its history, and its versions.
 
-import { get, path, query } from "./api.js";
-import { form, h, input, section } from "./dom.js";
-import { KEYS, scheduleOf, stateOf } from "./jobs.js";
-import { changeTable } from "./nodes.js";
-import { line, undelivered } from "./now.js";
-import { action, may, mayForAll, notice, send } from "./page.js";
-import { SLIM, isOpen, runTable } from "./runs.js";
-import { away, mark, runPath, short, span, stamp, time, zoneOf } from "./text.js";
+import { get, getOptional, path, query } from "./api.js";
+import { card, facts, form, h, input, joined } from "./dom.js";
+import { deleteButton, disableButton, runButton } from "./job-actions.js";
+import { commandOf, jobFacts } from "./job-facts.js";
+import { background } from "./page.js";
+import { historyPlot, readHistory } from "./plot.js";
+import { OUTPUT_END_BYTES, lastLineOf, undelivered, warningFor } from "./problems.js";
+import { may } from "./roles.js";
+import { RUN_FIELDS, isOpen, runTable } from "./run-table.js";
+import { FAILED_STATES, banner, stateOfJob } from "./states.js";
+import { away, runPath, sentence, short, stamp, time, zoneOf } from "./text.js";
+import { timeline } from "./timeline.js";
 
-const UNDO_MS = 10_000;
+const RUNS_SHOWN = 10;
+const DUE_TIMES_SHOWN = 5;
+const SUMMARY_MAX_AGE_MS = 15_000;
 
-/** Shows a job. With `why`, it also explains that time, or the newest one without a success. */
+/**
+ * Shows a job. With `why`, it also explains that time, or the newest one without a success.
+ * @param {string} name
+ * @param {string} [why]
+ * @returns {import("./page.js").View}
+ */
 export function jobView(name, why) {
-  const own = path("jobs", name);
-  // What changes only together with the job.
+  const lane = timeline(name);
+  const summary = background(() => get("/summary"));
+  // What changes only together with the job or its runs.
   let details = {};
   return {
     title: name,
+    parents: [["Jobs", "#/jobs"]],
     command: why === undefined ? `bellwether job show ${name}` : `bellwether why ${name} ${why}`,
-    isLive: ({ runs }) => runs.some(isOpen),
-    load: async () => {
+    isLive: ({ runs }) => runs?.some(isOpen),
+    async load() {
       const [job, runs] = await Promise.all([
-        get(`${own}?fields=${KEYS},note,disabled_reason,failures_in_a_row,warnings,undelivered,file`),
-        get(`${own}/executions?state=all&_end=20&${SLIM}`),
+        get(path("jobs", name)),
+        get(`${path("jobs", name, "executions")}?state=all&_end=${RUNS_SHOWN}&${RUN_FIELDS}`),
       ]);
-      if (details.job !== job) {
-        const [times, hours, reason, changes] = await Promise.all([
-          get(`${own}/next?count=5`),
-          get(`/timeline${query({ job: name })}`),
-          why !== undefined && get(`${own}/why${query({ at: why })}`),
-          mayForAll("audit") ? get(`/audit${query({ name, _end: 10 })}`) : [],
-        ]);
-        details = { job, times, hours, reason, changes };
-      }
-      return { runs, ...details };
+      const state = JSON.stringify([job, runs.tag]);
+      if (details.state !== state) details = { state, ...await readDetails(job, why) };
+      summary.poll(SUMMARY_MAX_AGE_MS, state);
+      lane.poll(1);
+      return { ...details, job: { ...job, ...details.derived }, runs };
     },
-    render: ({ runs, job, times, hours, reason, changes }) => [
-      job.displayname && h("p", job.displayname),
-      h("p", mark(...stateOf(job)), sentence(job)),
-      h("div.tools",
-        may("run") && h("span.last", runButton(name)),
-        may("write") && [
-          h("a.button", { href: `#${own}/edit`, "data-key": "e" }, "Edit"),
-          toggle(job),
-          h("button", { onclick: () => remove(name) }, "Delete")],
-        h("a.button", { href: `#${own}?why`, "data-key": "w" }, "Why…?")),
-      job.warnings?.map((warning) => h("p.absent", warning)),
+    tools: ({ job }) => job && tools(job),
+    render: ({ job, runs, dueTimes, history, failure, explanation }) => [
+      warningFor(name, summary.value),
+      status(job, failure),
+      silenceOf(job),
+      job.warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(job),
-      reason && explain(name, reason),
-      section("24 hours", line(hours, name)),
-      section("Last runs", runs.length ? runTable(runs, true) : "It has not run yet."),
-      section("Next runs", h("p", scheduleOf(job)),
-        h("ol", times.map((at) => h("li", time(at, job))))),
-      section("Definition", h("pre", job.file)),
-      changes.length > 0 && section("Changes", changeTable(changes, true)),
+      explanation && explain(name, explanation),
+      h("div.columns", { key: "facts" },
+        card("Overview", null, facts([["Command", commandOf(job)], ...jobFacts(job)])),
+        nextRuns(job, dueTimes)),
+      history.length > 0 && historyPlot(name, history),
+      lane.render(),
+      lastRuns(job, runs),
+      card("Definition", null, h("pre", job.file)),
     ],
   };
 }
 
-function sentence(job) {
-  const next = job.next ? ` The next run is ${away(job.next)}.` : "";
-  const reason = job.disabled_reason || job.note;
-  if (job.disabled) return `. Its schedule is suspended${reason && `: ${reason}`}`;
-  const failures = job.failures_in_a_row;
-  if (!failures) return `.${next}`;
-  const href = `#/runs${query({ job: job.name, state: "failed,timed_out,lost" })}`;
-  const since = job.last_success && ` since ${short(job.last_success, zoneOf(job))}`;
-  return [" ", h("a", { href }, failures > 1 ? `${failures} times in a row` : "once"), since, ".",
-    next];
-}
-
-// Starts a run, and opens its page.
-function runButton(name) {
+async function readDetails({ name, failures_in_a_row: failures }, why) {
   const own = path("jobs", name);
-  const then = async () => {
-    const [run] = await get(`${own}/executions?_end=1&fields=id,job_name`);
-    if (run) location.hash = runPath(run);
-  };
-  return action("Run", `bellwether run ${name} -f`, `${name} was started.`, `${own}/run`,
-    { then, attributes: { "data-key": "r" } });
+  const [derived, dueTimes, history, failed, explanation] = await Promise.all([
+    get(`${own}?fields=schedule_text,open_runs,file`),
+    get(`${own}/next?count=${DUE_TIMES_SHOWN}`),
+    readHistory(name),
+    failures > 0 && getOptional(`${own}/executions?state=${FAILED_STATES},killed&_end=1`
+      + `&output_size_limit=${OUTPUT_END_BYTES}`),
+    why !== undefined && get(`${own}/why${query({ at: why })}`),
+  ]);
+  return { derived, dueTimes, history, failure: failed?.[0], explanation };
 }
 
-function toggle({ name, disabled }) {
-  const verb = disabled ? "enable" : "disable";
-  return action(verb, `bellwether job ${verb} ${name}`, `${name} is ${verb}d.`,
-    path("jobs", name, verb));
+const tools = (job) => [
+  runButton(job, { class: "main", "data-key": "r" }),
+  may("write", job) && [
+    h("a.button", { key: "edit", href: `#${path("jobs", job.name, "edit")}`, "data-key": "e" },
+      "Edit"),
+    h("a.button", { key: "copy", href: `#/new${query({ from: job.name })}` }, "Duplicate"),
+  ],
+  disableButton(job),
+  deleteButton(job),
+];
+
+function status(job, failure) {
+  const [state, word] = stateOfJob(job);
+  const next = job.next && ` The next run is ${away(job.next)}.`;
+  if (job.disabled) {
+    const until = job.disabled_until && ` until ${short(job.disabled_until)}`;
+    const reason = job.disabled_reason;
+    return banner(state, h("b", "Disabled", until), reason ? `: ${reason}` : ".");
+  }
+  const failures = job.failures_in_a_row;
+  if (!failures) {
+    const text = { running: "Running", waiting: "It has not run yet" }[state];
+    return banner(state, h("b", text ?? `Last run: ${word}`, "."), next);
+  }
+  const href = `#/runs${query({ job: job.name, state: FAILED_STATES })}`;
+  const success = job.last_success && ` The last success was ${away(job.last_success)}.`;
+  return banner("failed",
+    h("b", "Failed ", h("a", { href }, failures > 1 ? `${failures} times in a row` : "once"), "."),
+    success, next,
+    failure && h("p.cause", joined([
+      sentence(failure.reason),
+      lastLineOf(failure) && h("samp", lastLineOf(failure)),
+      h("a", { href: runPath(failure) }, "Output"),
+    ], " ")));
 }
 
-// The request is sent only after the undo period.
-function remove(name) {
-  const command = `bellwether job delete ${name}`;
-  const timer = setTimeout(() => {
-    close();
-    send(command, `${name} is deleted.`, path("jobs", name), { method: "DELETE" });
-  }, UNDO_MS);
-  const undo = () => {
-    clearTimeout(timer);
-    close();
-  };
-  const button = h("button", { onclick: undo }, "Undo");
-  const close = notice(`${name} will be deleted in ${span(UNDO_MS)}.`, command, button);
-  location.hash = "#/jobs";
-}
+const silenceOf = ({ silence }) => silence && banner("silenced",
+  h("b", `Silenced until ${short(silence.until)}`), silence.author && ` by ${silence.author}`,
+  silence.note ? `: ${silence.note}` : ".");
 
-const explain = (name, { text, advice, at, timezone }) => section("Why did it run, or not?",
-  form(({ why }) => { location.hash = path("jobs", name) + query({ why }); },
-    input("why", "Time", stamp(at, timezone)),
-    h("button", "Explain"), h("small", timezone)),
-  h("p", text), h("p", advice));
+const nextRuns = (job, dueTimes) => card("Next runs", h("span.off", zoneOf(job)),
+  dueTimes.length && !job.disabled
+    ? h("ol.due-times", dueTimes.map((at) => h("li", time(at, job))))
+    : h("p.empty", job.parent_job ? "It runs after its parent." : "No run is scheduled."));
+
+const lastRuns = (job, runs) => card("Last runs",
+  h("div.tools",
+    h("a", { href: `#${path("jobs", job.name)}?why`, "data-key": "w" }, "Explain a due time"),
+    h("a", { href: `#/runs${query({ job: job.name })}` }, "All runs")),
+  runs.length ? runTable(runs, job) : h("p.empty", "There are no runs."));
+
+const explain = (name, { text, advice, at, timezone }) => card("Why did it run, or not?", null,
+  h("div.card-body", h("p", text), advice && h("p", advice),
+    form(({ why }) => { location.hash = path("jobs", name) + (query({ why }) || "?why"); },
+      input("why", `Due time in ${timezone}`, stamp(at, timezone)), h("button", "Explain"))));

@@ -1,177 +1,209 @@
 // Shows one view at a time and keeps it up to date.
-//
-// A view is an object: `load` queries the API, and `render` builds elements from the result. The
-// `command` shows the same in a terminal. If `isLive` returns true, the view is loaded again soon.
 
-import { get, now, request, setToken } from "./api.js";
-import { form, h, input, update } from "./dom.js";
-import { mark, short } from "./text.js";
+import { get, now, setToken } from "./api.js";
+import { form, h, input, joined, update } from "./dom.js";
+import { mayForAll, readIdentity } from "./roles.js";
+import { banner } from "./states.js";
+import { short } from "./text.js";
+
+export { may } from "./roles.js";
+
+/**
+ * @typedef {object} View
+ * @property {string} title
+ * @property {string} command what shows the same in a terminal
+ * @property {(agent: object) => Promise<any>} load queries the API
+ * @property {(data: any) => any} render builds elements from the result of `load`
+ * @property {(data: any) => any} [tools] builds the buttons beside the title
+ * @property {(data: any) => boolean} [isLive] whether the view is to be loaded again soon
+ * @property {Array<[string, string]>} [parents] the title and the address of the views above it
+ */
 
 const TICK_MS = 1_000;
 const LIVE_MS = 2_000;
 const QUIET_MS = 4_000;
+const IDENTITY_MAX_AGE_MS = 60_000;
+/** How long a message stays on the page. */
 const NOTICE_MS = 12_000;
-// The roles that include each right.
-const ROLES = {
-  audit: ["audit", "write", "admin"],
-  run: ["run", "write", "admin"],
-  write: ["write", "admin"],
-  admin: ["admin"],
-};
 
+/**
+ * @param {string} id
+ * @returns {Element | null}
+ */
 export const $ = (id) => document.getElementById(id);
 
 // The wanted view, and what is on the screen: a view, its data, and when they were read.
 let view = null;
 let shown = {};
 let timer = 0;
-// What the agent says about itself, the cluster, and the role of the caller.
-let agent = {};
-// The roles of the caller with their scopes; empty until they are read.
-let roles = [];
+// Counts the refreshes, so that a slow one cannot overwrite a later one.
+let lastRefresh = 0;
+let identityReadAt = 0;
+// Counts the changes that this page has made.
+let changes = 0;
 
-const allows = (needed) => ({ role }) => ROLES[needed].includes(role);
-const hasScope = ({ jobs, user, node }) => jobs?.length || user || node;
-
-/** Whether the caller has this right for some jobs. What it may not do is not on the page. */
-export const may = (needed) => roles.some(allows(needed));
-
-/** The same for what concerns all jobs. */
-export const mayForAll = (needed) => roles.filter((role) => !hasScope(role)).some(allows(needed));
-
-async function readRoles() {
-  try {
-    return (await get("/whoami")).roles;
-  } catch (failure) {
-    // An older agent has one role for all jobs.
-    if (failure.status === 404) return [{ role: agent.role }];
-    throw failure;
-  }
-}
-
-/** Goes to another view. The old one stays on the screen until the new one has its data. */
+/**
+ * Goes to another view. The old one stays on the screen until the new one has its data.
+ * @param {View} next
+ */
 export function open(next) {
   view = next;
   refresh();
 }
 
-const isLive = () => shown.view === view && view.isLive?.(shown.data);
-
-/** Loads the data of the view, and schedules the next refresh. */
+/**
+ * Loads the data of the view, and schedules the next refresh.
+ * @param {boolean} [isByTimer]
+ */
 export async function refresh(isByTimer) {
   clearTimeout(timer);
+  const number = ++lastRefresh;
   const requested = view;
-  $("bar").hidden = false;
+  $("progress").hidden = Boolean(isByTimer);
   try {
-    ({ agent } = await get(""));
-    if (roles[0]?.role !== agent.role) roles = await readRoles();
-    const data = await requested.load(agent);
-    const pause = agent.paused === "true" && await get("/pause");
-    if (requested !== view) return;
-    const isNew = shown.view !== requested;
-    shown = { view: requested, data, at: now() };
-    update($("trouble"), [!agent.leader && leaderless(), pause && paused(pause)]);
-    if (isNew) $("main").replaceChildren();
-    draw(isByTimer);
-    if (isNew) arrive();
+    const [{ agent }] = await Promise.all([get(""), showIdentity()]);
+    const [data, pause] = await Promise.all([
+      requested.load(agent), agent.paused === "true" && get("/pause"),
+    ]);
+    if (number !== lastRefresh) return;
+    update($("trouble"), [!agent.leader && leaderless(), pause?.paused && paused(pause)]);
+    $("main").classList.toggle("stale", !agent.leader);
+    show(data, isByTimer);
   } catch (failure) {
     // Other errors are bugs in the page.
     if (failure.status === undefined) throw failure;
-    if (requested !== view) return;
-    update($("trouble"), [failure.status === 401 ? askToken(failure) : complain(failure)]);
+    if (number === lastRefresh) showFailure(failure);
   } finally {
-    if (requested === view) {
-      $("bar").hidden = true;
-      const wait = $("trouble").firstChild || isLive() ? LIVE_MS : QUIET_MS;
-      if (!document.hidden) timer = setTimeout(() => refresh(true), wait);
+    if (number === lastRefresh) {
+      $("progress").hidden = true;
+      const waitMs = $("trouble").firstChild || isLive() ? LIVE_MS : QUIET_MS;
+      if (!document.hidden) timer = setTimeout(() => refresh(true), waitMs);
     }
   }
 }
 
+/** Loads everything again, also what `background` would keep for longer. */
+export function refreshAfterChange() {
+  changes += 1;
+  refresh();
+}
+
+/**
+ * Renders the view again from the data that it has.
+ * @param {boolean} [isByTimer]
+ */
 export function draw(isByTimer) {
   if (shown.view !== view) return;
-  document.title = `${view.title} · bellwether`;
-  $("command").textContent = view.command;
-  update($("main"), [h("h1", { tabindex: -1 }, view.title), view.render(shown.data)], isByTimer);
+  update($("main"), [heading(view.tools?.(shown.data)), view.render(shown.data)], isByTimer);
 }
 
-// People with a screen reader or a keyboard begin where the new view begins.
-function arrive() {
-  scrollTo(0, 0);
-  const first = !matchMedia("(pointer: coarse)").matches && $("main").querySelector("[data-first]");
-  (first || $("main").firstChild).focus({ preventScroll: true });
-}
-
-const leaderless = () => h("p", mark("lost", "The cluster has no leader."),
-  " No jobs start until one is elected; missed due times are then caught up.");
-
-const paused = ({ note, since }) => h("p",
-  mark("paused", "All schedules are paused"), ` since ${short(since)}${note && `: ${note}`}`);
-
-const complain = ({ message }) => h("p",
-  mark("lost", message), shown.view === view && ` Last updated: ${short(shown.at)}.`, " ",
-  h("button", { onclick: () => refresh() }, "Retry"));
-
-function askToken({ message }) {
-  const enter = ({ token }) => {
-    setToken(token.trim());
-    roles = [];
-    refresh();
+/**
+ * A part of a view that is costly or less urgent, so that the view does not wait for it. `poll`
+ * starts `load` if the `value` is older than `maxAgeMs`, or if `key` differs from the last one.
+ * @param {(key: any) => Promise<any>} load
+ * @returns {{value: any, error: ?Error, poll: (maxAgeMs: number, key?: any) => void}}
+ */
+export function background(load) {
+  let last = null;
+  const part = { value: null, error: null };
+  part.poll = async (maxAgeMs, key) => {
+    const isCurrent = last && last.key === key && last.changes === changes;
+    if (isCurrent && (last.isPending || (!part.error && Date.now() - last.at < maxAgeMs))) return;
+    const attempt = { key, changes, at: Date.now(), isPending: true };
+    last = attempt;
+    const { value = part.value, reason = null } = (await Promise.allSettled([load(key)]))[0];
+    attempt.isPending = false;
+    if (last !== attempt) return;
+    if (reason && reason.status === undefined) throw reason;
+    Object.assign(part, { value, error: reason });
+    draw(true);
   };
-  return form(enter, message, input("token", "Token", "", { type: "password", autofocus: true }),
-    h("button", "Continue"));
+  return part;
 }
 
-/** Shows a message with the equivalent command. Returns a function that dismisses it. */
-export function notice(text, command, more) {
-  const close = () => note.remove();
-  const note = h("p.notice", h("span", text), h("code", command), more,
-    h("button", { "aria-label": "Close", onclick: close }, "×"));
-  $("notices").append(note);
+/**
+ * Shows a message with the equivalent command.
+ * @param {import("./dom.js").Child} text
+ * @param {string} command
+ * @param {Element} [button]
+ * @returns {() => void} dismisses the message
+ */
+export function notice(text, command, button) {
+  const close = () => message.remove();
+  const message = h("div.notice", h("div", h("div", text), h("code", command)), button,
+    h("button.plain", { "aria-label": "Close", onclick: close }, "×"));
+  $("notices").append(message);
   setTimeout(close, NOTICE_MS);
   return close;
 }
 
-/** Sends a change, and reports the result. Returns the response, or null after an error. */
-export async function send(command, done, path, { method = "POST", body } = {}) {
-  try {
-    const response = await (await request(method, path, { body })).json();
-    notice(done, command);
-    return response;
-  } catch (failure) {
-    notice(failure.message, command);
-    return null;
-  } finally {
-    refresh();
-  }
+const isLive = () => shown.view === view && view.isLive?.(shown.data);
+
+async function showIdentity() {
+  if (Date.now() - identityReadAt < IDENTITY_MAX_AGE_MS) return;
+  const { name, roles } = await readIdentity();
+  identityReadAt = Date.now();
+  update($("caller"), [h("span", `${name} · ${roles.map(({ role }) => role).join(", ")}`)]);
+  $("audit-link").hidden = !mayForAll("audit");
 }
 
-// The confirmation that a button is waiting for.
-let question = null;
+function show(data, isByTimer) {
+  const isNew = shown.view !== view;
+  shown = { view, data, at: now() };
+  if (isNew) clear();
+  draw(isByTimer);
+  if (!isNew) return;
+  // People with a screen reader or a keyboard begin where the new view begins.
+  scrollTo(0, 0);
+  const first = !matchMedia("(pointer: coarse)").matches && $("main").querySelector("[data-first]");
+  (first || $("main").querySelector("h1")).focus({ preventScroll: true });
+}
 
-/**
- * A button that sends a change. The footer shows the equivalent command. If the change cannot be
- * undone, the button `asks` first. `then` gets the response of the API.
- */
-export function action(label, command, done, path, { asks, then, attributes, ...options } = {}) {
-  const isAsked = asks && question === asks;
-  const click = async ({ detail }) => {
-    // The second click of a double click is not a confirmation.
-    if (detail > 1) return;
-    question = isAsked ? null : asks;
-    draw();
-    if (question) return;
-    const response = await send(command, done, path, options);
-    if (response) then?.(response);
+function clear() {
+  document.title = `${view.title} · bellwether`;
+  $("command").textContent = view.command;
+  $("main").replaceChildren();
+}
+
+const heading = (tools) => h("div.heading", { key: "heading" },
+  h("div",
+    view.parents && h("nav.parents", { "aria-label": "Breadcrumb" },
+      joined(view.parents.map(([title, href]) => h("a", { href }, title)), " / ")),
+    h("h1", { tabindex: -1 }, view.title)),
+  tools && h("div.tools", tools));
+
+function showFailure(failure) {
+  identityReadAt = 0;
+  // After a mistake in a filter, the old view stays, because it has the field to correct.
+  if (shown.view !== view && (failure.status !== 400 || !shown.view)) {
+    shown = {};
+    clear();
+    $("main").append(heading());
+  }
+  $("main").classList.add("stale");
+  update($("trouble"), [failure.status === 401 ? askForToken(failure) : complaint(failure)]);
+}
+
+const leaderless = () => banner("lost", h("b", "The cluster has no leader."),
+  " No jobs start until one is elected; missed due times are then caught up.",
+  " This page may lack recent changes.");
+
+const paused = ({ note, since, until, author }) => banner("warning",
+  h("b", "All schedules are paused"), since && ` since ${short(since)}`,
+  until && ` until ${short(until)}`, author && ` by ${author}`, note ? `: ${note}` : ".");
+
+const complaint = ({ message }) => banner("lost", h("b", message),
+  shown.view === view && ` Last updated: ${short(shown.at)}.`, " ",
+  h("button", { onclick: () => refresh() }, "Retry"));
+
+function askForToken({ message }) {
+  const enter = ({ token }) => {
+    setToken(token.trim());
+    refresh();
   };
-  const forget = () => {
-    question = null;
-    // The element may lose the focus because it is being removed.
-    setTimeout(draw);
-  };
-  return h(isAsked ? "button.asks" : "button",
-    { "data-command": command, onclick: click, onblur: isAsked && forget, ...attributes },
-    isAsked ? `${asks} Yes` : label);
+  return banner("warning", h("b", message),
+    form(enter, input("token", "Token", "", { type: "password", autofocus: true }),
+      h("button.main", "Continue")));
 }
 
 document.addEventListener("visibilitychange", () => {

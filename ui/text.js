@@ -1,15 +1,21 @@
-// Formats times, durations and states for display.
+// Formats times, durations, numbers and links for display.
 
 import { now, path } from "./api.js";
 import { h } from "./dom.js";
 
-const SECOND = 1_000;
-const MINUTE = 60 * SECOND;
-const HOUR = 60 * MINUTE;
-const DAY = 24 * HOUR;
+export const SECOND = 1_000;
+export const MINUTE = 60 * SECOND;
+export const HOUR = 60 * MINUTE;
+export const DAY = 24 * HOUR;
 const UNITS = [[DAY, "d"], [HOUR, "h"], [MINUTE, "min"], [SECOND, "s"], [1, "ms"]];
+const SIZES = [[2 ** 30, "GiB"], [2 ** 20, "MiB"], [2 ** 10, "KiB"]];
 
-/** A duration with one or two units, such as "2 min 10 s". */
+/**
+ * A duration with one or two units, such as "2 min 10 s".
+ * @param {number} ms
+ * @param {number} [units]
+ * @returns {string}
+ */
 export function span(ms, units = 2) {
   const at = UNITS.findIndex(([unit]) => ms >= unit);
   if (at < 0) return "0 s";
@@ -18,10 +24,18 @@ export function span(ms, units = 2) {
   return `${Math.floor(ms / unit)} ${name}${rest ? ` ${span(ms % unit, 1)}` : ""}`;
 }
 
-/** The time of the API in milliseconds; null if it is missing, or Go's zero time. */
+/**
+ * The time of the API in milliseconds; null if it is missing, or Go's zero time.
+ * @param {string | number | null} [at]
+ * @returns {number | null}
+ */
 export const moment = (at) => (!at || /^0001/.test(at) ? null : new Date(at).getTime());
 
-/** A relative time, such as "in 4 min". */
+/**
+ * A relative time, such as "in 4 min".
+ * @param {string | number} at
+ * @returns {string}
+ */
 export function away(at) {
   const ms = moment(at) - now();
   if (Math.abs(ms) < SECOND) return "now";
@@ -45,15 +59,42 @@ function format(at, zone, style) {
   return formats.get(key).format(moment(at));
 }
 
+/** The time zone of the browser. */
 export const ownZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
+/**
+ * The time zone of the schedule of a job.
+ * @param {{timezone?: string, zone?: string}} job
+ * @returns {string}
+ */
 export const zoneOf = (job) => job.timezone || job.zone || ownZone;
 
-/** A time in full, with its zone. */
+/**
+ * A time in full, with its zone.
+ * @param {string | number} at
+ * @param {string} [zone]
+ * @returns {string}
+ */
 export const full = (at, zone = ownZone) =>
   `${format(at, zone, { dateStyle: "medium", timeStyle: "medium" })} ${zone}`;
 
-/** A time as the API reads it in the time zone of a job, such as "2026-12-24 03:00". */
+/**
+ * A time of day with its seconds, after its date unless that is today.
+ * @param {string | number} at
+ * @returns {Element}
+ */
+export function exactTime(at) {
+  const [day, today] = [at, now()].map((one) => format(one, ownZone, { dateStyle: "medium" }));
+  return h("time", { title: full(at) },
+    day !== today && `${day}, `, format(at, ownZone, { timeStyle: "medium" }));
+}
+
+/**
+ * A time as the API reads it in the time zone of a job, such as "2026-12-24 03:00".
+ * @param {string | number} at
+ * @param {string} [zone]
+ * @returns {string}
+ */
 export const stamp = (at, zone) =>
   // Swedish dates have the form of ISO 8601.
   format(at, zone, { locale: "sv", dateStyle: "short", timeStyle: "short" });
@@ -61,6 +102,9 @@ export const stamp = (at, zone) =>
 /**
  * A short time: "03:00", "Tue 03:00" or "3 Mar 2027". If the clocks of the zone differ from those
  * of the browser, it names the zone.
+ * @param {string | number} at
+ * @param {string} [zone]
+ * @returns {string}
  */
 export function short(at, zone = ownZone) {
   const clock = { hour: "2-digit", minute: "2-digit" };
@@ -74,50 +118,67 @@ export function short(at, zone = ownZone) {
   return isOwn ? text : `${text} ${zone.split("/").at(-1).replaceAll("_", " ")}`;
 }
 
-/** "in 4 min", with the exact time beside it, in the time zone of the job if there is one. */
+/**
+ * "in 4 min", with the exact time beside it, in the time zone of the job if there is one.
+ * @param {string | number} at
+ * @param {object} [job]
+ * @returns {Element | false}
+ */
 export const time = (at, job = {}) => moment(at) !== null && h("time",
   { title: full(at, zoneOf(job)) }, away(at), " ", h("small", short(at, zoneOf(job))));
 
-// Shape, word and colour: colour is never the only cue.
-const FAMILIES = [
-  { name: "fine", sign: "●", states: ["succeeded", "success", "alive"] },
-  { name: "broken", sign: "✕", states: ["failed", "timed_out", "lost", "partially_failed"] },
-  { name: "absent", sign: "◇", states: ["missed"] },
-  { name: "live", sign: "▶", states: ["starting", "running", "terminating"] },
-  { name: "due", sign: "◔", states: ["due"] },
-  { name: "off", sign: "◇", states: ["skipped"] },
-  { name: "off", sign: "‖", states: ["killed", "disabled", "paused", "drained", "left"] },
-  { name: "off", sign: "◔", states: ["claimed", "queued", ""] },
-];
-
-/** The family of a state: its CSS class and its sign. */
-export const family = (state) =>
-  FAMILIES.find(({ states }) => states.includes(state)) ?? FAMILIES.at(-1);
-
-export function mark(state, text = state.replaceAll("_", " ")) {
-  const { name, sign } = family(state);
-  // The selector keeps phones from showing an emoji.
-  return h(`span.state.${name}`, h("i", { "aria-hidden": "true" }, `${sign}\ufe0e`), " ", text);
-}
-
-const OUTCOMES = {
-  s: "succeeded", f: "failed", t: "timed_out", l: "lost", m: "missed", k: "killed",
-};
-
-/** The last outcomes of a job, a bar for each. */
-export function strip(recent) {
-  const words = [...recent].map((letter) => OUTCOMES[letter]);
-  return h("span.strip", { role: "img", title: words.join(", ") || "none" },
-    words.map((word) => h(`i.${family(word).name}`)));
-}
-
-/** Quotes a word for a shell. User input must not become a command. */
+/**
+ * Quotes a word for a shell. User input must not become a command.
+ * @param {string} word
+ * @returns {string}
+ */
 export const quote = (word) =>
   (/^[\w.:=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
+/**
+ * A link to the view of a job.
+ * @param {string} name
+ * @returns {Element}
+ */
 export const jobLink = (name) => h("a.name", { href: `#${path("jobs", name)}` }, name);
 
+/**
+ * The address of the view of a run.
+ * @param {{job_name: string, id: string}} run
+ * @returns {string}
+ */
 export const runPath = (run) => `#${path("jobs", run.job_name, "runs", run.id)}`;
 
+/**
+ * A number with its noun, such as "1,200 jobs".
+ * @param {number} number
+ * @param {string} noun
+ * @returns {string}
+ */
 export const count = (number, noun) =>
   `${number.toLocaleString("en")} ${noun}${number === 1 ? "" : "s"}`;
+
+/**
+ * A number of bytes, such as "12 MiB".
+ * @param {number} bytes
+ * @returns {string}
+ */
+export function size(bytes) {
+  const [unit, name] = SIZES.find(([unit]) => bytes >= unit) ?? [];
+  return unit ? `${Number((bytes / unit).toFixed(1))} ${name}` : count(bytes, "byte");
+}
+
+/**
+ * A clause of the API as a sentence.
+ * @param {string} clause
+ * @returns {string}
+ */
+export const sentence = (clause) =>
+  clause && `${clause[0].toUpperCase()}${clause.slice(1)}${/[.!?]$/.test(clause) ? "" : "."}`;
+
+/**
+ * A word of the API as a label: "timed_out" becomes "timed out".
+ * @param {string} word
+ * @returns {string}
+ */
+export const words = (word) => word.replaceAll("_", " ");

@@ -1,84 +1,92 @@
 //! What people need who can't see the page, or not well.
 
-use crate::common::Agent;
-use crate::driver::Browser;
-use crate::{add_job, open};
+use crate::common::say;
+use crate::driver::{Browser, Tab};
+use crate::{Cluster, add_job, open, run_to_end};
 use serde_json::{Value, json};
+use std::path::Path;
 
-/// What a reader can use.
-const CONTROLS: [&str; 7] =
-    ["button", "link", "textbox", "searchbox", "combobox", "checkbox", "DisclosureTriangle"];
+/// Checks the page with all rules that axe-core has on by default, and that for the size of
+/// targets. The policy of the page would refuse its requests for the style sheets.
+const VIOLATIONS: &str = "axe.run({
+    preload: false, resultTypes: ['violations'], rules: {'target-size': {enabled: true}},
+}).then(({violations}) => violations.map(({id, nodes}) => `${id}: ${nodes[0].html}`))";
 
 #[test]
-fn every_control_has_a_name_and_every_text_enough_contrast() {
+fn axe_finds_no_violation_in_any_view() {
+    let Some(axe) = read_axe() else { return };
     let Some(browser) = Browser::start() else { return };
-    let agent = Agent::start();
-    add_job(&agent, "good", json!({"command": "true"}));
-    add_job(&agent, "bad", json!({"command": "false"}));
-    for job in ["good", "bad"] {
-        agent.post(&format!("/v1/jobs/{job}/run?wait=10s"), "").expect(200);
-    }
-    let tab = open(&browser, &agent, "");
+    let cluster = Cluster::start();
+    let follower = cluster.follower();
+    let run = make_jobs(&cluster);
+    let tab = open(&browser, follower, "#/runs");
+    tab.eval(&axe);
+    // Otherwise it covers whichever button happens to be at the edge of the window.
+    tab.eval("document.querySelector('footer').style.position = 'static'");
     let mut found = Vec::new();
     for (view, text) in [
-        ("#/", "Needs attention"),
-        ("#/jobs", "good"),
-        ("#/jobs/bad", "Definition"),
+        ("#/", "Due"),
+        ("#/jobs", "1 failing"),
+        ("#/jobs/bad?why", "Definition"),
         ("#/runs", "failed"),
-        ("#/nodes", "leader"),
-        ("#/new", "schedule"),
+        ("#/nodes", "slow"),
+        ("#/audit", "good"),
+        ("#/new", "Save"),
+        ("#/jobs/bad/edit", "Save"),
+        (&run, "Nodes and attempts"),
     ] {
         tab.go(view, text);
-        let tree = tab.call("Accessibility.getFullAXTree", json!({}));
-        let nodes = tree["nodes"].as_array().expect("a tree");
-        let role = |node: &Value| node["role"]["value"].as_str().unwrap_or_default().to_owned();
-        let controls = nodes.iter().filter(|node| CONTROLS.contains(&&*role(node)));
-        let nameless = controls.filter(|node| node["name"]["value"].as_str() == Some(""));
-        found.extend(nameless.map(|node| format!("{view}: a {} without a name", role(node))));
-        let headings = tab.eval("document.querySelectorAll('h1').length");
-        assert_eq!(headings, 1, "{view}");
-        for is_dark in [false, true] {
-            tab.resize(1280, is_dark);
-            let weak = tab.eval(WEAK);
-            let weak = weak.as_array().expect("a list").iter();
-            found.extend(weak.map(|text| format!("{view}, dark {is_dark}: {text}")));
-        }
+        tab.wait("!document.body.innerText.includes('Loading')");
+        tab.eval("document.querySelectorAll('details').forEach((one) => { one.open = true; })");
+        found.extend(violations(&tab, view));
     }
+    tab.focus("[name=find]");
+    tab.write("red");
+    tab.sees("1 matching line");
+    found.extend(violations(&tab, "a search"));
+    tab.go("#/jobs/bad", "Definition");
+    tab.click("main", "Disable");
+    found.extend(violations(&tab, "a dialog"));
     assert!(found.is_empty(), "{}", found.join("\n"));
+    // A violation is noticed.
+    tab.eval("document.querySelector('dialog[open]').append(document.createElement('button'))");
+    assert!(violations(&tab, "")[0].contains("button-name"));
 }
 
-/// The texts whose contrast with what is behind them is less than 4.5 (WCAG 2.2, 1.4.3), with one
-/// text for each family of states.
-const WEAK: &str = "(() => {
-    const states = ['fine', 'broken', 'absent', 'live', 'off'].map((name) => {
-        const state = document.createElement('span');
-        state.className = name;
-        state.textContent = name;
-        document.querySelector('main').append(state);
-        return state;
-    });
-    const numbers = (colour) => colour.match(/[\\d.]+/g).map(Number);
-    const light = (colour) => {
-        const [red, green, blue] = numbers(colour).map((part) => {
-            const share = part / 255;
-            return share <= 0.04045 ? share / 12.92 : ((share + 0.055) / 1.055) ** 2.4;
-        });
-        return 0.2126 * red + 0.7152 * green + 0.0722 * blue;
-    };
-    const behind = (node) => {
-        for (let at = node; at; at = at.parentElement) {
-            const colour = getComputedStyle(at).backgroundColor;
-            if (numbers(colour)[3] !== 0) return colour;
-        }
-        return 'rgb(255, 255, 255)';
-    };
-    const hasText = (node) => [...node.childNodes].some((child) =>
-        child.nodeType === Node.TEXT_NODE && child.data.trim());
-    const weak = [...document.querySelectorAll('body *')].filter((node) => {
-        if (!hasText(node) || !node.checkVisibility() || node.disabled) return false;
-        const parts = [getComputedStyle(node).color, behind(node)].map(light).sort((a, b) => b - a);
-        return (parts[0] + 0.05) / (parts[1] + 0.05) < 4.5;
-    });
-    for (const state of states) state.remove();
-    return weak.map((node) => `${node.className} ${node.textContent}`.slice(0, 80));
-})()";
+/// The program, which `tests/setup.sh` installs. Without it the test says so; in CI it fails.
+fn read_axe() -> Option<String> {
+    let axe = std::fs::read_to_string(Path::new(env!("CARGO_TARGET_TMPDIR")).join("axe.min.js"));
+    if axe.is_err() {
+        assert!(std::env::var_os("CI").is_none(), "there is no axe-core: sh tests/setup.sh");
+        say("SKIPPED, the accessibility of the dashboard was not tested: sh tests/setup.sh");
+    }
+    axe.ok()
+}
+
+/// Adds jobs in all kinds of states. Returns the address of a failed run with output in colours.
+fn make_jobs(cluster: &Cluster) -> String {
+    let agent = cluster.follower();
+    let command = r"printf '\033[31mred \033[32mgreen \033[33myellow \033[34mblue\n'; false";
+    let bad = json!({"command": command, "shell": true, "note": "Ask Ann"});
+    add_job(agent, "bad", bad);
+    agent
+        .patch("/v1/jobs/bad", json!({"metadata": {"set": "shop"}, "note": "Ask Ben"}))
+        .expect(201);
+    add_job(agent, "good", json!({"command": "true", "run_on": "any"}));
+    add_job(agent, "off", json!({"command": "true", "disabled": true}));
+    add_job(agent, "slow", json!({"command": "sleep 600", "run_on": "any"}));
+    agent.post("/v1/jobs/slow/run", "").expect(200);
+    run_to_end(agent, "good");
+    run_to_end(agent, "bad")
+}
+
+/// The violations on a narrow dark page, and on a wide light one.
+fn violations(tab: &Tab<'_>, place: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for (width, is_dark) in [(360, true), (1280, false)] {
+        tab.resize(width, is_dark);
+        let Value::Array(violations) = tab.eval(VIOLATIONS) else { panic!("a list") };
+        found.extend(violations.iter().map(|one| format!("{place} at {width} px: {one:.300}")));
+    }
+    found
+}

@@ -211,6 +211,55 @@ impl Tab<'_> {
         self.call("Input.dispatchKeyEvent", event);
     }
 
+    /// Clicks with the mouse on the first visible link, button or summary inside `area`, a
+    /// selector, whose text begins with `text`. Waits until there is one.
+    #[track_caller]
+    pub(crate) fn click(&self, area: &str, text: &str) {
+        let selector = json!(format!(":is({area}) :is(a, button, summary)"));
+        self.click_on(&format!(
+            "[...document.querySelectorAll({selector})]
+                .find((one) => one.checkVisibility() && one.innerText.startsWith({}))",
+            json!(text)
+        ));
+    }
+
+    /// Clicks with the mouse on the element that `script` returns. Waits until there is one, and
+    /// until it is where it was a frame earlier.
+    #[track_caller]
+    pub(crate) fn click_on(&self, script: &str) {
+        self.wait(script);
+        let middle = format!(
+            "(async () => {{
+                const place = () => JSON.stringify(({script})?.getBoundingClientRect());
+                ({script})?.scrollIntoView({{block: 'center'}});
+                const before = place();
+                await new Promise(requestAnimationFrame);
+                if (!before || before !== place()) return null;
+                const {{x, y, width, height}} = JSON.parse(before);
+                return {{x: x + width / 2, y: y + height / 2, button: 'left', clickCount: 1}};
+            }})()"
+        );
+        let mut event =
+            wait_until(DEADLINE, script, || Some(self.eval(&middle)).filter(Value::is_object));
+        for kind in ["mousePressed", "mouseReleased"] {
+            event["type"] = kind.into();
+            self.call("Input.dispatchMouseEvent", event.clone());
+        }
+        // No row moves while the pointer is on it.
+        self.call("Input.dispatchMouseEvent", json!({"type": "mouseMoved", "x": 0, "y": 0}));
+    }
+
+    /// The texts of the visible elements that match `selector`.
+    #[track_caller]
+    pub(crate) fn texts(&self, selector: &str) -> Vec<String> {
+        let script = format!(
+            "[...document.querySelectorAll({})].filter((one) => one.checkVisibility())
+                .map((one) => one.innerText.trim().replace(/\\s+/g, ' '))",
+            json!(selector)
+        );
+        serde_json::from_value(self.eval(&script)).expect("a list of texts")
+    }
+
     /// Presses Tab until the focus is on an element that matches `selector`.
     #[track_caller]
     pub(crate) fn focus(&self, selector: &str) {

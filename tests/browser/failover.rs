@@ -34,14 +34,21 @@ fn a_page_goes_on_with_the_next_leader() {
     tab.wait(&format!("{LEADER} === '{old}'"));
     let heads = "[...document.querySelectorAll('th')].map((head) => head.offsetHeight)";
     assert_eq!(tab.eval(&format!("Math.max(...{heads}) < 40")), true, "no word is broken");
+    tab.sees("Cluster healthy");
+    tab.sees("1 of 3 voters may fail");
+    assert_eq!(tab.texts("td[data-label=Vote]"), ["voter"; 3]);
+    assert!(!tab.text().contains("dkron_server"), "automatic tags are folded");
     tab.focus("[name=note]");
     tab.write("moving");
     leader.kill9();
     tab.wait(&format!("{LEADER} && {LEADER} !== '{old}'"));
     // The new leader has told this one when it heard the old one last.
     tab.wait(&format!("{FAILED}?.querySelector('time')"));
+    tab.sees("Cluster degraded");
+    tab.sees("3 voters, none may fail");
     third.kill9();
     tab.wait(&format!("{TROUBLE}.includes('no leader')"));
+    assert!(!tab.text().contains("healthy"), "{}", tab.text());
     leader.relaunch();
     third.relaunch();
     tab.wait(&format!("{LEADER} && !{TROUBLE}"));

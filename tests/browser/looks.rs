@@ -25,14 +25,15 @@ fn every_view_fits_its_page_and_says_nothing_on_the_console() {
     let tab = open(&browser, &agent, "");
     let mut found = Vec::new();
     for (name, view, text) in [
-        ("now", "#/", "Needs attention"),
+        ("now", "#/", "status 3"),
         ("jobs", "#/jobs", "backup"),
         ("job", "#/jobs/backup", "backup"),
         ("run", &format!("#/jobs/backup/runs/{run}"), "hi"),
         ("runs", "#/runs", "backup"),
         ("nodes", "#/nodes", "leader"),
-        ("new", "#/new", "schedule"),
-        ("edit", "#/jobs/backup/edit", "schedule"),
+        ("audit", "#/audit", "backup"),
+        ("new", "#/new", "Save"),
+        ("edit", "#/jobs/backup/edit", "Save"),
     ] {
         tab.go(view, text);
         for width in WIDTHS {

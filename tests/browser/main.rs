@@ -7,20 +7,26 @@
 mod access;
 #[path = "../common/mod.rs"]
 mod common;
+mod cost;
 mod driver;
 mod editor;
 mod failover;
+mod incident;
+mod lists;
 mod local;
 mod looks;
 mod much;
+mod output;
 mod proxy;
+mod roles;
 mod running;
 mod safety;
 mod trouble;
 
-use common::{Agent, Client};
+use common::{Agent, Client, Net, leader_of};
 use driver::{Browser, Tab};
 use serde_json::Value;
+use tempfile::TempDir;
 
 /// Where the page says that something is wrong with the agent or its cluster.
 const TROUBLE: &str = "document.getElementById('trouble').innerText";
@@ -37,6 +43,31 @@ fn add_job(agent: &Agent, name: &str, mut keys: Value) {
     keys["name"] = name.into();
     keys["schedule"] = "@manually".into();
     agent.unix().post("/v1/jobs", keys).expect(201);
+}
+
+/// Runs a job, and waits until it has ended. Returns the address of the view of its first run.
+#[track_caller]
+fn run_to_end(agent: &Agent, job: &str) -> String {
+    let runs = agent.unix().post(&format!("/v1/jobs/{job}/run?wait=20s"), "").expect(200).json();
+    format!("#/jobs/{job}/runs/{}", runs[0]["id"].as_str().expect("an id"))
+}
+
+/// Three servers.
+struct Cluster {
+    servers: Vec<Agent>,
+    home: TempDir,
+}
+
+impl Cluster {
+    fn start() -> Self {
+        let home = tempfile::tempdir().expect("a directory can be made");
+        Self { servers: Net::draw().found(3, home.path(), |server| server), home }
+    }
+
+    /// A server that does not lead.
+    fn follower(&self) -> &Agent {
+        &self.servers[(leader_of(&self.servers) + 1) % self.servers.len()]
+    }
 }
 
 /// A page of 1280 pixels that shows a view of the dashboard of `agent`, such as `#/jobs`.

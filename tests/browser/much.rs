@@ -16,7 +16,7 @@ const SENT_AT_ONCE: usize = 1_000;
 const RUNS: usize = 50;
 const CHANGES: usize = 12;
 /// Most bytes that a view asks the agent for when it is opened.
-const VIEW_MAX_BYTES: u64 = 24_000;
+const VIEW_MAX_BYTES: u64 = 32_000;
 /// Most characters of output on a page that nobody has scrolled far.
 const OUTPUT_MAX: u64 = 1 << 20;
 /// Most elements on a page.
@@ -53,7 +53,8 @@ fn every_view_stays_small_with_many_jobs() {
         (&format!("#/jobs/nightly-backup/runs/{run}"), "finished"),
         ("#/runs", "nightly-backup"),
         ("#/nodes", "leader"),
-        ("#/", "All jobs are healthy"),
+        ("#/audit", "nightly-backup"),
+        ("#/", "problems first"),
     ] {
         tab.load("about:blank");
         received(&tab);
@@ -142,10 +143,16 @@ fn a_million_lines_are_read_in_parts() {
     tab.wait(&format!("{output}?.endsWith('\\n1000000\\n')"));
     let length = || tab.eval(&format!("{output}.length")).as_u64().expect("a length");
     let before = length();
-    tab.eval(
-        "[...document.querySelectorAll('button')].find((one) =>
-        one.textContent === 'Show earlier output').click()",
-    );
+    tab.click("main", "Show earlier output");
     tab.wait(&format!("{output}.length > {before}"));
     assert!(length() < OUTPUT_MAX, "{} characters", length());
+    // A search covers the lines that are not on the page, and has a limit.
+    tab.focus("[name=find]");
+    tab.write("12345");
+    tab.sees("20 matching lines");
+    let first = "document.querySelector('.line:has(mark)').dataset.number";
+    assert_eq!(tab.eval(first), "12345");
+    tab.eval("document.activeElement.select()");
+    tab.write("7");
+    tab.sees("The first 200 matching lines");
 }

@@ -2,16 +2,8 @@
 
 use crate::common::Agent;
 use crate::driver::Browser;
-use crate::{add_job, open};
-use serde_json::json;
-
-/// Clicks on the first element of the main part that matches `selector` and has `text`.
-fn click(selector: &str, text: &str) -> String {
-    format!(
-        "[...document.querySelectorAll('main {selector}')]
-            .find((one) => one.textContent.includes('{text}')).click()"
-    )
-}
+use crate::{add_job, open, run_to_end};
+use serde_json::{Value, json};
 
 #[test]
 fn a_run_has_its_usual_duration_and_says_when_it_will_be_killed() {
@@ -28,14 +20,14 @@ fn a_run_has_its_usual_duration_and_says_when_it_will_be_killed() {
     agent.post("/v1/jobs/slow/run", "").expect(200);
     let tab = open(&browser, &agent, "");
     tab.sees("usually");
-    tab.eval(&click("button", "Kill"));
-    tab.eval(&click("button", "Kill the run on"));
+    tab.click("main", "Kill");
+    tab.click("main", "Kill the run on");
     tab.sees("SIGTERM sent; SIGKILL in 9 min");
     assert_eq!(tab.eval("document.querySelectorAll('td button').length"), 0);
     tab.eval("document.querySelector('main a[href*=\"/runs/\"]').click()");
-    tab.sees("terminating: SIGTERM sent");
+    tab.sees("Terminating. SIGTERM sent");
     std::fs::remove_file(stays).expect("it was there");
-    tab.sees("killed");
+    tab.sees("Killed.");
 }
 
 #[test]
@@ -47,7 +39,7 @@ fn a_job_is_running_before_it_has_any_result() {
     tab.sees("never ran");
     agent.post("/v1/jobs/first/run", "").expect(200);
     tab.wait("document.querySelector('main td').innerText.includes('running')");
-    tab.go("#/jobs/first", "running");
+    tab.go("#/jobs/first", "Running.");
     let keys = json!({"command": "false", "retries": 1, "retry_backoff": "5m"});
     add_job(&agent, "again", keys);
     agent.post("/v1/jobs/again/run", "").expect(200);
@@ -56,21 +48,25 @@ fn a_job_is_running_before_it_has_any_result() {
 }
 
 #[test]
-fn jobs_that_run_every_minute_do_not_hide_the_others() {
+fn the_timeline_has_a_lane_for_each_job_and_folds_when_there_are_many() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
-    for (name, schedule) in [("often", "@every 1m"), ("seldom", "@every 8h")] {
-        let job = json!({"name": name, "schedule": schedule, "command": "true"});
-        agent.post("/v1/jobs", job).expect(201);
-    }
+    let jobs = (10..30).map(|number| {
+        json!({"name": format!("job-{number}"), "schedule": "@every 4h", "command": "true"})
+    });
+    agent.unix().post("/v1/restore", Value::from_iter(jobs)).expect(200);
+    add_job(&agent, "worst", json!({"command": "false"}));
+    let failure = run_to_end(&agent, "worst");
     let tab = open(&browser, &agent, "");
-    let due = |line: usize| {
-        let columns = format!("document.querySelectorAll('.line')[{line}]?.querySelectorAll('g')");
-        tab.eval(&format!("{columns}?.length"))
-    };
-    tab.sees("More often than hourly: 1 job");
-    assert_eq!([due(0), due(1)], [json!(1), json!(null)]);
-    tab.eval(&click("summary", "More often"));
-    tab.wait("document.querySelectorAll('.line').length === 2");
-    assert!(due(1).as_u64() >= Some(48), "{}", due(1));
+    tab.sees("15 of 21 jobs, problems first");
+    assert_eq!(tab.texts(".lane-name")[..2], ["worst", "job-10"]);
+    // The columns count the jobs without a lane too.
+    let counted = "[...document.querySelectorAll('.lane .column title')]
+        .reduce((sum, title) => sum + Number(title.textContent.match(/(\\d+) due/)?.[1] ?? 0), 0)";
+    assert_eq!(tab.eval(counted), 20);
+    tab.click("main", "More lanes");
+    tab.sees("job-29");
+    assert_eq!(tab.eval("document.querySelectorAll('.bar.due').length"), 20);
+    tab.click_on("document.querySelector('.bar.broken')");
+    tab.wait(&format!("location.hash === '{failure}'"));
 }

@@ -2,7 +2,7 @@
 
 use crate::common::Agent;
 use crate::driver::Browser;
-use crate::{add_job, open};
+use crate::{add_job, open, run_to_end};
 use serde_json::json;
 
 /// A text that would run a script, close the one of the page, or seem to be another text.
@@ -15,30 +15,39 @@ fn names_notes_and_output_stay_text() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
     let output = agent.home().join("output");
-    std::fs::write(&output, format!("\u{1b}[31m{HOSTILE}\u{1b}[0m\n\u{1b}]0;title\u{7}\n"))
+    std::fs::write(&output, format!("\u{1b}]0;title\u{7}\n\u{1b}[31m{HOSTILE}\u{1b}[0m\n"))
         .expect("room");
     let keys = json!({
-        "command": format!("cat {}", output.display()),
+        "command": format!("cat {}; false '{HOSTILE}'", output.display()), "shell": true,
         "displayname": HOSTILE, "note": HOSTILE, "owner": HOSTILE, "metadata": {"x": HOSTILE},
     });
     add_job(&agent, "job", keys);
-    let run = agent.post("/v1/jobs/job/run?wait=10s", "").expect(200).json();
+    agent.patch("/v1/jobs/job", json!({"owner": format!("{HOSTILE}2")})).expect(201);
+    let run = run_to_end(&agent, "job");
     agent.post("/v1/pause", json!({"note": HOSTILE})).expect(200);
-    let tab = open(&browser, &agent, "");
-    for view in [
-        "#/",
-        "#/jobs",
-        "#/jobs/job",
-        "#/nodes",
-        &format!("#/jobs/job/runs/{}", run[0]["id"].as_str().expect("an id")),
+    let tab = open(&browser, &agent, "#/runs");
+    tab.sees(SHOWN);
+    let shows = |place: &str| {
+        tab.wait(&format!(
+            "document.querySelector({})?.textContent.includes({})",
+            json!(place),
+            json!(SHOWN)
+        ));
+        assert_eq!(tab.eval("document.querySelectorAll('img, body script').length"), 0, "{place}");
+    };
+    for (view, places) in [
+        ("#/", &["#trouble", ".problems samp", ".problems .note"][..]),
+        ("#/jobs", &["td small", ".facets"]),
+        ("#/jobs/job", &[".banner samp", ".command", ".facts .note", ".facts .chip", "pre"]),
+        ("#/audit", &["tbody", "ins"]),
+        (&run, &[".command", ".output .broken"]),
     ] {
-        tab.go(view, SHOWN);
-        assert_eq!(tab.eval("document.querySelectorAll('img, main script').length"), 0, "{view}");
+        tab.go(view, "");
+        places.iter().for_each(|place| shows(place));
     }
-    assert_eq!(
-        tab.eval("document.querySelector('[aria-label=Output] .broken').textContent"),
-        SHOWN
-    );
+    tab.focus("[name=find]");
+    tab.write("<img src=x onerror=alert(1)>");
+    shows(".line:has(mark)");
     assert_eq!(tab.complaints(), Vec::<serde_json::Value>::new());
     // The policy of the agent would stop a page that makes this mistake.
     let html = "try { document.body.innerHTML = 'x'; 'written' } catch (error) { error.name }";

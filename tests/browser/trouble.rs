@@ -1,13 +1,10 @@
-//! What people see when something is wrong, or when they may not do everything.
+//! What people see when something is wrong.
 
 use crate::common::Agent;
 use crate::driver::{Browser, Tab};
 use crate::proxy::Proxy;
-use crate::{TROUBLE, add_job, address, open};
-use bellwether::api::{Role, token_line};
+use crate::{TROUBLE, add_job, open};
 use serde_json::json;
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
 
 #[test]
 fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
@@ -18,12 +15,12 @@ fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
     let tab = browser.tab();
     tab.load(proxy.address().trim_end_matches("ui/"));
     for (view, text) in [
-        ("#/", "All jobs are healthy"),
+        ("#/", "No job needs attention"),
         ("#/jobs", "backup"),
         ("#/jobs/backup", "Definition"),
         ("#/runs", "No matching runs"),
         ("#/nodes", "leader"),
-        ("#/new", "schedule"),
+        ("#/new", "Save"),
         ("#/jobs", "backup"),
     ] {
         tab.go(view, text);
@@ -48,7 +45,7 @@ fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
 /// longer than a test may.
 const UNDELIVERED: &str = "const send = window.fetch;
     window.fetch = async (url, options) => {
-        if (!/summary|backup.fields/.test(url)) return send(url, options);
+        if (!/summary|jobs.backup$/.test(url)) return send(url, options);
         const notice = { job_name: 'backup', to: 'ops@example.com', since: new Date() };
         return Response.json({ ...await (await send(url)).json(), undelivered: [notice] });
     };";
@@ -100,45 +97,12 @@ fn the_second_of_two_editors_sees_what_the_first_has_saved() {
 }
 
 #[test]
-fn what_a_role_may_not_do_is_not_on_the_page() {
+fn a_view_that_cannot_be_loaded_does_not_show_the_one_before() {
     let Some(browser) = Browser::start() else { return };
-    let edits = "Run Edit disable Delete Why…?";
-    // The token, its role and its limits, its buttons, and whether it sees the changes of the job.
-    let rows = [
-        ("read", Role::Read, "", "Why…?", false),
-        ("audit", Role::Audit, "", "Why…?", true),
-        ("run", Role::Run, "", "Run Why…?", false),
-        ("scoped", Role::Write, " jobs=back*", edits, false),
-        ("write", Role::Write, "", edits, true),
-    ];
-    let lines =
-        rows.map(|(name, role, limits, ..)| token_line(name, role, name).expect("a name") + limits);
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("tokens");
-    fs::write(&file, lines.join("\n")).expect("room");
-    fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("it is ours");
-    let agent = Agent::builder().flag("--token-file", file.to_str().expect("a path")).start();
+    let agent = Agent::start();
     add_job(&agent, "backup", json!({"command": "true"}));
-    for (name, _, _, buttons, sees_changes) in rows {
-        let tab = browser.tab();
-        tab.load(&address(&agent));
-        tab.wait("document.activeElement.name === 'token'");
-        tab.load("about:blank");
-        tab.load(&format!("{}#t={name}", address(&agent)));
-        tab.sees("All jobs are healthy");
-        tab.go("#/jobs/backup", "Definition");
-        let shown = tab.eval(
-            "[...document.querySelectorAll('main > .tools button, main > .tools a')]
-                .map((one) => one.textContent).join(' ')",
-        );
-        assert_eq!(shown, buttons, "{name}");
-        assert_eq!(tab.text().to_lowercase().contains("changes"), sees_changes, "{name}");
-        tab.go("#/nodes", "leader");
-        assert_eq!(tab.text().to_lowercase().contains("schedules"), name == "write", "{name}");
-        let refused = tab.eval(&format!(
-            "fetch('../v1/pause', {{method: 'POST', headers: {{Authorization: 'Bearer {name}'}}}})
-                .then((answer) => answer.status)"
-        ));
-        assert_eq!(refused, if name == "write" { 200 } else { 403 }, "{name}");
-    }
+    let tab = open(&browser, &agent, "");
+    tab.sees("No job needs attention");
+    tab.go("#/jobs/none%", "Retry");
+    assert_eq!(tab.texts("main"), ["Jobs none%"]);
 }

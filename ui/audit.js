@@ -1,0 +1,113 @@
+// The audit log, newest first. The URL has the filters, so it can be kept or sent.
+
+import { brokenOff, query, request } from "./api.js";
+import { differences } from "./changes.js";
+import { choices, form, h, input, select, table } from "./dom.js";
+import { options } from "./job-actions.js";
+import { periodFields } from "./runs.js";
+import { mark } from "./states.js";
+import { count, jobLink, ownZone, time, words } from "./text.js";
+
+const PAGE_SIZE = 50;
+/** One request searches only a part of the log. A page makes at most so many. */
+const REQUESTS_MAX = 8;
+/** An entry with more changed keys is folded. */
+const CHANGES_UNFOLDED_MAX = 3;
+const JOB_ACTIONS = [
+  "create", "change", "enable", "disable", "delete", "clear_history",
+];
+const CLUSTER_ACTIONS = [
+  "forget", "restore", "pause", "unpause", "drain", "undrain", "remove_node", "change_voters",
+];
+const LOGS = {
+  changes: { label: "Changes", actions: [...JOB_ACTIONS, ...CLUSTER_ACTIONS] },
+  runs: { label: "Runs and kills", actions: ["run", "kill"] },
+  refusals: { label: "Refusals", actions: [] },
+};
+
+/**
+ * @param {object} parameters of the address
+ * @returns {import("./page.js").View}
+ */
+export function auditView({ log: wanted, before, who, job, action, since, until }) {
+  const log = Object.hasOwn(LOGS, wanted) ? wanted : "changes";
+  const filters = { who, job, action, since, until };
+  const address = (changed) => `#/audit${query({ log, ...filters, ...changed })}`;
+  const actions = LOGS[log].actions.map((name) => [name, words(name)]);
+  let page = null;
+  return {
+    title: "Audit",
+    command: `bellwether audit${options({ log, user: who, job, action, since, until })}`,
+    async load(agent) {
+      // A search is costly, so it is repeated only if the log has grown.
+      const { last } = await readEntries(log, { before: Number.MAX_SAFE_INTEGER, count: 1 });
+      if (!page || (page.last !== last && !before)) {
+        page = { ...await readPage(log, filters, before ?? Number.MAX_SAFE_INTEGER), last };
+      }
+      return { ...page, node: agent.name };
+    },
+    tools: () => choices("Logs", Object.entries(LOGS).map(([name, { label }]) =>
+      [label, address({ log: name, action: "" }), name === log])),
+    render: ({ entries, next, node }) => [
+      form((values) => { location.hash = address(values); },
+        input("who", "User or address", who), input("job", "Job", job),
+        actions.length > 0 && select("action", "Action", [["", "Any"], ...actions], action),
+        periodFields(since, until), h("button", "Filter")),
+      log === "refusals"
+        && h("p.off", `Each node has its own refusals. These are those of ${node}.`),
+      h("div.card", entries.length ? entryTable(entries) : h("p.empty",
+        next ? "No matching entries in this part of the log." : "No matching entries.")),
+      h("nav.tools", { "aria-label": "Pages" },
+        before && h("a.button", { key: "newest", href: address({}) }, "Newest"),
+        next && h("a.button", { key: "older", href: address({ before: next }) }, "Older")),
+    ],
+  };
+}
+
+async function readPage(log, filters, before) {
+  const timezone = (filters.since || filters.until) && ownZone;
+  const entries = [];
+  let next = before;
+  for (let sent = 0; next && sent < REQUESTS_MAX && entries.length < PAGE_SIZE; sent += 1) {
+    const part = await readEntries(log,
+      { ...filters, timezone, before: next, count: PAGE_SIZE - entries.length });
+    entries.push(...part.entries);
+    next = part.next;
+  }
+  return { entries, next };
+}
+
+async function readEntries(log, parameters) {
+  const response = await request("GET", `/audit/${log}${query(parameters)}`);
+  const lines = (await response.text().catch(brokenOff)).split("\n").filter(Boolean);
+  return {
+    entries: lines.map((line) => JSON.parse(line)),
+    next: response.headers.get("X-Audit-Next"),
+    last: response.headers.get("X-Audit-Last"),
+  };
+}
+
+const entryTable = (entries) => table(["Action", "Object", "Time", "User", "Details"],
+  entries.map((entry) => [
+    entry.number,
+    entry.action === "gap" ? mark("warning", "gap") : h("span.whole", words(entry.action)),
+    objectOf(entry),
+    time(entry.time),
+    entry.action !== "gap"
+      && [entry.user || "anonymous", entry.from && h("small.below", entry.from)],
+    detailsOf(entry),
+  ]));
+
+function objectOf({ action, name, request: refused }) {
+  if (refused) return h("code", refused);
+  return name && ([...JOB_ACTIONS, "run"].includes(action) ? jobLink(name) : name);
+}
+
+function detailsOf({ action, changes, status, count: times, reason }) {
+  if (action === "gap") return `${times.toLocaleString("en")} missing: ${reason}`;
+  if (status) return `Status ${status}${times > 1 ? `, ${count(times, "time")}` : ""}`;
+  if (!changes?.length) return false;
+  return changes.length > CHANGES_UNFOLDED_MAX
+    ? h("details", h("summary", count(changes.length, "key")), differences(changes))
+    : differences(changes);
+}

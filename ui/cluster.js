@@ -1,0 +1,129 @@
+// The cluster: its nodes and voters, what runs where, held locks, and what is suspended.
+
+import { action, send } from "./actions.js";
+import { get, getOptional, path, query } from "./api.js";
+import { card, form, h, input, joined, table, unseen } from "./dom.js";
+import { healthLine, nodeProblems, readHealth } from "./health.js";
+import { options } from "./job-actions.js";
+import { pages } from "./jobs.js";
+import { mayForAll } from "./roles.js";
+import { OPEN_STATES, banner, mark } from "./states.js";
+import { quote, runPath, sentence, time } from "./text.js";
+
+const PAGE_SIZE = 50;
+const OPEN_RUNS_MAX = 200;
+/** How many runs are named for a node or a lock. */
+const RUNS_SHOWN = 4;
+/** The tags that every node has without any setting, with their values. */
+const AUTOMATIC_TAGS = {
+  dc: "dc1", dkron_server: "true", region: "global", role: "dkron", server: "true",
+};
+
+/**
+ * @param {{start?: string}} parameters of the address
+ * @returns {import("./page.js").View}
+ */
+export function clusterView({ start }) {
+  const first = Math.max(0, Number(start) || 0);
+  return {
+    title: "Cluster",
+    command: "bellwether nodes",
+    async load(agent) {
+      const [nodes, health, runs] = await Promise.all([
+        get("/members?cluster&_sort=Name"),
+        readHealth(),
+        getOptional(`/busy?_end=${OPEN_RUNS_MAX}&fields=id,job_name,node_name`),
+      ]);
+      return { agent, nodes, health, runs };
+    },
+    tools({ agent, nodes, health }) {
+      const number = (status) => nodes.filter((node) => node.statusText === status).length;
+      return healthLine(agent, { alive: number("alive"), failed: number("failed") }, health);
+    },
+    render: ({ agent, nodes, health, runs }) => [
+      nodeProblems(agent, health),
+      health.voters?.warnings.map((warning) => banner("warning", sentence(warning))),
+      health.voters?.under_way
+        && banner("waiting", `The voters are changing to ${health.voters.wanted.join(", ")}.`),
+      card("Nodes", null, nodeTable(nodes.slice(first, first + PAGE_SIZE), health.voters, runs)),
+      nodes.length > PAGE_SIZE
+        && pages(nodes.length, first, PAGE_SIZE, "node", (page) => `#/nodes${query(page)}`),
+      mayForAll("write") && pauseCard(agent.paused === "true"),
+    ],
+  };
+}
+
+const nodeTable = (nodes, voters, runs) => table(
+  ["State", "Node", "Role", "Vote", "Open runs", "Tags", "Last seen", "Version", unseen("Actions")],
+  nodes.map((node) => [
+    node.id,
+    mark(node.drained && node.statusText === "alive" ? "drained" : node.statusText),
+    [h("span.name", node.Name), h("small.below", node.Addr)],
+    h("span.whole", node.role),
+    h("span.whole", voteOf(node, voters)),
+    runsOn(node.Name, runs),
+    tagsOf(node),
+    time(node.last_seen),
+    [h("span.whole", node.version), node.tzdata && h("small.below", `tzdata ${node.tzdata}`)],
+    mayForAll("admin") && nodeActions(node),
+  ]));
+
+function voteOf({ id }, voters) {
+  if (!voters) return "unknown";
+  if (voters.voters.some((voter) => voter.id === id)) return "voter";
+  return voters.learners.some((learner) => learner.id === id) ? "learner" : "none";
+}
+
+function runsOn(node, all) {
+  if (!all) return h("span.off", "unknown");
+  const runs = all.filter((run) => run.node_name === node);
+  const hasMore = runs.length > RUNS_SHOWN || all.total > all.length;
+  if (!runs.length && !hasMore) return h("span.off", "none");
+  const href = `#/runs${query({ node, state: OPEN_STATES })}`;
+  const links = runs.slice(0, RUNS_SHOWN).map((run) => runLink(run.job_name, run.id));
+  return joined([...links, hasMore && h("a", { href }, "all…")], ", ");
+}
+
+const runLink = (job, id) => h("a.listed", { href: runPath({ job_name: job, id }) }, job);
+
+function tagsOf({ Tags: tags }) {
+  const chip = (pair) => h("span.chip", pair.join("="));
+  const isAutomatic = ([key, value]) => AUTOMATIC_TAGS[key] === value;
+  const automatic = Object.entries(tags).filter(isAutomatic);
+  return [
+    Object.entries(tags).filter((pair) => !isAutomatic(pair)).map(chip),
+    automatic.length > 0
+      && h("details.tags", h("summary", `${automatic.length} automatic`), automatic.map(chip)),
+  ];
+}
+
+function nodeActions({ Name: name, statusText: status, drained }) {
+  const verb = drained ? "undrain" : "drain";
+  return h("div.tools",
+    status !== "left" && action(drained ? "Undrain" : "Drain", {
+      path: path("members", name, verb),
+      command: `bellwether node ${verb} ${name}`,
+      done: `${name} gets ${drained ? "new runs again" : "no new runs"}.`,
+    }),
+    status === "failed" && action("Remove", {
+      method: "DELETE",
+      path: path("members", name),
+      command: `bellwether node remove ${name}`,
+      done: `${name} is removed.`,
+    }, { question: `Remove ${name} permanently?` }));
+}
+
+function pauseCard(isPaused) {
+  const pause = ({ note, for: duration }) => send({
+    path: "/pause",
+    body: { note, for: duration || undefined },
+    command: `bellwether pause${options({ for: duration })}${note && ` ${quote(note)}`}`,
+    done: "All schedules are paused.",
+  });
+  const unpause =
+    { path: "/unpause", command: "bellwether unpause", done: "All schedules are resumed." };
+  return card("Schedules", null, h("div.card-body", isPaused
+    ? action("Unpause", unpause)
+    : form(pause, input("note", "Reason"),
+      h("button", "Pause all schedules"))));
+}

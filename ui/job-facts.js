@@ -1,0 +1,59 @@
+// The definition of a job in words.
+
+import { query } from "./api.js";
+import { h, joined } from "./dom.js";
+import { scheduleOf } from "./jobs.js";
+import { count, full, jobLink, zoneOf } from "./text.js";
+
+const CHILDREN_SHOWN = 20;
+
+/**
+ * What a job executes: its command, or its HTTP request.
+ * @param {object} definition
+ * @returns {Element}
+ */
+export function commandOf({ executor, executor_config: config = {}, command = config.command }) {
+  const text = executor === "http" ? `${config.method || "GET"} ${config.url}` : command;
+  return h("code.command", { tabindex: 0 }, text);
+}
+
+/**
+ * When, where and as whom a job runs, and what else its definition says that is not a default.
+ * @param {object} job
+ * @returns {Array<[string, import("./dom.js").Child]>}
+ */
+export const jobFacts = (job) => [
+  ["Schedule", [scheduleOf(job), !job.parent_job && h("small", h("code", job.schedule))]],
+  ["Starts", job.starts_at && full(job.starts_at, zoneOf(job))],
+  ["Expires", job.expires_at && full(job.expires_at, zoneOf(job))],
+  ["User", job.run_as_user || h("span.off", "the default user of the node")],
+  ["Nodes", nodesOf(job)],
+  ["Parent", job.parent_job && jobLink(job.parent_job)],
+  ["Children", childrenOf(job)],
+  ["Limits", joined([
+    job.timeout && `timeout ${job.timeout}`,
+    job.retries > 0 && `up to ${count(job.retries + 1, "attempt")}`,
+    job.concurrency !== "allow" && `concurrency ${job.concurrency}`,
+    job.lock && ["lock ", h("a", { href: "#/nodes" }, job.lock)],
+  ], " · ")],
+  ["Display name", job.displayname],
+  ["Owner", joined([job.owner, job.owner_email], " · ")],
+  ["Metadata", Object.entries(job.metadata ?? {}).map(([key, value]) =>
+    h("a.chip", { href: `#/jobs${query({ [`metadata[${key}]`]: value })}` }, `${key}=${value}`))],
+  ["Note", job.note && h("span.note", job.note)],
+];
+
+function nodesOf({ run_on: runOn, tags }) {
+  const pairs = Object.entries(tags ?? {});
+  // A value such as "web:2" asks for that many nodes.
+  const hasCount = pairs.some(([, value]) => /:\d+$/.test(value));
+  const amount = { any: "one node", all: hasCount ? "nodes" : "every node" }[runOn] ?? runOn;
+  const chips = pairs.map((pair) => h("span.chip", pair.join("=")));
+  return [amount, chips.length > 0 && " with ", chips];
+}
+
+function childrenOf({ dependent_jobs: children }) {
+  const more = (children?.length ?? 0) - CHILDREN_SHOWN;
+  const links = (children ?? []).slice(0, CHILDREN_SHOWN).map(jobLink);
+  return joined([...links, more > 0 && `and ${more} more`], ", ");
+}

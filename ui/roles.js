@@ -1,0 +1,54 @@
+// What the caller may do. The page leaves out the other actions; the agent enforces the rules.
+
+import { get } from "./api.js";
+
+// The roles that include each right.
+const ROLES = {
+  audit: ["audit", "write", "admin"],
+  run: ["run", "write", "admin"],
+  write: ["write", "admin"],
+  admin: ["admin"],
+};
+
+/** The keys of a job that decide whether it is in a scope. */
+export const SCOPE_KEYS = "name,run_as_user,tags";
+
+let identity = { name: "", roles: [] };
+
+/**
+ * Asks the agent who the caller is.
+ * @returns {Promise<{name: string, roles: object[]}>}
+ */
+export async function readIdentity() {
+  identity = await get("/whoami");
+  return identity;
+}
+
+/**
+ * Whether the caller has a right for a job, or without `job` for some job.
+ * @param {"run" | "write" | "admin"} right
+ * @param {{name: string, run_as_user?: string, tags?: object}} [job]
+ * @returns {boolean}
+ */
+export const may = (right, job) => identity.roles.some((role, at) =>
+  // The first role decides what the caller sees, so each job on the page is in its scope.
+  ROLES[right].includes(role.role) && (!job || at === 0 || isInScope(job, role)));
+
+/**
+ * Whether the caller has a right for what concerns all jobs.
+ * @param {"audit" | "write" | "admin"} right
+ * @returns {boolean}
+ */
+export const mayForAll = (right) => identity.roles.some(({ role, jobs, user, node }) =>
+  ROLES[right].includes(role) && !jobs?.length && !user && !node);
+
+const isInScope = (job, { jobs: patterns, user, node }) =>
+  (!patterns?.length || patterns.some((pattern) => matches(job.name, pattern)))
+  && (!user || job.run_as_user === user)
+  && (!node || job.tags?.node === node);
+
+// In a pattern, `*` stands for any characters.
+function matches(name, pattern) {
+  const parts = pattern.split("*").map((part) => part.replace(/[^\w]/g, "\\$&"));
+  return new RegExp(`^${parts.join(".*")}$`).test(name);
+}
