@@ -8,7 +8,8 @@ INSTALL ?= install
 CARGO_TARGET_DIR ?= target
 
 .PHONY: all build release test compat check lint run bench fuzz fuzz-api client-test sim soak install \
-        install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup clean
+        install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup \
+        screenshot bench-dashboard clean
 
 all: build
 
@@ -33,7 +34,7 @@ check: lint
 	$(CARGO) clippy --all-targets --locked -- -D warnings
 
 SCRIPTS = .ci/run $(wildcard fuzz/*.sh tests/*.sh tests/*/*.sh packaging/*.sh packaging/*/*.sh \
-          packaging/deb/post* packaging/deb/pre* packaging/notify/*)
+          packaging/deb/post* packaging/deb/pre* packaging/notify/*) tests/screenshot/work
 
 # Only Debian's own node finds the modules of Debian's eslint without NODE_PATH.
 lint:
@@ -50,6 +51,14 @@ run: build
 
 bench:
 	$(CARGO) bench --locked --bench '*'
+
+# The dashboard with 100,000 jobs: the time until its first rows, and what ten tabs cost.
+bench-dashboard: setup
+	$(CARGO) test --locked --release --test browser cost:: -- --ignored --nocapture
+
+# The picture of the dashboard in the README. It looks best with Debian's package fonts-inter.
+screenshot: setup build
+	sh tests/screenshot/run.sh "$(CARGO_TARGET_DIR)/debug/bellwether" docs/dashboard.png
 
 # Longer hunts than `make test` has time for. How long each may take, in seconds, and how far.
 FUZZ_SECONDS ?= 60

@@ -1,0 +1,80 @@
+#!/bin/sh
+# run.sh PROGRAM PICTURE: takes the picture of the dashboard for the README.
+#
+# Three servers run the jobs in jobs.conf through one night. libfaketime moves their clock in steps,
+# so that this takes about two minutes.
+set -eu
+
+program=$1 picture=$2
+here=$(dirname "$0")
+home=$(mktemp -d)
+processes=
+# shellcheck disable=SC2086 # several processes are several words
+trap 'kill -KILL $processes; rm -rf "$home"' EXIT
+trap 'exit 1' INT TERM HUP
+
+STEP_SECONDS=300
+end=$(date -u -d 'tomorrow 09:40' +%s)
+time=$((end - 18 * 3600))
+
+# The file has the seconds by which the fake clock is ahead.
+set_clock() {
+    echo "+$(($1 - $(date +%s)))" >"$home/clock.new"
+    mv "$home/clock.new" "$home/clock"
+}
+
+# start NUMBER ARGUMENT...: starts a process of that server with the fake clock.
+start() {
+    directory=$home/$1
+    shift
+    LD_PRELOAD=$library FAKETIME_TIMESTAMP_FILE=$home/clock FAKETIME_NO_CACHE=1 \
+        FAKETIME_DONT_FAKE_MONOTONIC=1 "$program" "$@" --data-dir "$directory" \
+        2>>"$directory.log" &
+    processes="$processes $!"
+}
+
+# ask NUMBER ARGUMENT...: runs a command against that server.
+ask() {
+    socket=$home/$1/api.sock
+    shift
+    BELLWETHER_ADDR=$socket "$program" "$@"
+}
+
+set_clock "$time"
+cp "$here/work" "$home"
+(umask 077 && "$program" keygen >"$home/key")
+library=$(faketime now printenv LD_PRELOAD)
+net=127.$(($$ % 250 + 1)).$(($$ / 250 % 250))
+for number in 1 2 3; do
+    mkdir -m 700 "$home/$number"
+    # An agent would not pass the fake clock on to a launcher of its own.
+    start "$number" launcher
+    start "$number" agent --own-launcher=false --node-name "cron$number" --timezone UTC \
+        --http-addr "$net.$number:8080" --bind-addr "$net.$number:8946" \
+        --join "$net.1:8946,$net.2:8946" --bootstrap-expect 3 --encrypt-file "$home/key"
+done
+tries=0
+until [ "$(ask 1 nodes --no-header 2>/dev/null | wc -l)" -eq 3 ]; do
+    if [ $((tries += 1)) -gt 60 ]; then
+        cat "$home"/*.log >&2
+        exit 1
+    fi
+    sleep 1
+done
+
+sed "s|^\\[.*|&\\nenv.PATH = $home:/usr/bin:/bin\\nstart_deadline = 1h|" "$here/jobs.conf" \
+    >"$home/jobs.conf"
+ask 1 job apply -f "$home/jobs.conf"
+while [ "$time" -lt "$end" ]; do
+    set_clock $((time += STEP_SECONDS))
+    # No timer notices the step, but a request wakes the leader.
+    ask 1 api /v1/summary >/dev/null
+    sleep 0.4
+done
+
+# Root cannot use the sandbox of Chromium.
+TZ=UTC chromium --headless=new --no-sandbox --disable-gpu --user-data-dir="$home/browser" \
+    --host-resolver-rules="MAP * ~NOTFOUND, EXCLUDE $net.2" --hide-scrollbars \
+    --window-size=1280,1040 --virtual-time-budget=3000 --screenshot="$picture" \
+    "http://$net.2:8080/ui/" 2>"$home/browser.log"
+test -s "$picture"
