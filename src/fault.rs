@@ -86,6 +86,10 @@ pub enum InjectedFault {
     RolledBackDisk,
     /// A recovered cluster catches up the due times that the lost majority may have run.
     RecoveryCatchesUp,
+    /// A retry starts without the lock of its job.
+    RetrySkipsLock,
+    /// A free lock is not given to the run that waits for it.
+    LockWaiterForgotten,
 }
 
 #[cfg(not(test))]

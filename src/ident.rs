@@ -85,6 +85,9 @@ number!(
 pub struct NodeId(pub NonZeroU32);
 
 impl NodeId {
+    /// The lowest id.
+    pub const MIN: Self = Self(NonZeroU32::MIN);
+
     /// The node id `id`; `None` for 0.
     pub fn new(id: u32) -> Option<Self> {
         NonZeroU32::new(id).map(NodeId)

@@ -47,6 +47,11 @@ impl Wall {
         Second(self.0.div_euclid(MS_PER_SECOND))
     }
 
+    /// The first whole second that is not before this time.
+    pub fn second_rounded_up(self) -> Second {
+        Self(self.0.saturating_add(MS_PER_SECOND - 1)).second()
+    }
+
     /// Milliseconds from `earlier` to `self`; negative when `earlier` is later.
     pub fn ms_since(self, earlier: Self) -> i64 {
         self.0.saturating_sub(earlier.0)
@@ -72,6 +77,11 @@ impl Second {
     /// The first moment of this second; saturates at the ends of [`Wall`].
     pub fn wall(self) -> Wall {
         Wall(self.0.saturating_mul(MS_PER_SECOND))
+    }
+
+    /// The last millisecond before this second.
+    pub fn just_before(self) -> Wall {
+        Wall(self.wall().0.saturating_sub(1))
     }
 
     /// `self` moved by `seconds`, which may be negative; saturates.

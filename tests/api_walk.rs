@@ -105,10 +105,14 @@ fn every_route_of_the_document_answers_as_it_says() {
     let job = r#"{"name":"a","schedule":"@manually","command":"echo x"}"#;
     let run = client.post("/v1/jobs?runoncreate", job).expect(201);
     let group = run.header("x-execution-group").expect("a group").to_owned();
-    wait_until(DEADLINE, "the run has ended", || {
-        (client.get("/v1/busy").expect(200).json() == json!([])).then_some(())
-    });
+    let is_idle = || (client.get("/v1/busy").expect(200).json() == json!([])).then_some(());
+    wait_until(DEADLINE, "the run has ended", is_idle);
+    // Unlike a manual run, a rerun has a due time.
+    client.post(&format!("/v1/jobs/a/executions/{group}-n1-1/rerun"), "").expect(200);
+    wait_until(DEADLINE, "the rerun has ended", is_idle);
     let document = client.get("/v1/openapi.json").expect(200).json();
+    let first = client.get("/v1/jobs/a/executions").json();
+    let due = format!("?dry-run&at={}", first[0]["scheduled_for"].as_str().expect("a time"));
     let mut seen = 0;
     for (path, methods) in document["paths"].as_object().expect("paths") {
         let path = path
@@ -119,11 +123,14 @@ fn every_route_of_the_document_answers_as_it_says() {
             // A change is only tried, so that the next one finds the same.
             let query = if method == "get" && path != "/v1/leave" { "" } else { "?dry-run" };
             let query = if path == "/v1/schedule/next" { "?schedule=@daily" } else { query };
+            let is_rerun = (&*path, &**method) == ("/v1/jobs/a/rerun", "post");
+            let query = if is_rerun { &due } else { query };
             let body = match (&*path, &**method) {
                 ("/v1/jobs" | "/v1/jobs/a", "post" | "put" | "patch") if !path.ends_with("run") => {
                     Some(job)
                 }
                 ("/v1/restore", _) => Some("[]"),
+                ("/v1/jobs/a/silence", _) => Some(r#"{"for":"1h"}"#),
                 ("/v1/voters", "post") => Some(r#"{"add":"n1"}"#),
                 ("/v1/voters/replace", _) => Some(r#"{"old":"n1","new":"n1"}"#),
                 _ => None,
@@ -138,7 +145,7 @@ fn every_route_of_the_document_answers_as_it_says() {
         }
     }
     assert!(seen > 40, "{seen}");
-    assert_eq!(client.get("/v1/jobs").expect(200).json()[0]["success_count"], 1);
+    assert_eq!(client.get("/v1/jobs").expect(200).json()[0]["success_count"], 2);
 }
 
 #[test]
@@ -154,7 +161,7 @@ fn every_field_of_a_job_comes_back_as_it_was_sent() {
         job["name"] = field.key.into();
         let example: Value = serde_json::from_str(field.example).expect("an example is JSON");
         job[field.key] = example.clone();
-        if field.key == "disabled_reason" {
+        if field.key.starts_with("disabled_") {
             job["disabled"] = true.into();
         }
         if field.key == "executor" {

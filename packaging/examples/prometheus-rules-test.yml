@@ -11,6 +11,9 @@ tests:
   - {series: 'bellwether_last_run_timestamp_seconds{instance="b",outcome="missed"}', values: '_x24 360x36'}
   - {series: 'bellwether_job_success_due_timestamp_seconds{instance="a",job_name="backup"}', values: '200x20 stale'}
   - {series: 'bellwether_job_success_due_timestamp_seconds{instance="b",job_name="backup"}', values: '_x24 200x36'}
+  # A silenced job has no alert.
+  - {series: 'bellwether_job_success_due_timestamp_seconds{instance="a",job_name="known"}', values: '200x60'}
+  - {series: 'bellwether_job_silenced_until_timestamp_seconds{instance="a",job_name="known"}', values: '9000x60'}
   alert_rule_test:
   - {eval_time: 6m30s, alertname: BellwetherNotScheduling}
   - {eval_time: 4m, alertname: BellwetherRunsUnaccounted}

@@ -9,11 +9,15 @@ groups:
     labels: {severity: critical}
     annotations: {summary: "Nothing is being started: no leader, or what is due is not decided"}
   - alert: BellwetherJobSuccessOverdue
-    expr: max by (job_name) (time() - bellwether_job_success_due_timestamp_seconds) > 0
+    expr: >-
+      max by (job_name) (time() - bellwether_job_success_due_timestamp_seconds) > 0
+      unless on (job_name) bellwether_job_silenced_until_timestamp_seconds
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.job_name }} has not succeeded in time, {{ $value | humanizeDuration }} late"}
   - alert: BellwetherJobRunningLong
-    expr: max by (job_name) (time() - bellwether_job_end_due_timestamp_seconds) > 0
+    expr: >-
+      max by (job_name) (time() - bellwether_job_end_due_timestamp_seconds) > 0
+      unless on (job_name) bellwether_job_silenced_until_timestamp_seconds
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.job_name }} runs much longer than it usually does"}
   # A counter would not do: runs are missed when the leader dies, and the counter of the next leader

@@ -7,13 +7,14 @@ use std::ops::Deref;
 
 use super::ApiView;
 use super::error::{ApiError, ErrorCode};
+use super::jobs::locks;
 use super::{Caller, Role, Scope};
 use crate::ident::JobId;
 use crate::job::fields::recipient::{Recipient, recipients};
 use crate::job::{Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob};
 use crate::schedule::{NODE_TAG, timing};
 use crate::store::{
-    Claim, EndRules, Facts, Finished, Job, JobPut, Operation, Overlap, Record, Servers,
+    Claim, EndRules, Facts, Finished, Job, JobPut, Operation, Overlap, Record, Rollback, Servers,
 };
 use crate::time::Second;
 
@@ -25,11 +26,13 @@ pub(super) const HIDDEN_CHILD: &str = "a job that is not yours";
 pub(super) enum Change {
     /// Creates or replaces a job.
     Put(Authorized<JobPut>),
+    /// Stores the earlier version `to` of a job again.
+    Rollback { put: Authorized<JobPut>, to: u64 },
     /// Deletes a job, and with `kill` stops its open runs.
     Delete { job: Authorized<JobId>, kill: bool },
     /// Clears the history of a job.
     ClearHistory(Authorized<JobId>),
-    /// Starts a manual run.
+    /// Starts a manual run or a rerun.
     Claim(Claim),
     /// Records the end of a run.
     Finish(Finished),
@@ -155,7 +158,8 @@ impl Editor {
         })
     }
 
-    fn check_name(&self, view: &ApiView<'_>, name: &str) -> Result<(), ApiError> {
+    /// Refuses a name that is outside the scope, or that a job outside the scope has.
+    pub(super) fn check_name(&self, view: &ApiView<'_>, name: &str) -> Result<(), ApiError> {
         if !self.scope.allows_name(name) {
             return Err(self.outside("name", name));
         }
@@ -180,6 +184,9 @@ impl Editor {
             let detail = format!("the job is the parent_job of {HIDDEN_CHILD}; use false");
             let error = ApiError::new(ErrorCode::HasDependents, detail);
             return Err(error.in_field("ephemeral").of_job(&*spec.name));
+        }
+        if let Some(lock) = spec.lock() {
+            locks::check_scope(&view.within(&self.scope), &spec.name, &lock)?;
         }
         let Some(user) = self.scope.user() else { return Ok(()) };
         let stored = view.state.job_named(&spec.name).map(|job| Spec::from_bytes(&job.spec));
@@ -234,6 +241,7 @@ impl From<Change> for Record {
     fn from(change: Change) -> Self {
         match change {
             Change::Put(put) => Self::JobPut(put.0),
+            Change::Rollback { put, to } => Self::Rollback(Box::new(Rollback { to, put: put.0 })),
             Change::Delete { job, kill } => Self::JobDelete { job: job.0, kill },
             Change::ClearHistory(job) => Self::HistoryCleared(job.0),
             Change::Claim(claim) => Self::Claim(claim),

@@ -46,7 +46,7 @@ pub use dashboard::dashboard_page;
 pub use error::{ApiError, ErrorCode, Remedy};
 pub use host::HostStatus;
 pub use index::Overview;
-pub use jobs::definition::{RunOnce, StoredJobResponse};
+pub use jobs::definition::{ROLLBACK_FIELD, RunOnce, StoredJobResponse};
 pub use jobs::notify::{NotificationTest, NotificationTestResult};
 pub use jobs::recipients::DeliveryTools;
 pub use jobs::render::JobStyle;
@@ -85,7 +85,7 @@ use auth::authorize;
 use cluster::voters;
 use jobs::{dry_run, render as job_object, trigger};
 use router::call::Call;
-use router::{idempotency, params, source, table};
+use router::{idempotency, params, source, table, upgrade};
 
 /// The code in [`ApiView::not_ready`] of a node that has not yet applied its journal after a
 /// restart. Such a node must not show its state, which may be older than in its responses before
@@ -420,6 +420,7 @@ fn answer(
         let sentence = "this node does not yet know all of its journal; try again";
         return Err(ApiError::new(ErrorCode::Starting, view.host.obstacle().unwrap_or(sentence)));
     }
+    upgrade::check(view, found.route, request)?;
     let is_dry = found.route.changes && authorize::is_dry_run(request);
     let key = if found.route.changes && !is_dry {
         idempotency::key_of(request, &peer.scope, &found.object(), found.route.is_streamed)?

@@ -13,8 +13,8 @@ use crate::job::fields::value::MASK;
 use crate::job::{FIELDS, Spec};
 use crate::json::object::{is_default, json_struct};
 use crate::json::string::JsonStr;
-use crate::store::{AuditEntry, AuditEvent};
-use crate::time::Wall;
+use crate::store::{AuditDetails, AuditEntry, AuditEvent};
+use crate::time::{Second, Wall};
 
 /// The action of an entry that stands for entries that are not there.
 pub const GAP: &str = "gap";
@@ -56,6 +56,18 @@ json_struct! {
         /// The keys of the job that have changed.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub changes: Vec<KeyChange>,
+        /// The version that a rollback has stored again.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub rolled_back_to: Option<u64>,
+        /// The due time that a rerun repeats.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub scheduled_for: Option<Wall>,
+        /// When a pause or a silence ends.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub until: Option<Wall>,
+        /// The note of a silence.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub note: JsonStr<'static>,
         /// The node that has refused the request.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub node: JsonStr<'static>,
@@ -98,6 +110,8 @@ pub struct AuditedChange {
     pub before: Vec<u8>,
     /// The same after the change.
     pub after: Vec<u8>,
+    /// The other values of the request.
+    pub details: AuditDetails,
 }
 
 /// The parts of the author of a record: `uid 1000 (ann) from 192.0.2.7`.
@@ -127,9 +141,15 @@ impl<'a> Actor<'a> {
 }
 
 impl From<AuditEvent> for AuditedChange {
-    fn from(AuditEvent { number, entry, before, after }: AuditEvent) -> Self {
+    fn from(AuditEvent { number, entry, before, after, details }: AuditEvent) -> Self {
         let bytes = |spec: Option<std::rc::Rc<[u8]>>| spec.as_deref().unwrap_or_default().to_vec();
-        Self { number, entry: (*entry).clone(), before: bytes(before), after: bytes(after) }
+        Self {
+            number,
+            entry: (*entry).clone(),
+            before: bytes(before),
+            after: bytes(after),
+            details,
+        }
     }
 }
 
@@ -147,6 +167,10 @@ impl AuditedChange {
             name: subject.into(),
             version: index.0,
             changes: changes(&self.before, &self.after),
+            rolled_back_to: self.details.rolled_back_to,
+            scheduled_for: self.details.due.map(Second::wall),
+            until: self.details.until.map(Second::wall),
+            note: self.details.note.into(),
             ..LogEntry::by(&actor, log, self.number, wall)
         }
     }
@@ -193,7 +217,7 @@ impl LogEntry {
 
 /// The keys in which two canonical definitions differ. A secret that has changed is listed, with
 /// its values masked.
-fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
+pub fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
     let (old, new) = (object(before), object(after));
     let mut masked = None;
     let mut found = Vec::new();

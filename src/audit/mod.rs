@@ -18,7 +18,7 @@ mod refusals;
 mod verify;
 
 pub use archive::{Archive, ArchiveStatus, AuditNews, AuditTask, Excerpt, Gap, Reader};
-pub use entry::{Actor, AuditedChange, GAP, KeyChange, LogEntry, REFUSE};
+pub use entry::{Actor, AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes};
 pub use files::Retention;
 pub use positions::{Position, Positions, PositionsKind};
 pub use read::{AuditFilter, AuditPage, AuditQuery, Bound, PAGE_BYTES};

@@ -13,7 +13,7 @@ use crate::journal::Storage;
 use crate::journal::sim::{DiskFault, SimStorage, Survival};
 use crate::json::object::ToJson;
 use crate::rng::Rng;
-use crate::store::{AuditAction, AuditCounts, AuditEntry};
+use crate::store::{AuditAction, AuditCounts, AuditDetails, AuditEntry};
 use crate::time::{Mono, Now, Wall};
 
 const DAY_MS: i64 = 86_400_000;
@@ -102,7 +102,13 @@ fn change(number: u64, action: AuditAction) -> AuditedChange {
     let actor = ["uid 1000 (ann)", "bob from 192.0.2.7"][number as usize % 2].to_owned();
     let (index, wall) = (Index(number), Wall(number as i64 * DAY_MS));
     let entry = AuditEntry { index, wall, actor, action, subject: format!("job{}", number % 3) };
-    AuditedChange { number, entry, before: Vec::new(), after: Vec::new() }
+    AuditedChange {
+        number,
+        entry,
+        before: Vec::new(),
+        after: Vec::new(),
+        details: AuditDetails::default(),
+    }
 }
 
 fn append(number: u64) -> AuditTask {

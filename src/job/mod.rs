@@ -14,6 +14,7 @@ mod dkron;
 mod error;
 pub mod fields;
 pub mod format;
+mod lock;
 mod mask;
 pub mod shell_words;
 pub mod spec;
@@ -25,16 +26,18 @@ pub(crate) mod testing;
 
 pub use dkron::spelling::Mode;
 pub use error::DefinitionError;
+pub use fields::lock::LockScope;
 pub use fields::notify::{NotificationKind, NotificationRule};
 pub use fields::policy::{Catchup, Concurrency, RunOn};
 pub use fields::process::{Executor, Shell};
 pub use fields::processors::Processors;
 pub use format::backup::{Kept, render_kept};
 pub use format::render::{
-    Counts, NamedKeys, Pretty, RunTotals, Status, UndeliveredNotification, differences, pretty,
-    render,
+    Counts, JobSilence, NamedKeys, Pretty, RunTotals, Status, UndeliveredNotification, differences,
+    pretty, render,
 };
 pub use format::request::{Context, Draft, known_keys};
 pub use format::schema::{definition_schema, job_schema};
+pub use lock::Lock;
 pub use spec::{FIELDS, JobField, Spec};
 pub use valid::ValidJob;

@@ -12,6 +12,7 @@ use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
 use super::fields::expression::config_schema;
 use super::fields::limits::Limits;
+use super::fields::lock::{LockScope, SLOTS_MAX};
 use super::fields::notify::{self, NotificationRule};
 use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
 use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user, secret_headers};
@@ -26,7 +27,7 @@ use crate::json::{quoted, shown_name};
 use crate::text::Diagnostic;
 use crate::time::Wall;
 
-/// Largest stored form of a definition without `disabled`, `disabled_reason` and `note`, in bytes.
+/// Largest stored form of a definition without `note` and the keys that disable it, in bytes.
 /// An API response contains `command`, `env` and `payload` twice, and all defaults, so it is at
 /// most about two and a half times as long.
 pub const SPEC_MAX_BYTES: usize = 64 << 10;
@@ -310,6 +311,21 @@ job_fields! {
     /// run does not start without them.
     secrets: Secrets = Secrets::default(), (), "{}", schema = |_| 7,
         example = r#"{"db-password": "env:PGPASSWORD"}"#;
+    /// When a disabled job is enabled again; it is removed when the job is enabled.
+    disabled_until: Option<Wall> = None, (), "null", schema = |_| 8,
+        example = r#""2030-01-31T08:00:00Z""#;
+    /// The name of a lock that each run must hold. Runs of all jobs with this lock wait for each
+    /// other, in order.
+    lock: String = String::new(), NAME_MAX_BYTES, EMPTY, schema = |_| 8, example = r#""database""#;
+    /// How many runs may hold the lock at once. All jobs with the lock must agree.
+    lock_slots: u64 = 1, 1..=SLOTS_MAX, "1", schema = |_| 8, example = "2";
+    /// Whether the cluster has one such lock, or each node its own. All jobs with the lock must
+    /// agree.
+    lock_scope: LockScope = LockScope::Cluster, (), "\"cluster\"", schema = |_| 8,
+        example = r#""node""#;
+    /// How long a run may wait for the lock; after that it is recorded as missed.
+    lock_timeout: Duration = DAY, SECOND..=7 * DAY, "\"24h0m0s\"", schema = |_| 8,
+        example = r#""2h""#;
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new
@@ -391,6 +407,9 @@ impl Spec {
             return Err(DefinitionError::new("cwd", format!("{} {why}", quoted(&self.cwd))));
         }
         check_user(&self.run_as_user)?;
+        if !self.lock.is_empty() {
+            check_job_name(&self.lock).map_err(|why| DefinitionError::new("lock", why))?;
+        }
         if self.executor == Executor::Http && self.success_codes != SuccessCodes::default() {
             let why = "is for commands; an HTTP job has executor_config.expectCode";
             return Err(DefinitionError::new("success_codes", why));

@@ -10,6 +10,7 @@ use crate::time::{Second, Wall};
 
 use super::dkron::as_sent::SentValues;
 use super::fields::limits::Limits;
+use super::fields::lock::LockScope;
 use super::fields::notify::{NotificationKind, NotificationRule};
 use super::fields::process::Executor;
 use super::fields::secrets::{SecretUse, Secrets};
@@ -103,10 +104,16 @@ pub(crate) fn random_spec(rng: &mut Rng) -> Spec {
         success_codes: SuccessCodes::new((0..rng.below(3)).map(|_| rng.below(256) as u8))
             .unwrap_or_default(),
         secrets: Secrets::default(),
+        disabled_until: None,
+        lock: if rng.chance(1, 2) { format!("lock{}", rng.next_u64()) } else { String::new() },
+        lock_slots: 1 + rng.below(3),
+        lock_scope: if rng.chance(1, 2) { LockScope::Node } else { LockScope::Cluster },
+        lock_timeout: seconds(rng, 90_000),
         sent: SentValues::default(),
     };
     if spec.disabled {
         spec.disabled_reason = random_text(rng, 8);
+        spec.disabled_until = rng.chance(1, 2).then_some(TIME_MAX);
     }
     if spec.schedule.starts_with("CRON_TZ") {
         spec.timezone = "Asia/Tokyo".into();
@@ -186,6 +193,7 @@ pub(super) fn random_hot(rng: &mut Rng) -> RunTotals {
         updated_at: at(rng),
         recent: random_text(rng, 5).into(),
         failures_in_a_row: rng.below(9) as u32,
+        silence: None,
         undelivered: Vec::new(),
         warnings: (0..rng.below(3)).map(|_| random_text(rng, 5).into()).collect(),
     }

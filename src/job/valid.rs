@@ -9,10 +9,11 @@ use super::fields::limits::RUN_LIMITS_SCHEMA;
 use super::fields::processors::Processors;
 use super::format::canonical::peek;
 use super::spec::{DISABLED_REASON_SCHEMA, FIELDS, SPEC_MAX_BYTES, Spec};
+use crate::time::Wall;
 
 /// The keys that enabling and disabling a job changes, in the order of [`FIELDS`]. No other key
 /// depends on them, and they do not count towards [`SPEC_MAX_BYTES`]. So every job can be disabled.
-const ANNOTATIONS: [&str; 3] = ["disabled", "note", "disabled_reason"];
+const ANNOTATIONS: [&str; 4] = ["disabled", "note", "disabled_reason", "disabled_until"];
 
 /// A valid definition, with the remarks for the response.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,7 +37,7 @@ impl ValidJob {
     /// # Errors
     /// If the definition is too large.
     pub(super) fn new(mut spec: Spec, stored: Option<&Spec>) -> Result<Self, DefinitionError> {
-        let warnings = clear_reason(&mut spec, stored);
+        let warnings = clear_disabling(&mut spec, stored);
         let mut canonical = spec.to_bytes();
         if excess_size(&canonical).is_some() && !spec.sent.is_empty() {
             spec.sent = SentValues::default();
@@ -53,19 +54,25 @@ impl ValidJob {
     }
 
     /// The `stored` job with the values that `keys` has for `disabled`, `note` and
-    /// `disabled_reason`. Null keeps a value. The other keys of the job are not checked again: it
-    /// must be possible to disable a job that would be refused today.
+    /// `disabled_reason`, and with `until` as its `disabled_until`. Null keeps a value. The other
+    /// keys of the job are not checked again: it must be possible to disable a job that would be
+    /// refused today.
     ///
     /// # Errors
     /// If one of these values is invalid.
-    pub fn annotated(stored: &Spec, keys: &Map<String, Value>) -> Result<Self, DefinitionError> {
+    pub fn annotated(
+        stored: &Spec,
+        keys: &Map<String, Value>,
+        until: Option<Wall>,
+    ) -> Result<Self, DefinitionError> {
         let mut spec = stored.clone();
         for field in FIELDS.iter().filter(|field| ANNOTATIONS.contains(&field.key)) {
             if let Some(value) = keys.get(field.key).filter(|value| !value.is_null()) {
                 (field.read)(&mut spec, field.key, value)?;
             }
         }
-        let warnings = clear_reason(&mut spec, Some(stored));
+        spec.disabled_until = until;
+        let warnings = clear_disabling(&mut spec, Some(stored));
         Ok(Self {
             canonical: spec.to_bytes(),
             spec,
@@ -73,6 +80,30 @@ impl ValidJob {
             ignored: Vec::new(),
             warnings,
         })
+    }
+
+    /// The earlier definition `spec`, to replace `stored` at `now`. It is not checked again. An
+    /// existing job stays enabled or disabled as it is; a deleted one is enabled if its
+    /// `disabled_until` has passed.
+    pub fn rolled_back(mut spec: Spec, stored: Option<&Spec>, now: Wall) -> Self {
+        let mut warnings = Vec::new();
+        if let Some(stored) = stored {
+            if stored.disabled {
+                warnings.push("disabled: the job stays disabled until you enable it".to_owned());
+            }
+            (spec.disabled, spec.disabled_until) = (stored.disabled, stored.disabled_until);
+            spec.disabled_reason.clone_from(&stored.disabled_reason);
+        } else if spec.disabled_until.is_some_and(|until| until <= now) {
+            spec.disabled = false;
+            clear_disabling(&mut spec, None);
+        }
+        Self {
+            canonical: spec.to_bytes(),
+            spec,
+            has_mem_limit: false,
+            ignored: Vec::new(),
+            warnings,
+        }
     }
 
     /// The definition.
@@ -113,16 +144,18 @@ impl ValidJob {
     }
 }
 
-/// Removes the reason for disabling from an enabled job. Returns a warning if the reason is new.
-fn clear_reason(spec: &mut Spec, stored: Option<&Spec>) -> Vec<String> {
-    if spec.disabled || spec.disabled_reason.is_empty() {
+/// Removes the reason for disabling and its end from an enabled job. Returns a warning for each of
+/// them that is new.
+fn clear_disabling(spec: &mut Spec, stored: Option<&Spec>) -> Vec<String> {
+    if spec.disabled {
         return Vec::new();
     }
-    let reason = std::mem::take(&mut spec.disabled_reason);
-    let is_new = stored.is_none_or(|stored| stored.disabled_reason != reason);
-    Vec::from_iter(
-        is_new.then(|| "disabled_reason: is not stored, because the job is enabled".into()),
-    )
+    let (reason, until) = (std::mem::take(&mut spec.disabled_reason), spec.disabled_until.take());
+    let has_reason = !reason.is_empty() && stored.is_none_or(|old| old.disabled_reason != reason);
+    let has_end = until.is_some() && stored.is_none_or(|old| old.disabled_until != until);
+    let keys = [has_reason.then_some("disabled_reason"), has_end.then_some("disabled_until")];
+    let warning = |key| format!("{key}: is not stored, because the job is enabled");
+    keys.into_iter().flatten().map(warning).collect()
 }
 
 /// The size of a definition without its [`ANNOTATIONS`], if that exceeds [`SPEC_MAX_BYTES`].

@@ -25,7 +25,7 @@ pub const WARNINGS_MAX: usize = 32;
 pub const WARNING_MAX_CHARS: usize = 400;
 
 /// What other schedulers call a key, in lower case and without signs, and the key of a job.
-const OTHER_KEYS: [(&[&str], &str); 12] = [
+const OTHER_KEYS: [(&[&str], &str); 13] = [
     (&["active", "enabled", "suspend"], "disabled"),
     (&["args", "cmd", "exec", "run", "script"], "command"),
     (&["concurrencypolicy", "overlap"], "concurrency"),
@@ -35,6 +35,7 @@ const OTHER_KEYS: [(&[&str], &str); 12] = [
     (&["dir", "directory", "workdir", "workingdir", "workingdirectory"], "cwd"),
     (&["environment"], "env"),
     (&["labels"], "metadata"),
+    (&["flock", "mutex", "pool", "semaphore"], "lock"),
     (&["maxretries", "retry"], "retries"),
     (&["tz"], "timezone"),
     (&["user", "username"], "run_as_user"),
@@ -208,6 +209,9 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
         ("retry_backoff", has_backoff && spec.retries == 0, "retries"),
     ] {
         warnings.extend(is_unused.then(|| format!("{key}: has no effect without {needed}")));
+    }
+    for (key, is_unused) in spec.unused_lock_keys(&NEW_JOB) {
+        warnings.extend(is_unused.then(|| format!("{key}: has no effect without lock")));
     }
     for (name, value) in &spec.env {
         if RUN_VARIABLES.contains(&name.as_str()) {

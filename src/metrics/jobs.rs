@@ -10,7 +10,7 @@ use crate::store::State;
 use crate::time::{Now, Second, Wall};
 
 /// The metrics of a job. The last ones are those of Dkron.
-const METRICS: [Metric; 9] = [
+const METRICS: [Metric; 10] = [
     Metric::gauge(
         "bellwether_job_success_due_timestamp_seconds",
         "From this time on, a success of the job is overdue.",
@@ -33,6 +33,10 @@ const METRICS: [Metric; 9] = [
         "How often the job has failed since its last success, as far as its history has the runs.",
     ),
     Metric::gauge("bellwether_job_next_due_timestamp_seconds", "The next due time of the job."),
+    Metric::gauge(
+        "bellwether_job_silenced_until_timestamp_seconds",
+        "When the silence of the job ends. Missing if it is not silenced.",
+    ),
     Metric::counter(
         "dkron_job_executions_succeeded_total",
         "Successful runs of the job, under the name that Dkron uses.",
@@ -68,6 +72,7 @@ impl JobSeries {
             recent.last.and_then(|ending| ending.exit_code).map(f64::from),
             Some(recent.failures.into()),
             scheduler.next_due(job, now).map(at),
+            job.silence_at(now.wall).map(|silence| at(silence.until.second())),
             Some(counts.success_count as f64),
             Some(counts.error_count as f64),
         ];

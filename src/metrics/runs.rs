@@ -84,31 +84,32 @@ impl RunEnds {
             record => record,
         };
         let wall = entry.wall;
-        let queue_of = |id: JobId| {
-            // A job whose runs may overlap has no queue, but perhaps thousands of open fires.
-            let job = state.job(id).filter(|job| job.facts.overlap != Overlap::Allow);
-            let fires = job.into_iter().flat_map(Job::open_fires);
-            fires.flat_map(|fire| fire.queued_runs()).map(|run| (id, run)).collect()
+        let queue_of = |job: Option<&Job>| {
+            job.into_iter().flat_map(|job| job.queued_runs().map(|run| (job.id, run))).collect()
         };
         let (mut ends, mut queued) = (Vec::new(), Vec::new());
         match record {
             Record::Finished(finished) => ends.extend(finished_run(state, finished)),
             Record::Claim(claim) => {
-                let skipped = state.job(claim.job).map(|job| job.skipped_on(&claim.targets));
-                let skipped = skipped.into_iter().flatten();
-                ends.extend(skipped.map(|_| RunEnd::new(claim.job, FinalState::Skipped, wall)));
-                queued = queue_of(claim.job);
+                let job = state.job(claim.job);
+                let runs =
+                    job.map(|job| state.admission(job, (claim.trigger, &claim.targets), wall));
+                ends.extend(runs.into_iter().flatten().filter_map(|run| match run {
+                    RunState::Ended(ending) => Some(RunEnd::new(claim.job, ending.end, wall)),
+                    RunState::Open | RunState::Queued(_) => None,
+                }));
+                queued = queue_of(job.filter(|job| job.facts.overlap == Overlap::Replace));
             }
             Record::Skip(skip) => {
                 let count = u64::from(skip.count);
                 ends.push(RunEnd { count, ..RunEnd::new(skip.job, skip.reason.outcome(), wall) });
             }
-            Record::JobPut(put) => {
-                queued = state.job_named(&put.name).map_or(Vec::new(), |job| queue_of(job.id));
+            Record::JobPut(_) | Record::Rollback(_) => {
+                queued = queue_of(record.job_put().and_then(|put| state.job_named(&put.name)));
             }
-            Record::JobDelete { job, .. } => queued = queue_of(*job),
-            Record::Operation(Operation::Kill(run)) => {
-                queued = state.open_run(*run).map_or(Vec::new(), queue_of);
+            Record::JobDelete { job, .. } => queued = queue_of(state.job(*job)),
+            Record::Operation(Operation::Kill(run)) if state.is_queued(*run) => {
+                queued.extend(state.open_run(*run).map(|job| (job, *run)));
             }
             Record::Operation(Operation::Remove(node)) => ends = lost_runs(state, *node, wall),
             Record::Node(member) => {
@@ -137,7 +138,8 @@ impl RunEnds {
 fn finished_run(state: &State, finished: &Finished) -> Option<RunEnd> {
     let Finished { run, ending, .. } = finished;
     let job = state.open_run(*run)?;
-    let due = state.fire(job, run.group)?.due.filter(|_| run.attempt == 1);
+    let fire = state.fire(job, run.group)?;
+    let due = fire.due.filter(|_| run.attempt == 1 && !fire.is_rerun());
     let has_run = ending.end.may_have_started() && ending.reason.is_none();
     let delay_ms = due.map(|due| u64::try_from(ending.started.ms_since(due.wall())).unwrap_or(0));
     Some(RunEnd {

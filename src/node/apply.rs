@@ -116,6 +116,7 @@ impl Core {
             | StateChange::Retried(..)
             | StateChange::Killed(..)
             | StateChange::Cleared(_)
+            | StateChange::Silenced(_)
             | StateChange::Checkpoint
             | StateChange::Staged
             | StateChange::Noted

@@ -193,7 +193,8 @@ impl Node {
         let leader = self.leader.as_ref().filter(|_| core.may_decide())?;
         let has_room = leader.room(core) != Some(0);
         let due = core.scheduler.next_alarm().filter(|_| has_room);
-        let next = [due, leader.notifications_alarm()].into_iter().flatten().min();
+        let alarms = [due, leader.notifications_alarm(), leader.expiry_alarm(core)];
+        let next = alarms.into_iter().flatten().min();
         // If this clock is ahead of the voters' clocks, their time decides what is due.
         let ahead = core.clock.ahead_ms();
         next.map(|due| Wall(due.wall().0.saturating_add(ahead)))

@@ -431,6 +431,7 @@ impl Node {
                 leader.maintain_sessions(core);
                 leader.respond_late(core);
                 leader.claim_due_times(core);
+                leader.end_expired(core);
                 // A restore replaces the jobs only when nothing is due.
                 leader.continue_restore(core, is_tick);
                 leader.send_notifications(core);

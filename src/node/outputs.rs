@@ -208,7 +208,7 @@ impl Core {
         if reader.end.is_none() {
             let execution = self.state.job_or_deleted(job).and_then(|job| job.execution(run));
             reader.end = match execution.map(|execution| execution.run.state) {
-                Some(RunState::Open | RunState::Queued) => return self.ask(id),
+                Some(RunState::Open | RunState::Queued(_)) => return self.ask(id),
                 Some(RunState::Ended(ending)) => Some(RunOutputEnd {
                     total: ending.output_bytes,
                     tail: Vec::new(),

@@ -279,7 +279,7 @@ impl<'a> NotificationFacts<'a> {
     pub(super) fn ending(&self) -> Option<Ending> {
         match self.execution?.run.state {
             RunState::Ended(ending) => Some(ending),
-            RunState::Open | RunState::Queued => None,
+            RunState::Open | RunState::Queued(_) => None,
         }
     }
 
@@ -349,7 +349,7 @@ impl<'a> NotificationFacts<'a> {
                 let is_last = ending.end.may_have_started() && !run.run.retried;
                 is_last && ending.end != FinalState::Succeeded && ending.finished >= since
             }
-            RunState::Open | RunState::Queued => false,
+            RunState::Open | RunState::Queued(_) => false,
         };
         let runs = self.job.into_iter().flat_map(Job::newest_executions);
         match runs.filter(has_failed).count() {

@@ -84,7 +84,7 @@ impl RunEvents {
                 self.push(index, RunEvent::end(job, execution, is_last, at));
             }
         }
-        for &(job, run) in state.dequeued() {
+        for &(job, run) in state.dequeued().iter().filter(|(_, run)| run.attempt == 1) {
             if let Some(execution) = self.execution(state, job, run) {
                 self.push(index, RunEvent::start(job, execution, at));
             }
@@ -164,6 +164,9 @@ impl RunEvents {
                 self.dropped += 1;
                 continue;
             };
+            if job.silence_at(event.at).is_some() {
+                continue;
+            }
             let defaults = if event.is_before_settings { &[] } else { defaults };
             decided.extend(event.notifications(state, &rules(&job.spec, defaults)));
             if decided.len() >= DECIDED_AT_ONCE {

@@ -9,7 +9,7 @@ use crate::job::fields::notify::REPORTS_SCHEMA;
 use crate::job::fields::recipient::recipients;
 use crate::job::{NotificationKind, NotificationRule};
 use crate::schedule::{JobHealth, RecentRuns, Scheduler};
-use crate::store::{FinalState, Job, Notification, NotifiedAlert, RunState, State};
+use crate::store::{FinalState, Job, Notification, NotifiedAlert, RunState, Silence, State};
 use crate::time::{Second, Wall};
 
 /// A job that changes more often between failures and successes within [`DAY`] is unstable.
@@ -86,11 +86,13 @@ struct Examined<'a> {
     job: &'a Job,
     recent: RecentRuns,
     now: Second,
+    /// The last silence of the job, if it is over.
+    ended_silence: Option<&'a Silence>,
     resolver: Resolver<'a>,
     findings: Examination,
 }
 
-/// What is to be told about the job `id` at `now`, according to `rules`. `defaults` are the
+/// What is to be told about the job `id` at `wall`, according to `rules`. `defaults` are the
 /// rules in the settings.
 pub(super) fn examine(
     state: &State,
@@ -98,8 +100,9 @@ pub(super) fn examine(
     id: JobId,
     rules: &[NotificationRule],
     defaults: &[NotificationRule],
-    now: Second,
+    wall: Wall,
 ) -> Examination {
+    let now = wall.second();
     let mut known: BTreeMap<RecipientId, NotifiedAlert> =
         state.notifications().told(id).map(|(recipient, told)| (recipient, *told)).collect();
     let job = state.job(id).filter(|_| !rules.is_empty());
@@ -112,7 +115,9 @@ pub(super) fn examine(
             return Examination { notifications: resolved.collect(), ..findings };
         }
         let recent = RecentRuns::of(job);
-        let mut examined = Examined { state, scheduler, job, recent, now, resolver, findings };
+        let ended_silence = job.last_silence().filter(|silence| silence.until <= wall);
+        let mut examined =
+            Examined { state, scheduler, job, recent, now, ended_silence, resolver, findings };
         let mut wishes = BTreeMap::<RecipientId, Wish>::new();
         for rule in rules {
             let trouble = examined.trouble(rule);
@@ -121,8 +126,15 @@ pub(super) fn examine(
                 wishes.entry(recipient.id()).or_default().add(rule, recovers, trouble);
             }
         }
+        let silence = job.silence_at(wall);
         for (to, wish) in wishes {
-            examined.compare(to, wish, known.remove(&to));
+            match silence {
+                Some(_) => examined.compare_silenced(to, wish, known.remove(&to)),
+                None => examined.compare(to, wish, known.remove(&to)),
+            }
+        }
+        if let Some(silence) = silence {
+            examined.findings.again = Some(silence.until.second());
         }
         findings = examined.findings;
     }
@@ -144,7 +156,7 @@ impl Examined<'_> {
         let health = health.active(self.state.paused().is_some());
         if let Some(since) = health.failing_since {
             let wants_failure = wants(NotificationKind::Failure);
-            if wants_failure && !self.reports(rule) {
+            if wants_failure && (!self.reports(rule) || self.last_failure_was_silenced()) {
                 return Some(Alert { kind: NotificationKind::Failure, since });
             }
             if wants_failure || !rule.on.iter().any(|kind| kind.is_trouble()) {
@@ -172,6 +184,12 @@ impl Examined<'_> {
         rule.each_run && self.state.schema() >= REPORTS_SCHEMA
     }
 
+    /// Whether nobody got a report of the last failure.
+    fn last_failure_was_silenced(&self) -> bool {
+        let failed = self.recent.last.map(|ending| ending.finished);
+        failed.is_some_and(|at| self.job.silence_at(at).is_some())
+    }
+
     /// Whether `rule` needs a notification about a recovery.
     fn recovers(&self, rule: &NotificationRule) -> bool {
         let reports_success = self.reports(rule) && rule.on.contains(&NotificationKind::Success);
@@ -182,11 +200,32 @@ impl Examined<'_> {
         self.findings.again = Some(self.findings.again.map_or(at, |again| again.min(at)));
     }
 
+    /// A silence ends the alerts that a program would keep firing. Other recipients that know of an
+    /// alert are still told when it is over.
+    fn compare_silenced(&mut self, to: RecipientId, wish: Wish, told: Option<NotifiedAlert>) {
+        let Some(told) = told else { return };
+        if wish.trouble.is_none() && told.kind.is_trouble() && self.has_succeeded_since(told) {
+            if wish.recovers {
+                self.tell(to, NotificationKind::Recovery, told.since, Some(told));
+            } else {
+                self.findings.forgotten.push((self.job.id, to));
+            }
+        } else {
+            self.findings.notifications.extend(self.resolver.resolve(to, told));
+        }
+    }
+
     fn compare(&mut self, to: RecipientId, wish: Wish, told: Option<NotifiedAlert>) {
         let Wish { trouble, recovers, remind } = wish;
         let day_later = |at: Wall| (at + DAY).second();
         match (told, trouble) {
             (None, None) => {}
+            // The trouble has outlasted a silence.
+            (Some(told), Some(Alert { kind, since }))
+                if kind.is_trouble() && self.ended_silence.is_some_and(|it| told.at < it.until) =>
+            {
+                self.tell(to, kind, since, Some(told));
+            }
             (Some(told), Some(trouble)) if told.kind == NotificationKind::Silent => {
                 if trouble.kind != told.kind {
                     self.tell(to, trouble.kind, trouble.since, None);

@@ -101,6 +101,7 @@ impl Watch {
             | StateChange::JobPut(job)
             | StateChange::JobDeleted(job)
             | StateChange::Cleared(job)
+            | StateChange::Silenced(job)
             | StateChange::Ended(job, _)
             | StateChange::Killed(job, _)
             | StateChange::Skipped(job) => self.note(state, *job, None),
@@ -187,7 +188,7 @@ impl Watch {
         if self.has_caught_up {
             changes.decided = self.runs.decide(state, defaults);
         }
-        for (id, events) in jobs {
+        for (id, mut events) in jobs {
             let count = changes.decided.len() + changes.forgotten.len();
             if count + address_bytes / CHANGE_BYTES >= CHANGES_MAX {
                 self.changed.entry(id).or_insert(events);
@@ -196,10 +197,12 @@ impl Watch {
             let rules = state.job_or_deleted(id).map(|job| rules(&job.spec, defaults));
             let rules = rules.unwrap_or(defaults.into());
             self.runs.see(&rules);
-            let findings = examine(state, scheduler, id, &rules, defaults, now.second());
+            let findings = examine(state, scheduler, id, &rules, defaults, now);
             self.watch(id, findings.again);
             let (mut new, mut forgotten) = (findings.notifications, findings.forgotten);
-            let events = if state.job(id).is_some() { events } else { Vec::new() };
+            events.retain(|event| {
+                state.job(id).is_some_and(|job| job.silence_at(event.at).is_none())
+            });
             if !events.is_empty() {
                 // Whoever hears of missed due times need not hear that a success is overdue.
                 new.retain(|notification| notification.kind != NotificationKind::Late);

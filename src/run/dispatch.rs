@@ -6,6 +6,7 @@
 //! and does what [`Dispatch::poll`] returns.
 
 mod contacts;
+mod queued;
 mod results;
 mod retries;
 mod start;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 pub use contacts::{BY_HAND_MAX, OpenRunCounts, WAITING_PER_NODE};
 use contacts::{WaitingRuns, is_manual};
+use queued::QueueDeadlines;
 use retries::PendingRetries;
 
 use super::launch;
@@ -86,8 +88,8 @@ pub struct Dispatch {
     runs: BTreeMap<(NodeId, RunId), Tracked>,
     /// How many of them are [`RunContact::Ordered`].
     waiting: WaitingRuns,
-    /// Queued runs that replace others, and how long they may wait for the end of those.
-    replacing: BTreeMap<RunId, Mono>,
+    /// How long queued runs may wait.
+    queued: QueueDeadlines,
     retries: PendingRetries,
     /// The runs in `runs` that were given up as lost.
     lost: BTreeSet<RunId>,
@@ -155,6 +157,7 @@ impl Dispatch {
             | StateChange::EpochStarted(_)
             | StateChange::JobPut(_)
             | StateChange::Cleared(_)
+            | StateChange::Silenced(_)
             | StateChange::Skipped(_)
             | StateChange::ClockCorrected
             | StateChange::Checkpoint
@@ -163,6 +166,7 @@ impl Dispatch {
             | StateChange::Unlinked(_)
             | StateChange::Void(_) => {}
         }
+        self.update_waits(state, now);
         self.start_queued(state, scheduler, now);
     }
 
@@ -213,7 +217,8 @@ impl Dispatch {
     /// When [`Dispatch::tick`] must be called at the latest.
     pub fn poll_timeout(&self) -> Option<Mono> {
         let may_continue = !self.waits_for_disk && self.tasks.len() < ORDERS_PER_TURN;
-        self.checks.next_deadline().filter(|_| may_continue)
+        let next = [self.checks.next_deadline(), self.queued.next_deadline()];
+        next.into_iter().flatten().min().filter(|_| may_continue)
     }
 
     /// Orders retries whose time has come, and gives up the runs of nodes without a session. Runs
@@ -223,11 +228,9 @@ impl Dispatch {
         if self.waits_for_disk {
             return;
         }
+        self.end_late_waits(state, now);
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
-            if self.check_wait(state, run, now) {
-                continue;
-            }
             let tracked = self.runs.get(&(run.node, run));
             let Some(tracked) = tracked.filter(|_| state.open_run(run).is_some()) else {
                 self.retry(state, run, now);
@@ -272,9 +275,7 @@ impl Dispatch {
     pub fn resume(&mut self, state: &State, scheduler: &Scheduler, appended: Index, now: Now) {
         self.waits_for_disk = false;
         self.held_up = appended;
-        for until in self.replacing.values_mut() {
-            *until = (*until).max(now.mono + LOST_GRACE);
-        }
+        self.queued.extend_to(now.mono + LOST_GRACE);
         for (&(_, run), tracked) in &mut self.runs {
             let Some(job) = state.open_run(run) else { continue };
             match tracked.contact {

@@ -16,10 +16,10 @@ use crate::job::fields::process::RUN_VARIABLES;
 use crate::job::fields::request::secret_options;
 use crate::job::fields::success_codes::SuccessCodes;
 use crate::job::spec::RETRY_WAIT_MAX;
-use crate::job::{Concurrency, Executor, Shell, Spec};
+use crate::job::{Concurrency, Executor, Lock, Shell, Spec};
 use crate::rng::stable_hash;
 use crate::schedule::{Scheduler, choose_other};
-use crate::store::{Fire, Run, State};
+use crate::store::{Fire, Queue, Run, RunState, State};
 use crate::time::Wall;
 
 /// Most bytes of output that the runs of one fire write to the journal together.
@@ -45,11 +45,21 @@ pub fn run_time_left(fire: &Fire, run: &Run, spec: &Spec, now: Wall) -> Duration
     wait_left(run, now) + left(since, spec.start_deadline, now)
 }
 
-/// How long after `now` a queued run of `fire` may wait for the end of the run that it replaces;
-/// `None` if it replaces none.
-pub fn replace_time_left(fire: &Fire, now: Wall) -> Option<Duration> {
-    let spec = claimed_spec(fire).filter(|spec| spec.concurrency == Concurrency::Replace)?;
-    Some(left(fire.claimed, spec.kill_grace + spec.start_deadline, now))
+/// How long after `now` a run of `fire` may wait for its lock, or for the end of the run that it
+/// replaces; `None` if it waits for neither.
+pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
+    match run.state {
+        RunState::Queued(Queue::Lock) => {
+            let since = run.not_before.unwrap_or(fire.claimed);
+            Some(wait_left(run, now) + left(since, Lock::timeout_of(&fire.spec)?, now))
+        }
+        RunState::Queued(Queue::Job) if !fire.is_rerun() => {
+            let spec =
+                claimed_spec(fire).filter(|spec| spec.concurrency == Concurrency::Replace)?;
+            Some(left(fire.claimed, spec.kill_grace + spec.start_deadline, now))
+        }
+        RunState::Open | RunState::Queued(Queue::Job) | RunState::Ended(_) => None,
+    }
 }
 
 /// How long after `now` a retry may start, if the leader that decided it still leads.

@@ -11,7 +11,7 @@ use crate::codec::{DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use crate::ident::NodeId;
 use crate::time::{Second, Wall};
 
-/// Maximum length of the note of a pause, in bytes.
+/// Maximum length of the note of a pause or a silence, in bytes.
 pub const PAUSE_NOTE_MAX_BYTES: usize = 4_096;
 /// Maximum number of interruptions. Beyond it, the oldest is forgotten.
 pub const INTERRUPTIONS_MAX: usize = 1_000;
@@ -58,15 +58,20 @@ impl Interruption {
 }
 
 /// The reason and the start of a pause.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Paused {
     /// The last second whose due times are still run.
     pub since: Second,
     /// The operator's note; may be empty.
     pub note: String,
+    /// The first second after the pause, if it ends by itself.
+    pub until: Option<Second>,
+    /// Who requested it, see [`super::Entry::actor`]; empty if that is not known.
+    pub author: String,
 }
 
-fields!(Paused { since, note: PauseNote });
+// Older schemas lack the other fields, so they have an entry of their own in a snapshot.
+fields!(Paused { since, note: PauseNote, ..Self::default() });
 
 /// Encodes the note of a pause, whose length is limited.
 pub(super) enum PauseNote {}

@@ -25,17 +25,19 @@ mod snapshot;
 mod unapplied;
 
 pub use crate::job::{Counts, Status};
-pub use audit::entry::{AuditAction, AuditEntry, AuditEvent};
+pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent};
 pub use audit::{AUDIT_LOG_SCHEMA, AUDIT_MAX, AuditCounts};
 pub use idempotency::{ANSWERS_MAX, KEY_MAX_BYTES, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
 };
+pub use jobs::controls::{RERUN_TIMES_MAX, Silence};
 pub use jobs::cursor::JobCursor;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::revisions::DELETED_MAX;
+pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
 pub use jobs::{Job, REVISIONS_MAX, Revision};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
@@ -44,15 +46,18 @@ pub use notifications::{
     Subscriber, Subscription, TOLD_MAX, WAITING_MAX, node_subject, subject_node,
 };
 pub use record::change::{ChainError, Restored, StateChange};
-pub use record::codec::{ACTOR_MAX_BYTES, MEMORY_SCHEMA, NOTIFICATIONS_SCHEMA, SCHEMA, output_in};
+pub use record::codec::{
+    ACTOR_MAX_BYTES, CONTROLS_SCHEMA, MEMORY_SCHEMA, NOTIFICATIONS_SCHEMA, SCHEMA, output_in,
+};
 pub use record::report::RunReport;
 pub use record::{
-    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, Member,
-    MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, SET_BACK_MAX,
-    Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
+    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,
+    MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, Rollback,
+    SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
 pub use replay::Replay;
-pub use runs::fires::{Execution, Fire, Killed, Run, RunState};
+pub use runs::fires::{Execution, Fire, Killed, Queue, Run, RunState};
+pub use runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX, LockUse};
 pub use runs::lost::LOST_MAX;
 pub use snapshot::Piece;
 pub use snapshot::load::{SnapshotError, SnapshotLoader};
@@ -66,10 +71,13 @@ use audit::AuditTrail;
 use idempotency::StoredResponses;
 use interruptions::Interruptions;
 use jobs::Timings;
+use jobs::controls::Expiries;
 use jobs::dependencies::Chains;
 use jobs::restore::{Joining, Staged};
+use jobs::versions::Versions;
 use members::FormerNames;
 use record::change::News;
+use runs::locks::Locks;
 use snapshot::Cursor;
 use snapshot::walk::Backups;
 
@@ -97,6 +105,9 @@ pub struct State {
     names: BTreeMap<Rc<str>, JobId>,
     timings: Timings,
     chains: Chains,
+    locks: Locks,
+    versions: Versions,
+    expiries: Expiries,
     /// Deleted jobs that may still have live runs, or are among the newest deletions.
     deleted: BTreeMap<JobId, Box<Job>>,
     /// The newest deletions: the record of each, and the job.
@@ -169,6 +180,7 @@ impl State {
         let Some(change) = self.apply_record(entry.record, entry.index, wall) else {
             return self.step(jobs);
         };
+        self.grant_locks(wall);
         self.applied = entry.index;
         self.keep_audit(&change, entry.index, wall);
         Some(change)
@@ -187,6 +199,7 @@ impl State {
             }
             Record::Node(member) => self.put_member(member, index, wall),
             Record::JobPut(put) => self.put_job(put, index, wall),
+            Record::Rollback(rollback) => self.put_job(rollback.put, index, wall),
             Record::JobDelete { job, kill } => self.delete_job(job, kill, wall),
             Record::Claim(claim) => self.claim(claim, index, wall),
             Record::Finished(finished) if !self.end_applies(&finished) => StateChange::Void(None),
@@ -266,6 +279,7 @@ impl State {
             | StateChange::Completed(..)
             | StateChange::Retried(..)
             | StateChange::Killed(..)
+            | StateChange::Silenced(_)
             | StateChange::Paused
             | StateChange::Skipped(_)
             | StateChange::ClockCorrected
@@ -392,6 +406,12 @@ impl State {
         &self.news.dequeued
     }
 
+    /// The runs that the newest record has made wait for their lock, with their jobs. The same
+    /// record may have ended that wait.
+    pub fn enqueued(&self) -> &[(JobId, RunId)] {
+        &self.news.enqueued
+    }
+
     /// The jobs to which the newest record has given a pending fire after their parent job.
     pub fn followers(&self) -> &[JobId] {
         &self.news.followers
@@ -469,6 +489,11 @@ impl State {
             self.deleted.values().filter_map(|job| Some((job.deletion()?.index, job.id)));
         assert_eq!(self.deletions, deletions.collect(), "the newest deletions are kept");
         assert!(self.deletions.len() <= DELETED_MAX && self.audit.len() <= 2 * AUDIT_MAX);
+        self.check_locks();
+        assert!(self.versions_are_sound(), "former versions belong to jobs");
+        let mut expiries = Expiries::default();
+        self.jobs().for_each(|job| expiries.add(job));
+        assert_eq!(self.expiries, expiries, "the index of expiries must agree with the jobs");
         self.answers.check();
         self.staged.check();
         assert!(self.jobs.keys().all(|id| !self.deleted.contains_key(id)));

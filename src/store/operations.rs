@@ -6,6 +6,7 @@
 //! makes sense.
 
 use super::interruptions::Paused;
+use super::record::codec::CONTROLS_SCHEMA;
 use super::record::{FinalState, Operation, Reason};
 use super::runs::fires::{Fire, Killed, RunState};
 use super::{State, StateChange, rules};
@@ -60,21 +61,33 @@ impl State {
                 self.drained.remove(&node);
                 StateChange::Members
             }
-            Operation::Pause(note) => {
-                let since = self.owed_until(wall.second());
-                self.paused = Some(Paused { since, note });
-                StateChange::Paused
-            }
-            Operation::Unpause => {
-                if let Some(paused) = self.paused.take() {
-                    self.keep_pause(paused, wall);
-                    if rules::pause_decides() {
-                        self.raise_marks(wall.second());
-                    }
-                }
-                StateChange::Paused
+            Operation::Pause(note) => self.pause(note, None, wall),
+            Operation::PauseUntil(note, until) => self.pause(note, Some(until), wall),
+            Operation::Unpause => self.unpause(wall),
+            Operation::Silence(job, until, note) => self.silence(job, (until, note), wall),
+            Operation::Unsilence(job) => self.unsilence(job, wall),
+            Operation::ClearVersions(jobs) => self.clear_versions(&jobs),
+        }
+    }
+
+    fn pause(&mut self, note: String, until: Option<Second>, wall: Wall) -> StateChange {
+        let since = self.owed_until(wall.second());
+        let has_author = self.schema() >= CONTROLS_SCHEMA;
+        let author = if has_author { self.news.actor.clone() } else { String::new() };
+        self.paused = Some(Paused { since, note, until, author });
+        StateChange::Paused
+    }
+
+    fn unpause(&mut self, wall: Wall) -> StateChange {
+        if let Some(paused) = self.paused.take() {
+            // The due times after the end of the pause are owed, however late this record is.
+            let end = paused.until.map_or(wall, |until| wall.min(until.just_before()));
+            self.keep_pause(paused, end);
+            if rules::pause_decides() {
+                self.raise_marks(end.second());
             }
         }
+        StateChange::Paused
     }
 
     /// Marks all due times up to `floor` as decided, so that they are never run.

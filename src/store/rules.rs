@@ -3,9 +3,10 @@
 
 use super::State;
 use super::record::{Claim, Entry, Finished, Reason, Retry, Skip};
+use super::runs::fires::Queue;
 use crate::fault;
 use crate::fault::{InjectedFault, is_injected};
-use crate::ident::JobId;
+use crate::ident::{JobId, RunId};
 use crate::time::Wall;
 
 impl State {
@@ -14,9 +15,9 @@ impl State {
     pub(super) fn claim_applies(&self, claim: &Claim) -> bool {
         let Some(job) = self.job(claim.job) else { return false };
         let is_current = claim.version == job.version && claim.clock_era == self.clock_era;
-        let is_due = claim.due.is_none_or(|due| due > job.decided_until);
+        let is_due = claim.decides().is_none_or(|due| due > job.decided_until);
         let is_owed = claim.parent.is_none_or(|end| self.chains.owes(claim.job, end));
-        let is_paused = claim.due.is_some_and(|due| self.owed_until(due) < due);
+        let is_paused = claim.decides().is_some_and(|due| self.owed_until(due) < due);
         let is_drained = claim.targets.iter().any(|&node| self.is_drained(node));
         is_current && is_due && is_owed && !is_paused && !is_drained
     }
@@ -31,10 +32,14 @@ impl State {
         is_range && is_next && !is_paused
     }
 
-    /// Whether `finished` has an effect. A leader skips a run that was queued for too long, but if
+    /// Whether `finished` has an effect. A leader ends a run that was queued for too long, but if
     /// its turn has come before that record, it may have started.
     pub(super) fn end_applies(&self, Finished { run, ending, .. }: &Finished) -> bool {
-        ending.reason != Some(Reason::Overlap) || self.is_queued(*run)
+        match ending.reason {
+            Some(Reason::Overlap) => self.queue_of(*run) == Some(Queue::Job),
+            Some(Reason::Lock(_)) => self.queue_of(*run) == Some(Queue::Lock),
+            _ => true,
+        }
     }
 
     /// Whether `retry` of a failed run of `job` has an effect: the attempt does not exist yet, and
@@ -59,6 +64,16 @@ pub(super) fn time_of(entry: &Entry) -> Wall {
 /// Whether all due times during a pause count as decided, so that they are never run.
 pub(super) fn pause_decides() -> bool {
     !is_injected(InjectedFault::PauseIsOwed)
+}
+
+/// Whether `run` needs the lock of its job. Every attempt does.
+pub(super) fn needs_lock(run: RunId) -> bool {
+    run.attempt == 1 || !is_injected(InjectedFault::RetrySkipsLock)
+}
+
+/// Whether a run that leaves a lock lets the next one have it.
+pub(super) fn waiters_are_woken() -> bool {
+    !is_injected(InjectedFault::LockWaiterForgotten)
 }
 
 /// Whether a snapshot contains the open fires with their runs.

@@ -6,6 +6,7 @@ mod cost;
 mod encoding;
 mod ephemeral;
 mod idempotency;
+mod locks;
 mod lost;
 mod operations;
 mod overlap;
@@ -20,12 +21,13 @@ mod retries;
 mod script;
 mod skips;
 mod snapshots;
+mod versions;
 
 use std::fmt::Write as _;
 
 use super::*;
 use crate::ident::{Boot, ClusterId, NotificationId, RecipientId, StoreId};
-use crate::job::NotificationKind;
+use crate::job::{LockScope, NotificationKind};
 use crate::rng::Rng;
 use crate::time::Wall;
 use encoding::decode;
@@ -58,8 +60,19 @@ fn timing(schedule: &str) -> JobTiming {
     JobTiming { schedule: schedule.into(), ..JobTiming::default() }
 }
 
+/// A definition for the line `words`. It is a real one only if the line has `lock=NAME`.
 fn line_bytes(words: &[&str]) -> Vec<u8> {
-    words.join(" ").into_bytes()
+    let value =
+        |name: &str| words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
+    let Some(lock) = value("lock") else { return words.join(" ").into_bytes() };
+    let spec = crate::job::Spec {
+        name: "a".into(),
+        lock: lock.into(),
+        lock_slots: value("slots").map_or(1, |slots| slots.parse().unwrap()),
+        lock_scope: value("scope").map_or(LockScope::Cluster, |_| LockScope::Node),
+        ..Default::default()
+    };
+    spec.to_bytes()
 }
 
 fn member(id: u32, name: &str) -> Member {

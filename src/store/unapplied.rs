@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
-use super::record::{Entry, FinalState, Finished, FireTrigger, Member, Record, RestoreCommit};
+use super::record::{Entry, FinalState, Finished, Member, Record, RestoreCommit};
 use super::{Operation, State};
 use crate::ident::{Index, JobId, NodeId};
 
@@ -36,6 +36,7 @@ impl Record {
             Self::Claim(claim) => Affected::DueTimes(claim.job),
             Self::Skip(skip) => Affected::DueTimes(skip.job),
             Self::JobPut(put) => Affected::JobNamed(&put.name),
+            Self::Rollback(rollback) => Affected::JobNamed(&rollback.put.name),
             Self::JobDelete { job, .. } => Affected::Job(*job),
             Self::ClockCorrected { .. }
             | Self::ClockSetBack(_)
@@ -44,6 +45,7 @@ impl Record {
                 Operation::Remove(_)
                 | Operation::Drain(..)
                 | Operation::Pause(_)
+                | Operation::PauseUntil(..)
                 | Operation::Unpause,
             ) => Affected::AllJobs,
             Self::Node(member) => Affected::Member(member.id),
@@ -57,14 +59,19 @@ impl Record {
             | Self::HistoryCleared(_)
             | Self::Interruption(_)
             | Self::Notifications(_)
-            | Self::Operation(Operation::Kill(_)) => Affected::Nothing,
+            | Self::Operation(
+                Operation::Kill(_)
+                | Operation::Silence(..)
+                | Operation::Unsilence(_)
+                | Operation::ClearVersions(_),
+            ) => Affected::Nothing,
         }
     }
 
     /// How many runs this record claims because they are due, and not because a user has asked.
     pub fn due_runs(&self) -> usize {
         match self {
-            Self::Claim(claim) if claim.trigger != FireTrigger::Manual => claim.targets.len(),
+            Self::Claim(claim) if !claim.trigger.is_requested() => claim.targets.len(),
             _ => 0,
         }
     }

@@ -22,6 +22,8 @@ enum Needs {
     After(&'static str),
     /// The job `a` is running.
     OpenRun,
+    /// The job `child` has failed for a due time.
+    Failure,
     /// The server `n2`, which does not vote.
     Server,
     /// The server `n2`, which votes.
@@ -44,13 +46,20 @@ const EXAMPLES: &[(&str, Needs)] = &[
     ("run child -f", Needs::Nothing),
     ("run a --force", Needs::After("pause")),
     ("kill a", Needs::OpenRun),
+    ("rerun child --since 1h", Needs::Failure),
+    ("silence a child --for 1h", Needs::Nothing),
+    ("unsilence a", Needs::After("silence a --for 1h")),
     ("pause", Needs::Nothing),
+    ("pause --for 1h", Needs::After("pause")),
     ("unpause", Needs::After("pause")),
     ("add new @daily true", Needs::Nothing),
     ("job edit a", Needs::Nothing),
     ("job apply -f new.conf", Needs::Nothing),
     ("job apply -f new.conf --set shop --prune --delete-up-to 2", Needs::Nothing),
     ("job disable a child", Needs::Nothing),
+    ("job rollback a", Needs::After("job edit a")),
+    ("job rollback child", Needs::After("job delete child")),
+    ("job clear-versions a", Needs::After("job edit a")),
     ("job enable --set shop", Needs::After("job disable a")),
     ("job delete child", Needs::Nothing),
     ("job delete a child --kill", Needs::OpenRun),
@@ -129,6 +138,13 @@ impl Stage {
             Needs::OpenRun => {
                 self.succeed("run a");
                 wait("it runs", &|| client.get("/v1/busy").json()[0]["state"] == "running");
+            }
+            Needs::Failure => {
+                let job = json!({"name": "child", "schedule": "* * * * * *", "command": "false"});
+                client.post("/v1/jobs", job).expect(201);
+                wait("it fails", &|| client.get("/v1/jobs/child").json()["error_count"] != 0);
+                self.succeed("job disable child");
+                wait("it has ended", &|| client.get("/v1/busy").json() == json!([]));
             }
             Needs::Server | Needs::DeadServer => {
                 self.succeed("voters transfer n1");
@@ -265,7 +281,9 @@ fn an_agent_without_dry_runs_is_sent_no_change() {
         changes
     });
     let lines = EXAMPLES.iter().map(|(line, _)| format!("{line} --dry-run"));
-    let remote = lines.filter(|line| !line.contains("DIR") && !line.starts_with("backup"));
+    // These only read, as long as nothing has failed.
+    let reads = |line: &str| line.starts_with("backup") || line.starts_with("rerun");
+    let remote = lines.filter(|line| !line.contains("DIR") && !reads(line));
     for line in remote.chain(["job apply -f new.conf --set shop".into()]) {
         let wanted = ["the agent does not support --"];
         check_command(stage.command(&line).env("BELLWETHER_ADDR", &path), 1, &[], &wanted);

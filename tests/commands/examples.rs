@@ -14,10 +14,12 @@ const PAGE: &str = include_str!("../../man/bellwether.1");
 const ID: &str = "8123-db1-1";
 
 /// What differs from run to run, and what the record has instead.
-const VARIES: [(&str, &str); 12] = [
+const VARIES: [(&str, &str); 13] = [
     (r"\x1b\[(\d+)m", "<$1>"),
     (r"127\.0\.0\.1:\d+", "ADDRESS"),
     (r"\d{4}-\d\d-\d\d[T ][\d:.]+Z?", "TIME"),
+    (r"uid \d+( \(\S+\))?", "USER"),
+    (r"(?m)(^|>|version )\d+((<0>)? +TIME|;|$|\r)", "${1}V$2"),
     (r"(TIME\+00:00  )\S+", "${1}USER"),
     (r"\b[0-9a-f]{64}\b", "HASH"),
     (r"\b(\d+h)?(\d+m)?\d+(\.\d+)?(ms|s|m|h|d)\b", "N"),
@@ -25,7 +27,6 @@ const VARIES: [(&str, &str); 12] = [
     (r#""(version|index|anchor)": ?\d+"#, "\"$1\": N"),
     (r"/[^ ]*/bellwether-test-\w+", "HOME"),
     (r"\+\d+s", "+N"),
-    (r"uid \d+( \(\S+\))?", "USER"),
     (r"(\S)   +", "$1  "),
 ];
 

@@ -5,6 +5,7 @@
 mod common;
 mod dry_run;
 mod examples;
+mod incidents;
 mod migrate;
 mod mistakes;
 
@@ -132,7 +133,7 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
         &[],
         &["\"exprot\" is not an action of job; did you mean job export?"],
     );
-    check(&agent, &["job", "x", "hello"], 2, &[], &["which has: show, edit, export"]);
+    check(&agent, &["job", "x", "hello"], 2, &[], &["which has: show, edit, history"]);
     check(&agent, &["kill", "hello"], 1, &[], &["hello has no open run"]);
     check(&agent, &["job", "delete", "hello"], 0, &["hello was deleted"], &[]);
     check(&agent, &["nodes"], 0, &["leader", "alive"], &[]);
@@ -190,7 +191,7 @@ fn the_status_names_what_needs_someone_and_why() {
     check(&agent, &["status"], 0, &["Next:    bad at 20", "; 2 jobs in the next"], &[]);
     check(&agent, &["status", "-o", "json"], 0, &["\"attention\":[{\"job_name\":\"bad\""], &[]);
     check(&agent, &["pause", "the", "disk"], 0, &[], &[]);
-    check(&agent, &["status"], 0, &["paused since 20", "Z: the disk\n"], &[]);
+    check(&agent, &["status"], 0, &["paused since 20", "Z by uid ", ": the disk\n"], &[]);
     check(&agent, &["status", "--quiet"], 0, &[], &[]);
 }
 

@@ -40,7 +40,7 @@ pub const EPOCH_FIELD: &str = "X-Epoch";
 
 /// The header fields of a response that the leader returns to the forwarding node. Nodes identify a
 /// field by its position in this list, so new fields must be added at the end.
-pub const ANSWER_FIELDS: [&str; 11] = [
+pub const ANSWER_FIELDS: [&str; 12] = [
     "Allow",
     "Content-Type",
     "ETag",
@@ -52,6 +52,7 @@ pub const ANSWER_FIELDS: [&str; 11] = [
     "X-Ignored-Keys",
     "X-Total-Count",
     "X-Unchanged",
+    crate::api::ROLLBACK_FIELD,
 ];
 
 /// The fields of a request that a page may set, apart from those that need no permission.

@@ -99,13 +99,15 @@ impl Scope {
 
     /// Whether `job`, which may be deleted, is in the scope.
     pub fn contains(&self, job: &Job) -> bool {
-        if !self.allows_name(&job.name) {
-            return false;
-        }
+        self.allows_name(&job.name) && self.allows_definition(&job.spec)
+    }
+
+    /// Whether the definition with the canonical form `spec` is in the scope, apart from its name.
+    pub(in crate::api) fn allows_definition(&self, spec: &[u8]) -> bool {
         if self.user().is_none() && self.node().is_none() {
             return true;
         }
-        let [user, tags] = peek(&job.spec, ["run_as_user", "tags"]);
+        let [user, tags] = peek(spec, ["run_as_user", "tags"]);
         let is_user = |own| serde_json::from_slice::<String>(user).is_ok_and(|user| user == own);
         let is_pinned = || serde_json::from_slice(tags).is_ok_and(|tags| self.allows_tags(&tags));
         self.user().is_none_or(is_user) && (self.node().is_none() || is_pinned())

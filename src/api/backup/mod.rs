@@ -9,6 +9,7 @@
 //! In a restore, the `reader` parses the body, the `plan` decides what is skipped or deleted,
 //! `settle` makes the last checks, and the `report` is the response.
 
+mod locks;
 pub(super) mod plan;
 pub(super) mod reader;
 pub(super) mod report;
@@ -472,6 +473,7 @@ impl Restore {
         if stored.is_some() || !editor.is_admin {
             self.plan.depend_on(view, &name);
         }
+        self.plan.locks.add(&put, view.state.job_named(&name))?;
         match self.names.entry(name) {
             Entry::Vacant(place) => place.insert(false),
             Entry::Occupied(_) => {

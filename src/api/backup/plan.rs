@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
+use super::locks::RestoredLocks;
 use super::report::UnchangedJobs;
 use super::settle::{CHECKED_AT_ONCE, Link, LinkCheck, Links, Pruned, SetMembers, check_unchanged};
 use crate::api::change::Editor;
@@ -48,6 +49,8 @@ enum Step {
     Removals(Option<Rc<str>>, SetMembers),
     /// The parent jobs will exist.
     Links(LinkCheck),
+    /// The stored jobs that stay agree about the locks.
+    Locks,
     Done,
 }
 
@@ -67,6 +70,7 @@ pub(super) struct RestorePlan {
     pub(in crate::api) is_dry: bool,
     /// The jobs so far, if they must be checked before the commit.
     links: Links,
+    pub(super) locks: RestoredLocks,
     /// The jobs that are already as wanted, with their versions.
     unchanged: UnchangedJobs,
     /// The versions of stored jobs that must not change until the commit; `None` for no job.
@@ -124,6 +128,7 @@ impl RestorePlan {
             is_apply: call.has(&APPLY),
             is_dry: call.has(&DRY_RUN),
             links: Links::new(),
+            locks: RestoredLocks::default(),
             unchanged: UnchangedJobs::new(),
             dependencies: BTreeMap::new(),
             step: Step::Reading,
@@ -258,8 +263,8 @@ impl RestorePlan {
     /// changes must wait from the first call on. Returns whether this was the last one.
     ///
     /// # Errors
-    /// 409 if a job was changed at the same time, or if jobs can't be deleted; 403 if the caller
-    /// may not delete them; and 400 if a parent job is wrong.
+    /// 409 if a job was changed at the same time, if jobs can't be deleted, or if they disagree
+    /// about a lock; 403 if the caller may not delete them; and 400 if a parent job is wrong.
     pub(in crate::api) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
         let view = &view.within(&self.editor.scope);
         loop {
@@ -272,8 +277,10 @@ impl RestorePlan {
                 Step::Removals(last, members) => self.find_removals(view, last, members)?,
                 Step::Links(mut check) => {
                     let is_done = check.step(view, &self.links, &self.pruned, self.replace)?;
-                    if is_done { Step::Done } else { Step::Links(check) }
+                    if is_done { Step::Locks } else { Step::Links(check) }
                 }
+                Step::Locks if self.replace || self.locks.step(view, &self.pruned)? => Step::Done,
+                Step::Locks => Step::Locks,
                 Step::Done => return Ok(true),
             };
             if std::mem::discriminant(&self.step) == before {

@@ -5,12 +5,13 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::{ambiguous, member_named, member_object, namesakes};
 use crate::api::change::Change;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::jobs::definition::{malformed, optional_object};
+use crate::api::jobs::expiry;
 use crate::api::router::params::NOTE;
 use crate::api::runs::render::{Shown, Style};
 use crate::api::types::PauseState;
@@ -25,6 +26,7 @@ use crate::store::{
     Ending, Execution, FinalState, Finished, Job, Killed, Member, MemberState, Operation,
     PAUSE_NOTE_MAX_BYTES, Reason, RunState,
 };
+use crate::time::Second;
 
 /// How long a node must be unreachable before an operator may forget its runs or remove it. Until
 /// then it may reconnect at any moment.
@@ -49,7 +51,7 @@ pub(in crate::api) fn forget(call: &Call<'_>) -> Handled {
     let is_over = |execution: &Execution| !execution.run.is_open();
     end(call, &is_over, &|execution| {
         let run = execution.id();
-        if execution.run.state == RunState::Queued {
+        if execution.run.is_queued() {
             return Err(conflict(
                 "the run is queued, so that its node knows nothing of it; kill it",
             ));
@@ -140,22 +142,31 @@ pub(in crate::api) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
         note: Some(pause.map_or("", |pause| &pause.note).into()),
         paused: pause.is_some(),
         since: Some(pause.map(|pause| pause.since.wall())),
+        until: pause.and_then(|pause| pause.until).map(Second::wall),
+        author: pause.map_or("", |pause| &pause.author).into(),
     }
 }
 
 /// Pauses the cluster: jobs have no due times from this moment on. For a cluster that is already
-/// paused, this changes only the note.
+/// paused, this changes only the end of the pause, and its note if the request has one.
 pub(in crate::api) fn pause(call: &Call<'_>) -> Handled {
-    let (note, paused) = (note(call)?, call.view.state.paused());
-    if paused.is_some_and(|paused| note.as_ref().is_none_or(|note| *note == paused.note)) {
+    let (mut keys, paused) = (optional_object(call)?, call.view.state.paused());
+    let until = expiry::take_end(call, &mut keys)?;
+    let note = take_note(&mut keys)?.or(paused.map(|it| it.note.clone())).unwrap_or_default();
+    if paused.is_some_and(|paused| paused.note == note && paused.until == until) {
         return pause_state(call);
     }
-    set_paused(call, Operation::Pause(note.unwrap_or_default()), true)
+    let operation = match until {
+        Some(until) => Operation::PauseUntil(note, until),
+        None => Operation::Pause(note),
+    };
+    let until = until.map(Second::wall);
+    set_paused(call, operation, &PauseState { paused: true, until, ..PauseState::default() })
 }
 
-/// The `note` in the body of the request; `None` if there is no body or no note.
-fn note(call: &Call<'_>) -> Result<Option<String>, ApiError> {
-    match optional_object(call)?.remove(NOTE.key) {
+/// Removes the `note` from the keys of a body; `None` if they have none.
+pub(in crate::api) fn take_note(keys: &mut Map<String, Value>) -> Result<Option<String>, ApiError> {
+    match keys.remove(NOTE.key) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(note)) if note.len() <= PAUSE_NOTE_MAX_BYTES => Ok(Some(note)),
         Some(_) => {
@@ -167,13 +178,13 @@ fn note(call: &Call<'_>) -> Result<Option<String>, ApiError> {
 /// Ends the pause of the cluster.
 pub(in crate::api) fn unpause(call: &Call<'_>) -> Handled {
     match call.view.state.paused() {
-        Some(_) => set_paused(call, Operation::Unpause, false),
+        Some(_) => set_paused(call, Operation::Unpause, &PauseState::default()),
         None => pause_state(call),
     }
 }
 
-fn set_paused(call: &Call<'_>, operation: Operation, paused: bool) -> Handled {
-    let response = call.json(200, PauseState { paused, note: None, since: None }.to_json());
+fn set_paused(call: &Call<'_>, operation: Operation, after: &PauseState<'_>) -> Handled {
+    let response = call.json(200, after.to_json());
     Ok(call.change(ChangeLock::Pause, Change::Operation(operation), OnApplied::Fixed(response)))
 }
 

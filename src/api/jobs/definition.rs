@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 use super::render;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::response::fields::Fields;
+use crate::api::router::params::Param;
 use crate::api::{ApiView, Call, Handled};
 use crate::cron::{Zone, Zones};
 use crate::exec::Tracking;
@@ -21,6 +22,9 @@ use crate::store::Member;
 /// The key with the job as a job file. Only those get it who name it. A request can have it instead
 /// of all others.
 pub(in crate::api) const FILE: &str = "file";
+
+/// The header field with the version that a rollback has stored again.
+pub const ROLLBACK_FIELD: &str = "X-Rolled-Back-To";
 
 /// The data that the validation of a definition needs.
 pub(in crate::api) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
@@ -87,6 +91,23 @@ pub(in crate::api) fn optional_object(call: &Call<'_>) -> Result<Map<String, Val
     json::read_body(call.body()).map_err(malformed)
 }
 
+/// Like [`optional_object`], for a route where a misspelt key would change what it does.
+///
+/// # Errors
+/// 400 also for a key that is not among `known`.
+pub(super) fn known_body(call: &Call<'_>, known: &[Param]) -> Result<Map<String, Value>, ApiError> {
+    let keys = optional_object(call)?;
+    let known: Vec<&str> = known.iter().map(|param| param.key).collect();
+    match keys.keys().find(|key| !known.contains(&key.as_str())) {
+        None => Ok(keys),
+        Some(key) => Err(malformed(format!(
+            "the body takes {}, not {}",
+            known.join(", "),
+            json::quoted(key)
+        ))),
+    }
+}
+
 /// A warning if `spec` may run on a node whose launcher would refuse it. The policies of other
 /// nodes are not known.
 pub(in crate::api) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
@@ -136,6 +157,8 @@ pub struct StoredJobResponse {
     pub(in crate::api) fields: Fields,
     /// Whether the job also runs once immediately.
     pub run_once: RunOnce,
+    /// The version that a rollback stores again.
+    pub rolled_back_to: Option<u64>,
 }
 
 impl StoredJobResponse {
@@ -154,6 +177,9 @@ impl StoredJobResponse {
         }
         if self.is_unchanged {
             response = response.header("X-Unchanged", "true");
+        }
+        if let Some(version) = self.rolled_back_to {
+            response = response.header(ROLLBACK_FIELD, version.to_string());
         }
         if self.ignored.is_empty() {
             return response;

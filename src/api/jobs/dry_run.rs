@@ -44,8 +44,8 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
         },
         (OnApplied::Stored(then), record) => {
             let style = JobStyle { pretty: false, secrets: true };
-            let body = match (record, stored) {
-                (Record::JobPut(put), _) => job_as(view, put, then.warnings.clone(), style),
+            let body = match (record.job_put(), stored) {
+                (Some(put), _) => job_as(view, put, then.warnings.clone(), style),
                 (_, Some(job)) => {
                     let hot = render::hot(view, job, then.warnings.clone(), &|tags| {
                         render::has_node(view, tags)

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use super::definition::{
     FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
 };
-use super::trigger::{claim_manually, unreadable};
-use super::{definition, render};
+use super::stored::stored_spec;
+use super::trigger::claim_manually;
+use super::{definition, expiry, locks, render};
 use crate::api::change::{Authorized, Change, HIDDEN_CHILD, Times};
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::response::etag::check_version;
@@ -91,10 +92,7 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     call.editor().prepare(view, (&name, mode), &mut draft)?;
     let stored = view.job_named(&name);
     check_version(call, stored)?;
-    if stored.is_none() && view.state.jobs_by_name().len() >= JOBS_MAX {
-        let sentence = format!("there are {JOBS_MAX} jobs already, which is the limit");
-        return Err(ApiError::new(ErrorCode::TooManyJobs, sentence));
-    }
+    check_count(view, stored)?;
     let old = match stored.map(stored_spec).transpose() {
         // A whole definition repairs a job that can't be read.
         Err(_) if mode == Mode::Replace => None,
@@ -106,7 +104,14 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     let context = Context { zones: &zones, ..context(view) };
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
     let job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
-    check_parent(call, job.spec()).map_err(|error| error.of_job(&name))?;
+    let until = job.spec().disabled_until;
+    if let Some(until) =
+        until.filter(|_| old.as_ref().is_none_or(|old| old.disabled_until != until))
+    {
+        expiry::check_future("disabled_until", until, view.now.wall)
+            .map_err(|it| it.of_job(&name))?;
+    }
+    check_links(call, job.spec())?;
     warnings.extend(launcher_warning(view, job.spec()));
     warnings.extend(super::recipients::notify_warnings(view, job.spec()));
     let run_once = if call.has(&RUN_ON_CREATE) { RunOnce::Wanted } else { RunOnce::No };
@@ -121,16 +126,35 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     store(call, job, times, then)
 }
 
+/// Refuses to create a job beyond [`JOBS_MAX`]. `stored` is the job that would be replaced.
+pub(super) fn check_count(view: &ApiView<'_>, stored: Option<&Job>) -> Result<(), ApiError> {
+    if stored.is_some() || view.state.jobs().len() < JOBS_MAX {
+        return Ok(());
+    }
+    let sentence = format!("there are {JOBS_MAX} jobs already, which is the limit");
+    Err(ApiError::new(ErrorCode::TooManyJobs, sentence))
+}
+
+/// Checks what links `spec` to other jobs: its parent job and its lock.
+pub(super) fn check_links(call: &Call<'_>, spec: &Spec) -> Result<(), ApiError> {
+    check_parent(call, spec).map_err(|error| error.of_job(&*spec.name))?;
+    let Some(lock) = spec.lock() else { return Ok(()) };
+    // The definition of a lock outside the scope is not the caller's to see.
+    locks::check_scope(call.view, &spec.name, &lock)?;
+    locks::check_agreement(call.view, (&spec.name, &lock), &|_| false)
+}
+
 /// A job that is enabled owes its due times after `since`, by default after now.
 fn set_disabled(call: &Call<'_>, disabled: bool, since: Option<Second>) -> Handled {
     let stored = call.job()?;
     check_version(call, Some(stored))?;
     let old = stored_spec(stored)?;
     let mut keys = optional_object(call)?;
+    let until = if disabled { expiry::take_end(call, &mut keys)? } else { None };
     keys.insert("disabled".into(), disabled.into());
     let reason = keys.remove(REASON.key);
     keys.extend(reason.map(|reason| ("disabled_reason".to_owned(), reason)));
-    let job = ValidJob::annotated(&old, &keys).map_err(|error| {
+    let job = ValidJob::annotated(&old, &keys, until.map(Second::wall)).map_err(|error| {
         // Released versions have this code for an invalid note.
         let mut error = ApiError::from(error).of_job(&old.name);
         error.code = ErrorCode::Malformed;
@@ -144,6 +168,17 @@ fn set_disabled(call: &Call<'_>, disabled: bool, since: Option<Second>) -> Handl
 
 /// Authorizes and stores `job`.
 fn store(call: &Call<'_>, job: ValidJob, times: Times, then: StoredJobResponse) -> Handled {
+    store_as(call, job, times, then, Change::Put)
+}
+
+/// The same, with the kind of `change` that the audit log is to show.
+pub(super) fn store_as(
+    call: &Call<'_>,
+    job: ValidJob,
+    times: Times,
+    then: StoredJobResponse,
+    change: impl FnOnce(Authorized<JobPut>) -> Change,
+) -> Handled {
     let put = call.editor().put(call.view, &job, times)?;
     let warnings = [job.warnings, then.warnings].concat();
     let then =
@@ -154,7 +189,7 @@ fn store(call: &Call<'_>, job: ValidJob, times: Times, then: StoredJobResponse) 
         return Ok(unchanged(call, job, put, then));
     }
     let lock = ChangeLock::Job(put.name.clone());
-    let mut answer = call.change(lock, Change::Put(put), OnApplied::Stored(then));
+    let mut answer = call.change(lock, change(put), OnApplied::Stored(then));
     if let ApiAction::Change(change) = &mut answer {
         change.settle = stored.map(|job| job.id);
     }
@@ -163,9 +198,12 @@ fn store(call: &Call<'_>, job: ValidJob, times: Times, then: StoredJobResponse) 
 
 /// Moves the mark, up to which due times are decided, and the anchor, from which `@every` counts,
 /// if the change from `old` to `spec` requires it.
-fn times(old: Option<&Spec>, spec: &Spec, now: Second) -> Times {
+pub(super) fn times(old: Option<&Spec>, spec: &Spec, now: Second) -> Times {
     let other_times = old.is_none_or(|old| !same_times(old, spec));
     let enabled = old.is_some_and(|old| old.disabled && !spec.disabled);
+    // The leader may not have enabled the job yet, but it owes the due times since then.
+    let expired = old.and_then(|old| old.disabled_until).filter(|_| enabled && !other_times);
+    let now = expired.map_or(now, |until| now.min(until.second_rounded_up().plus(-1)));
     let other_start = old.is_none_or(|old| old.starts_at != spec.starts_at);
     // A due time exactly at `starts_at` must run, so the mark is one second earlier.
     let start = spec.starts_at.map_or(now, |at| at.second().plus(-1));
@@ -239,11 +277,6 @@ fn same_times(old: &Spec, new: &Spec) -> bool {
     let read = |spec: &Spec| cron::parse(&spec.schedule).map(|expression| expression.schedule);
     let same_schedule = || old.schedule == new.schedule || read(old) == read(new);
     old.timezone == new.timezone && same_schedule()
-}
-
-pub(super) fn stored_spec(job: &Job) -> Result<Spec, ApiError> {
-    let unreadable = |error| ApiError::new(ErrorCode::Bug, unreadable(&error)).of_job(&*job.name);
-    Spec::from_bytes(&job.spec).map_err(unreadable)
 }
 
 /// Refuses a job whose parent job does not exist, runs after this job or is ephemeral, and an

@@ -1,18 +1,25 @@
 //! Routes that read jobs.
 //!
 //! The other routes of a job: `edit` changes it, perhaps as a `dry_run`; `trigger` starts it;
-//! `preview` lists its due times; `why` explains one; `notify` tests its recipients. `definition`
-//! reads a job from a request, and `render` writes it, with its `dependents`.
+//! `preview` lists its due times; `why` explains one; `notify` tests its recipients; `versions`
+//! rolls it back; `silence` suspends its notifications until an `expiry`. `definition` reads a job
+//! from a request and `stored` from the state, `locks` checks its lock, and `render` writes it,
+//! with its `dependents`.
 
 pub(super) mod definition;
 pub(super) mod dependents;
 pub(super) mod dry_run;
 pub(super) mod edit;
+pub(super) mod expiry;
+pub(super) mod locks;
 pub(super) mod notify;
 pub(super) mod preview;
 pub(super) mod recipients;
 pub(super) mod render;
+pub(super) mod silence;
+mod stored;
 pub(super) mod trigger;
+pub(super) mod versions;
 pub(super) mod why;
 
 use std::ops::Bound::{Excluded, Unbounded};

@@ -1,6 +1,6 @@
 //! Routes that list the next due times of a job, or of a schedule that need not belong to one.
 
-use super::edit::stored_spec;
+use super::stored::stored_spec;
 use crate::api::error::{ApiError, ErrorCode};
 use crate::api::index::Need;
 use crate::api::index::due_times::Steps;

@@ -14,9 +14,9 @@ use crate::job::fields::recipient::{recipients, rules};
 use crate::job::fields::value::Texts;
 use crate::job::format::canonical::{masked, peek};
 use crate::job::warnings::{self, TagLookup, limited};
-use crate::job::{NamedKeys, RunTotals, UndeliveredNotification, pretty, render};
+use crate::job::{JobSilence, NamedKeys, RunTotals, UndeliveredNotification, pretty, render};
 use crate::schedule::fits;
-use crate::store::Job;
+use crate::store::{Job, Silence};
 
 /// Approximate size of a job object without its stored definition, in bytes.
 const SHOWN_BYTES: usize = 1_536;
@@ -165,11 +165,17 @@ fn childless(
         updated_at: job.updated,
         recent: outcomes(job).into(),
         failures_in_a_row: failures_in_a_row(job),
+        silence: job.silence_at(view.now.wall).map(silence),
         undelivered: Vec::new(),
         warnings: JsonStr::all(limited(
             lasting(view, definition, has_node).into_iter().chain(warnings),
         )),
     }
+}
+
+pub(super) fn silence(Silence { since, until, author, note }: &Silence) -> JobSilence {
+    let [author, note] = [author, note].map(|text| text.clone().into());
+    JobSilence { since: *since, until: *until, author, note }
 }
 
 /// The names of the child jobs of `job`, sorted.

@@ -1,7 +1,9 @@
 //! Starts jobs on request.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::stored::stored_spec;
 use crate::api::change::Change;
 use crate::api::error::{ApiError, ErrorCode, Remedy};
 use crate::api::response::etag::check_version;
@@ -11,12 +13,11 @@ use crate::api::router::params::{FORCE, WAIT};
 use crate::api::runs::render::Style;
 use crate::api::{ApiView, Call, ChangeLock, Handled, OnApplied, Scope};
 use crate::http::{Body, Response};
-use crate::ident::{Index, JobId};
-use crate::job::Spec;
-use crate::job::format::canonical::CanonicalError;
+use crate::ident::{Index, JobId, NodeId};
 use crate::run::dispatch::BY_HAND_MAX;
 use crate::schedule::{NODES_WITHIN, TargetChoice, choose_targets, why_no_node};
-use crate::store::{Claim, FireTrigger, Job, Overlap, State};
+use crate::store::{Claim, FireTrigger, Job, Overlap, Reason, RunState, State};
+use crate::time::Second;
 
 /// The header field with the claim of the runs that a request has started.
 const GROUP: &str = "X-Execution-Group";
@@ -82,43 +83,119 @@ pub fn runs_of_group(
     (Response::new(status, Body::Empty).header(GROUP, group.to_string()), stream)
 }
 
+/// A due time that is to be repeated.
+pub(in crate::api) struct Rerun<'a> {
+    pub(in crate::api) due: Second,
+    /// The nodes whose runs are repeated; `None` if the due time was skipped.
+    pub(in crate::api) nodes: Option<BTreeSet<NodeId>>,
+    /// The nodes that must not take over the run of another one.
+    pub(in crate::api) succeeded: &'a BTreeSet<NodeId>,
+}
+
 /// The claim of a manual run of `job`.
 ///
 /// # Errors
-/// If the cluster is paused and `force` is false; if the job forbids overlapping runs and a run is
-/// open or will be retried; if the queue of the job is full; if too many manual runs wait; if no
-/// node may run the job; or if too few of these nodes are reachable.
+/// Those of [`claim_rerun`]; and if the job forbids overlapping runs and a run is open or will be
+/// retried, or if the queue of the job is full.
 pub(in crate::api) fn claim_manually(
     view: &ApiView<'_>,
     job: &Job,
     force: bool,
 ) -> Result<Claim, ApiError> {
-    let error = |code, message: String| ApiError::new(code, message).of_job(&*job.name);
-    if view.state.paused().is_some() && !force {
-        return Err(
-            error(ErrorCode::Paused, "the cluster is paused".into()).with_remedy(Remedy::Force)
-        );
+    check_not_paused(view, force)
+        .and_then(|()| check_alone(view, job))
+        .and_then(|()| claim(view, job, None))
+        .map_err(|error| error.of_job(&*job.name))
+}
+
+/// The claim of a rerun of `job`.
+///
+/// # Errors
+/// If the cluster is paused and `force` is false; if too many runs wait for their nodes or for the
+/// lock; if no node may run the job; or if too few of these nodes are reachable.
+pub(in crate::api) fn claim_rerun(
+    view: &ApiView<'_>,
+    job: &Job,
+    force: bool,
+    rerun: &Rerun<'_>,
+) -> Result<Claim, ApiError> {
+    let claim = check_not_paused(view, force).and_then(|()| claim(view, job, Some(rerun)));
+    claim.map_err(|error| error.of_job(&*job.name))
+}
+
+fn check_not_paused(view: &ApiView<'_>, force: bool) -> Result<(), ApiError> {
+    if view.state.paused().is_none() || force {
+        return Ok(());
     }
-    if job.facts.overlap == Overlap::Forbid {
-        let id = |run| crate::run::launch::execution_id(view.state, run);
-        let open = job.open_runs().next().map(|run| format!("the run {} is open", id(run)));
-        let retry = || Some(format!("the run {} is retried", id(job.owed_retries().next()?)));
-        if let Some(what) = open.or_else(retry) {
-            let sentence = format!("{what}, and the job forbids two at once");
-            return Err(error(ErrorCode::Overlap, sentence));
-        }
+    Err(ApiError::new(ErrorCode::Paused, "the cluster is paused").with_remedy(Remedy::Force))
+}
+
+fn check_alone(view: &ApiView<'_>, job: &Job) -> Result<(), ApiError> {
+    let id = |run| crate::run::launch::execution_id(view.state, run);
+    let open = || job.open_runs().next().map(|run| format!("the run {} is open", id(run)));
+    let retry = || Some(format!("the run {} is retried", id(job.owed_retries().next()?)));
+    match (job.facts.overlap == Overlap::Forbid).then(|| open().or_else(retry)).flatten() {
+        None => Ok(()),
+        Some(what) => Err(ApiError::new(
+            ErrorCode::Overlap,
+            format!("{what}, and the job forbids two at once"),
+        )),
     }
+}
+
+fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun<'_>>) -> Result<Claim, ApiError> {
     if view.leads.is_some_and(|leads| !leads.dispatch.has_room_for_manual()) {
         let sentence =
             format!("{BY_HAND_MAX} manual runs are waiting to start; try again in a moment");
-        return Err(error(ErrorCode::Overloaded, sentence));
+        return Err(ApiError::new(ErrorCode::Overloaded, sentence));
     }
-    let spec =
-        Spec::from_bytes(&job.spec).map_err(|why| error(ErrorCode::Bug, unreadable(&why)))?;
+    let trigger = if rerun.is_some() { FireTrigger::Rerun } else { FireTrigger::Manual };
+    let targets = targets(view, job, rerun)?;
+    let refusal = |run| match run {
+        RunState::Ended(ending) => Some(ending.reason),
+        RunState::Open | RunState::Queued(_) => None,
+    };
+    let runs = view.state.admission(job, (trigger, &targets), view.now.wall);
+    if let Some(reasons) = runs.into_iter().map(refusal).collect::<Option<Vec<_>>>() {
+        let sentence = if reasons.contains(&Some(Reason::Overlap)) {
+            "another run of the job is open, and as many wait for it as queue_max allows"
+        } else {
+            "the lock of the job is held, and too many runs wait for a lock already"
+        };
+        return Err(ApiError::new(ErrorCode::Overlap, sentence));
+    }
+    let (due, clock_era) = (rerun.map(|rerun| rerun.due), view.state.clock_era());
+    Ok(Claim { job: job.id, version: job.version, due, clock_era, trigger, targets, parent: None })
+}
+
+/// The nodes for a requested fire of `job`; at least one.
+fn targets(
+    view: &ApiView<'_>,
+    job: &Job,
+    rerun: Option<&Rerun<'_>>,
+) -> Result<Vec<NodeId>, ApiError> {
+    let spec = stored_spec(job)?;
     let salt = view.state.applied().0 as i64;
     let sessions = view.leads.map(|leads| leads.sessions);
     let near = |node| sessions.is_some_and(|all| all.is_responsive(node, view.now.mono));
-    let TargetChoice { targets, missing } = choose_targets(view.state, &spec, job.id, salt, &near);
+    let among = |is_wanted: &dyn Fn(NodeId) -> bool| {
+        choose_targets(view.state, &spec, job.id, salt, &|node| near(node) && is_wanted(node))
+    };
+    let TargetChoice { mut targets, mut missing } = among(&|_| true);
+    if let Some(Rerun { nodes: Some(nodes), succeeded, .. }) = rerun {
+        let wanted = nodes.len().min(targets.len() + missing);
+        if spec.runs_on_each() {
+            targets.retain(|node| nodes.contains(node));
+        } else {
+            targets = among(&|node| nodes.contains(&node)).targets;
+            targets.extend(
+                among(&|node| !nodes.contains(&node) && !succeeded.contains(&node)).targets,
+            );
+            targets.truncate(wanted);
+            targets.sort_unstable();
+            missing = wanted - targets.len();
+        }
+    }
     let why = why_no_node(view.state, &spec.tags, &near);
     // Nodes need a few seconds to reconnect to a new leader. After that time, the run starts on the
     // reachable nodes without the others.
@@ -130,33 +207,15 @@ pub(in crate::api) fn claim_manually(
             found => format!("only {found} of the nodes that are to run this job have come back"),
         };
         let sentence = format!("{sentence}; nothing was started, try again in a moment");
-        return Err(error(ErrorCode::Unreachable, sentence));
+        return Err(ApiError::new(ErrorCode::Unreachable, sentence));
     }
-    if targets.is_empty() {
-        let sentence = if why.is_empty() {
-            "no registered node may run this job: see its tags and run_on".into()
-        } else {
-            format!("no node can run this job: {why}")
-        };
-        return Err(error(ErrorCode::NoNode, sentence));
-    }
-    if job.skipped_on(&targets).len() == targets.len() {
-        let sentence =
-            "another run of the job is open, and as many wait for it as queue_max allows";
-        return Err(error(ErrorCode::Overlap, sentence.into()));
-    }
-    Ok(Claim {
-        job: job.id,
-        version: job.version,
-        due: None,
-        clock_era: view.state.clock_era(),
-        trigger: FireTrigger::Manual,
-        targets,
-        parent: None,
-    })
-}
-
-/// The error message for a stored definition that this version can't read.
-pub(in crate::api) fn unreadable(error: &CanonicalError) -> String {
-    format!("the stored definition {error}")
+    let sentence = match (targets.is_empty(), why.is_empty()) {
+        (false, _) => return Ok(targets),
+        (true, false) => format!("no node can run this job: {why}"),
+        (true, true) if rerun.is_some_and(|rerun| rerun.nodes.is_some()) => {
+            "the node of that run may no longer run this job: see its tags".into()
+        }
+        (true, true) => "no registered node may run this job: see its tags and run_on".into(),
+    };
+    Err(ApiError::new(ErrorCode::NoNode, sentence))
 }

@@ -3,8 +3,9 @@
 //! The response comes only from what the cluster has recorded, never from a guess. What is no
 //! longer kept is called forgotten.
 
+mod controls;
 mod history;
-mod moment;
+pub(in crate::api) mod moment;
 pub(in crate::api) mod reply;
 
 use crate::api::response::stream::{Items, ResponseStream};
@@ -17,7 +18,7 @@ use crate::job::format::canonical::disabled_reason;
 use crate::json::object::ToJson;
 use crate::run::blocked::Blockage;
 use crate::schedule::replaced_in_a_row;
-use crate::store::{InterruptionCause, Job, JobTiming, Revision};
+use crate::store::{InterruptionCause, Job, JobTiming, Paused, Revision};
 use crate::time::Second;
 use moment::Subject;
 use reply::Explained;
@@ -65,6 +66,7 @@ pub(in crate::api) fn explain(call: &Call<'_>) -> Handled {
     };
     question.add_context(&mut explained);
     question.add_blockage(&mut explained, is_latest);
+    question.add_silence(&mut explained, is_latest);
     // Only the leader knows what an open run waits for.
     if matches!(explained.slug, "waiting" | "running") && view.leads.is_none() {
         return Ok(ApiAction::Forward);
@@ -254,7 +256,8 @@ impl WhyQuestion<'_> {
     /// Something kept the job from being due, whatever its schedule says.
     fn obstacle(&self) -> Option<Explained> {
         let valid = self.in_force()?;
-        if valid.disabled {
+        let has_expired = |until| valid.ended.is_none() && until <= self.from;
+        if valid.disabled && !self.job.disabled_until().is_some_and(has_expired) {
             let since = valid.since.filter(|before| !before.disabled).map_or_else(
                 || "It was disabled".to_owned(),
                 |change| {
@@ -266,6 +269,9 @@ impl WhyQuestion<'_> {
             let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
             let mut explained = Explained::new("disabled", format!("{since}{note}."));
             explained.advice = "Enable the job.".into();
+            if let Some(until) = self.job.disabled_until().filter(|_| valid.ended.is_none()) {
+                explained.text += &format!(" It is enabled again at {}.", self.show(until));
+            }
             return Some(explained);
         }
         if let Some(starts) = valid.timing.starts.filter(|&starts| self.until <= starts) {
@@ -284,10 +290,19 @@ impl WhyQuestion<'_> {
             "" => String::new(),
             note => format!(": \"{note}\""),
         };
-        if let Some(paused) = self.view.state.paused().filter(|paused| self.from > paused.since) {
+        let covers = |paused: &&Paused| {
+            self.from > paused.since && paused.until.is_none_or(|until| self.from < until)
+        };
+        if let Some(paused) = self.view.state.paused().filter(covers) {
             let (since, note) = (self.show(paused.since), with(&paused.note));
-            let mut explained =
-                Explained::new("paused", format!("The cluster is paused since {since}{note}."));
+            let mut text = format!("The cluster is paused since {since}{note}.");
+            if !paused.author.is_empty() {
+                text += &format!(" It was paused by {}.", paused.author);
+            }
+            if let Some(until) = paused.until {
+                text += &format!(" The pause ends at {}.", self.show(until));
+            }
+            let mut explained = Explained::new("paused", text);
             explained.advice = "End the pause.".into();
             return Some(explained);
         }

@@ -60,6 +60,7 @@ pub(in crate::api) fn of_jobs(
         out.u64(counts.success_count).u64(counts.error_count).u64(counts.missed_count);
         out.u64(time(counts.last_success)).u64(time(counts.last_error)).str(&outcomes(job));
         out.u64(time(view.scheduler.next_due(job, view.now).map(|next| next.wall())));
+        out.put(&job.silence_at(view.now.wall).cloned());
         if fields.names(OPEN_RUNS) {
             out.u64(job.open_runs().count() as u64);
         }
@@ -100,6 +101,7 @@ pub(in crate::api) fn of_runs(
             Shown::Run(execution) if !execution.run.is_open() && !style.contact => {
                 out.put(&execution.id()).u64(execution.run.record.0);
                 out.bool(view.state.job(id).is_none());
+                out.put(&view.state.version_at(job, execution.group));
                 if style.usual {
                     out.u64(usual_duration(job).map_or(u64::MAX, |usual| usual.as_millis() as u64));
                 }

@@ -172,6 +172,11 @@ impl JobQuery {
         })
     }
 
+    /// The disabled jobs, in order of name.
+    pub(in crate::api) fn disabled() -> Self {
+        Self { disabled: Some(true), ..Self::default() }
+    }
+
     /// All jobs that are due at some time, in that order.
     pub(in crate::api) fn by_next() -> Self {
         Self { sort: Some(SortKey::Next), ..Self::default() }

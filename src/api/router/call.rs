@@ -175,16 +175,25 @@ impl<'a> Call<'a> {
         direction: Direction,
     ) -> Result<Option<Moment>, ApiError> {
         let Some(text) = self.text(param) else { return Ok(None) };
+        self.parse_moment(text, (now, direction), &|why| param.invalid(why)).map(Some)
+    }
+
+    /// Reads a time in the time zone of the request. `invalid` makes the error for other texts.
+    pub(in crate::api) fn parse_moment(
+        &self,
+        text: &str,
+        (now, direction): (Wall, Direction),
+        invalid: &dyn Fn(String) -> ApiError,
+    ) -> Result<Moment, ApiError> {
         let parse = |zone: &Zone| {
-            moment::parse(text, now, zone, direction).map_err(|why| param.invalid(why.to_string()))
+            moment::parse(text, now, zone, direction).map_err(|why| invalid(why.to_string()))
         };
         let in_utc = parse(&Zone::utc())?;
         if !in_utc.is_local {
-            return Ok(Some(in_utc));
+            return Ok(in_utc);
         }
         let name = self.text(&LOCAL_ZONE).unwrap_or(self.view.default_zone);
-        let zone = known_zone(self.view, name).map_err(|error| LOCAL_ZONE.blame(error))?;
-        parse(&zone).map(Some)
+        parse(&known_zone(self.view, name).map_err(|error| LOCAL_ZONE.blame(error))?)
     }
 
     /// The names and strings of `param`, which is written as `key[name]=text`.

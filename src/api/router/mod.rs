@@ -11,3 +11,4 @@ pub(super) mod params;
 pub(super) mod route;
 pub(super) mod source;
 pub(super) mod table;
+pub(super) mod upgrade;

@@ -215,6 +215,11 @@ pub(in crate::api) const OWED_SINCE: Param =
     time("since", "Catch up the undecided due times after this time, as after an outage");
 pub(in crate::api) const KILL: Param = flag("kill", "Also kill the open runs of the job");
 pub(in crate::api) const FORCE: Param = flag("force", "Run the job even if the cluster is paused");
+pub(in crate::api) const FORCE_RERUN: Param =
+    flag("force", "Rerun even if the cluster is paused, or a lost run may still be running");
+pub(in crate::api) const DUE_AT: Param = time("at", "The due time to repeat");
+pub(in crate::api) const DUE_SINCE: Param = time("since", "Only due times then or later");
+pub(in crate::api) const DUE_BEFORE: Param = time("until", "Only due times then or earlier");
 pub(in crate::api) const WAIT: Param = text(
     crate::api::WAIT,
     "Return the executions when all have ended, or 202 after this timeout, such as 90s",
@@ -239,7 +244,12 @@ const fn names(key: &'static str, help: &'static str) -> Param {
 }
 
 // Keys of bodies.
-pub(in crate::api) const NOTE: Param = text("note", "A note about the pause");
+pub(in crate::api) const NOTE: Param = text("note", "A note that says why");
+pub(in crate::api) const ENDS_AFTER: Param = text("for", "How long it lasts, such as 90m or 2d");
+pub(in crate::api) const ENDS_AT: Param = time("until", "When it ends");
+pub(in crate::api) const SILENCE_KEYS: [Param; 3] = [ENDS_AFTER, ENDS_AT, NOTE];
+pub(in crate::api) const VERSION: Param =
+    number("version", "The version to store again; by default the last one that differs");
 pub(super) const JOB_NOTE: Param = text("note", "Replaces the note of the job");
 pub(in crate::api) const REASON: Param =
     text("reason", "Why the job is disabled; kept until it is enabled");
@@ -250,7 +260,7 @@ pub(in crate::api) const NEW: Param = text("new", "The server that replaces it")
 pub(in crate::api) const TO: Param = text("to", "The voter that is to lead; by default any");
 
 /// The names of [`crate::store::AuditAction`], and that of a refused request.
-pub(in crate::api) const ACTIONS: [&str; 17] = [
+pub(in crate::api) const ACTIONS: [&str; 22] = [
     "create",
     "change",
     "enable",
@@ -267,6 +277,11 @@ pub(in crate::api) const ACTIONS: [&str; 17] = [
     "undrain",
     "remove_node",
     "change_voters",
+    "rollback",
+    "rerun",
+    "silence",
+    "unsilence",
+    "clear_versions",
     crate::audit::REFUSE,
 ];
 

@@ -26,6 +26,8 @@ pub(in crate::api) struct Route {
     pub(in crate::api) is_unrecorded: bool,
     /// Who answers, if the handler changes nothing.
     pub(in crate::api) source: Source,
+    /// The oldest schema of records that the cluster must have.
+    pub(in crate::api) schema: u16,
     /// Whether workers handle the request, too.
     pub(in crate::api) on_worker: bool,
     /// Whether the handler reads the body while it is still arriving.
@@ -124,6 +126,7 @@ pub(super) fn reads(path: &'static str, reply: ReplyBody, handler: Handler) -> R
         is_local: true,
         is_unrecorded: false,
         source: Source::Leader,
+        schema: 1,
         on_worker: false,
         is_streamed: false,
         summary: "",

@@ -8,11 +8,12 @@ use serde_json::Value;
 use super::openapi;
 use super::params::{
     ADD, ADOPT, AFTER_ENTRY, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER, COUNT,
-    DELETE_UP_TO, DUE_UNTIL, END, ENTRIES, EXPLAIN, FIELDS, FOLLOW, FORCE, FREQUENT, FROM, JOB,
-    JOB_FILTERS, JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT,
-    NAME, NEW, NODE, NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE,
-    REACHES, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SINCE, START,
-    STATE, STEP, TIMEZONE, TO, UNTIL, WAIT,
+    DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT, ENTRIES,
+    EXPLAIN, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_NOTE,
+    JOB_SORT, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT, NAME, NEW, NODE, NOTE,
+    OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE, REACHES, REASON, REMOVE,
+    REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE,
+    STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -21,17 +22,18 @@ use crate::api::auth::whoami;
 use crate::api::cluster::operations::{forget, kill};
 use crate::api::cluster::{audit, operations, voters};
 use crate::api::error::{ApiError, ErrorCode};
-use crate::api::jobs::{edit, notify, preview, trigger, why};
-use crate::api::runs::{all_jobs, output};
-use crate::api::status::{lanes, metadata, summary, timeline};
+use crate::api::jobs::{edit, notify, preview, silence, trigger, versions, why};
+use crate::api::runs::{all_jobs, output, rerun};
+use crate::api::status::{lanes, locks, metadata, summary, suspensions, timeline};
 use crate::api::types::{
-    AllowedMethods, AttentionItem, AuditItem, Explanation, Health, Identity, JsonStr, Lanes,
-    MetadataSummary, NodeStatus, NotifyResult, PauseState, RestoredJob, Summary, Timeline,
-    UpcomingJob, VoterList,
+    AllowedMethods, AttentionItem, AuditItem, Explanation, Health, HeldLock, Identity, JobVersion,
+    JsonStr, Lanes, MetadataSummary, NodeStatus, NotifyResult, PauseState, RerunPlan, RestoredJob,
+    Summary, Suspension, Timeline, UpcomingJob, VoterList,
 };
 use crate::api::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 use crate::http::{Method, Request, Response};
 use crate::json::object::ToJson;
+use crate::store::CONTROLS_SCHEMA;
 
 /// The route of a request, and the segments of its path that have names in the table.
 pub(in crate::api) struct RouteMatch {
@@ -43,7 +45,8 @@ impl RouteMatch {
     /// The object that the request changes. The released version names only the variable segments,
     /// and its keys are still valid after an upgrade. So only newer routes can add others.
     pub(in crate::api) fn object(&self) -> Vec<String> {
-        let newer = self.route.path.ends_with("/executions").then(|| "executions".to_owned());
+        let last = self.route.path.rsplit('/').next().unwrap_or_default();
+        let newer = ["executions", "rerun", "rollback"].contains(&last).then(|| last.to_owned());
         self.segments.iter().cloned().chain(newer).collect()
     }
 }
@@ -52,8 +55,10 @@ impl RouteMatch {
 pub(in crate::api) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     [
         jobs_routes(),
+        timeline_routes(),
         execution_routes(),
         overview_routes(),
+        control_routes(),
         cluster_routes(),
         data_routes(),
         audit_routes(),
@@ -79,8 +84,6 @@ fn jobs_routes() -> Vec<Route> {
         |path| changes(Post, path, Role::Run, ReplyBody::Run, trigger::run).takes(&[FORCE, WAIT]);
     let results = json::<Vec<NotifyResult<'_>>>("the delivery result for each recipient");
     let reason = json::<Explanation<'_>>("why the job did or did not run");
-    let upcoming = json::<Vec<UpcomingJob<'_>>>("the jobs that are due");
-    let attention = json::<Vec<AttentionItem<'_>>>("the jobs that need attention");
     vec![
         reads("/v1/jobs", ReplyBody::Jobs, jobs::list)
             .does("List the jobs", Filtered)
@@ -103,13 +106,15 @@ fn jobs_routes() -> Vec<Route> {
             .takes(&[KILL]),
         runs("/v1/jobs/{job}").does("Run a job now, even a disabled one", Filtered),
         runs("/v1/jobs/{job}/run").does("Run a job now", Filtered),
-        sets("/v1/jobs/{job}/toggle", edit::toggle, &[REASON, JOB_NOTE])
-            .does("Enable a disabled job, or disable an enabled one", Filtered),
+        sets("/v1/jobs/{job}/toggle", edit::toggle, &[REASON, JOB_NOTE, ENDS_AFTER, ENDS_AT])
+            .does("Enable a disabled job, or disable an enabled one", Filtered)
+            .takes(&[LOCAL_ZONE]),
         sets("/v1/jobs/{job}/enable", edit::enable, &[JOB_NOTE])
             .does("Enable a job", Filtered)
             .takes(&[OWED_SINCE, LOCAL_ZONE]),
-        sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE])
-            .does("Disable a job", Filtered),
+        sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE, ENDS_AFTER, ENDS_AT])
+            .does("Disable a job", Filtered)
+            .takes(&[LOCAL_ZONE]),
         changes(Post, "/v1/jobs/{job}/notify-test", Role::Run, results, notify::test)
             .does("Send a test notification to each recipient of a job", Filtered)
             .unrecorded(),
@@ -119,6 +124,13 @@ fn jobs_routes() -> Vec<Route> {
         reads("/v1/jobs/{job}/why", reason, why::explain)
             .does("Explain why a job did or did not run", Filtered)
             .takes(&[AT]),
+    ]
+}
+
+fn timeline_routes() -> Vec<Route> {
+    let upcoming = json::<Vec<UpcomingJob<'_>>>("the jobs that are due");
+    let attention = json::<Vec<AttentionItem<'_>>>("the jobs that need attention");
+    vec![
         reads("/v1/upcoming", upcoming, timeline::upcoming)
             .does("List the jobs that are due next, soonest first", Filtered)
             .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, FIELDS]),
@@ -205,6 +217,53 @@ fn overview_routes() -> Vec<Route> {
     ]
 }
 
+fn control_routes() -> Vec<Route> {
+    use Method::{Delete, Post};
+    let controls = |method, path, role, reply, handler| Route {
+        schema: CONTROLS_SCHEMA,
+        ..changes(method, path, role, reply, handler)
+    };
+    let reruns = |path, handler| {
+        controls(Post, path, Role::Run, ReplyBody::Run, handler).takes(&[FORCE_RERUN, WAIT])
+    };
+    let kept = json::<Vec<JobVersion>>("the versions that are kept");
+    let suspended = json::<Vec<Suspension<'_>>>("the jobs that are silenced or disabled");
+    vec![
+        reads("/v1/jobs/{job}/versions", kept, versions::list)
+            .does("List the versions of a job, even of a deleted one", Filtered)
+            .served_by(Source::Copy)
+            .takes(&PAGE),
+        controls(Delete, "/v1/jobs/{job}/versions", Role::Write, kept, versions::clear)
+            .does("Forget the former versions of a job", Filtered),
+        controls(Post, "/v1/jobs/{job}/rollback", Role::Write, ReplyBody::Job, versions::rollback)
+            .does("Store an earlier version of a job again", Filtered)
+            .with(BodyKind::Keys(&[VERSION])),
+        reads("/v1/jobs/{job}/rerun", json::<RerunPlan>("the due times"), rerun::plan)
+            .does("List the due times that have failed or were missed, oldest first", Filtered)
+            .served_by(Source::Copy)
+            .takes(&[DUE_SINCE, DUE_BEFORE, LOCAL_ZONE]),
+        reruns("/v1/jobs/{job}/rerun", rerun::of_due_time)
+            .does("Repeat a due time that has not succeeded", Filtered)
+            .takes(&[DUE_AT, LOCAL_ZONE]),
+        reruns("/v1/jobs/{job}/executions/{id}/rerun", rerun::of_execution)
+            .does("Repeat the due time of an execution", Filtered),
+        controls(Post, "/v1/jobs/{job}/silence", Role::Write, ReplyBody::Job, silence::begin)
+            .does("Send no notifications about a job for some time", Filtered)
+            .takes(&[LOCAL_ZONE])
+            .with(BodyKind::Keys(&SILENCE_KEYS)),
+        controls(Post, "/v1/jobs/{job}/unsilence", Role::Write, ReplyBody::Job, silence::end)
+            .does("End the silence of a job", Filtered),
+        reads("/v1/suspensions", suspended, suspensions::list)
+            .does("List the jobs that are silenced or disabled", Filtered)
+            .served_by(Source::Copy)
+            .takes(&[START, END]),
+        reads("/v1/locks", json::<Vec<HeldLock<'_>>>("the locks"), locks::list)
+            .does("List the locks that are held", Refused)
+            .served_by(Source::Copy)
+            .takes(&[START, END]),
+    ]
+}
+
 fn cluster_routes() -> Vec<Route> {
     use Method::{Delete, Get, Post};
     let manages = |method, path, reply, handler| changes(method, path, Role::Admin, reply, handler);
@@ -238,7 +297,8 @@ fn cluster_routes() -> Vec<Route> {
             .does("Show whether the cluster is paused", Jobless),
         pauses("/v1/pause", operations::pause)
             .does("Pause all schedules", Refused)
-            .with(BodyKind::Keys(&[NOTE])),
+            .takes(&[LOCAL_ZONE])
+            .with(BodyKind::Keys(&[NOTE, ENDS_AFTER, ENDS_AT])),
         pauses("/v1/unpause", operations::unpause).does("Resume all schedules", Refused),
         reads("/v1/voters", voter_list, voters::list).does("List the voters", Jobless),
         manages(Post, "/v1/voters", voter_list, voters::change)

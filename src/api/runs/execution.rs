@@ -31,6 +31,7 @@ pub(super) struct ExecutionFacts<'a> {
     /// The end of the output, as far as it is shown.
     pub(super) output: Cow<'a, [u8]>,
     pub(super) reason: Cow<'a, str>,
+    pub(super) job_version: Option<u64>,
     pub(super) skipped: Option<&'a Skip>,
     /// When the process gets SIGKILL, if a user has killed the run.
     pub(super) kill_at: Option<Wall>,
@@ -74,6 +75,7 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             max_rss_bytes: run.ending.map(|ending| ending.max_rss_bytes),
             output_bytes,
             reason: run.reason.into(),
+            job_version: run.job_version,
             errno: run.ending.as_ref().and_then(start_errno),
             skipped_from: run.skipped.map(|skip| skip.first.wall()),
             skipped_count: run.skipped.map(skipped_count),
@@ -117,6 +119,7 @@ mod tests {
         usual: None,
         output: Cow::Borrowed(b""),
         reason: Cow::Borrowed(""),
+        job_version: None,
         skipped: None,
         kill_at: None,
         job_deleted: false,

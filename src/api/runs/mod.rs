@@ -2,15 +2,18 @@
 //!
 //! `all_jobs` lists the runs of all jobs, and `output` serves the output of one. A `query` selects
 //! runs from the `history` of a job. `render` makes an `execution` of each, with the `reason` for a
-//! failure.
+//! failure, or the `holders` of its lock. `rerun` repeats the `due_times` that have not succeeded.
 
 pub(super) mod all_jobs;
+mod due_times;
 mod execution;
 pub(super) mod history;
+pub(super) mod holders;
 pub(super) mod output;
 pub(super) mod query;
 pub(super) mod reason;
 pub(super) mod render;
+pub(super) mod rerun;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;

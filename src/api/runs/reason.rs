@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
+use super::holders;
 use crate::api::ApiView;
 use crate::codec::Codec;
 use crate::cron::civil::format_utc;
@@ -16,7 +17,7 @@ use crate::job::fields::http;
 use crate::job::format::canonical::peek;
 use crate::job::warnings::lasting;
 use crate::run::dispatch::{Dispatch, RunContact};
-use crate::store::{Ending, Execution, FinalState, Job, Reason, RunState, SkipReason};
+use crate::store::{Ending, Execution, FinalState, Job, LockMiss, Reason, RunState, SkipReason};
 use crate::text::shortened;
 
 /// Most bytes of output that a cause quotes.
@@ -54,7 +55,7 @@ impl Cause {
     pub fn of(job: &Job, execution: &Execution) -> Option<Self> {
         match execution.run.state {
             RunState::Ended(ending) => Some(Self::new(job, execution.group, ending)),
-            RunState::Open | RunState::Queued => None,
+            RunState::Open | RunState::Queued(_) => None,
         }
     }
 
@@ -162,8 +163,10 @@ pub(in crate::api) fn of_waiting(
     dispatch: &Dispatch,
     execution: &Execution,
 ) -> String {
-    if execution.run.state == RunState::Queued {
-        return "it waits until another run of the job has ended".into();
+    if execution.run.is_queued() {
+        let for_lock = holders::awaited(view, execution.id());
+        return for_lock
+            .unwrap_or_else(|| "it waits until another run of the job has ended".into());
     }
     let run = execution.id();
     let retried_at = execution.run.not_before.filter(|&at| at > view.now.wall);
@@ -195,6 +198,8 @@ pub fn of_skip(reason: SkipReason) -> &'static str {
         SkipReason::Unreachable => "none of the nodes that may run it could be reached in time",
         SkipReason::Overlap => "another run of the job was open",
         SkipReason::DeadlinePassed => "the start deadline passed",
+        SkipReason::Lock(LockMiss::Timeout) => "its lock was not free within its lock_timeout",
+        SkipReason::Lock(LockMiss::QueueFull) => "too many runs were waiting for a lock already",
         SkipReason::Lost => "the records of that time were lost, so it is unknown whether it ran",
     }
 }
@@ -204,6 +209,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         None => outcome(ending),
         Some(Reason::DeadlinePassed) => "the start deadline passed".into(),
         Some(Reason::Overlap) => "another run of the job was open".into(),
+        Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)).into(),
         Some(Reason::LauncherGone) => {
             "the launcher that held the process died, so nobody knows how it ended".into()
         }

@@ -43,10 +43,10 @@ impl Shown<'_> {
             Shown::Skip(_, _, skip) => ExecutionState::Ended(skip.reason.outcome()),
             Shown::Run(execution) => match execution.run.state {
                 RunState::Ended(ending) => ExecutionState::Ended(ending.end),
-                RunState::Open | RunState::Queued if execution.run.killed != Killed::No => {
+                RunState::Open | RunState::Queued(_) if execution.run.killed != Killed::No => {
                     ExecutionState::Terminating
                 }
-                RunState::Queued => ExecutionState::Queued,
+                RunState::Queued(_) => ExecutionState::Queued,
                 RunState::Open => match run_contact(view, execution) {
                     RunContact::Nothing | RunContact::Unsent | RunContact::Ordered => {
                         ExecutionState::Claimed
@@ -63,6 +63,14 @@ impl Shown<'_> {
         match self {
             Shown::Run(execution) => execution.group,
             Shown::Skip(index, _, _) => *index,
+        }
+    }
+
+    /// The node of the run; `None` for skipped due times.
+    pub(super) fn node(&self) -> Option<NodeId> {
+        match self {
+            Shown::Run(execution) => Some(execution.run.node),
+            Shown::Skip(..) => None,
         }
     }
 
@@ -88,7 +96,7 @@ impl Shown<'_> {
         match self {
             Shown::Run(execution) => match execution.run.state {
                 RunState::Ended(ending) => ending.started,
-                RunState::Open | RunState::Queued => {
+                RunState::Open | RunState::Queued(_) => {
                     execution.run.not_before.unwrap_or(execution.claimed)
                 }
             },
@@ -100,7 +108,7 @@ impl Shown<'_> {
     pub(in crate::api) fn finished_at(&self) -> Option<Wall> {
         match self {
             Shown::Run(execution) => match execution.run.state {
-                RunState::Open | RunState::Queued => None,
+                RunState::Open | RunState::Queued(_) => None,
                 RunState::Ended(ending) => Some(ending.finished),
             },
             Shown::Skip(_, wall, _) => Some(*wall),
@@ -165,7 +173,7 @@ fn progress(
     output: Option<&[u8]>,
 ) -> RunProgress {
     let reason = match execution.run.state {
-        RunState::Open | RunState::Queued => view
+        RunState::Open | RunState::Queued(_) => view
             .leads
             .map_or(String::new(), |leads| reason::of_waiting(view, leads.dispatch, execution)),
         // The list of open runs contains a finished run only if it was given up and is still alive.
@@ -194,7 +202,7 @@ pub fn execution_object<'a>(
     output_max: usize,
 ) -> types::Execution<'a> {
     let (name, reason) = match execution.run.state {
-        RunState::Open | RunState::Queued => (ExecutionState::Running, String::new()),
+        RunState::Open | RunState::Queued(_) => (ExecutionState::Running, String::new()),
         RunState::Ended(ending) => (
             ExecutionState::Ended(ending.end),
             reason::of_run(job, execution.group, &ending, output),
@@ -219,7 +227,7 @@ fn run_object<'a>(
     // Without a request for it, the object of an ended run stays the same.
     let shows_usual = run.is_open() || style.usual;
     let ending = match run.state {
-        RunState::Open | RunState::Queued => None,
+        RunState::Open | RunState::Queued(_) => None,
         RunState::Ended(ending) => Some(ending),
     };
     let output_bytes = ending.map_or(0, |ending| ending.output_bytes);
@@ -243,6 +251,7 @@ fn run_object<'a>(
         usual: if shows_usual { usual_duration(job) } else { None },
         output,
         reason: progress.reason.into(),
+        job_version: state.version_at(job, execution.group),
         skipped: None,
         kill_at: progress.kill_at,
         job_deleted: state.job(job.id).is_none(),
@@ -317,6 +326,7 @@ fn skip_object<'a>(job: &'a Job, index: Index, wall: Wall, skip: &'a Skip) -> ty
         usual: None,
         output: Cow::Borrowed(b""),
         reason: reason::of_skip(skip.reason).into(),
+        job_version: None,
         skipped: Some(skip),
         kill_at: None,
         job_deleted: false,

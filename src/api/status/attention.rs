@@ -25,6 +25,7 @@ pub(in crate::api) struct JobAlerts {
     long_since: Option<Second>,
     /// See [`JobAlerts::with_execution`].
     execution_id: Option<String>,
+    silenced_until: Option<Wall>,
 }
 
 impl JobAlerts {
@@ -36,6 +37,7 @@ impl JobAlerts {
             late_since: self.late_since.map(Second::wall),
             long_since: self.long_since.map(Second::wall),
             execution_id: self.execution_id.as_deref().map(Into::into),
+            silenced_until: self.silenced_until,
         }
     }
 
@@ -59,6 +61,7 @@ impl JobAlerts {
             late_since: health.late_from,
             long_since: health.long_from,
             execution_id: None,
+            silenced_until: job.silence_at(view.now.wall).map(|silence| silence.until),
         })
     }
 

@@ -1,10 +1,12 @@
 //! The routes about all jobs at once: the `summary`, the `timeline` and its `lanes` for a
-//! `period`, the jobs that need `attention`, and their `metadata`.
+//! `period`, the jobs that need `attention`, and their `metadata`, `locks` and `suspensions`.
 
 pub(super) mod attention;
 mod blocked;
 pub(super) mod lanes;
+pub(super) mod locks;
 pub(super) mod metadata;
 pub(super) mod period;
 pub(super) mod summary;
+pub(super) mod suspensions;
 pub(super) mod timeline;

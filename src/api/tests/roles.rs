@@ -59,6 +59,7 @@ fn only_a_caller_with_the_role_of_a_route_has_an_effect() {
     let expected = [
         "POST /v1/jobs/a/enable",
         "POST /v1/jobs/a/notify-test",
+        "POST /v1/jobs/a/unsilence",
         "POST /v1/members/n1/undrain",
         "POST /v1/unpause",
     ];

@@ -42,6 +42,16 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
     ("GET /v1/jobs/a/executions/4-n1-1/output", "read", 200, "GET, HEAD"),
     ("POST /v1/jobs/a/executions/4-n1-1/kill", "run", 200, "POST"),
     ("POST /v1/jobs/a/executions/4-n1-1/forget", "write", 409, "POST"),
+    ("GET /v1/jobs/a/versions", "read", 200, "GET, HEAD, DELETE"),
+    ("DELETE /v1/jobs/a/versions", "write", 200, ""),
+    ("POST /v1/jobs/a/rollback", "write", 409, "POST"),
+    ("GET /v1/jobs/a/rerun", "read", 200, "GET, HEAD, POST"),
+    ("POST /v1/jobs/a/rerun?at=12:00", "run", 404, ""),
+    ("POST /v1/jobs/a/executions/4-n1-1/rerun", "run", 409, "POST"),
+    ("POST /v1/jobs/a/silence\n\n{\"for\":\"1h\"}", "write", 200, "POST"),
+    ("POST /v1/jobs/a/unsilence", "write", 200, "POST"),
+    ("GET /v1/suspensions", "read", 200, "GET, HEAD"),
+    ("GET /v1/locks", "read", 200, "GET, HEAD"),
     ("GET /v1/busy", "read", 200, "GET, HEAD"),
     ("GET /v1/members", "read", 200, "GET, HEAD"),
     ("GET /v1/leader", "read", 200, "GET, HEAD"),
@@ -84,6 +94,7 @@ pub(super) fn may(has: &str, needed: &str) -> bool {
 pub(super) fn world() -> World {
     let mut world = World::new();
     world.talk(&[(&put("a", ""), "201"), ("POST /v1/jobs/a/run", "200 | X-Execution-Group: 4")]);
+    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
     world.state.continue_audit_log(store::AuditCounts { changes: 1, runs: 1 });
     world
 }

@@ -72,7 +72,7 @@ fn planted() -> World {
     world.end(7, 1, FinalState::Failed, b"hidden output");
     world.talk(&[
         ("POST /v1/jobs/hidden", "200 | X-Execution-Group: 9"),
-        (&put("hidden-child", r#""parent_job":"a","run_as_user":"bob""#), "201"),
+        (&put("hidden-child", r#""parent_job":"a","run_as_user":"bob","disabled":true"#), "201"),
         (&put("hidden-gone", THEIRS), "201"),
         ("POST /v1/jobs/hidden-gone", "200 | X-Execution-Group: 12"),
     ]);

@@ -4,18 +4,18 @@ use super::*;
 use crate::store::{Interruption, InterruptionCause, Operation, Reason};
 
 /// A cluster whose servers all keep the past. The clock shows noon.
-fn world() -> World {
+pub(super) fn world() -> World {
     let mut world = World::new();
     world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
     world
 }
 
 /// The time so many minutes after noon.
-fn at(minutes: i64) -> Wall {
+pub(super) fn at(minutes: i64) -> Wall {
     Wall(NOON.0 + minutes * 60_000)
 }
 
-fn pass(world: &mut World, minutes: i64) {
+pub(super) fn pass(world: &mut World, minutes: i64) {
     world.now.wall = at(minutes);
 }
 
@@ -38,7 +38,7 @@ fn define(name: &str, keys: &str) -> String {
     format!("POST /v1/jobs\n\n{{\"name\":\"{name}\",\"command\":\"true\",{keys}}}")
 }
 
-fn hourly(keys: &str) -> String {
+pub(super) fn hourly(keys: &str) -> String {
     define("a", &format!(r#""schedule":"0 * * * *"{keys}"#))
 }
 

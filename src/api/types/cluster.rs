@@ -181,6 +181,12 @@ json_struct! {
         /// The last second whose due times still ran.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub since: Option<Option<Wall>>,
+        /// When the pause ends by itself. The response to a change has this, too.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub until: Option<Wall>,
+        /// Who requested the pause, if that is known.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub author: JsonStr<'a>,
     }
 
     /// One change in the audit trail.

@@ -28,6 +28,12 @@ json_struct! {
         pub disabled: bool,
         /// Why the job is disabled.
         pub disabled_reason: JsonStr<'static>,
+        /// When the job is enabled again.
+        pub disabled_until: Option<Wall>,
+        /// Whether runs of the job may overlap.
+        pub concurrency: JsonStr<'static>,
+        /// The lock that each run must hold.
+        pub lock: JsonStr<'static>,
         /// How often a failed run is retried.
         pub retries: u32,
         /// Whether a lost run is retried.

@@ -8,6 +8,7 @@
 mod backup;
 mod caller;
 mod cluster;
+mod controls;
 mod error;
 mod jobs;
 mod keyword;
@@ -19,6 +20,9 @@ pub use caller::{CallerRole, Identity};
 pub use cluster::{
     AgentStatus, AuditItem, Health, Member, MemberCounts, MemberRole, MemberStatus, NodeStatus,
     PauseState, Problem, Readiness, Voter, VoterList,
+};
+pub use controls::{
+    FailedDueTime, HeldLock, JobVersion, LockHolder, RerunPlan, Suspension, SuspensionKind,
 };
 pub use error::{AllowedMethods, ErrorBody, NestedErrors};
 pub use jobs::{DeletedJob, Explanation, Job, NotifyResult, SchedulePreview};

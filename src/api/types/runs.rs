@@ -32,7 +32,7 @@ json_struct! {
         pub attempt: u32,
         /// The state of the run.
         pub state: Keyword<ExecutionState>,
-        /// Why the job ran: schedule, manual, parent or retry.
+        /// Why the job ran: schedule, catchup, manual, parent, rerun or retry.
         pub trigger: JsonStr<'a>,
         /// The due time.
         pub scheduled_for: Wall,
@@ -55,6 +55,9 @@ json_struct! {
         pub output_truncated: bool,
         /// Why the run ended so, or what it waits for.
         pub reason: JsonStr<'a>,
+        /// The version of the job that the run has, while that version is kept.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub job_version: Option<u64>,
         /// The errno(3) with which the start of the process failed.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub errno: Option<i32>,

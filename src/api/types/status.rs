@@ -58,6 +58,9 @@ json_struct! {
         /// The newest failed run of a failing job, or else the oldest run of one that runs long.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub execution_id: Option<JsonStr<'a>>,
+        /// When the silence of the job ends, if it has one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub silenced_until: Option<Wall>,
     }
 
     /// A job that cannot run because a node does not respond.

@@ -103,7 +103,7 @@ fn on_command_line(error: &ApiError, line: &CommandLine) -> String {
     let detail = &error.detail;
     let mut given = line.options.iter().map(|(option, _)| option);
     match (error.parameter.as_deref(), error.field.as_deref()) {
-        (Some("at"), _) => format!("TIME {detail}"),
+        (Some("at"), _) if !line.has("at") => format!("TIME {detail}"),
         (Some(key), _) => match given.find(|option| option.parameter == Some(key)) {
             Some(option) => format!("--{} {detail}", option.name),
             None => format!("{key} {detail}"),
@@ -112,6 +112,7 @@ fn on_command_line(error: &ApiError, line: &CommandLine) -> String {
             let (key, part) = field.split_at(field.find(['.', '[']).unwrap_or(field.len()));
             match given.find(|option| option.job_key == Some(key)) {
                 Some(option) => format!("--{}{part}: {detail}", option.name),
+                None if line.has(field) => format!("--{field} {detail}"),
                 None => format!("{field}: {detail}"),
             }
         }

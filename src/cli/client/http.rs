@@ -68,6 +68,14 @@ pub struct ClientResponse {
     pub body: Box<dyn Read>,
 }
 
+impl ClientResponse {
+    /// The value of the header field `name`.
+    pub(in crate::cli) fn field(&self, name: &str) -> Option<&str> {
+        let found = self.fields.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
+        found.map(|(_, value)| value.as_str())
+    }
+}
+
 /// Why there is no answer.
 #[derive(Debug)]
 pub(in crate::cli) struct NoResponse {

@@ -17,12 +17,14 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
-use crate::api::types::{Explanation, Job};
+use crate::api::types::{Explanation, Job, Member};
 use crate::api::{ApiError, ErrorCode, STALE_FIELD};
 use crate::cli::command::{CommandLine, Effect};
 use crate::config::World;
+use crate::job::Draft;
+use crate::store::CONTROLS_SCHEMA;
 pub(super) use crate::text::percent_encoded as in_path;
 use crate::text::{escape_control, nearest, quoted};
 use connect::{Connector, Place};
@@ -45,6 +47,8 @@ pub(super) struct ApiClient<'a> {
     place: OnceCell<Place>,
     connector: RefCell<Connector<'a>>,
     has_dry_runs: OnceCell<bool>,
+    /// The schema of records that all servers read.
+    schema: OnceCell<u16>,
     has_warned: Cell<bool>,
 }
 
@@ -115,6 +119,7 @@ impl<'a> ApiClient<'a> {
             place: OnceCell::new(),
             connector: Connector::new(line, world).into(),
             has_dry_runs: OnceCell::new(),
+            schema: OnceCell::new(),
             has_warned: false.into(),
         }
     }
@@ -145,8 +150,8 @@ impl<'a> ApiClient<'a> {
 
     /// Says once if the server has answered without its leader.
     fn warn_if_stale(&self, response: &ClientResponse) {
-        let field = response.fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(STALE_FIELD));
-        let Some((_, code)) = field.filter(|_| !self.has_warned.replace(true)) else { return };
+        let field = response.field(STALE_FIELD);
+        let Some(code) = field.filter(|_| !self.has_warned.replace(true)) else { return };
         if code == ErrorCode::NotUpgraded.name() {
             log::warn!(
                 "the leader has an older version; only it knows the state of runs and nodes"
@@ -195,6 +200,30 @@ impl<'a> ApiClient<'a> {
             return Ok(());
         }
         Err(Failure::refused(format!("the agent does not support {option}; nothing was changed")))
+    }
+
+    /// Refuses a cluster with a server that does not know `what`, which came with
+    /// [`CONTROLS_SCHEMA`]. Such a server ignores the keys that it does not know.
+    pub(super) fn require_upgrade(&self, what: &str) -> Result<(), Failure> {
+        let schema = match self.schema.get() {
+            Some(known) => *known,
+            None => {
+                let members: Vec<Member<'_>> = self.get("/v1/members?_end=1")?;
+                *self.schema.get_or_init(|| members.first().map_or(0, |it| it.protocol_current))
+            }
+        };
+        if schema >= CONTROLS_SCHEMA {
+            return Ok(());
+        }
+        Err(Failure::refused(format!(
+            "a server of an older version does not know {what}; upgrade all servers first"
+        )))
+    }
+
+    /// The same for the `keys` of a job, if it has any that such a server must not ignore.
+    pub(super) fn require_keys(&self, keys: &Map<String, Value>) -> Result<(), Failure> {
+        let key = Draft::of(keys.clone()).key_beyond(CONTROLS_SCHEMA - 1);
+        key.map_or(Ok(()), |key| self.require_upgrade(key))
     }
 
     /// Whether the agent's description of its API has the parameter `dry-run`.
@@ -293,6 +322,16 @@ pub(super) fn job_path(name: &str) -> String {
 pub(super) fn read_json<T: DeserializeOwned>(response: ClientResponse) -> Result<T, Failure> {
     serde_json::from_reader(BufReader::new(response.body.take(RESPONSE_MAX_BYTES)))
         .map_err(incomplete)
+}
+
+impl ClientResponse {
+    /// The same response with its body in memory, so that its connection is closed.
+    pub(super) fn buffered(self) -> Result<Self, Failure> {
+        let mut bytes = Vec::new();
+        let read = self.body.take(RESPONSE_MAX_BYTES).read_to_end(&mut bytes);
+        read.map_err(|error| incomplete(serde_json::Error::io(error)))?;
+        Ok(Self { body: Box::new(Cursor::new(bytes)), ..self })
+    }
 }
 
 /// Reads a job object, and keeps it for code that handles all keys of a definition alike.

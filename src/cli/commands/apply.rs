@@ -41,6 +41,7 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Some(place(file, job, error))
     };
     let located = |failure: Failure| failure.located(cx.line, &locate);
+    jobs.values().try_for_each(|(_, job)| cx.client.require_keys(&job.keys))?;
     if cx.line.has("set") {
         cx.client.require_support("--set")?;
     }

@@ -2,10 +2,9 @@
 
 use std::process::ExitCode;
 
-use serde_json::json;
-
+use super::silence::{Ending, until};
 use crate::api::ErrorCode;
-use crate::api::types::{Member, MemberStatus, VoterList};
+use crate::api::types::{Member, MemberStatus, PauseState, VoterList};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, in_path};
 use crate::cli::context::Context;
@@ -38,9 +37,17 @@ pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if note.is_some() && !cx.line.args.is_empty() {
         return Err(Failure::usage("NOTE cannot be used with --note"));
     }
-    cx.client.send(Request::post("/v1/pause").json(&json!({ "note": note.unwrap_or(&words) })))?;
-    let done = "No job is started by its schedule now. To resume: bellwether unpause";
-    cx.report(done, "suspend the schedules of all jobs")?;
+    let is_timed = cx.line.has("for") || cx.line.has("until");
+    // A later end keeps the note of the pause.
+    let note = Some(note.unwrap_or(&words)).filter(|note| !note.is_empty() || !is_timed);
+    let keys = note.map(|note| ("note".to_owned(), note.into())).into_iter().collect();
+    let pause: PauseState<'_> = cx.client.fetch(Ending::of(cx, keys)?.request("/v1/pause"))?;
+    let until = until(cx, pause.until);
+    let done = match until.as_str() {
+        "" => "No job is started by its schedule now. To resume: bellwether unpause".to_owned(),
+        until => format!("No job is started by its schedule{until}."),
+    };
+    cx.report(&done, &format!("suspend the schedules of all jobs{until}"))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -80,6 +80,7 @@ fn store(
     path: &str,
 ) -> Result<(Job, Value), Failure> {
     let name = &old.name;
+    cx.client.require_keys(&new.keys)?;
     let request = Request::change("PUT", &job_path(name.raw())).json(&new.keys.clone().into());
     let locate = |error: &ApiError| error.field.as_ref().map(|_| place(path, new, error));
     match cx.client.fetch(request.header("If-Match", format!("\"{}\"", old.totals.version))) {
@@ -145,7 +146,7 @@ fn keep(file: NamedTempFile, path: &str) -> String {
 }
 
 /// The keys of a definition that differ, with their values. `executor_config` repeats others.
-fn changes(old: &Value, new: &Value) -> Vec<JobDifference> {
+pub(super) fn changes(old: &Value, new: &Value) -> Vec<JobDifference> {
     let keys = FIELDS.iter().map(|field| field.key).filter(|key| old[*key] != new[*key]);
     let mut all: Vec<_> =
         keys.map(|key| JobDifference::new(key, old[key].clone(), new[key].clone())).collect();

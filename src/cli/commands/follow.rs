@@ -58,21 +58,47 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let started = start(cx, || request(name));
         let response =
             started.map_err(|failure| cx.client.or_unknown(name, failure).about(name))?;
-        if !cx.line.has("follow") || cx.line.is_dry_run() {
-            let done = format!("{name} runs; follow it: bellwether output {name} -f");
-            cx.report(&done, &format!("run {name}"))?;
-            continue;
-        }
-        let group = response.group.unwrap_or(0);
-        let last = follow_group(cx, &job_path(name), &read_json(response)?, group)?;
+        let last = conclude_start(cx, (name, ""), response)?;
         code = if code == 0 { last } else { code };
     }
     Ok(ExitCode::from(code))
 }
 
+/// Says that the job `name` runs or what it waits for, or with `--follow` follows it to its end.
+/// `due` is the end of a sentence about a rerun, and empty for other runs. Returns the exit code.
+pub(super) fn conclude_start(
+    cx: &Context<'_>,
+    (name, due): (&str, &str),
+    response: ClientResponse,
+) -> Result<u8, Failure> {
+    let (path, group) = (job_path(name), response.group);
+    let job: Job = read_json(response)?;
+    if cx.line.has("follow") && !cx.line.is_dry_run() {
+        return follow_group(cx, &path, &job, group.unwrap_or(0));
+    }
+    let may_wait = !due.is_empty() || !job.lock.is_empty() || job.concurrency != "allow";
+    // The run is claimed, so the command has succeeded even if this request fails.
+    let runs = group.filter(|_| may_wait).and_then(|group| runs_of(cx, &path, group).ok());
+    let is_queued = |run: &Execution| run.state.is(ExecutionState::Queued);
+    let runs = runs.unwrap_or_default();
+    let done = match runs.first() {
+        Some(run) if runs.iter().all(is_queued) => {
+            format!("{name} is queued{due} as {}: {}", run.id, run.reason)
+        }
+        Some(run) if !due.is_empty() => {
+            format!("{name} runs{due}; follow it: bellwether output {} -f", run.id)
+        }
+        _ => format!("{name} runs{due}; follow it: bellwether output {name} -f"),
+    };
+    cx.report(&done, &format!("run {name}{due}")).map(|()| 0)
+}
+
 /// Requests a run. If nobody knows whether it was started, the same request is sent again, so that
 /// the job runs once.
-fn start(cx: &Context<'_>, request: impl Fn() -> Request) -> Result<ClientResponse, Failure> {
+pub(super) fn start(
+    cx: &Context<'_>,
+    request: impl Fn() -> Request,
+) -> Result<ClientResponse, Failure> {
     let key = random::u64().map_err(|error| Failure::refused(error.to_string()))?;
     let mut unknown = None;
     for _ in 0..TRIES {
@@ -99,6 +125,9 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
         if let Some(run) = new {
             let id = run.id.to_string();
             log::info!("run {id} on {}", run.node_name);
+            if run.state.is(ExecutionState::Queued) {
+                log::info!("{}", run.reason);
+            }
             detach.is_at(&id);
             shown.push(id.clone());
             tries_left = RETRY_WITHIN;
@@ -241,7 +270,8 @@ fn follow_run(cx: &Context<'_>, path: &str, id: &str, offset: u64) -> Result<Exe
         let request = Request::get(&format!("{run}/output?follow")).without_timeout();
         copy_from(cx, cx.client.send(request)?, offset)
     };
-    let needs_outcome = cx.line.command.name == "run" || cx.line.has("exit-code");
+    let needs_outcome =
+        ["run", "rerun"].contains(&cx.line.command.name) || cx.line.has("exit-code");
     let mut is_read = true;
     loop {
         match if is_read { show() } else { Ok(()) } {

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::edit::as_file;
 use super::lists::{cause, job_row};
 use super::selection::{self, Selected};
+use super::silence::{Ending, until};
 use crate::api::ErrorCode;
 use crate::api::types::{Job, NotifyResult};
 use crate::cli::client::failure::Failure;
@@ -25,6 +26,7 @@ pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let exists = || {
         Failure::refused(format!("there is a job {name} already; see: bellwether job show {name}"))
     };
+    cx.client.require_keys(job.as_object().unwrap_or(&Map::new()))?;
     // Older agents ignore the precondition.
     if cx.client.has_job(cx.line.arg(0))? {
         return Err(exists());
@@ -105,6 +107,10 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         if !last.is_empty() {
             lines += &format!("# last run: {last}, {result}{}\n", cause(cx, &job));
         }
+        if let Some(silence) = &job.totals.silence {
+            lines +=
+                &format!("# silenced{} by {}\n", until(cx, Some(silence.until)), silence.author);
+        }
         lines.extend(job.totals.warnings.iter().map(|warning| format!("# warning: {warning}\n")));
         cx.print(lines.as_bytes())?;
     }
@@ -132,15 +138,22 @@ pub(in crate::cli) fn disable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// Enables or disables jobs. `option` is sent as the key of the same name in the body.
 fn switch(cx: &Context<'_>, action: &str, option: &str) -> Result<ExitCode, Failure> {
     let names = selection::names(&selection::to_change(cx)?);
-    let body = cx.line.option(option).map_or(json!({}), |value| json!({ option: value }));
-    let request = |name: &str| Request::post(&format!("{}/{action}", job_path(name))).json(&body);
+    let keys = cx.line.option(option).map(|value| (option.to_owned(), value.into()));
+    let ending = Ending::of(cx, keys.into_iter().collect())?;
+    let request = |name: &str| ending.request(&format!("{}/{action}", job_path(name)));
     selection::check_all(cx, &names, request)?;
     for name in &names {
         let job: Job = cx.client.fetch(request(name)).map_err(|failure| failure.about(name))?;
         if cx.line.option("reason").is_some_and(|reason| job.disabled_reason != reason) {
             log::warn!("{name}: the reason is not stored; that needs an upgrade of all servers");
         }
-        report(cx, &job, &format!("is {action}d"), action)?;
+        match until(cx, job.disabled_until) {
+            until if until.is_empty() => report(cx, &job, &format!("is {action}d"), action)?,
+            until => {
+                let done = format!("{name} is disabled{until}");
+                cx.report(&done, &format!("disable {name}{until}"))?;
+            }
+        }
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -224,6 +237,8 @@ pub(in crate::cli) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure>
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::cli::tests::command_line;
     use crate::job::FIELDS;

@@ -146,8 +146,8 @@ pub(super) fn last_failure(cx: &Context<'_>, job: &str) -> Option<Execution<'sta
 }
 
 /// `target` with the options, and with the zone in which the agent is to read their times.
-fn with_times(cx: &Context<'_>, target: &str) -> String {
-    let has_time = ["since", "until", "for"].into_iter().any(|option| cx.line.has(option));
+pub(super) fn with_times(cx: &Context<'_>, target: &str) -> String {
+    let has_time = ["since", "until", "for", "at"].into_iter().any(|option| cx.line.has(option));
     let zone = has_time.then(|| format!("&timezone={}", in_path(cx.zone().name())));
     cx.with_options(target) + &zone.unwrap_or_default()
 }

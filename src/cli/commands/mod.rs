@@ -15,13 +15,17 @@ pub(super) mod follow;
 pub(super) mod jobs;
 pub mod keygen;
 pub(super) mod lists;
+pub(super) mod locks;
 pub(super) mod migrate;
 pub(super) mod next;
 pub mod reload;
+pub(super) mod rerun;
 mod selection;
 pub(super) mod setup;
+pub(super) mod silence;
 pub(super) mod status;
 pub(super) mod ui;
+pub(super) mod versions;
 pub(super) mod voters;
 pub(super) mod whoami;
 

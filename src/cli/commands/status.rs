@@ -9,7 +9,8 @@ use super::voters;
 use crate::api::host::ProblemKind;
 use crate::api::types::{
     AgentStatus, AttentionItem, Execution, ExecutionState, JsonStr, Member, MemberRole,
-    MemberStatus, NodeStatus, PauseState, Readiness, SkippedCount, Summary, UpcomingJob, VoterList,
+    MemberStatus, NodeStatus, PauseState, Readiness, SkippedCount, Summary, Suspension,
+    UpcomingJob, VoterList,
 };
 use crate::api::{ErrorCode, NODE_FAILED, REDUNDANCY_LOST, listed};
 use crate::cli::client::failure::Failure;
@@ -20,6 +21,7 @@ use crate::cli::format::table::{Format, copy, length};
 use crate::job::UndeliveredNotification;
 use crate::store::FinalState;
 use crate::text::escape_control;
+use crate::time::Wall;
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,7 +76,7 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if cx.line.has("quiet") {
         return Ok(code);
     }
-    for part in [needs, running, next, cluster] {
+    for part in [needs, suspended, running, next, cluster] {
         match part(cx) {
             Ok(text) => cx.print(text.as_bytes())?,
             Err(failure) if failure.is(ErrorCode::NotAServer) => {
@@ -142,6 +144,9 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
         }
         if let Some(since) = job.late_since.filter(|_| needs.is_empty()) {
             needs.push(format!("late {}", cx.since(since)));
+        }
+        if job.silenced_until.is_some() {
+            needs.push("silenced".into());
         }
         names.push(name);
     }
@@ -243,6 +248,42 @@ fn last_words(cx: &Context<'_>, job: &str) -> String {
     }
 }
 
+/// The jobs that are silenced or disabled: since when, by whom, until when and why.
+fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
+    let response = match cx.client.open(&format!("/v1/suspensions?_end={JOBS_SHOWN}")) {
+        // An agent of an older version does not have this list.
+        Err(failure) if failure.is(ErrorCode::NotFound) => return Ok(String::new()),
+        response => response?,
+    };
+    let count = response.total.unwrap_or(0);
+    let list: Vec<Suspension<'_>> = read_json(response)?;
+    let width = list.iter().map(|one| one.job.to_string().chars().count()).max().unwrap_or(0);
+    let mut lines = if list.is_empty() { "" } else { "Silenced or disabled:\n" }.to_owned();
+    for Suspension { job, kind, since, until, author, note } in &list {
+        let since = since.map_or(String::new(), |since| format!(" {}", cx.since(since)));
+        let about = format!("{kind}{since}{}", details(cx, *until, author, note));
+        lines += &cx.wrap(format!("  {:width$}  {about}", job.to_string()));
+    }
+    if let more @ 1.. = count.saturating_sub(list.len() as u64) {
+        lines += &format!("  and {more} more\n");
+    }
+    Ok(lines)
+}
+
+/// Who has suspended something, when that ends, and why.
+fn details(
+    cx: &Context<'_>,
+    end: Option<Wall>,
+    author: &JsonStr<'_>,
+    note: &JsonStr<'_>,
+) -> String {
+    let by = if author.is_empty() { String::new() } else { format!(" by {author}") };
+    let at = if cx.is_terminal { "" } else { "at " };
+    let end = end.map_or(String::new(), |end| format!(", ends {at}{}", cx.time(end)));
+    let note = if note.is_empty() { String::new() } else { format!(": {note}") };
+    by + &end + &note
+}
+
 /// The open runs, with the time that each usually takes.
 fn running(cx: &Context<'_>) -> Result<String, Failure> {
     // An agent of an older version would refuse `fields` with a key that it does not know.
@@ -283,10 +324,9 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
     if pause.paused {
         let since = pause.since.flatten().map_or(String::new(), |since| cx.since(since));
-        let note = pause.note.unwrap_or_default().to_string();
-        let note = if note.is_empty() { note } else { format!(": {note}") };
-        let line = format!("Next:    nothing; the schedules have been paused {since}{note}");
-        return Ok(cx.cut(line) + "\n         To resume: bellwether unpause\n");
+        let details = details(cx, pause.until, &pause.author, &pause.note.unwrap_or_default());
+        let line = format!("Next:    nothing; the schedules have been paused {since}{details}");
+        return Ok(cx.wrap(line) + "         To resume: bellwether unpause\n");
     }
     let answer = cx.client.open("/v1/upcoming?_end=1")?;
     let count = answer.total.unwrap_or(0);

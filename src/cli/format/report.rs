@@ -114,7 +114,7 @@ pub(in crate::cli) fn confirm_removals(
 
 /// A line for a changed key, or for each changed part of an object. Values that may be secret are
 /// left out, because this output often ends up in a log.
-fn difference(key: &str, old: &Value, new: &Value) -> String {
+pub(in crate::cli) fn difference(key: &str, old: &Value, new: &Value) -> String {
     // Objects look the same if only their masked secrets differ.
     if let Some((before, after)) = old.as_object().zip(new.as_object()).filter(|_| old != new) {
         let parts: BTreeSet<_> = before.keys().chain(after.keys()).collect();

@@ -4,7 +4,8 @@ use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::cli::Invocation;
 use crate::cli::command::{Arg, DRY_RUN, Kind, Opt};
 use crate::cli::commands::{
-    apply, cluster, crontab, edit, follow, jobs, lists, migrate, status, ui,
+    apply, cluster, crontab, edit, follow, jobs, lists, locks, migrate, rerun, silence, status, ui,
+    versions,
 };
 
 const JOB: Arg = Arg::new("JOB", Kind::Job);
@@ -15,6 +16,12 @@ const SET: Opt =
     Opt::value("set", "NAME").kind(Kind::Name).help("Selects all jobs of this set instead of JOB.");
 const FILE: Opt = Opt::value("file", "PATH").short('f').kind(Kind::File);
 const FOLLOW: Opt = Opt::flag("follow").short('f');
+const VERSION: Arg = Arg::new("VERSION", Kind::Text).optional();
+const FOR: Opt = Opt::value("for", "DURATION")
+    .excludes("until")
+    .help("Ends by itself after this time, such as 90m or 2d.");
+const UNTIL: Opt =
+    Opt::value("until", "TIME").help("Ends by itself at this time. See TIMES in bellwether(1).");
 
 /// The options that released versions accept with every action of `job`.
 const RELEASED_JOB_OPTIONS: &[Opt] = &[
@@ -42,8 +49,8 @@ pub(super) const INSPECT: &[Row] = &[
         .for_one_job("job show")
         .help(
             "Shows the problems of this node; the jobs that fail, are late, hang, are blocked by
-a node that does not respond, or have missed a run within 24 hours; what runs; what is due next; and
-the nodes of the cluster:
+a node that does not respond, or have missed a run within 24 hours; the jobs that are silenced or
+disabled; what runs; what is due next; and the nodes of the cluster:
   bellwether status
   watch -n 5 bellwether status
 
@@ -88,7 +95,7 @@ those with this label in their metadata:
             NO_HEADER,
         ])
         .aliases(&["history", "job runs"])
-        .guesses(&["ps", "executions", "job history"])
+        .guesses(&["ps", "executions"])
         .help(
             "Lists the runs, newest first:
   bellwether runs backup --since 2d
@@ -146,6 +153,15 @@ times come last:
   bellwether upcoming --for 2h",
         )
         .remote(lists::upcoming),
+    reads("locks", "list the locks that are held")
+        .takes(&[OUTPUT_JSON, NO_HEADER])
+        .guesses(&["lock"])
+        .for_one_job("why")
+        .help(
+            "Lists the locks that runs hold, and how many runs wait for each:
+  bellwether locks",
+        )
+        .remote(locks::locks),
     serves("ui", "show the dashboard in a browser on this host")
         .guesses(&["dashboard", "web"])
         .help(
@@ -181,6 +197,31 @@ difference. If the job runs on several nodes, the first code that is not 0 count
 the command, not the run.",
         )
         .remote(follow::run),
+    changes("rerun", "repeat a run with its due time")
+        .args(&[JOB_OR_RUN])
+        .takes(&[
+            Opt::value("since", "TIME")
+                .sent()
+                .help("Repeats each due time of JOB from TIME on that has failed or was missed."),
+            Opt::value("until", "TIME").sent().requires("since").help("Only up to this due time."),
+            Opt::value("at", "TIME").sent().excludes("since").help("Repeats this due time of JOB."),
+            FOLLOW.help("Shows the output, waits for the end, and exits as run -f does."),
+            Opt::flag("force")
+                .help("Also while the cluster is paused, or a lost run may still be running."),
+        ])
+        .aliases(&["job rerun"])
+        .guesses(&["retry", "repeat", "backfill", "replay", "job retry"])
+        .help(
+            "Starts a new run with the due time of RUN in BELLWETHER_SCHEDULED_FOR, and with the
+definition that the job has now:
+  bellwether rerun 8123-db1-1 -f
+  bellwether rerun invoices --since 3d --dry-run
+
+The reruns of a job run one after another, in the order of their requests. At most 100 may be open;
+if --since finds more due times, it starts the oldest ones and exits with 1. It leaves out due
+times that have succeeded since, were killed or skipped, or are lost and not idempotent.",
+        )
+        .remote(rerun::rerun),
     changes("kill", "end a run, or all runs of a job")
         .args(&[JOB_OR_RUN.repeated()])
         .takes(&[Opt::flag("forget")
@@ -195,14 +236,15 @@ the command, not the run.",
         .remote(follow::kill),
     changes("pause", "suspend the schedules of all jobs")
         .args(&[Arg::new("NOTE", Kind::Text).optional().repeated()])
-        .takes(&[Opt::value("note", "TEXT")
+        .takes(&[FOR, UNTIL, Opt::value("note", "TEXT")
             .alias("reason")
             .help("The note, which may then be the name of a job.")])
         .guesses(&["stop", "suspend"])
         .help(
-            "Pauses the cluster: no job is due until bellwether unpause. Open runs continue. Due
+            "Pauses the cluster: no job is due until the pause ends. Open runs continue. Due
 times during the pause are not caught up:
   bellwether pause 'until the migration is done'
+  bellwether pause --for 30m 'kernel update'
 
 The name of a job is refused as the first argument. To suspend single jobs, use job disable.",
         )
@@ -215,6 +257,27 @@ The name of a job is refused as the first argument. To suspend single jobs, use 
   bellwether unpause",
         )
         .remote(cluster::unpause),
+    changes("silence", "suspend the notifications about a job")
+        .args(JOBS)
+        .takes(&[SET, FOR, UNTIL, Opt::value("reason", "TEXT").alias("note").help("Says why.")])
+        .aliases(&["job silence"])
+        .guesses(&["mute", "snooze", "ack", "job mute"])
+        .help(
+            "Sends no notifications about jobs for some time, at most 366 days. The jobs continue to
+run. A job that still fails when its silence ends is reported:
+  bellwether silence backup --for 2h --reason 'the disk is being replaced'",
+        )
+        .remote(silence::silence),
+    changes("unsilence", "end the silence of a job")
+        .args(JOBS)
+        .takes(&[SET])
+        .aliases(&["job unsilence"])
+        .guesses(&["unmute"])
+        .help(
+            "Ends the silence of jobs before its time:
+  bellwether unsilence backup",
+        )
+        .remote(silence::unsilence),
 ];
 
 pub(super) const DEFINE: &[Row] = &[
@@ -256,6 +319,38 @@ stored, the edits are kept in a file:
   bellwether job edit backup",
         )
         .remote(edit::edit),
+    reads("job history", "show the versions of a job")
+        .args(&[JOB, VERSION])
+        .takes(&[OUTPUT_JSON])
+        .aliases(&["job versions"])
+        .guesses(&["versions", "diff", "job diff"])
+        .help(
+            "Lists the versions of a job, newest first: when and by whom each was stored, and the
+keys that it has changed. With VERSION, prints that version as a job file. It also knows jobs that
+were deleted recently:
+  bellwether job history backup",
+        )
+        .remote(versions::history),
+    changes("job rollback", "store an earlier version of a job again")
+        .args(&[JOB, VERSION])
+        .aliases(&["rollback"])
+        .guesses(&["undo", "revert", "undelete", "job undo", "job revert", "job undelete"])
+        .help(
+            "Stores VERSION as a new version of the job, or else the last one that differs. A
+deleted job is created again. An existing job stays enabled or disabled as it is:
+  bellwether job rollback backup --dry-run
+  bellwether job rollback backup",
+        )
+        .remote(versions::rollback),
+    changes("job clear-versions", "delete the former versions of a job")
+        .args(&[JOB])
+        .takes(&[YES.help("Deletes the versions without confirmation.")])
+        .help(
+            "Deletes the former versions of a job, and all that is kept of deleted jobs of this
+name. Use it if a version has a password:
+  bellwether job clear-versions backup",
+        )
+        .remote(versions::clear),
     reads("job export", "print jobs as a job file")
         .args(JOBS)
         .takes(&[SET])
@@ -305,6 +400,8 @@ escapes. At a terminal, --prune asks before it deletes a job.",
         .args(JOBS)
         .takes(&[
             SET,
+            FOR,
+            UNTIL,
             Opt::value("reason", "TEXT")
                 .alias("note")
                 .help("Says why, until the job is enabled. The note of the job is kept."),
@@ -313,7 +410,8 @@ escapes. At a terminal, --prune asks before it deletes a job.",
         .guesses(&["stop", "suspend", "job stop", "job pause", "job suspend"])
         .help(
             "Disables jobs, so that only bellwether run starts them. Open runs continue:
-  bellwether job disable backup --reason 'until the disk is replaced'",
+  bellwether job disable backup --reason 'until the disk is replaced'
+  bellwether job disable backup --until 06:00",
         )
         .remote(jobs::disable),
     changes("job enable", "resume the schedule of a job")

@@ -67,6 +67,8 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::SnapshotWithoutOpenRuns
         | InjectedFault::ReadWithoutRound
         | InjectedFault::RecoveryCatchesUp
+        | InjectedFault::RetrySkipsLock
+        | InjectedFault::LockWaiterForgotten
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }

@@ -6,6 +6,7 @@
 pub mod expression;
 pub mod http;
 pub mod limits;
+pub mod lock;
 pub mod mailbox;
 pub mod notify;
 pub mod policy;

@@ -11,6 +11,7 @@ use std::sync::LazyLock;
 
 use serde_json::{Map, Value};
 
+use crate::cron::civil;
 use crate::job::dkron::as_sent::{CONFIG, SentValues};
 use crate::job::error::DefinitionError;
 use crate::job::fields::limits::{MEMORY, TOTAL_MEMORY};
@@ -19,6 +20,7 @@ use crate::json;
 use crate::json::quoted;
 use crate::json::write::push_text;
 use crate::text::to_base64;
+use crate::time::{Second, Wall};
 
 /// The key of the values as the client sent them. It follows the fields.
 const SENT: &[u8] = b"\"sent\":";
@@ -229,6 +231,12 @@ pub fn masked(stored: &[u8]) -> Cow<'_, [u8]> {
 pub fn disabled_reason(stored: &[u8]) -> String {
     let [note, reason] = peek(stored, ["note", "disabled_reason"]);
     serde_json::from_slice(if reason == b"\"\"" { note } else { reason }).unwrap_or_default()
+}
+
+/// The first second that is not before the `disabled_until` of the canonical form `stored`.
+pub fn disabled_until(stored: &[u8]) -> Option<Second> {
+    let [until] = peek(stored, ["disabled_until"]);
+    civil::parse_rfc3339(serde_json::from_slice(until).ok()?).map(Wall::second_rounded_up)
 }
 
 /// The oldest schema of records that has all values of the definition with the canonical form
@@ -488,7 +496,8 @@ mod tests {
         r#""catchup_max":100,"#,
         r#""retry_backoff":"1s","run_on":"all","queue_max":0,"limits":{},"output_limit":16777216,"#,
         r#""keep":100,"idempotent":false,"notify":[],"expect":"","warn_after":"","note":"","#,
-        r#""disabled_reason":"","success_codes":[0],"secrets":{}"#,
+        r#""disabled_reason":"","success_codes":[0],"secrets":{},"disabled_until":null,"#,
+        r#""lock":"","lock_slots":1,"lock_scope":"cluster","lock_timeout":"24h0m0s""#,
     );
 
     #[test]

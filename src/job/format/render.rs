@@ -34,6 +34,9 @@ json_struct! {
         pub recent: JsonStr<'static>,
         /// How many times the job has failed since its last success.
         pub failures_in_a_row: u32,
+        /// The silence of the job, while it lasts.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub silence: Option<JobSilence>,
         /// Notifications about the job that could not be delivered yet. Only the object of one job
         /// has them.
         #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -41,6 +44,18 @@ json_struct! {
         /// Messages about parts of the definition that do not work as written.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub warnings: Vec<JsonStr<'static>>,
+    }
+
+    /// A time in which no notifications about a job are sent.
+    pub struct JobSilence {
+        /// When it began.
+        pub since: Wall,
+        /// When it ends.
+        pub until: Wall,
+        /// Who requested it.
+        pub author: JsonStr<'static>,
+        /// Why.
+        pub note: JsonStr<'static>,
     }
 
     /// The oldest notification about a job that a recipient should have got by now.
@@ -285,6 +300,8 @@ mod tests {
             r#""run_on":"all","queue_max":0,"limits":{},"output_limit":16777216,"keep":100,"#,
             r#""idempotent":false,"notify":[],"expect":"","warn_after":"","note":"","#,
             r#""disabled_reason":"","success_codes":[0],"secrets":{},"#,
+            r#""disabled_until":null,"lock":"","lock_slots":1,"lock_scope":"cluster","#,
+            r#""lock_timeout":"24h0m0s","#,
             r#""success_count":3,"error_count":0,"#,
             r#""missed_count":0,"last_success":"1970-01-01T00:00:01.500Z","last_error":null,"#,
             r#""status":"partially_failed","next":null,"dependent_jobs":[],"version":7,"#,

@@ -107,6 +107,15 @@ impl Draft {
         self.object.contains_key(key)
     }
 
+    /// The first key with a value that decides when the job runs, and that servers of `schema`
+    /// would ignore.
+    pub fn key_beyond(&self, schema: u16) -> Option<&'static str> {
+        let is_set = |key: &&str| self.object.get(*key).is_some_and(|it| !asks_for_nothing(it));
+        let is_new =
+            |key: &&str| FIELDS.iter().any(|it| it.key == *key && (it.schema)(b"") > schema);
+        ["disabled_until", "lock"].into_iter().filter(is_set).find(is_new)
+    }
+
     /// Sets `key`, or this `part` of the object under `key`, to `value` unless it has a value.
     pub fn set_default(&mut self, key: &str, part: Option<&str>, value: &str) {
         let mut place = self.object.entry(key).or_insert(Value::Null);

@@ -1,4 +1,4 @@
-//! Reads `starts_at` and `expires_at` in the forms that depend on the job's time zone or on the
+//! Reads the times of a job in the forms that depend on the job's time zone or on the
 //! current time. The type of these fields reads the absolute forms.
 
 use serde_json::{Map, Value};
@@ -10,7 +10,7 @@ use crate::job::spec::{FIELDS, JobField, Spec};
 use crate::json::quoted;
 use crate::time::Wall;
 
-const KEYS: [&str; 2] = ["starts_at", "expires_at"];
+const KEYS: [&str; 3] = ["starts_at", "expires_at", "disabled_until"];
 
 /// The times of a request that are read when the time zone of the job is known.
 pub(super) struct LocalTimes {

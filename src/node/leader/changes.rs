@@ -43,7 +43,10 @@ impl Leader {
         asked: ClientRequest,
         mut change: ChangeRequest,
     ) {
-        if self.is_locked(&change.lock) || core.log.delays(&change.record, &core.state) {
+        // The leader may be ending the pause that the request has seen.
+        let is_stale = change.lock == ChangeLock::Pause && core.log.affects_all_jobs(&core.state);
+        if is_stale || self.is_locked(&change.lock) || core.log.delays(&change.record, &core.state)
+        {
             return self.let_wait(core, change.lock, asked);
         }
         if let Some(response) = self.refusal_of_change(core, &change) {
@@ -98,15 +101,16 @@ impl Leader {
             return Some(api::unavailable(api::ErrorCode::NoLeader, sentence));
         }
         let unpauses = matches!(record, Record::Operation(Operation::Unpause));
-        if unpauses && (core.has_undecided_due_times() || core.log.decides_due_times(&core.state)) {
+        if unpauses && !core.may_unpause() {
             let sentence = "due times from before the pause are still being decided; try again";
             return Some(api::unavailable(api::ErrorCode::Overloaded, sentence));
         }
         // The change would skip due times that can't be decided.
         let moves_mark = match record {
-            Record::JobPut(put) => put.mark.is_some() || put.facts.disabled,
-            Record::Operation(Operation::Pause(_) | Operation::Unpause) => true,
-            _ => false,
+            Record::Operation(
+                Operation::Pause(_) | Operation::PauseUntil(..) | Operation::Unpause,
+            ) => true,
+            _ => record.job_put().is_some_and(|put| put.mark.is_some() || put.facts.disabled),
         };
         (moves_mark && !core.clock.is_trusted()).then(clock_untrusted)
     }
@@ -252,10 +256,15 @@ impl Leader {
 }
 
 impl Core {
+    /// Whether all due times from before the pause are decided. Its end would skip the others.
+    pub(super) fn may_unpause(&self) -> bool {
+        !self.has_undecided_due_times() && !self.log.decides_due_times(&self.state)
+    }
+
     /// Prevents an edit from making decided due times due again after the clock was set back a
     /// little.
-    fn keep_decided_due_times(&self, record: &mut Record) {
-        let Record::JobPut(put) = record else { return };
+    pub(super) fn keep_decided_due_times(&self, record: &mut Record) {
+        let Some(put) = record.job_put_mut() else { return };
         let Some(job) = self.state.job_named(&put.name) else { return };
         put.mark = rules::mark_after_edit(put.mark, self.scheduler.decided_until(job));
     }

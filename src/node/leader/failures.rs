@@ -14,8 +14,8 @@ use crate::node::run_ends::{RunEnds, cause_fields, headline};
 use crate::run::launch::{execution_id, node_name};
 use crate::schedule::why_no_node;
 use crate::store::{
-    Ending, Entry, FinalState, Finished, Job, Operation, Reason, Record, SkipReason, State,
-    StateChange,
+    Ending, Entry, FinalState, Finished, Job, Operation, Reason, Record, RunState, SkipReason,
+    State, StateChange,
 };
 
 /// The notes about the runs that `entry` ends without success. Call this before the entry is
@@ -48,10 +48,12 @@ pub(in crate::node) fn of_entry(state: &State, entry: &Entry, own: &RunEnds) -> 
         }
         Record::Claim(claim) => {
             let Some(job) = state.job(claim.job) else { return Vec::new() };
-            let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, entry.wall);
-            let skipped = job.skipped_on(&claim.targets).into_iter();
-            let runs = skipped.map(|node| RunId { group: entry.index, node, attempt: 1 });
-            runs.filter_map(|run| note(state, job, run, &ending, b"")).collect()
+            let runs = state.admission(job, (claim.trigger, &claim.targets), entry.wall);
+            let refused = |(&node, run)| {
+                let RunState::Ended(ending) = run else { return None };
+                note(state, job, RunId { group: entry.index, node, attempt: 1 }, &ending, b"")
+            };
+            claim.targets.iter().zip(runs).filter_map(refused).collect()
         }
         Record::Operation(Operation::Remove(node)) => lost(*node, Reason::NodeRemoved),
         Record::Node(member) => match state.member(member.id) {

@@ -2,6 +2,7 @@
 //! is committed until another node may lead.
 
 mod changes;
+mod expiries;
 pub(super) mod failures;
 mod notifications;
 mod notify_check;
@@ -14,7 +15,7 @@ use std::time::Duration;
 use super::effect::{DiskSpace, Level, PeerMessage};
 use super::{BY_NODE, BY_SCHEDULER, ClientRequest, Core, Leaving};
 use crate::api::{self, ChangeLock};
-use crate::ident::{Epoch, Index, NodeId};
+use crate::ident::{Epoch, Index, JobId, NodeId};
 use crate::metrics::LeaderMetrics;
 use crate::run::dispatch::{Dispatch, DispatchTask};
 use crate::run::launch::execution_id;
@@ -60,6 +61,8 @@ pub(super) struct Leader {
     /// Requests that wait for the change of an object, oldest first.
     waiting: Vec<(ChangeLock, ClientRequest)>,
     restoring: Option<Restoring>,
+    /// The disabled jobs that this leader can't enable, each with its version.
+    unreadable: BTreeSet<(JobId, u64)>,
     pub(super) metrics: LeaderMetrics,
     pub(super) notifier: Notifier,
     notification_tests: NotificationTests,
@@ -92,6 +95,7 @@ impl Leader {
             keys: BTreeMap::new(),
             waiting: Vec::new(),
             restoring: None,
+            unreadable: BTreeSet::new(),
             metrics: LeaderMetrics::default(),
             notifier: Notifier::new(core),
             notification_tests: NotificationTests::default(),
@@ -272,7 +276,7 @@ fn report_unplanned(core: &mut Core) {
 mod tests {
     use super::*;
     use crate::exec::order::{LauncherCommand, LauncherEvent};
-    use crate::ident::{Instance, JobId, RunId, StoreId};
+    use crate::ident::{Instance, RunId, StoreId};
     use crate::node::testing::{at, every_second, node_id, node_of_store, records_of};
     use crate::node::{Durable, Effect, Input};
     use crate::store::{Claim, FinalState, FireTrigger, JobPut, Record, RunState};
@@ -339,7 +343,7 @@ mod tests {
             let run = RunId { group: Index(5), node: node_id(), attempt: 1 };
             let job = node.state().job(JobId(4)).expect("it is kept");
             let found = match job.executions().next().expect("it has one").run.state {
-                RunState::Open | RunState::Queued => None,
+                RunState::Open | RunState::Queued(_) => None,
                 RunState::Ended(ending) => Some(ending.end),
             };
             assert_eq!(found, end, "store {store}");

@@ -319,7 +319,12 @@ impl Oracle {
                 let is_raised = self.state.jobs().all(|job| job.decided_until >= floor);
                 assert!(is_raised, "due times in a pause are not caught up");
             }
-            Operation::Drain(..) | Operation::Pause(_) => {}
+            Operation::Drain(..)
+            | Operation::Pause(_)
+            | Operation::PauseUntil(..)
+            | Operation::Silence(..)
+            | Operation::Unsilence(_)
+            | Operation::ClearVersions(_) => {}
         }
     }
 

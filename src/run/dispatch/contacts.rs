@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::{Dispatch, RunContact, Tracked};
 use crate::ident::{JobId, NodeId, RunId};
-use crate::store::{FireTrigger, State};
+use crate::store::State;
 use crate::time::Now;
 
 /// While this many runs wait for each node on average, no further due time is claimed. A node
@@ -75,8 +75,8 @@ impl Dispatch {
         self.waiting.manual + self.waiting.others
     }
 
-    /// Counts further open runs. Returns whether all are counted. Those that wait for other runs of
-    /// their job are left out.
+    /// Counts further open runs. Returns whether all are counted. Those that wait for other runs
+    /// are left out.
     pub fn count_runs(&self, state: &State, counts: &mut OpenRunCounts) -> bool {
         let from = counts.last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut runs = self.runs.range((from, Bound::Unbounded));
@@ -132,5 +132,5 @@ impl Dispatch {
 
 /// Whether a user has started `run`.
 pub(super) fn is_manual(state: &State, job: JobId, run: RunId) -> bool {
-    state.fire(job, run.group).is_some_and(|fire| fire.trigger == FireTrigger::Manual)
+    state.fire(job, run.group).is_some_and(|fire| fire.trigger.is_requested())
 }

@@ -124,6 +124,9 @@ impl Dispatch {
     ) {
         let failed = self.retries.retried_by(job, run.group, run.node);
         failed.into_iter().for_each(|failed| self.retries.forget(failed));
+        if state.is_queued(run) {
+            return;
+        }
         let left = if state.applied() <= self.held_up {
             launch::late_time_left(state, scheduler, job, run, now.wall)
         } else {

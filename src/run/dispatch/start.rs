@@ -1,15 +1,15 @@
 //! Orders the runs of claimed fires: at once, or if they are queued, when their turn has come. The
 //! state decides that with the record that ends the run before them.
 
+use std::time::Duration;
+
 use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked};
 use crate::ident::{JobId, RunId};
 use crate::job::format::canonical::peek;
 use crate::run::session::{Order, SessionBody};
 use crate::run::{launch, rules};
 use crate::schedule::Scheduler;
-use crate::store::{
-    Ending, FinalState, Finished, Fire, FireTrigger, Job, Overlap, Reason, Record, RunState, State,
-};
+use crate::store::{FinalState, Fire, Job, Overlap, Queue, Reason, RunState, State};
 use crate::time::{Mono, Now};
 
 impl Dispatch {
@@ -20,7 +20,7 @@ impl Dispatch {
         self.start(state, scheduler, job, fire, runs, now);
         if state.job(job).is_some_and(|job| job.facts.overlap == Overlap::Replace) {
             self.retries.forget_cancelled(state, job);
-            fire.queued_runs().for_each(|run| self.limit_wait(state, job, run, now));
+            fire.runs_in(Queue::Job).for_each(|run| self.limit_wait(state, job, run, now));
             let replaced: Vec<RunId> = state
                 .job(job)
                 .into_iter()
@@ -48,33 +48,6 @@ impl Dispatch {
         }
     }
 
-    /// Limits the time for which a queued run may wait for the end of the run that it replaces.
-    pub(super) fn limit_wait(&mut self, state: &State, job: JobId, run: RunId, now: Now) {
-        let fire = state.fire(job, run.group);
-        if let Some(left) = fire.and_then(|fire| launch::replace_time_left(fire, now.wall)) {
-            self.replacing.insert(run, now.mono + left);
-            self.checks.arm(now.mono + left, run);
-        }
-    }
-
-    /// Skips `run` if it has waited too long for the end of the run that it replaces. Returns
-    /// whether it is queued.
-    pub(super) fn check_wait(&mut self, state: &State, run: RunId, now: Now) -> bool {
-        let Some(until) = self.replacing.remove(&run) else { return false };
-        if !state.is_queued(run) {
-            return false;
-        }
-        if until <= now.mono {
-            // The run may leave the queue before this record, which then has no effect.
-            let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, now.wall);
-            self.append(Record::Finished(Finished { run, ending, tail: Vec::new() }));
-        } else {
-            self.replacing.insert(run, until);
-            self.checks.arm(until, run);
-        }
-        true
-    }
-
     /// Orders these runs of a fire, which are new or were queued until now.
     fn start(
         &mut self,
@@ -85,24 +58,35 @@ impl Dispatch {
         runs: Vec<RunId>,
         now: Now,
     ) {
-        let Some(first) = runs.first().and_then(|&run| fire.run(run)) else { return };
+        if runs.is_empty() {
+            return;
+        }
         // The definition is read once for all targets, because reading it takes most of the time of
         // a fire.
         let spec = launch::claimed_spec(fire);
-        let left = spec.as_ref().map(|spec| launch::run_time_left(fire, first, spec, now.wall));
-        let deadline = now.mono + left.unwrap_or_default();
-        let manual = fire.trigger == FireTrigger::Manual;
+        let manual = fire.trigger.is_requested();
         for run in runs {
-            let deadline = if state.applied() <= self.held_up {
-                now.mono + launch::late_time_left(state, scheduler, job, run, now.wall)
+            // One record can both create a run and take it from a queue.
+            let is_new = !self.runs.contains_key(&(run.node, run));
+            let Some(kept) = fire.run(run).filter(|_| is_new) else { continue };
+            let mut left = if state.applied() <= self.held_up {
+                launch::late_time_left(state, scheduler, job, run, now.wall)
             } else {
-                deadline
+                let left = |spec| launch::run_time_left(fire, kept, spec, now.wall);
+                spec.as_ref().map_or(Duration::ZERO, left)
             };
-            let (contact, not_before) = (RunContact::Unsent, now.mono);
-            let is_ordered = false;
+            let has_waited_for_lock =
+                kept.not_before.is_some() && spec.as_ref().is_some_and(|it| !it.lock.is_empty());
+            // Each waiter on a failed node would otherwise keep the lock for its start deadline.
+            if has_waited_for_lock {
+                left = left.saturating_sub(self.silent_for(run.node, now));
+            }
+            let (not_before, deadline) =
+                (now.mono + launch::wait_left(kept, now.wall), now.mono + left);
+            let (contact, is_ordered) = (RunContact::Unsent, false);
             self.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
-            if self.tasks.len() >= ORDERS_PER_TURN {
-                self.checks.arm(now.mono, run);
+            if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
+                self.checks.arm(not_before, run);
             } else if self.sessions.contains(&run.node) {
                 self.order(state, job, run, spec.as_ref(), now);
             } else if rules::run_waits_for_session() {

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::codec::{fields, variants};
 use crate::ident::Index;
-use crate::time::Wall;
+use crate::time::{Second, Wall};
 
 /// One change in the audit trail.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,6 +35,21 @@ pub struct AuditEvent {
     pub before: Option<Rc<[u8]>>,
     /// The definition that a created or changed job has.
     pub after: Option<Rc<[u8]>>,
+    /// The other values of the request.
+    pub details: AuditDetails,
+}
+
+/// The values of a request that only the audit log has.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct AuditDetails {
+    /// The end of a pause or a silence.
+    pub until: Option<Second>,
+    /// The note of a silence.
+    pub note: String,
+    /// The due time of a rerun.
+    pub due: Option<Second>,
+    /// The version that a rollback stores again.
+    pub rolled_back_to: Option<u64>,
 }
 
 /// What a record is going to do, if it has an effect.
@@ -43,6 +58,7 @@ pub(in crate::store) struct Audited {
     pub(super) action: AuditAction,
     pub(super) subject: String,
     pub(super) before: Option<Rc<[u8]>>,
+    pub(super) details: AuditDetails,
 }
 
 /// The kind of a change in the audit trail.
@@ -80,6 +96,16 @@ pub enum AuditAction {
     RemoveNode,
     /// The voters were changed.
     ChangeVoters,
+    /// A job got an earlier definition again.
+    Rollback,
+    /// A due time was repeated.
+    Rerun,
+    /// A job was silenced.
+    Silence,
+    /// The silence of a job was ended early.
+    Unsilence,
+    /// The former versions of a job were forgotten.
+    ClearVersions,
 }
 
 variants!(AuditAction "action" {
@@ -99,15 +125,20 @@ variants!(AuditAction "action" {
     Undrain = 13 "undrain",
     RemoveNode = 14 "remove_node",
     ChangeVoters = 15 "change_voters",
+    Rollback = 16 "rollback",
+    Rerun = 17 "rerun",
+    Silence = 18 "silence",
+    Unsilence = 19 "unsilence",
+    ClearVersions = 20 "clear_versions",
 });
 
 impl AuditAction {
     /// Whether the role `run` can cause it. Such entries never displace others.
     pub fn is_about_run(self) -> bool {
-        matches!(self, Self::Run | Self::Kill)
+        matches!(self, Self::Run | Self::Rerun | Self::Kill)
     }
 
     pub(super) fn defines_job(self) -> bool {
-        matches!(self, Self::Create | Self::Change | Self::Enable | Self::Disable)
+        matches!(self, Self::Create | Self::Change | Self::Enable | Self::Disable | Self::Rollback)
     }
 }

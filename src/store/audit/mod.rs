@@ -13,10 +13,10 @@ use std::rc::Rc;
 use super::record::{FireTrigger, Operation, Reason, Record};
 use super::{State, StateChange};
 use crate::codec::fields;
-use crate::ident::{Index, NodeId, RunId};
+use crate::ident::{Index, JobId, NodeId, RunId};
 use crate::text::shortened;
 use crate::time::Wall;
-use entry::{AuditAction, AuditEntry, AuditEvent, Audited};
+use entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Audited};
 
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
 /// Before [`AUDIT_LOG_SCHEMA`], this limits their sum.
@@ -61,6 +61,12 @@ impl AuditTrail {
         if is_run { self.runs.pop_front() } else { self.changes.pop_front() }
     }
 
+    /// Who requested the change at `index`; `None` if its entry is forgotten.
+    pub(super) fn author_at(&self, index: Index) -> Option<&str> {
+        let at = self.changes.binary_search_by_key(&index, |entry| entry.index).ok()?;
+        self.changes.get(at).map(|entry| &*entry.actor)
+    }
+
     pub(super) fn len(&self) -> usize {
         self.changes.len() + self.runs.len()
     }
@@ -73,6 +79,24 @@ impl AuditTrail {
 /// Whether there is an entry `one`, and no `other` that is older.
 fn is_first(one: Option<&Rc<AuditEntry>>, other: Option<&Rc<AuditEntry>>) -> bool {
     one.is_some_and(|one| other.is_none_or(|other| one.index < other.index))
+}
+
+fn details_of(record: &Record) -> AuditDetails {
+    let none = AuditDetails::default();
+    match record {
+        Record::Keyed(keyed) => details_of(&keyed.record),
+        Record::Rollback(rollback) => AuditDetails { rolled_back_to: Some(rollback.to), ..none },
+        Record::Claim(claim) if claim.trigger == FireTrigger::Rerun => {
+            AuditDetails { due: claim.due, ..none }
+        }
+        Record::Operation(Operation::PauseUntil(_, until)) => {
+            AuditDetails { until: Some(*until), ..none }
+        }
+        Record::Operation(Operation::Silence(_, until, note)) => {
+            AuditDetails { until: Some(*until), note: note.clone(), ..none }
+        }
+        _ => none,
+    }
 }
 
 impl State {
@@ -121,7 +145,7 @@ impl State {
     /// What `record`, which is about to be applied, does. `None` if nobody asked for it.
     pub(super) fn audited(&self, record: &Record) -> Option<Audited> {
         let (action, subject) = self.action_of(record)?;
-        Some(self.about_to(action, subject))
+        Some(Audited { details: details_of(record), ..self.about_to(action, subject) })
     }
 
     /// What storing the job `name` does, as a part of a restore. `None` if the definition `spec` is
@@ -140,7 +164,8 @@ impl State {
     fn about_to(&self, action: AuditAction, subject: String) -> Audited {
         let is_definition = action.defines_job() || action == AuditAction::Delete;
         let job = is_definition.then(|| self.job_named(&subject)).flatten();
-        Audited { action, before: job.map(|job| Rc::clone(&job.spec)), subject }
+        let before = job.map(|job| Rc::clone(&job.spec));
+        Audited { action, before, subject, details: AuditDetails::default() }
     }
 
     fn put_action(&self, name: &str, disabled: bool) -> AuditAction {
@@ -157,6 +182,10 @@ impl State {
             Record::Keyed(keyed) => self.action_of(&keyed.record),
             Record::JobPut(put) => {
                 Some((self.put_action(&put.name, put.facts.disabled), put.name.clone()))
+            }
+            Record::Rollback(rollback) => Some((AuditAction::Rollback, rollback.put.name.clone())),
+            Record::Claim(claim) if claim.trigger == FireTrigger::Rerun => {
+                Some((AuditAction::Rerun, self.job(claim.job)?.name.to_string()))
             }
             Record::JobDelete { job, .. } => {
                 Some((AuditAction::Delete, self.job(*job)?.name.to_string()))
@@ -184,12 +213,19 @@ impl State {
     }
 
     fn audited_operation(&self, operation: &Operation) -> (AuditAction, String) {
+        let name = |job: Option<&JobId>| {
+            let job = job.and_then(|&job| self.job_or_deleted(job));
+            job.map(|job| job.name.to_string()).unwrap_or_default()
+        };
         match operation {
+            Operation::Silence(job, ..) => (AuditAction::Silence, name(Some(job))),
+            Operation::Unsilence(job) => (AuditAction::Unsilence, name(Some(job))),
+            Operation::ClearVersions(jobs) => (AuditAction::ClearVersions, name(jobs.last())),
             Operation::Kill(run) => (AuditAction::Kill, self.run_text(*run)),
             Operation::Remove(node) => (AuditAction::RemoveNode, self.node_text(*node)),
             Operation::Drain(node, true) => (AuditAction::Drain, self.node_text(*node)),
             Operation::Drain(node, false) => (AuditAction::Undrain, self.node_text(*node)),
-            Operation::Pause(note) => {
+            Operation::Pause(note) | Operation::PauseUntil(note, _) => {
                 (AuditAction::Pause, shortened(note, NOTE_MAX_BYTES).to_owned())
             }
             Operation::Unpause => (AuditAction::Unpause, String::new()),
@@ -207,7 +243,7 @@ impl State {
 
     /// Adds the entry for what was just done.
     pub(super) fn add_audit(&mut self, audited: Option<Audited>, index: Index, wall: Wall) {
-        let Some(Audited { action, subject, before }) = audited else { return };
+        let Some(Audited { action, subject, before, details }) = audited else { return };
         let has_log = self.has_audit_log();
         if !has_log && !self.keeps_past() {
             return;
@@ -222,7 +258,7 @@ impl State {
             let count = if action.is_about_run() { runs } else { changes };
             *count = count.saturating_add(1);
             let (number, entry) = (*count, Rc::clone(&entry));
-            self.news.audit_events.push(AuditEvent { number, entry, before, after });
+            self.news.audit_events.push(AuditEvent { number, entry, before, after, details });
         } else if !has_log && self.audit.len() >= AUDIT_MAX {
             self.audit.pop();
         }

@@ -1,14 +1,16 @@
 //! Jobs, and the records that create, replace and delete them.
 //!
 //! `facts` is what the state knows of a definition, `dependencies` links parents and children,
-//! `revisions` remembers former versions, `restore` replaces many jobs at once, and `cursor` scans
-//! them in steps.
+//! `revisions` remembers former schedules and `versions` former definitions, `controls` has
+//! silences and reruns, `restore` replaces many jobs at once, and `cursor` scans them in steps.
 
+pub(super) mod controls;
 pub(super) mod cursor;
 pub(super) mod dependencies;
 pub(super) mod facts;
 pub(super) mod restore;
 pub(super) mod revisions;
+pub(super) mod versions;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, DefaultHasher};
@@ -23,8 +25,9 @@ use super::runs::summary::Summary;
 use super::{State, StateChange};
 use crate::codec::fields;
 use crate::ident::{Index, JobId, RunId};
-use crate::job::Counts;
+use crate::job::{Counts, Lock};
 use crate::time::{Second, Wall};
+use controls::Controls;
 use facts::{Facts, JobTiming};
 
 /// Maximum number of revisions of one job. Beyond it, the oldest is forgotten.
@@ -96,6 +99,7 @@ pub(super) struct JobPast {
     pub(super) lost: Vec<Lost>,
     /// The former schedules of the job, oldest first.
     pub(super) revisions: Vec<Revision>,
+    pub(super) controls: Option<Box<Controls>>,
 }
 
 impl Job {
@@ -326,7 +330,9 @@ impl State {
     }
 
     pub(super) fn put_job(&mut self, put: JobPut, index: Index, wall: Wall) -> StateChange {
-        if !self.is_linked(&put) {
+        let is_itself = |(_, job): (_, &Job)| *job.name == put.name;
+        let agrees = Lock::of(&put.spec).is_none_or(|lock| self.disagreeing(&lock).all(is_itself));
+        if !agrees || !self.is_linked(&put) {
             return StateChange::Void(self.names.get(put.name.as_str()).copied());
         }
         let (name, definition) = self.timings.define(put);
@@ -342,36 +348,11 @@ impl State {
         index: Index,
         wall: Wall,
     ) -> JobId {
-        let Definition { spec, timing, facts, mark, anchor } = definition;
         if let Some(&id) = self.names.get(name.as_ref()) {
-            self.save_before(id);
-            let Some(job) = self.jobs.get_mut(&id) else {
-                unreachable!("every name belongs to a job")
-            };
-            let former = std::mem::replace(&mut job.spec, spec);
-            let before = std::mem::replace(&mut job.timing, timing);
-            let was_disabled = job.facts.disabled;
-            let is_revised = was_disabled != facts.disabled || !Rc::ptr_eq(&before, &job.timing);
-            job.facts = facts;
-            job.version = index.0;
-            job.updated = wall;
-            job.decided_until = mark.unwrap_or(job.decided_until);
-            job.anchor = anchor.unwrap_or(job.anchor);
-            if let Some(past) = &mut job.past {
-                past.history.trim(usize::from(job.facts.keep));
-            }
-            if before.parent != job.timing.parent {
-                self.chains.unlink(id, &before.parent);
-                self.chains.link(id, &job.timing.parent);
-            }
-            self.timings.put_back(&before);
-            if is_revised {
-                self.revise(id, (before, was_disabled, &former), wall);
-            }
-            self.settle_chained(id, index, wall);
-            self.adapt_queue(id, index, wall);
+            self.redefine(id, definition, index, wall);
             return id;
         }
+        let Definition { spec, timing, facts, mark, anchor } = definition;
         let name: Rc<str> = name.into();
         let job = Job {
             id,
@@ -387,9 +368,47 @@ impl State {
             past: None,
         };
         self.chains.link(id, &job.timing.parent);
+        self.locks.define(id, None, Some(&job.spec));
+        self.expiries.add(&job);
         self.names.insert(name, id);
         self.jobs.insert(id, Box::new(job));
         id
+    }
+
+    /// Replaces the definition of the job `id`.
+    fn redefine(&mut self, id: JobId, definition: Definition, index: Index, wall: Wall) {
+        let Definition { spec, timing, facts, mark, anchor } = definition;
+        self.save_before(id);
+        self.keep_version(id, &spec);
+        let Some(job) = self.jobs.get_mut(&id) else { unreachable!("every name belongs to a job") };
+        self.expiries.remove(job);
+        self.locks.define(id, Some(&job.spec), Some(&spec));
+        // The due times after `disabled_until` are owed, however late this record is.
+        let expired = job.disabled_until().filter(|&until| mark == Some(until.plus(-1)));
+        let ended = expired.map_or(wall, |until| wall.min(until.just_before()));
+        let former = std::mem::replace(&mut job.spec, spec);
+        let before = std::mem::replace(&mut job.timing, timing);
+        let was_disabled = job.facts.disabled;
+        let is_revised = was_disabled != facts.disabled || !Rc::ptr_eq(&before, &job.timing);
+        job.facts = facts;
+        job.version = index.0;
+        job.updated = wall;
+        job.decided_until = mark.unwrap_or(job.decided_until);
+        job.anchor = anchor.unwrap_or(job.anchor);
+        if let Some(past) = &mut job.past {
+            past.history.trim(usize::from(job.facts.keep));
+        }
+        if before.parent != job.timing.parent {
+            self.chains.unlink(id, &before.parent);
+            self.chains.link(id, &job.timing.parent);
+        }
+        self.expiries.add(job);
+        self.timings.put_back(&before);
+        if is_revised {
+            self.revise(id, (before, was_disabled, &former), ended);
+        }
+        self.settle_chained(id, index, wall);
+        self.adapt_queue(id, index, wall);
     }
 
     pub(super) fn delete_job(&mut self, id: JobId, kill: bool, wall: Wall) -> StateChange {
@@ -411,12 +430,13 @@ impl State {
         }
         self.save_before(id);
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the job is there") };
-        let is_needed = job.may_have_runs() || !job.revisions().is_empty();
+        let is_needed =
+            job.may_have_runs() || !job.revisions().is_empty() || job.last_silence().is_some();
         let past = job.past.take().filter(|_| is_needed);
         job.past = past.map(|mut past| {
             past.history.clear_ended();
-            let JobPast { history, lost, revisions, .. } = *past;
-            Box::new(JobPast { history, lost, revisions, ..JobPast::default() })
+            let JobPast { history, lost, revisions, controls, .. } = *past;
+            Box::new(JobPast { history, lost, revisions, controls, ..JobPast::default() })
         });
         StateChange::Cleared(id)
     }
@@ -434,11 +454,14 @@ impl State {
         self.timings.put_back(&job.timing);
         self.chains.unlink(id, &job.timing.parent);
         self.chains.drop_owed(id);
+        self.locks.define(id, Some(&job.spec), None);
+        self.expiries.remove(&job);
         for run in job.owed_retries() {
             self.owed.remove(&run);
         }
         for run in job.queued_runs() {
             self.open.remove(&run);
+            self.locks.release(run);
         }
         if let Some(past) = &mut job.past {
             let skipped = Ending::decided(FinalState::Skipped, Reason::JobDeleted, wall);
@@ -450,6 +473,8 @@ impl State {
         }
         if job.may_have_runs() || job.deletion().is_some() {
             self.deleted.insert(id, job);
+        } else {
+            self.versions.forget(id);
         }
         StateChange::JobDeleted(id)
     }
@@ -460,6 +485,7 @@ impl State {
         let is_over = |job: &Job| !job.may_have_runs() && job.deletion().is_none();
         if self.deleted.get(&id).is_some_and(|job| is_over(job)) {
             self.deleted.remove(&id);
+            self.versions.forget(id);
         }
     }
 }

@@ -260,6 +260,7 @@ impl State {
             return None;
         };
         let Joining { index, wall, key, .. } = *joining;
+        self.grant_locks(wall);
         self.applied = index;
         self.keep_audit(&change, index, wall);
         Some(match key {

@@ -83,7 +83,7 @@ impl State {
     }
 
     /// Forgets a deleted job, unless its runs may be alive.
-    fn forget_deleted(&mut self, id: JobId) {
+    pub(super) fn forget_deleted(&mut self, id: JobId) {
         self.save_before(id);
         if let Some(job) = self.deleted.get_mut(&id) {
             job.past_mut().revisions.pop();

@@ -19,6 +19,8 @@ pub enum StateChange {
     JobDeleted(JobId),
     /// The history of a job was cleared.
     Cleared(JobId),
+    /// The silence of a job has begun or ended, or has another end.
+    Silenced(JobId),
     /// A fire was claimed; runs of it may be open.
     Claimed(JobId, Index),
     /// A run has ended.
@@ -40,7 +42,7 @@ pub enum StateChange {
     /// A job of a restore was staged.
     Staged,
     /// The leader has noted why it decided nothing for some time, or which notifications it has
-    /// decided or delivered.
+    /// decided or delivered; or former versions of a job were forgotten.
     Noted,
     /// Jobs were restored; jobs that the restore does not contain may have been removed. The
     /// restored jobs come first, then the removed ones, each in order of name.
@@ -59,6 +61,7 @@ impl StateChange {
             Self::JobPut(job)
             | Self::JobDeleted(job)
             | Self::Cleared(job)
+            | Self::Silenced(job)
             | Self::Claimed(job, _)
             | Self::Ended(job, _)
             | Self::Completed(job, ..)
@@ -90,6 +93,7 @@ pub(in crate::store) struct News {
     pub(in crate::store) audited: Option<Audited>,
     /// The numbered entries that the record has added to the audit trail.
     pub(in crate::store) audit_events: Vec<AuditEvent>,
+    pub(in crate::store) enqueued: Vec<(JobId, RunId)>,
     pub(in crate::store) dequeued: Vec<(JobId, RunId)>,
     pub(in crate::store) followers: Vec<JobId>,
 }

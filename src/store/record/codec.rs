@@ -13,9 +13,9 @@ use crate::store::idempotency::{KEY_MAX_BYTES, RequestKey, StoredResponse};
 use crate::store::jobs::dependencies::Chains;
 
 use super::{
-    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, Member,
-    MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, SET_BACK_MAX,
-    Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
+    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,
+    MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, Rollback,
+    SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields, variants};
 use crate::ident::{Epoch, Index, JobId, NodeId};
@@ -25,7 +25,7 @@ use crate::job::{Counts, Status};
 use crate::store::interruptions::PauseNote;
 use crate::store::jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 use crate::store::jobs::{Job, JobPast};
-use crate::store::runs::fires::{Fire, Killed, Run, RunState};
+use crate::store::runs::fires::{Fire, Killed, Queue, Run, RunState};
 use crate::store::runs::lost::Lost;
 use crate::time::Wall;
 
@@ -39,7 +39,11 @@ use crate::time::Wall;
 /// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
 /// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
-pub const SCHEMA: u16 = 7;
+/// Schema 8 is [`CONTROLS_SCHEMA`].
+pub const SCHEMA: u16 = 8;
+/// The oldest schema with locks, reruns, former versions and rollbacks, silences, and pauses and
+/// disabled jobs that end by themselves.
+pub const CONTROLS_SCHEMA: u16 = 8;
 /// The oldest schema with [`Reason::MemoryLimit`] and [`Reason::OutOfMemory`].
 pub const MEMORY_SCHEMA: u16 = 7;
 /// The oldest schema with which servers can read notifications.
@@ -70,6 +74,7 @@ variants!(Record "kind" {
     HistoryCleared = 17 "history_cleared" (job as "job_id"),
     Interruption = 18 "interruption" (interruption as ..),
     Notifications = 19 "notices" (changes as ..),
+    Rollback = 20 "rollback" (rollback as ..),
 });
 
 impl State {
@@ -92,6 +97,18 @@ impl Record {
             Self::JobPut(put) => put.schema(),
             Self::RestorePart(part) => part.put.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
+            Self::Rollback(_)
+            | Self::Claim(Claim { trigger: FireTrigger::Rerun, .. })
+            | Self::Finished(Finished {
+                ending: Ending { reason: Some(Reason::Lock(_)), .. },
+                ..
+            })
+            | Self::Operation(
+                Operation::PauseUntil(..)
+                | Operation::Silence(..)
+                | Operation::Unsilence(_)
+                | Operation::ClearVersions(_),
+            ) => CONTROLS_SCHEMA,
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,
             Self::Interruption(_) => 4,
@@ -228,6 +245,7 @@ fn show_tags(tags: &[(String, String)]) -> Printed {
 variants!(MemberState "member state" { Registered = 0 "registered", Left = 1 "left" });
 
 fields!(JobPut { name, spec as "job", timing as _, facts as _, mark, anchor });
+fields!(Rollback { to, put as .. });
 fields!(JobTiming { schedule, timezone, starts, expires, parent });
 fields!(SetBack { to, jobs as ((jobs.len() as u64).show()) } check SetBack::check);
 fields!(Retry { run, node, not_before });
@@ -265,6 +283,7 @@ variants!(FireTrigger "trigger" {
     Catchup = 1 "catchup",
     Manual = 2 "manual",
     Parent = 3 "parent",
+    Rerun = 4 "rerun",
 });
 
 fields!(Ending {
@@ -297,7 +316,10 @@ variants!(Reason "reason" {
     Replaced = 12 "replaced",
     MemoryLimit = 13 "memory_limit",
     OutOfMemory = 14 "out_of_memory",
+    Lock = 15 "lock" (miss as "lock"),
 });
+
+variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
 
 fields!(Skip {
     job as "job_id", clock_era, after, until, first, count, more, parent, reason
@@ -312,6 +334,7 @@ variants!(SkipReason "reason of a skip" {
     Unreachable = 5 "unreachable",
     Overlap = 6 "overlap",
     DeadlinePassed = 7 "deadline_passed",
+    Lock = 8 "lock" (miss as "lock"),
 });
 
 fields!(RestorePart { restore, put as .., counts as _, created, updated });
@@ -323,6 +346,10 @@ variants!(Operation "operation" {
     Drain = 2 "node_drain" (node, drained),
     Pause = 3 "pause" (note: PauseNote as (note.show())),
     Unpause = 4 "unpause",
+    PauseUntil = 5 "pause_until" (note: PauseNote as (note.show()), until),
+    Silence = 6 "silence" (job as "job_id", until, note: PauseNote as (note.show())),
+    Unsilence = 7 "unsilence" (job as "job_id"),
+    ClearVersions = 8 "clear_versions" (jobs as "job_ids"),
 });
 
 // The formats below are only used in snapshots.
@@ -437,13 +464,34 @@ fields!(Run { node, attempt, record, state, retried, killed, not_before });
 // Schema 1 has a truth value here.
 variants!(Killed "end of a run" { No = 0, OnRequest = 1, Replaced = 2 });
 
-variants!(RunState "state of a run" { Open = 0, Ended = 1 (ending), Queued = 2 });
+impl Codec for RunState {
+    fn encode(&self, out: &mut Encoder) {
+        match self {
+            Self::Open => out.u8(0),
+            Self::Ended(ending) => out.u8(1).put(ending),
+            Self::Queued(Queue::Job) => out.u8(2),
+            Self::Queued(Queue::Lock) => out.u8(3),
+        };
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        match input.u8()? {
+            0 => Ok(Self::Open),
+            1 => input.get().map(Self::Ended),
+            2 => Ok(Self::Queued(Queue::Job)),
+            3 => Ok(Self::Queued(Queue::Lock)),
+            _ => Err(DecodeError::Invalid("state of a run")),
+        }
+    }
+}
 
 impl Claim {
     /// Each node may be listed only once, or two runs would have the same id and one would never
     /// end.
     fn check(&self) -> Result<(), &'static str> {
-        if self.targets.len() <= TARGETS_MAX && self.targets.is_sorted_by(|a, b| a < b) {
+        if self.trigger == FireTrigger::Rerun && self.due.is_none() {
+            Err("due time of a rerun")
+        } else if self.targets.len() <= TARGETS_MAX && self.targets.is_sorted_by(|a, b| a < b) {
             Ok(())
         } else {
             Err("list of targets")

@@ -52,6 +52,8 @@ pub enum Record {
     Node(Member),
     /// A job was created or replaced.
     JobPut(JobPut),
+    /// A job got an earlier definition again.
+    Rollback(Box<Rollback>),
     /// A job was deleted. Its open runs continue unless `kill` is set.
     JobDelete {
         /// The deleted job.
@@ -95,6 +97,26 @@ pub enum Record {
     Interruption(Interruption),
     /// Notifications were decided, delivered or given up.
     Notifications(Box<NotificationChanges>),
+}
+
+impl Record {
+    /// The definition that this record stores, if it stores one job at once.
+    pub fn job_put(&self) -> Option<&JobPut> {
+        match self {
+            Self::JobPut(put) => Some(put),
+            Self::Rollback(rollback) => Some(&rollback.put),
+            _ => None,
+        }
+    }
+
+    /// Like [`Record::job_put`], for a change.
+    pub fn job_put_mut(&mut self) -> Option<&mut JobPut> {
+        match self {
+            Self::JobPut(put) => Some(put),
+            Self::Rollback(rollback) => Some(&mut rollback.put),
+            _ => None,
+        }
+    }
 }
 
 /// The servers of a cluster, which store the journal. Each list is in order of node id.
@@ -142,6 +164,16 @@ pub enum Operation {
     Pause(String),
     /// Resume the cluster. Due times during the pause are not caught up.
     Unpause,
+    /// Like [`Operation::Pause`], but the due times from this second on are run. The leader then
+    /// appends [`Operation::Unpause`].
+    PauseUntil(String, Second),
+    /// Send no notifications about the job before this second. The text is a note.
+    Silence(JobId, Second, String),
+    /// End the silence of the job.
+    Unsilence(JobId),
+    /// Forget the former versions of these jobs, which have or had the same name. Deleted ones are
+    /// forgotten altogether.
+    ClearVersions(Vec<JobId>),
 }
 
 /// A change with the idempotency key of the request for it.
@@ -209,6 +241,15 @@ pub struct JobPut {
     pub anchor: Option<Second>,
 }
 
+/// An earlier definition that is stored as a new version.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Rollback {
+    /// The earlier version.
+    pub to: u64,
+    /// The new one.
+    pub put: JobPut,
+}
+
 /// One job of a restore. Its counts and times are used only if the job does not exist yet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RestorePart {
@@ -247,6 +288,15 @@ pub enum FireTrigger {
     Manual,
     /// The parent job succeeded.
     Parent,
+    /// A user repeats an earlier due time.
+    Rerun,
+}
+
+impl FireTrigger {
+    /// Whether a user has requested the fire.
+    pub fn is_requested(self) -> bool {
+        matches!(self, Self::Manual | Self::Rerun)
+    }
 }
 
 /// A decided fire. Its runs may start once the record is committed.
@@ -261,8 +311,7 @@ pub struct Claim {
     pub job: JobId,
     /// The version of the definition that the runs use.
     pub version: u64,
-    /// The due time, which also becomes the job's `decided_until`; `None` for a fire that was
-    /// started manually or by a parent job.
+    /// The due time; `None` for a fire that was started manually or by a parent job.
     pub due: Option<Second>,
     /// The clock era in which `due` was computed: see [`super::State::clock_era`].
     pub clock_era: u32,
@@ -272,6 +321,13 @@ pub struct Claim {
     pub targets: Vec<NodeId>,
     /// The record that ended the successful fire of the parent job, if that caused this fire.
     pub parent: Option<Index>,
+}
+
+impl Claim {
+    /// The due time that becomes the job's `decided_until`. That of a rerun was decided before.
+    pub fn decides(&self) -> Option<Second> {
+        self.due.filter(|_| self.trigger != FireTrigger::Rerun)
+    }
 }
 
 /// The end of a run.
@@ -373,6 +429,17 @@ pub enum Reason {
     /// The kernel has killed a process of the run, because the machine or the service had no
     /// memory.
     OutOfMemory,
+    /// The run did not get its lock. In the journal, this has no effect on a run that has got it.
+    Lock(LockMiss),
+}
+
+/// Why a run did not get its lock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LockMiss {
+    /// It has waited for its `lock_timeout`.
+    Timeout,
+    /// Too many runs were waiting already.
+    QueueFull,
 }
 
 impl Reason {
@@ -427,6 +494,8 @@ pub enum SkipReason {
     /// The nodes could not start the runs in time, because they were away or more was due than they
     /// could start.
     DeadlinePassed,
+    /// The runs did not get their lock. Only the state has such skips, not the journal.
+    Lock(LockMiss),
 }
 
 impl SkipReason {
@@ -440,7 +509,8 @@ impl SkipReason {
             | Self::Backlog
             | Self::Withdrawn
             | Self::Unreachable
-            | Self::DeadlinePassed => FinalState::Missed,
+            | Self::DeadlinePassed
+            | Self::Lock(_) => FinalState::Missed,
         }
     }
 }

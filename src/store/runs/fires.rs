@@ -45,8 +45,8 @@ pub struct Run {
     pub record: Index,
     /// Whether the run was retried: another attempt exists.
     pub retried: bool,
-    /// The earliest start of a retry, or when a queued run could start. Not kept after the fire has
-    /// ended.
+    /// The earliest start of a retry, or when the run last left a queue. Not kept after the fire
+    /// has ended.
     pub not_before: Option<Wall>,
     /// Whether the run must end before its time. Not kept after the fire has ended.
     pub killed: Killed,
@@ -84,10 +84,19 @@ pub struct Execution {
 pub enum RunState {
     /// The run is claimed and its end is not known.
     Open,
-    /// The run waits until earlier runs of the job have ended. No node knows of it yet.
-    Queued,
+    /// The run waits until other runs have ended. No node knows of it yet.
+    Queued(Queue),
     /// The run has ended. Its final state never changes again.
     Ended(Ending),
+}
+
+/// What a queued run waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Queue {
+    /// Earlier runs of its job.
+    Job,
+    /// The runs that hold its lock.
+    Lock,
 }
 
 impl Run {
@@ -100,6 +109,16 @@ impl Run {
     /// Whether the run has not ended.
     pub fn is_open(&self) -> bool {
         !matches!(self.state, RunState::Ended(_))
+    }
+
+    /// Whether the run waits for other runs.
+    pub fn is_queued(&self) -> bool {
+        matches!(self.state, RunState::Queued(_))
+    }
+
+    /// Whether the run does not wait for other runs of its job.
+    pub(super) fn has_place(&self) -> bool {
+        self.state != RunState::Queued(Queue::Job)
     }
 
     /// Whether the run is a retry after a failed attempt.
@@ -131,7 +150,7 @@ impl Run {
     /// target failed, like the attempt before it.
     pub fn outcome(&self) -> Option<Ending> {
         match self.state {
-            RunState::Open | RunState::Queued => None,
+            RunState::Open | RunState::Queued(_) => None,
             RunState::Ended(ending) if self.is_retry() && !ending.end.may_have_started() => {
                 Some(Ending { end: FinalState::Failed, ..ending })
             }
@@ -169,13 +188,23 @@ impl Fire {
 
     /// The queued runs.
     pub fn queued_runs(&self) -> impl Iterator<Item = RunId> + '_ {
-        self.runs.iter().filter(|run| run.state == RunState::Queued).map(|run| self.run_id(run))
+        self.runs.iter().filter(|run| run.is_queued()).map(|run| self.run_id(run))
     }
 
-    /// The runs that keep others in the queue: those that have neither ended nor are queued, and
-    /// those that need a retry.
+    /// The runs in `queue`.
+    pub fn runs_in(&self, queue: Queue) -> impl Iterator<Item = RunId> + '_ {
+        let queued = self.runs.iter().filter(move |run| run.state == RunState::Queued(queue));
+        queued.map(|run| self.run_id(run))
+    }
+
+    /// Whether the fire repeats an earlier due time.
+    pub fn is_rerun(&self) -> bool {
+        self.trigger == FireTrigger::Rerun
+    }
+
+    /// The runs that have neither ended nor are queued, and those that need a retry.
     pub(super) fn active_runs(&self) -> impl Iterator<Item = RunId> + '_ {
-        let is_active = |run: &&Run| run.state != RunState::Queued;
+        let is_active = |run: &&Run| !run.is_queued();
         self.unfinished().filter(is_active).map(|run| self.run_id(run))
     }
 
@@ -235,12 +264,17 @@ impl Fire {
             {
                 reason
             }
-            RunState::Open | RunState::Queued | RunState::Ended(_) => None,
+            RunState::Open | RunState::Queued(_) | RunState::Ended(_) => None,
         };
         let reasons: Option<Vec<Reason>> = self.runs.iter().map(reason).collect();
-        let reasons = reasons.filter(|_| self.trigger != FireTrigger::Manual)?;
+        let reasons = reasons.filter(|_| !self.trigger.is_requested())?;
+        let of_lock = reasons.iter().find_map(|reason| match reason {
+            Reason::Lock(miss) => Some(SkipReason::Lock(*miss)),
+            _ => None,
+        });
         match () {
             () if reasons.contains(&Reason::Killed) => None,
+            () if of_lock.is_some() => of_lock,
             () if reasons.contains(&Reason::Unreachable) => Some(SkipReason::Unreachable),
             () if reasons.contains(&Reason::DeadlinePassed) => Some(SkipReason::DeadlinePassed),
             () if reasons.contains(&Reason::Overlap) => Some(SkipReason::Overlap),
@@ -311,7 +345,7 @@ impl Execution {
     pub fn report(&self) -> RunReport {
         let Self { due, claimed, trigger, run, .. } = *self;
         let ended = match run.state {
-            RunState::Open | RunState::Queued => None,
+            RunState::Open | RunState::Queued(_) => None,
             RunState::Ended(ending) => Some((ending, run.record)),
         };
         RunReport { run: self.id(), due, claimed, trigger, ended }
@@ -330,7 +364,7 @@ impl Execution {
     /// Whether the run wrote output. The record at [`Run::record`] then contains the end of it.
     pub fn may_have_output(&self) -> bool {
         match self.run.state {
-            RunState::Open | RunState::Queued => false,
+            RunState::Open | RunState::Queued(_) => false,
             RunState::Ended(ending) => ending.output_bytes > 0 && self.run.record != Index(0),
         }
     }

@@ -109,7 +109,7 @@ impl History {
     pub(in crate::store) fn end_waiting(&mut self, ending: Ending) {
         for fire in &mut self.open {
             fire.retries = 0;
-            let queued = fire.runs.iter_mut().filter(|run| run.state == RunState::Queued);
+            let queued = fire.runs.iter_mut().filter(|run| run.is_queued());
             queued.for_each(|run| run.state = RunState::Ended(ending));
         }
         let over: Vec<Index> =

@@ -1,25 +1,25 @@
 //! Applies the records that start, retry and end runs, and those that skip due times.
 //!
-//! The `history` of a job holds its open `fires`, and a `summary` of each ended run. `overlap`
-//! decides about concurrent runs, and `lost` keeps those whose node could not be reached.
+//! The `history` of a job holds its open `fires`, and a `summary` of each ended run. `admission`
+//! decides when a run may start, with the table of `locks`, and `lost` keeps the runs whose node
+//! could not be reached.
 
+mod admission;
 pub(super) mod fires;
 pub(super) mod history;
+pub(super) mod locks;
 pub(super) mod lost;
-mod overlap;
 pub(super) mod summary;
 
 use std::rc::Rc;
 
 use super::jobs::facts::Facts;
-use super::record::{
-    Claim, Ending, FinalState, Finished, FireTrigger, Reason, Retry, Skip, SkipReason,
-};
+use super::record::{Claim, Ending, FinalState, Finished, Reason, Retry, Skip, SkipReason};
 use super::{State, StateChange};
 use crate::ident::{Index, JobId, NodeId, RunId};
+use crate::job::Lock;
 use crate::time::Wall;
 use fires::{Fire, Run, RunState};
-use overlap::TakenPlaces;
 
 /// The oldest schema of records with which skips in a row share one entry, and runs that could not
 /// start are skips. The state of older servers would differ.
@@ -34,17 +34,17 @@ impl State {
             self.chains.decide(claim.job, end);
         }
         self.save_before(claim.job);
-        if self.skip_overlap(&claim, group, wall) {
+        if self.skip_refused(&claim, group, wall) {
             return StateChange::Skipped(claim.job);
         }
         self.replace_runs(&claim, group, wall);
+        let runs = self.first_attempts(&claim, group, wall);
         let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("the claim applies") };
-        if let Some(due) = claim.due {
-            job.decided_until = due;
+        match (claim.decides(), claim.due) {
+            (Some(due), _) => job.decided_until = due,
+            (None, Some(due)) => job.note_rerun(due),
+            (None, None) => {}
         }
-        let taken = TakenPlaces::of(job);
-        let run = |&node| Run::new(node, 1, taken.admit(node, wall));
-        let runs: Vec<Run> = claim.targets.iter().map(run).collect();
         let (due, trigger, spec) = (claim.due, claim.trigger, Rc::clone(&job.spec));
         let Facts { retries, per_node, ends, .. } = job.facts;
         let idempotent = ends.is_idempotent();
@@ -62,32 +62,49 @@ impl State {
         StateChange::Claimed(claim.job, group)
     }
 
-    /// Adds a claim to the skips of its job if none of its runs may start, so that the last real
-    /// runs stay in the history. Returns false for all other claims, for those that a user asked
-    /// for, and while a server of the cluster can't read such skips.
-    fn skip_overlap(&mut self, claim: &Claim, group: Index, wall: Wall) -> bool {
-        let can_be_read = self.shares_skips();
-        let clock_era = self.clock_era;
-        let Some(job) = self.jobs.get_mut(&claim.job) else { return false };
-        let is_asked_for = claim.trigger == FireTrigger::Manual;
-        if !can_be_read || is_asked_for || claim.targets.is_empty() {
+    /// Admits the runs of a claim that applies.
+    fn first_attempts(&mut self, claim: &Claim, group: Index, wall: Wall) -> Vec<Run> {
+        let Some(job) = self.job(claim.job) else { unreachable!("the claim applies") };
+        let states = self.admission(job, (claim.trigger, &claim.targets), wall);
+        let lock = Lock::of(&job.spec);
+        let run = |(&node, mut state)| {
+            if state == RunState::Open {
+                state = self.admit(claim.job, RunId { group, node, attempt: 1 }, lock.as_ref());
+            }
+            Run::new(node, 1, state)
+        };
+        claim.targets.iter().zip(states).map(run).collect()
+    }
+
+    /// Adds a claim to the skips of its job if all of its runs are refused for the same reason, so
+    /// that the last real runs stay in the history. Returns false for all other claims, for those
+    /// that a user asked for, and while a server of the cluster can't read such skips.
+    fn skip_refused(&mut self, claim: &Claim, group: Index, wall: Wall) -> bool {
+        let Some(job) = self.job(claim.job).filter(|_| !claim.trigger.is_requested()) else {
             return false;
-        }
-        if job.skipped_on(&claim.targets).len() < claim.targets.len() {
-            return false;
-        }
+        };
+        let states = self.admission(job, (claim.trigger, &claim.targets), wall);
+        let reason = match states.first().filter(|first| states.iter().all(|one| one == *first)) {
+            Some(RunState::Ended(_)) if !self.shares_skips() => return false,
+            Some(RunState::Ended(Ending { reason: Some(Reason::Lock(miss)), .. })) => {
+                SkipReason::Lock(*miss)
+            }
+            Some(RunState::Ended(_)) => SkipReason::Overlap,
+            Some(RunState::Open | RunState::Queued(_)) | None => return false,
+        };
         let until = claim.due.unwrap_or(wall.second());
         let skip = Skip {
             job: job.id,
-            clock_era,
+            clock_era: self.clock_era,
             after: claim.due.map_or(until, |_| job.decided_until),
             until,
             first: until,
             count: 1,
             more: false,
-            reason: SkipReason::Overlap,
+            reason,
             parent: claim.parent,
         };
+        let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("it was just found") };
         job.decided_until = claim.due.unwrap_or(job.decided_until);
         let past = job.past_mut();
         past.count_missed(claim.targets.len() as u64);
@@ -106,6 +123,7 @@ impl State {
         };
         self.save_before(id);
         self.open.remove(&finished.run);
+        self.locks.release(finished.run);
         let ephemeral = self.job(id).filter(|job| job.facts.ends.is_ephemeral());
         let ephemeral = ephemeral.map(|job| Rc::clone(&job.name));
         let (fire, at) = self.fire_of(id, finished.run);
@@ -131,7 +149,7 @@ impl State {
     /// was its last unfinished target. An ephemeral job is deleted if the whole fire has succeeded.
     pub(super) fn end_target(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) {
         let (fire, at) = self.fire_of(id, run);
-        let outcome = fire.runs[at].outcome();
+        let (outcome, trigger) = (fire.runs[at].outcome(), fire.trigger);
         let (shares_skips, clock_era) = (self.shares_skips(), self.clock_era);
         let deleted = !self.jobs.contains_key(&id);
         let jobs = if deleted { &mut self.deleted } else { &mut self.jobs };
@@ -167,7 +185,7 @@ impl State {
             self.remove_job(id, wall);
         } else {
             let name = Rc::clone(&job.name);
-            self.start_queued(id, run.node, wall);
+            self.start_queued(id, (trigger, run.node), wall);
             if has_succeeded {
                 self.follow(&name, index, wall);
             }
@@ -203,20 +221,18 @@ impl State {
             return StateChange::Void(Some(id));
         }
         self.save_before(id);
-        let fire =
-            self.jobs.get_mut(&id).and_then(|job| job.past_mut().history.fire_mut(run.group));
-        let Some(fire) = fire else { unreachable!("a run that needs a retry has a fire") };
         let next = RunId { node, attempt: run.attempt + 1, ..run };
-        if let (Ok(at), Err(place)) = (fire.position(run), fire.position(next)) {
-            fire.runs[at].retried = true;
-            let not_before = Some(not_before);
-            let run = Run { not_before, ..Run::new(node, next.attempt, RunState::Open) };
-            fire.runs.insert(place, run);
-        }
+        let lock = Lock::of(&self.fire_of(id, run).0.spec);
+        let state = self.admit(id, next, lock.as_ref());
+        let (fire, at) = self.fire_of(id, run);
+        let Err(place) = fire.position(next) else { unreachable!("the retry applies") };
+        fire.runs[at].retried = true;
+        let (trigger, not_before) = (fire.trigger, Some(not_before));
+        fire.runs.insert(place, Run { not_before, ..Run::new(node, next.attempt, state) });
         self.owed.remove(&run);
         self.open.insert(next, id);
         // The other node may be free now.
-        self.start_queued(id, run.node, wall);
+        self.start_queued(id, (trigger, run.node), wall);
         StateChange::Retried(id, next)
     }
 
@@ -241,7 +257,8 @@ impl State {
             | SkipReason::Withdrawn
             | SkipReason::Unreachable
             | SkipReason::Overlap
-            | SkipReason::DeadlinePassed => past.count_missed(count),
+            | SkipReason::DeadlinePassed
+            | SkipReason::Lock(_) => past.count_missed(count),
             // These runs may have happened, so they count as errors instead of missed runs.
             SkipReason::Lost => past.count_lost(count),
         }

@@ -6,7 +6,7 @@
 //! to 256 TiB. Resident memory is stored in KiB, as wait4(2) measures it.
 //!
 //! | bytes | field |
-//! | bytes | field |
+//! |---|---|
 //! | 8 | group |
 //! | 6 | due time, or the time of the claim if there is no due time, in milliseconds |
 //! | 6, 6 | started, finished |
@@ -16,7 +16,7 @@
 //! | 4 | index of the record that ended the run, minus the group; 0 when there is no record |
 //! | 4 | exit code, signal or errno |
 //! | 1 | final state, trigger, whether there is a due time |
-//! | 1, 1 | reason and type of the number above; launcher's stage of a failed start |
+//! | 1, 1 | reason and type of the number above; stage of a failed start, or cause of a lock miss |
 
 use super::fires::{Execution, Run, RunState};
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
@@ -50,6 +50,7 @@ impl Summary {
         let reason = ending.reason.map_or(0, |reason| reason.kind());
         let (kind, stage, number) = match (ending.reason, ending.signal, ending.exit_code) {
             (Some(Reason::StartFailed(stage, errno)), ..) => (0, stage, errno),
+            (Some(Reason::Lock(miss)), ..) => (0, miss.kind(), 0),
             (_, Some(signal), _) => (SIGNAL, 0, signal),
             (_, None, Some(code)) => (EXIT_CODE, 0, code),
             (_, None, None) => (0, 0, 0),
@@ -153,7 +154,7 @@ impl Codec for Summary {
         match execution.run.state {
             // Each summary has only one valid encoding.
             RunState::Ended(ending) if Self::new(&execution, &ending) == summary => Ok(summary),
-            RunState::Ended(_) | RunState::Open | RunState::Queued => {
+            RunState::Ended(_) | RunState::Open | RunState::Queued(_) => {
                 Err(DecodeError::Invalid("summary"))
             }
         }
@@ -210,6 +211,7 @@ impl Reader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::LockMiss;
 
     fn execution(ending: Ending) -> Execution {
         let node = NodeId::new(u32::MAX).unwrap();
@@ -249,6 +251,8 @@ mod tests {
             Ending::decided(FinalState::Lost, Reason::StoreReplaced, Wall(9)),
             Ending::decided(FinalState::Missed, Reason::Unreachable, Wall(9)),
             Ending::decided(FinalState::Skipped, Reason::JobDeleted, Wall(9)),
+            Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::Timeout), Wall(9)),
+            Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::QueueFull), Wall(9)),
         ] {
             let mut whole = execution(ending);
             for record in [Index(60), Index(0)] {

@@ -6,8 +6,8 @@ use std::fmt;
 use std::rc::Rc;
 
 use super::{
-    ANSWER, AUDIT, AUDIT_COUNTS, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS, OPEN_FIRE,
-    REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY,
+    ANSWER, AUDIT, AUDIT_COUNTS, CONTROLS, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS,
+    OPEN_FIRE, PAUSE, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
 };
 use crate::codec::{DecodeError, Decoder};
 use crate::ident::{Index, JobId, NodeId};
@@ -16,16 +16,17 @@ use crate::store::audit::AuditCounts;
 use crate::store::audit::entry::AuditEntry;
 use crate::store::idempotency::{ANSWERS_MAX, StoredResponse};
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
+use crate::store::jobs::controls::Controls;
 use crate::store::jobs::revisions::DELETED_MAX;
 use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, Revision, SKIPS_MAX};
 use crate::store::members::FORMER_NAMES_MAX;
 use crate::store::notifications::NotificationEntry;
 use crate::store::record::codec::OF_JOB;
 use crate::store::record::{RestorePart, Skip};
-use crate::store::runs::fires::Fire;
+use crate::store::runs::fires::{Fire, Queue};
 use crate::store::runs::lost::LOST_MAX;
 use crate::store::runs::summary::Summary;
-use crate::time::Wall;
+use crate::time::{Second, Wall};
 
 /// Why the chunks of a snapshot are not a valid state.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -65,7 +66,7 @@ pub struct SnapshotLoader {
     jobs: Vec<(JobId, Box<Job>)>,
 }
 
-/// The order of the entries. The entries from `Job` to `Revisions` repeat for each job.
+/// The order of the entries. The entries from `Job` to `Controls` repeat for each job.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 enum LoadPosition {
     #[default]
@@ -78,9 +79,11 @@ enum LoadPosition {
     Summaries,
     Skips,
     Revisions,
+    Controls,
     StoredResponses,
     Staged,
     Audit,
+    Versions,
 }
 
 impl SnapshotLoader {
@@ -103,6 +106,7 @@ impl SnapshotLoader {
             match tag {
                 HEADER => self.header(&mut input)?,
                 AUDIT_COUNTS => self.add_audit_counts(input.get()?)?,
+                PAUSE => self.add_pause(input.get()?, input.get()?)?,
                 FORMER_NAME => self.add_name((input.get()?, input.get()?), input.get()?)?,
                 INTERRUPTION => self.add_interruption(input.get()?)?,
                 NOTIFICATIONS => self.add_notification(input.get()?)?,
@@ -111,6 +115,7 @@ impl SnapshotLoader {
                 SUMMARIES => self.add_summaries(&mut input)?,
                 SKIPS => self.add_skips(input.get()?)?,
                 REVISIONS => self.add_revisions(input.get()?)?,
+                CONTROLS => self.add_controls(input.get()?)?,
                 ANSWER => {
                     self.begin_last(LoadPosition::StoredResponses)?;
                     self.add_answer(input.get()?, input.get()?)?;
@@ -122,6 +127,12 @@ impl SnapshotLoader {
                 AUDIT => {
                     self.begin_last(LoadPosition::Audit)?;
                     self.add_audit(input.get()?)?;
+                }
+                VERSION => {
+                    self.begin_last(LoadPosition::Versions)?;
+                    if !self.state.versions.restore(input.get()?) {
+                        return Err(SnapshotError::Order("versions out of order, or too many"));
+                    }
                 }
                 _ => return Err(DecodeError::Invalid("tag").into()),
             }
@@ -144,6 +155,12 @@ impl SnapshotLoader {
             return Err(SnapshotError::Order("two jobs with the same name"));
         }
         self.state.jobs = self.jobs.into_iter().collect();
+        if !self.state.versions_are_sound() {
+            return Err(SnapshotError::Order("a former version that no job had"));
+        }
+        if !self.state.locks.is_settled() {
+            return Err(SnapshotError::Order("a run that waits for a free lock"));
+        }
         if self.state.link_all() {
             Ok(self.state)
         } else {
@@ -179,7 +196,7 @@ impl SnapshotLoader {
         if !deleted {
             job.timing = self.state.timings.take(job.timing);
         }
-        if self.place > LoadPosition::Revisions || before.is_some_and(|before| before >= job.id) {
+        if self.place > LoadPosition::Controls || before.is_some_and(|before| before >= job.id) {
             return Err(SnapshotError::Order("jobs out of order"));
         }
         if job.id.0 > self.state.applied.0 {
@@ -273,6 +290,24 @@ impl SnapshotLoader {
         }
     }
 
+    fn add_controls(&mut self, controls: Box<Controls>) -> Result<(), SnapshotError> {
+        match self.past(LoadPosition::Controls)?.controls.replace(controls) {
+            None => Ok(()),
+            Some(_) => Err(SnapshotError::Order("the parts of a job out of order")),
+        }
+    }
+
+    fn add_pause(&mut self, until: Option<Second>, author: String) -> Result<(), SnapshotError> {
+        let is_first = self.place == LoadPosition::Header && self.state.former.is_empty();
+        let is_empty = |until: Option<Second>, author: &str| until.is_none() && author.is_empty();
+        let paused = self.state.paused.as_mut().filter(|it| is_empty(it.until, &it.author));
+        let Some(paused) = paused.filter(|_| is_first && !is_empty(until, &author)) else {
+            return Err(SnapshotError::Order("the details of a pause out of order"));
+        };
+        (paused.until, paused.author) = (until, author);
+        Ok(())
+    }
+
     fn add_interruption(&mut self, interruption: Interruption) -> Result<(), SnapshotError> {
         let is_first = self.place <= LoadPosition::Interruptions;
         self.place = LoadPosition::Interruptions;
@@ -318,7 +353,7 @@ impl SnapshotLoader {
         }
     }
 
-    /// Begins the responses, the staged jobs or the audit trail, which follow the last job.
+    /// Begins one of the parts that follow the last job.
     fn begin_last(&mut self, place: LoadPosition) -> Result<(), SnapshotError> {
         self.close_job()?;
         if self.place > place {
@@ -360,7 +395,7 @@ impl SnapshotLoader {
         {
             return Err(SnapshotError::Order("more fires than their job keeps"));
         }
-        let State { open, owed, lost, .. } = &mut self.state;
+        let State { open, owed, lost, locks, .. } = &mut self.state;
         let is_other = job.open_runs().any(|run| open.insert(run, job.id).is_some())
             || job.owed_retries().any(|run| owed.insert(run, job.id).is_some())
             || job.lost_runs().any(|run| lost.insert(run, job.id).is_some());
@@ -370,7 +405,10 @@ impl SnapshotLoader {
         if deleted && job.owed_retries().next().is_some() {
             return Err(SnapshotError::Order("a deleted job that needs a retry"));
         }
-        if !job.has_valid_queue() || deleted && job.queued_runs().next().is_some() {
+        locks.load(&job, deleted);
+        let waits = |fire: &Fire| fire.runs_in(Queue::Lock).all(|run| locks.knows(run));
+        let is_valid = job.has_valid_queue() && job.open_fires().all(waits);
+        if !is_valid || deleted && job.queued_runs().next().is_some() {
             return Err(SnapshotError::Order("a queued run that waits for no other one"));
         }
         if lost.len() > LOST_MAX {
@@ -394,6 +432,7 @@ impl SnapshotLoader {
                 Err(SnapshotError::Order("a job that was deleted"))
             }
             (false, _) => {
+                self.state.expiries.add(&job);
                 self.jobs.push((job.id, job));
                 Ok(())
             }

@@ -1,9 +1,10 @@
 //! Encodes a snapshot of the state piece by piece, while the state continues to change.
 //!
-//! A snapshot is a sequence of entries: a header; the counts of the audit trail; the former names
-//! of nodes; the interruptions; the notifications; each job in order of id, followed by its open
-//! fires, the summaries of its ended fires, its skips and its former schedules; the stored
-//! responses; the staged jobs of a restore; the audit trail. A chunk ends with the entry that
+//! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
+//! pause; the former names of nodes; the interruptions; the notifications; each job in order of id,
+//! followed by its open fires, the summaries of its ended fires, its skips, its former schedules
+//! and its controls; the stored responses; the staged jobs of a restore; the audit trail; the
+//! former versions of jobs. A chunk ends with the entry that
 //! reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however many
 //! calls it takes to create them. If a job changes before the cursor reaches it, the old version is
 //! encoded at once, so the snapshot shows the state as it was at the start.
@@ -20,6 +21,7 @@ use super::audit::entry::AuditEntry;
 use super::audit::{AuditCounts, AuditTrail};
 use super::idempotency::StoredResponse;
 use super::jobs::Job;
+use super::jobs::versions::FormerVersion;
 use super::record::RestorePart;
 use super::record::codec::OF_JOB;
 use super::runs::fires::Fire;
@@ -46,6 +48,9 @@ pub(super) const REVISIONS: u8 = 10;
 pub(super) const AUDIT: u8 = 11;
 pub(super) const NOTIFICATIONS: u8 = 12;
 pub(super) const AUDIT_COUNTS: u8 = 13;
+pub(super) const PAUSE: u8 = 14;
+pub(super) const CONTROLS: u8 = 15;
+pub(super) const VERSION: u8 = 16;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,6 +78,8 @@ pub(super) struct Cursor {
     outputs: Vec<Index>,
     /// The entries of the audit trail that are still to be encoded.
     audit: AuditTrail,
+    /// The same for the former versions.
+    versions: VecDeque<Rc<FormerVersion>>,
 }
 
 /// What is encoded next.
@@ -82,6 +89,7 @@ enum SnapshotPosition {
     Response(Index),
     Staged(Index),
     Audit,
+    Versions,
     End,
 }
 
@@ -172,6 +180,7 @@ impl Cursor {
             outputs_before,
             outputs: Vec::new(),
             audit: state.audit.clone(),
+            versions: state.versions.all().cloned().collect(),
         }
     }
 
@@ -183,6 +192,7 @@ impl Cursor {
                 SnapshotPosition::Response(index) => self.take_answers(state, index),
                 SnapshotPosition::Staged(index) => self.take_staged(state, index),
                 SnapshotPosition::Audit => self.take_audit(),
+                SnapshotPosition::Versions => self.take_version(),
                 SnapshotPosition::End => return self.out.last(),
             }
         }
@@ -248,10 +258,17 @@ impl Cursor {
     fn take_audit(&mut self) {
         while self.out.full.is_empty() {
             let Some(entry) = self.audit.pop() else {
-                self.place = SnapshotPosition::End;
+                self.place = SnapshotPosition::Versions;
                 return;
             };
             self.out.push(audit_entry(&entry));
+        }
+    }
+
+    fn take_version(&mut self) {
+        match self.versions.pop_front() {
+            Some(version) => self.out.push(version_entry(&version)),
+            None => self.place = SnapshotPosition::End,
         }
     }
 }
@@ -276,6 +293,7 @@ pub(super) fn entries(state: &State) -> Vec<Vec<u8>> {
     let staged = state.staged.entries(Index(0), state.applied);
     all.extend(staged.map(|(index, part)| staged_entry(index, &part)));
     all.extend(state.audit().map(audit_entry));
+    all.extend(state.versions.all().map(|version| version_entry(version)));
     all
 }
 
@@ -312,7 +330,9 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let header = std::iter::once(Encoder::new().u8(HEADER).put(state).take());
     let counts = Some(state.audit.counts).filter(|counts| *counts != AuditCounts::default());
     let counts = counts.map(|counts| Encoder::new().u8(AUDIT_COUNTS).put(&counts).take());
-    header.chain(counts).chain(names).chain(interruptions).chain(notifications)
+    let pause = state.paused().filter(|pause| pause.until.is_some() || !pause.author.is_empty());
+    let pause = pause.map(|it| Encoder::new().u8(PAUSE).put(&it.until).put(&it.author).take());
+    header.chain(counts).chain(pause).chain(names).chain(interruptions).chain(notifications)
 }
 
 /// The entries of one job, in order.
@@ -341,6 +361,9 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     if !past.revisions.is_empty() {
         emit(out.u8(REVISIONS).put(&past.revisions).take());
     }
+    if let Some(controls) = &past.controls {
+        emit(out.u8(CONTROLS).put(controls).take());
+    }
 }
 
 fn answer_entry(index: Index, answered: &StoredResponse) -> Vec<u8> {
@@ -349,6 +372,10 @@ fn answer_entry(index: Index, answered: &StoredResponse) -> Vec<u8> {
 
 fn audit_entry(entry: &AuditEntry) -> Vec<u8> {
     Encoder::new().u8(AUDIT).put(entry).take()
+}
+
+fn version_entry(version: &FormerVersion) -> Vec<u8> {
+    Encoder::new().u8(VERSION).put(version).take()
 }
 
 fn staged_entry(index: Index, part: &RestorePart) -> Vec<u8> {

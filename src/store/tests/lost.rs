@@ -16,7 +16,7 @@ fn ending_of(world: &World, run: &str) -> Ending {
     let job = world.state.job_or_deleted(JobId(3)).unwrap();
     match job.execution(run_id(run)).unwrap().run.state {
         RunState::Ended(ending) => ending,
-        RunState::Open | RunState::Queued => panic!("{run} is open"),
+        RunState::Open | RunState::Queued(_) => panic!("{run} is open"),
     }
 }
 

@@ -315,7 +315,9 @@ fn the_work_for_a_run_does_not_depend_on_the_number_of_other_nodes() {
                 let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
                 apply(&mut state, Record::Claim(claim));
             }
-            let (_, looks) = counted(|| state.job(job).unwrap().skipped_on(&targets));
+            let (_, looks) = counted(|| {
+                state.admission(state.job(job).unwrap(), (FireTrigger::Manual, &targets), Wall(0))
+            });
             let ending = Ending::decided(FinalState::Succeeded, Reason::Killed, Wall(0));
             let ((), ends) = counted(|| {
                 for &node in &targets[..40] {

@@ -210,7 +210,7 @@ fn a_restore_has_an_entry_for_each_job_that_it_changes() {
         let parts = ["part put a", "part put b off", "part put d", "restore 3 replace"];
         run(&mut world, &[&["put a", "put b", "put c"], &parts[..]].concat());
         let shown = world.state.take_audit_events().into_iter().map(|event| {
-            let AuditEvent { number, entry, before, after } = event;
+            let AuditEvent { number, entry, before, after, .. } = event;
             let (before, after) = (before.map_or("", |_| "<"), after.map_or("", |_| ">"));
             format!("{number} {} {} {before}{after}", entry.action.name(), entry.subject)
         });

@@ -35,6 +35,7 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
                     let restore = if rng.chance(1, 9) { 2 } else { 1 };
                     Record::RestorePart(Box::new(part_of(rng, restore, put)))
                 }
+                1 => Record::Rollback(Box::new(Rollback { to: rng.below(9), put })),
                 _ => Record::JobPut(put),
             }
         }
@@ -49,7 +50,16 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
             let run = if runs.is_empty() { none } else { any(rng, &runs) };
             Record::Operation(any_operation(rng, run))
         }
-        15..50 => claim_of(rng, state, job),
+        15 => {
+            let (job, until) = (job.map_or(JobId(77), |job| job.id), rng.below(2_000) as i64);
+            let deleted = state.deleted_jobs().map(|job| job.id).take(2);
+            Record::Operation(match rng.below(4) {
+                0 => Operation::ClearVersions(deleted.chain([job]).collect()),
+                1 => Operation::Unsilence(job),
+                _ => Operation::Silence(job, Second(until), any_text(rng, 9)),
+            })
+        }
+        16..50 => claim_of(rng, state, job),
         50..70 if state.owed_retries().len() > 0 => retry_of(rng, state),
         50..90 => end_of(rng, state),
         97 if rng.chance(1, 2) => any_record(rng, 19),
@@ -68,7 +78,14 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
 fn put_of(rng: &mut Rng, job: Option<&Job>) -> JobPut {
     JobPut {
         name: format!("job{}", rng.below(12)),
-        spec: any_bytes(rng, 40),
+        spec: match rng.below(3) {
+            0 => any_bytes(rng, 40),
+            _ => {
+                let (lock, kind) =
+                    (["lock=a", "lock=b", "lock=c"], ["", "", "slots=2", "scope=node"]);
+                line_bytes(&[any(rng, &lock), any(rng, &kind)])
+            }
+        },
         timing: JobTiming {
             parent: any(rng, &["", "", "", "job1", "job2"]).into(),
             ..timing(any(rng, &["minute", "hour", "day"]))
@@ -94,7 +111,7 @@ fn claim_of(rng: &mut Rng, state: &State, job: Option<&Job>) -> Record {
     let ahead = 1 - 2 * i64::from(stale);
     let of_job = |&(id, _): &(JobId, Index)| Some(id) == job.map(|job| job.id);
     let parent = state.chained().find(of_job).map(|(_, end)| end);
-    Record::Claim(Claim {
+    let claim = Claim {
         job: job.map_or(JobId(3), |job| job.id),
         version: job.map_or(0, |job| job.version).saturating_sub(stale.into()),
         due: maybe(rng, |rng| mark.plus(ahead * (1 + rng.below(60) as i64))),
@@ -102,7 +119,10 @@ fn claim_of(rng: &mut Rng, state: &State, job: Option<&Job>) -> Record {
         trigger: any(rng, &[FireTrigger::Schedule, FireTrigger::Catchup, FireTrigger::Manual]),
         targets: some_nodes(rng),
         parent,
-    })
+    };
+    let rerun =
+        Claim { trigger: FireTrigger::Rerun, due: Some(mark), parent: None, ..claim.clone() };
+    Record::Claim(if rng.chance(1, 6) { rerun } else { claim })
 }
 
 fn end_of(rng: &mut Rng, state: &State) -> Record {
@@ -114,7 +134,10 @@ fn end_of(rng: &mut Rng, state: &State) -> Record {
         any(rng, &open)
     };
     let end = any(rng, &ENDS);
-    let ending = ending(end, state.applied().0 as i64);
+    let mut ending = ending(end, state.applied().0 as i64);
+    if end == FinalState::Missed && state.is_queued(run) {
+        ending.reason = Some(Reason::Lock(LockMiss::Timeout));
+    }
     Record::Finished(Finished { run, ending, tail: any_bytes(rng, 30) })
 }
 

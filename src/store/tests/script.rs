@@ -25,6 +25,7 @@ impl World {
             "show" => return self.show(JobId(words[1].parse().unwrap())),
             "open" => return runs(self.state.open_runs()),
             "lost" => return runs(self.state.lost_runs()),
+            "locks" => return self.locks(),
             _ => {}
         }
         let record = self.record(&words);
@@ -45,6 +46,7 @@ impl World {
                 format!("killed {job} {}.{}", run.group, run.node.get())
             }
             StateChange::Cleared(job) => format!("cleared {job}"),
+            StateChange::Silenced(job) => format!("silenced {job}"),
             StateChange::Paused => "paused".into(),
             StateChange::Skipped(job) => format!("skipped {job}"),
             StateChange::ClockCorrected => "corrected".into(),
@@ -143,6 +145,7 @@ impl World {
                 clock_era: number("era").map_or(self.state.clock_era(), |era| era as u32),
                 trigger: match number("for") {
                     Some(_) => FireTrigger::Parent,
+                    None if flag("rerun") => FireTrigger::Rerun,
                     None if flag("hand") => FireTrigger::Manual,
                     None => FireTrigger::Schedule,
                 },
@@ -155,6 +158,7 @@ impl World {
                     reason: match value("why") {
                         Some("away") => Some(Reason::Unreachable),
                         Some("late") => Some(Reason::DeadlinePassed),
+                        Some("lock") => Some(Reason::Lock(LockMiss::Timeout)),
                         Some("asked") => Some(Reason::Killed),
                         _ => None,
                     },
@@ -187,6 +191,23 @@ impl World {
         }
     }
 
+    /// The holders of each lock, and the number of its waiters.
+    fn locks(&self) -> String {
+        let shown = |(name, used): (&str, &LockUse)| {
+            let holders =
+                used.holders().map(|(_, run, _)| format!("{}.{} ", run.group, run.node.get()));
+            let waits = |(run, _): &(RunId, _)| {
+                self.state.awaited_lock(*run).is_some_and(|it| it.0 == name)
+            };
+            format!(
+                "{name}: {}+{}",
+                holders.collect::<String>(),
+                self.state.open_runs().filter(waits).count()
+            )
+        };
+        self.state.used_locks().map(shown).collect::<Vec<_>>().join(", ")
+    }
+
     /// A job in one line: `decided_until` as "mark", the counts (succeeded/failed/missed), the
     /// status, and the fires with their runs.
     pub(super) fn show(&self, id: JobId) -> String {
@@ -204,7 +225,7 @@ impl World {
             }
             let state = match run.state {
                 RunState::Open => "open",
-                RunState::Queued => "queued",
+                RunState::Queued(_) => "queued",
                 RunState::Ended(ending) => ending.end.name(),
             };
             write!(out, " {} {state}", run.node.get()).unwrap();

@@ -32,7 +32,7 @@ pub(super) fn newest(job: &Job, range: impl RangeBounds<Second>) -> Option<Secon
     let has_succeeded = |item: &&Shown<'_>| match item {
         Shown::Run(execution) => match execution.run.state {
             RunState::Ended(ending) => ending.end == FinalState::Succeeded,
-            RunState::Open | RunState::Queued => false,
+            RunState::Open | RunState::Queued(_) => false,
         },
         Shown::Skip(..) => false,
     };
@@ -44,7 +44,7 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
     let until = question.until;
     let mut ended = parent.executions().filter_map(|execution| match execution.run.state {
         RunState::Ended(ending) if ending.finished.second() < until => Some((ending, execution)),
-        RunState::Ended(_) | RunState::Open | RunState::Queued => None,
+        RunState::Ended(_) | RunState::Open | RunState::Queued(_) => None,
     });
     let last = ended.by_ref().max_by_key(|(ending, execution)| (ending.finished, execution.id()));
     let (ending, last) = last?;
@@ -95,16 +95,20 @@ impl WhyQuestion<'_> {
         let last =
             runs.iter().max_by_key(|run| (run.run.is_open(), severity(run), run.run.attempt))?;
         let mut explained = match last.run.state {
-            RunState::Open | RunState::Queued => self.open(last),
+            RunState::Open | RunState::Queued(_) => self.open(last),
             RunState::Ended(ending) if ending.end.may_have_started() => {
                 self.ended(&runs, last, &ending)
             }
             RunState::Ended(ending) => {
-                let why = reason::of_run(self.job, group, &ending, Some(&[]));
+                let mut why = reason::of_run(self.job, group, &ending, Some(&[]));
+                if matches!(ending.reason, Some(Reason::Lock(_))) {
+                    why += &self.former_holder(ending.finished);
+                }
                 let slug = match ending.reason {
                     Some(Reason::Overlap) => "overlap",
                     Some(Reason::Unreachable | Reason::NodeRemoved) => "unreachable",
                     Some(Reason::Killed) => "killed",
+                    Some(Reason::Lock(_)) => "lock",
                     _ => "too_late",
                 };
                 let has_succeeded = |run: &&Execution| {
@@ -119,6 +123,7 @@ impl WhyQuestion<'_> {
                 Explained { decided: Some(ending.finished), ..Explained::new(slug, text) }
             }
         };
+        self.add_origin(&mut explained, last);
         explained.executions =
             runs.iter().map(|run| execution_id(self.view.state, run.id())).collect();
         Some(explained)
@@ -146,7 +151,11 @@ impl WhyQuestion<'_> {
         let why = leads.map(|leads| reason::of_waiting(self.view, leads.dispatch, run));
         let why = why.filter(|why| !why.is_empty());
         let why = why.unwrap_or_else(|| format!("{node} is about to start it"));
-        Explained::new("waiting", format!("It was claimed and waits: {why}."))
+        let advice = self.advice_about_holder(run.id()).unwrap_or_default();
+        Explained {
+            advice,
+            ..Explained::new("waiting", format!("It was claimed and waits: {why}."))
+        }
     }
 
     fn ended(&self, runs: &[Execution], last: &Execution, ending: &Ending) -> Explained {
@@ -183,7 +192,11 @@ impl WhyQuestion<'_> {
         let covers = |skip: &Skip| skip.parent.is_none() && skip.first <= due && due <= skip.until;
         let mut skips = self.job.skips().filter(|(.., skip)| covers(skip));
         let (_, wall, skip) = skips.next()?;
-        Some(self.of_skip(due, *wall, skip))
+        let mut explained = self.of_skip(due, *wall, skip);
+        if self.job.was_rerun(due) {
+            explained.text += " It was rerun later, but that run is no longer kept.";
+        }
+        Some(explained)
     }
 
     /// Explains the due time `due` of a skip that was recorded at `wall`.
@@ -194,6 +207,9 @@ impl WhyQuestion<'_> {
             SkipReason::Overlap => ("overlap", format!("It was not started: {clause}.")),
             SkipReason::NoNode => ("no_node", format!("It was not started: {clause}.")),
             SkipReason::Unreachable => ("unreachable", format!("It was not started: {clause}.")),
+            SkipReason::Lock(_) => {
+                ("lock", format!("It was not started: {clause}{}.", self.former_holder(wall)))
+            }
             SkipReason::Lost => ("lost", format!("It may have run: {clause}.")),
             SkipReason::DeadlinePassed | SkipReason::Backlog | SkipReason::Withdrawn => {
                 ("too_late", format!("It was not started: {clause}."))

@@ -62,7 +62,7 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
 }
 
 /// The schedule of a job and its time zone; `None` if one of them can't be read on this node.
-pub(super) fn schedule(view: &ApiView<'_>, timing: &JobTiming) -> Option<(Schedule, Zone)> {
+pub(in crate::api) fn schedule(view: &ApiView<'_>, timing: &JobTiming) -> Option<(Schedule, Zone)> {
     let expression = cron::parse(&timing.schedule).ok()?;
     let zone = view.zones.zone(expression.zone.as_deref().unwrap_or(&timing.timezone))?;
     Some((expression.schedule, zone))

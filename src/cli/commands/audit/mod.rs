@@ -22,6 +22,7 @@ use crate::cli::replace::replace;
 use crate::cron::civil;
 use crate::sys::user;
 use crate::text::{escape_control, quoted};
+use crate::time::Wall;
 use feed::Page;
 
 /// How many entries are shown unless the command line says otherwise, and at most with `--count`.
@@ -255,7 +256,15 @@ fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
         (_, 1) => format!("{request} with {status}"),
         _ => format!("{request} with {status}, {count} more times"),
     };
-    let head = format!("{time}  {caller}  {action}  {object}");
+    let shown = |at: Wall| civil::format_in(at.second(), cx.zone());
+    let details = [
+        entry.rolled_back_to.map(|version| format!(" to version {version}")),
+        entry.scheduled_for.map(|due| format!(" for {}", shown(due))),
+        entry.until.map(|until| format!(" until {}", shown(until))),
+        (!entry.note.is_empty()).then(|| format!(": {}", entry.note)),
+    ];
+    let details: String = details.into_iter().flatten().collect();
+    let head = format!("{time}  {caller}  {action}  {object}{details}");
     let changes = entry.changes.iter().map(|change| format!("\n    {}", key_change(change)));
     head.trim_end().to_owned() + &changes.collect::<String>()
 }

@@ -1216,7 +1216,9 @@ fn damaged_bodies_and_stored_bytes_never_panic() {
             assert_eq!(Spec::from_bytes(&read.canonical), Ok(read.spec), "seed {seed}");
         }
         // If damaged bytes are accepted, they must be the canonical form of another definition.
-        if let Ok(read) = Spec::from_bytes(&bytes) {
+        // A NUL in the note is repaired.
+        let has_nul = bytes.windows(6).any(|escape| escape == br"\u0000");
+        if let Some(read) = Spec::from_bytes(&bytes).ok().filter(|_| !has_nul) {
             assert_eq!(read.to_bytes(), bytes, "seed {seed}");
         }
         Pretty::default().feed(&bytes, &mut Vec::new());

@@ -19,6 +19,7 @@ use crate::time::Wall;
 
 mod addresses;
 mod reports;
+mod silences;
 
 const LAUNCHER: Instance = Instance(5);
 

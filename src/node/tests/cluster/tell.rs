@@ -91,6 +91,7 @@ impl World {
             | Record::EpochStart { .. }
             | Record::Config(_)
             | Record::JobPut(_)
+            | Record::Rollback(_)
             | Record::JobDelete { .. }
             | Record::Keyed(_)
             | Record::Checkpoint { .. }

@@ -133,3 +133,71 @@ fn a_run_that_is_replaced_before_its_order_is_skipped() {
     assert_eq!(polled(&mut leader.dispatch), "");
     leader.claim(20, "finish skipped");
 }
+
+fn locked() -> Spec {
+    Spec { lock: "db".into(), lock_timeout: Duration::from_secs(500), retries: 1, ..spec() }
+}
+
+#[test]
+fn a_run_waits_for_its_lock_until_its_timeout_whoever_leads() {
+    for fails_over in [false, true] {
+        for ends_at in [Some(519), None] {
+            let mut leader = leader(&locked());
+            leader.dispatch.claimed(&leader.state, &Scheduler::default(), leader.job, at(10));
+            assert_eq!(polled(&mut leader.dispatch), "order");
+            leader.claim(20, "");
+            if fails_over {
+                leader.fail_over(300);
+            }
+            leader.dispatch.tick(&leader.state, at(519));
+            assert_eq!(polled(&mut leader.dispatch), "");
+            if let Some(second) = ends_at {
+                let ended = end(leader.run, FinalState::Succeeded, second);
+                assert_eq!(leader.take(ended, second), "settle order", "{fails_over}");
+                assert_eq!(leader.dispatch.queued.next_deadline(), None);
+            }
+            leader.dispatch.tick(&leader.state, at(520));
+            let says = if ends_at.is_none() { "finish missed" } else { "" };
+            assert_eq!(polled(&mut leader.dispatch), says, "{fails_over}");
+        }
+    }
+}
+
+#[test]
+fn a_retry_that_gets_its_lock_early_still_waits_for_its_time() {
+    let mut leader = leader(&locked());
+    leader.dispatch.claimed(&leader.state, &Scheduler::default(), leader.job, at(10));
+    polled(&mut leader.dispatch);
+    let (first, second) = (leader.run, leader.claim(20, ""));
+    let says = leader.take(end(first, FinalState::Failed, 30), 30);
+    assert_eq!(says, "settle retry on 00000001 order");
+    let retry = crate::store::Retry { run: first, node: first.node, not_before: at(50).wall };
+    assert_eq!(leader.take(Record::Retry(retry), 30), "");
+    assert_eq!(leader.take(end(second, FinalState::Succeeded, 40), 40), "settle");
+    leader.dispatch.tick(&leader.state, at(50));
+    assert_eq!(polled(&mut leader.dispatch), "order");
+}
+
+#[test]
+fn a_waiter_on_a_node_that_is_long_away_does_not_keep_the_lock() {
+    let mut leader = leader(&locked());
+    leader.dispatch.claimed(&leader.state, &Scheduler::default(), leader.job, at(10));
+    polled(&mut leader.dispatch);
+    leader.claim(20, "");
+    leader.dispatch.session_ended(leader.run.node, at(30));
+    assert_eq!(leader.take(end(leader.run, FinalState::Lost, 200), 200), "settle");
+    leader.dispatch.tick(&leader.state, at(200));
+    assert_eq!(polled(&mut leader.dispatch), "finish missed");
+}
+
+#[test]
+fn the_lock_timeout_of_a_retry_begins_after_its_delay() {
+    let mut leader = leader(&locked());
+    leader.dispatch.claimed(&leader.state, &Scheduler::default(), leader.job, at(10));
+    let (first, _) = (leader.run, polled(&mut leader.dispatch));
+    leader.claim(20, "");
+    leader.take(end(first, FinalState::Failed, 30), 30);
+    let retry = crate::store::Retry { run: first, node: first.node, not_before: at(50).wall };
+    leader.take(Record::Retry(retry), 30);
+    assert_eq!(leader.dispatch.queued.next_deadline(), Some(at(550).mono));
+}

@@ -1,0 +1,61 @@
+//! Checks that all jobs agree about each lock after a restore.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+use std::rc::Rc;
+
+use super::settle::{CHECKED_AT_ONCE, Pruned};
+use crate::api::jobs::locks::{check_agreement, disagreement};
+use crate::api::{ApiError, ApiView};
+use crate::job::Lock;
+use crate::store::{Job, JobPut};
+
+/// The locks of the jobs of a restore.
+#[derive(Debug, Default)]
+pub(super) struct RestoredLocks {
+    /// Each lock, with the first job that has it.
+    locks: BTreeMap<Rc<str>, (Lock, String)>,
+    /// The stored jobs with a lock that the restore replaces.
+    replaced: BTreeSet<Rc<str>>,
+    /// The last lock that was compared with the stored jobs.
+    checked: Option<Rc<str>>,
+}
+
+impl RestoredLocks {
+    /// Adds a job, which replaces `stored`.
+    ///
+    /// # Errors
+    /// 409 if an earlier job of the restore defines its lock differently.
+    pub(super) fn add(&mut self, put: &JobPut, stored: Option<&Job>) -> Result<(), ApiError> {
+        if let Some(lock) = Lock::of(&put.spec) {
+            let first = || (lock.clone(), put.name.clone());
+            let (other, owner) = self.locks.entry(Rc::clone(&lock.name)).or_insert_with(first);
+            if *other != lock {
+                return Err(disagreement(
+                    (&put.name, &lock),
+                    (&format!("the job \"{owner}\""), other),
+                ));
+            }
+        }
+        let stored = stored.filter(|job| Lock::of(&job.spec).is_some());
+        self.replaced.extend(stored.map(|job| Rc::clone(&job.name)));
+        Ok(())
+    }
+
+    /// Compares the next locks with the stored jobs that stay. Returns whether all are compared.
+    ///
+    /// # Errors
+    /// 409 if such a job defines a lock differently.
+    pub(super) fn step(&mut self, view: &ApiView<'_>, pruned: &Pruned) -> Result<bool, ApiError> {
+        let is_replaced = |job: &Job| {
+            self.replaced.contains(&job.name) || pruned.iter().any(|(name, _)| *name == job.name)
+        };
+        let mut rest =
+            self.locks.range((self.checked.take().map_or(Unbounded, Excluded), Unbounded));
+        for (name, (lock, job)) in rest.by_ref().take(CHECKED_AT_ONCE) {
+            check_agreement(view, (job, lock), &is_replaced)?;
+            self.checked = Some(Rc::clone(name));
+        }
+        Ok(rest.next().is_none())
+    }
+}

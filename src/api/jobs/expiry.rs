@@ -1,0 +1,64 @@
+//! Reads when a pause, a silence or the disabling of a job is to end.
+
+use std::time::Duration;
+
+use serde_json::{Map, Value};
+
+use super::definition::invalid;
+use crate::api::router::params::{ENDS_AFTER, ENDS_AT, Param};
+use crate::api::{ApiError, Call};
+use crate::cron::civil::format_utc;
+use crate::cron::duration;
+use crate::cron::moment::Direction;
+use crate::time::{Second, Wall};
+
+/// How far ahead such an end may be.
+const AHEAD_MAX: Duration = Duration::from_secs(366 * 86_400);
+
+/// Removes `for` and `until` from the keys of a body. Returns the first whole second that is not
+/// before the end that they give; `None` if they give none.
+///
+/// # Errors
+/// 400 if both are given, or if the end is invalid, past, or more than 366 days ahead.
+pub(in crate::api) fn take_end(
+    call: &Call<'_>,
+    keys: &mut Map<String, Value>,
+) -> Result<Option<Second>, ApiError> {
+    let now = call.view.now.wall;
+    let (key, end) = match (take_text(keys, &ENDS_AFTER)?, take_text(keys, &ENDS_AT)?) {
+        (None, None) => return Ok(None),
+        (Some(_), Some(_)) => return Err(invalid("for and until exclude each other")),
+        (Some(text), None) => {
+            let length = duration::parse_with_days(&text).ok_or_else(|| {
+                invalid("must be a duration such as 90m or 2d").in_field(ENDS_AFTER.key)
+            })?;
+            (ENDS_AFTER.key, now + length.min(2 * AHEAD_MAX))
+        }
+        (None, Some(text)) => {
+            let blame = |why: String| invalid(why).in_field(ENDS_AT.key);
+            (ENDS_AT.key, call.parse_moment(&text, (now, Direction::Future), &blame)?.at)
+        }
+    };
+    check_future(key, end, now)?;
+    if end > now + AHEAD_MAX {
+        return Err(invalid("must be at most 366 days ahead").in_field(key));
+    }
+    Ok(Some(end.second_rounded_up()))
+}
+
+/// Refuses an `end`, which is given under `key`, that is not after `now`.
+pub(super) fn check_future(key: &str, end: Wall, now: Wall) -> Result<(), ApiError> {
+    if end > now {
+        return Ok(());
+    }
+    let [end, now] = [end, now].map(|at| format_utc(at.second().wall()));
+    Err(invalid(format!("must end in the future, not at {end}; it is {now}")).in_field(key))
+}
+
+fn take_text(keys: &mut Map<String, Value>, param: &Param) -> Result<Option<String>, ApiError> {
+    match keys.remove(param.key) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text)),
+        Some(_) => Err(invalid("must be a string").in_field(param.key)),
+    }
+}

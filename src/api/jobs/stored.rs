@@ -1,0 +1,20 @@
+//! Reads the stored definition of a job.
+
+use crate::api::error::{ApiError, ErrorCode};
+use crate::job::Spec;
+use crate::job::format::canonical::CanonicalError;
+use crate::store::Job;
+
+/// The definition of `job`.
+///
+/// # Errors
+/// 500 if this version can't read it.
+pub(super) fn stored_spec(job: &Job) -> Result<Spec, ApiError> {
+    let unreadable = |error| ApiError::new(ErrorCode::Bug, unreadable(&error)).of_job(&*job.name);
+    Spec::from_bytes(&job.spec).map_err(unreadable)
+}
+
+/// The error message for a stored definition that this version can't read.
+pub(super) fn unreadable(error: &CanonicalError) -> String {
+    format!("the stored definition {error}")
+}

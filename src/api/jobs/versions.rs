@@ -1,0 +1,188 @@
+//! Routes for the versions of a job: list them, store an earlier one again, or forget them.
+//!
+//! The versions of a name include those of deleted jobs that had this name. A caller with a scope
+//! sees only the versions that are in the scope.
+
+use serde_json::Value;
+
+use super::definition::{known_body, malformed};
+use super::edit::{check_count, check_links, store_as, times};
+use super::stored::{stored_spec, unreadable};
+use crate::api::change::Change;
+use crate::api::error::{ApiError, ErrorCode};
+use crate::api::response::etag::check_version;
+use crate::api::response::paging::Page;
+use crate::api::router::params::VERSION;
+use crate::api::types::JobVersion;
+use crate::api::{
+    ApiAction, ApiView, Call, ChangeLock, Handled, JobStyle, OnApplied, StoredJobResponse, conflict,
+};
+use crate::audit::changes;
+use crate::job::format::canonical::masked;
+use crate::job::{Spec, ValidJob};
+use crate::json::object::ToJson;
+use crate::store::{Job, Operation, Revision, VERSIONS_MAX, Version};
+
+/// Most items in one response.
+const SHOWN_MAX: usize = VERSIONS_MAX + 2;
+
+/// One step in the history of a name.
+enum Step<'a> {
+    Stored(Version),
+    Deleted(&'a Revision),
+}
+
+/// Lists the versions, newest first.
+pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+    let (page, steps) = (Page::of(call, true)?, history(call)?);
+    let mut order: Vec<usize> = (0..steps.len()).collect();
+    if page.descending {
+        order.reverse();
+    }
+    let current = call.view.job_named(call.segment(0)).map(|job| job.version);
+    let item = |at: usize| object(&steps[..=at], current, call.job_style());
+    let shown: Vec<JobVersion> = page.cut(order).into_iter().take(SHOWN_MAX).map(item).collect();
+    let response = call.json(200, shown.to_json());
+    Ok(ApiAction::Now(response.header("X-Total-Count", steps.len().to_string())))
+}
+
+/// Stores an earlier version as a new one. An existing job stays enabled or disabled as it is.
+pub(in crate::api) fn rollback(call: &Call<'_>) -> Handled {
+    let (view, name) = (call.view, call.segment(0));
+    let (wanted, steps) = (wanted_version(call)?, history(call)?);
+    let stored = view.job_named(name);
+    check_version(call, stored)?;
+    let old = stored.and_then(|job| stored_spec(job).ok());
+    let (version, job) = match wanted {
+        Some(number) => named(&steps, number, old.as_ref(), view),
+        None => previous(&steps, old.as_ref(), view),
+    }
+    .map_err(|error| error.of_job(name))?;
+    call.editor().check_name(view, name)?;
+    check_count(view, stored)?;
+    check_links(call, job.spec())?;
+    let times = times(old.as_ref(), job.spec(), view.now.wall.second());
+    let then =
+        StoredJobResponse { status: 200, rolled_back_to: Some(version), ..Default::default() };
+    store_as(call, job, times, then, |put| Change::Rollback { put, to: version })
+}
+
+/// Forgets the former versions, and the deleted jobs of this name.
+pub(in crate::api) fn clear(call: &Call<'_>) -> Handled {
+    let authorize = |job: &Job| Ok(call.editor().change(call.view, job)?.into_inner());
+    let jobs = namesakes(call)?.into_iter().map(authorize).collect::<Result<_, ApiError>>()?;
+    let stored = call.view.job_named(call.segment(0));
+    check_version(call, stored)?;
+    let left = stored.and_then(|job| call.view.state.versions(job).pop()).map(|version| {
+        let current = Some(version.number);
+        object(&[Step::Stored(version)], current, call.job_style())
+    });
+    let response = call.json(200, Vec::from_iter(left).to_json());
+    let (lock, change) = (ChangeLock::Job(call.segment(0).into()), Operation::ClearVersions(jobs));
+    Ok(call.change(lock, Change::Operation(change), OnApplied::Fixed(response)))
+}
+
+/// The jobs that have or had the name in the path, oldest first; at least one.
+fn namesakes<'a>(call: &Call<'a>) -> Result<Vec<&'a Job>, ApiError> {
+    let deleted = call.view.deleted_named(call.segment(0)).filter(|job| job.deletion().is_some());
+    let mut jobs: Vec<&Job> = deleted.collect();
+    match call.job() {
+        Ok(job) => jobs.push(job),
+        Err(unknown) if jobs.is_empty() => return Err(unknown),
+        Err(_) => {}
+    }
+    Ok(jobs)
+}
+
+/// What is kept of the history of the name in the path, oldest first.
+fn history<'a>(call: &Call<'a>) -> Result<Vec<Step<'a>>, ApiError> {
+    let mut steps = Vec::new();
+    for job in namesakes(call)? {
+        let versions = call.view.state.versions(job).into_iter();
+        let visible = versions.filter(|version| call.view.scope.allows_definition(&version.spec));
+        steps.extend(visible.map(Step::Stored).chain(job.deletion().map(Step::Deleted)));
+    }
+    Ok(steps)
+}
+
+/// The definitions among `steps`, newest first.
+fn stored<'s>(steps: &'s [Step<'_>]) -> impl Iterator<Item = &'s Version> {
+    steps.iter().rev().filter_map(|step| match step {
+        Step::Stored(version) => Some(version),
+        Step::Deleted(_) => None,
+    })
+}
+
+/// The object for the last of `steps`. `current` is the version that the job has now.
+fn object(steps: &[Step<'_>], current: Option<u64>, style: JobStyle) -> JobVersion {
+    match steps.last() {
+        Some(Step::Stored(Version { number, stored: time, author, spec })) => {
+            let shown = if style.secrets { (&**spec).into() } else { masked(spec) };
+            let mut definition: Value = serde_json::from_slice(&shown).unwrap_or_default();
+            // Only the canonical form has this key.
+            definition.as_object_mut().map(|keys| keys.remove("sent"));
+            JobVersion {
+                version: *number,
+                time: *time,
+                author: author.to_string().into(),
+                current: current == Some(*number),
+                deleted: false,
+                definition,
+                changes: stored(steps).nth(1).map(|before| changes(&before.spec, spec)),
+            }
+        }
+        Some(Step::Deleted(deletion)) => JobVersion {
+            version: deletion.index.0,
+            time: deletion.until,
+            author: deletion.actor.to_string().into(),
+            deleted: true,
+            ..JobVersion::default()
+        },
+        None => JobVersion::default(),
+    }
+}
+
+/// The `version` in the body; `None` if it has none.
+fn wanted_version(call: &Call<'_>) -> Result<Option<u64>, ApiError> {
+    match known_body(call, &[VERSION])?.remove(VERSION.key) {
+        None | Some(Value::Null) => Ok(None),
+        Some(value) => {
+            let invalid = || malformed("version must be the number of a version".into());
+            value.as_u64().map(Some).ok_or_else(invalid)
+        }
+    }
+}
+
+/// The version `number`, ready to replace the definition `current`.
+fn named(
+    steps: &[Step<'_>],
+    number: u64,
+    current: Option<&Spec>,
+    view: &ApiView<'_>,
+) -> Result<(u64, ValidJob), ApiError> {
+    let Some(version) = stored(steps).find(|version| version.number == number) else {
+        let kept: Vec<String> = stored(steps).map(|version| version.number.to_string()).collect();
+        let kept = crate::text::abridged(&kept, 10);
+        let sentence = format!("the job has no version {number}; these are kept: {kept}");
+        return Err(ApiError::new(ErrorCode::NotFound, sentence));
+    };
+    let spec = Spec::from_bytes(&version.spec)
+        .map_err(|error| ApiError::new(ErrorCode::Bug, unreadable(&error)))?;
+    Ok((number, ValidJob::rolled_back(spec, current, view.now.wall)))
+}
+
+/// The newest version that would change the definition `current`.
+fn previous(
+    steps: &[Step<'_>],
+    current: Option<&Spec>,
+    view: &ApiView<'_>,
+) -> Result<(u64, ValidJob), ApiError> {
+    let readable = stored(steps).filter_map(|version| {
+        let spec = Spec::from_bytes(&version.spec).ok()?;
+        Some((version.number, ValidJob::rolled_back(spec, current, view.now.wall)))
+    });
+    let mut changing = readable.filter(|(_, job)| Some(job.spec()) != current);
+    changing.next().ok_or_else(|| {
+        conflict("no earlier version is kept that differs in more than being disabled")
+    })
+}

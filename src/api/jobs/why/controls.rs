@@ -1,0 +1,70 @@
+//! What an explanation says about reruns, versions, silences and the holders of locks.
+
+use super::{Explained, WhyQuestion};
+use crate::api::runs::holders::holder_name;
+use crate::ident::RunId;
+use crate::job::Lock;
+use crate::run::blocked::advice;
+use crate::store::{Execution, FireTrigger, Job, RunState};
+use crate::time::Wall;
+
+/// Most jobs of a lock, and most runs of each, that are searched for a former holder.
+const SEARCHED_MAX: usize = 200;
+
+impl WhyQuestion<'_> {
+    /// Says that `run` is a rerun, and that the job has had another definition since its claim.
+    pub(super) fn add_origin(&self, explained: &mut Explained, run: &Execution) {
+        let mut origin = String::new();
+        if let Some(due) = run.due.filter(|_| run.trigger == FireTrigger::Rerun) {
+            origin += &format!("The due time {} was rerun. ", self.show(due));
+        }
+        let version = self.view.state.version_at(self.job, run.group);
+        if let Some(version) = version.filter(|&version| version != self.job.version) {
+            origin += &format!("The run has version {version}; the job was changed since. ");
+        }
+        explained.text.insert_str(0, &origin);
+    }
+
+    /// Says that the job is silenced now, or was at the time of the question.
+    pub(super) fn add_silence(&self, explained: &mut Explained, is_latest: bool) {
+        let (job, now) = (self.job, self.view.now.wall);
+        let current = job.silence_at(now).filter(|_| is_latest);
+        let Some(silence) = current.or_else(|| job.silence_at(self.from.wall())) else { return };
+        let [since, until] = [silence.since, silence.until].map(|at| self.show(at.second()));
+        let verb = if now < silence.until { "is" } else { "was" };
+        let note = Some(&silence.note).filter(|note| !note.is_empty());
+        let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
+        let by = &silence.author;
+        let sentence = format!("The job {verb} silenced from {since} to {until}, by {by}{note}. ");
+        explained.text.insert_str(0, &sentence);
+    }
+
+    /// What an operator can do if `run` waits for a lock whose holder is on a failed node.
+    pub(super) fn advice_about_holder(&self, run: RunId) -> Option<String> {
+        let (view, (_, mut holders)) = (self.view, self.view.state.awaited_lock(run)?);
+        let holder = holders.find(|holder| view.has_failed(holder.node))?;
+        view.job_or_deleted(view.state.open_run(holder)?)?;
+        Some(format!(
+            "The holder's node does not respond. {}",
+            advice(view.state, holder.node, Some(holder))
+        ))
+    }
+
+    /// The clause that names a run that had the job's lock at `at`; empty if none is known.
+    pub(super) fn former_holder(&self, at: Wall) -> String {
+        let Some(lock) = Lock::of(&self.job.spec) else { return String::new() };
+        let held = |execution: &Execution| match execution.run.state {
+            RunState::Open => execution.run.not_before.unwrap_or(execution.claimed) <= at,
+            RunState::Ended(ending) => {
+                ending.end.may_have_started() && (ending.started..=ending.finished).contains(&at)
+            }
+            RunState::Queued(_) => false,
+        };
+        let holder = |job: &Job| {
+            let run = job.newest_executions().take(SEARCHED_MAX).find(held)?;
+            Some(holder_name(self.view, Some(job), run.id()))
+        };
+        let found = self.view.state.jobs_with_lock(&lock.name).take(SEARCHED_MAX).find_map(holder);
+        found.map_or(String::new(), |holder| format!("; {} was held by {holder}", lock.name))
+    }
+}

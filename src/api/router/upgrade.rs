@@ -1,0 +1,52 @@
+//! Refuses a request that needs a newer schema than all servers have.
+//!
+//! A leader of this version would refuse the record. An older leader would ignore the keys that it
+//! does not know, and store a job without its lock or disable it for good. So the server that gets
+//! the request checks it before it forwards it.
+
+use serde_json::{Map, Value};
+
+use super::params::{ENDS_AFTER, ENDS_AT};
+use super::route::{BodyKind, Route};
+use crate::api::{ApiError, ApiView, ErrorCode};
+use crate::http::Request;
+use crate::job::Draft;
+use crate::job::format::file;
+use crate::json;
+use crate::store::{CONTROLS_SCHEMA, SCHEMA};
+
+/// # Errors
+/// 503, which names the key that needs the upgrade, if it is not the whole route.
+pub(in crate::api) fn check(
+    view: &ApiView<'_>,
+    route: &Route,
+    request: &Request,
+) -> Result<(), ApiError> {
+    let schema = view.state.schema();
+    // A server that has no state yet does not know the other servers.
+    if schema >= SCHEMA || view.state.member(view.me).is_none() {
+        return Ok(());
+    }
+    let keys = || json::read_body(&request.body).unwrap_or_default();
+    let what = match route.body {
+        _ if route.schema > schema => Some("this request"),
+        BodyKind::Job | BodyKind::JobKeys => job_keys(keys()).key_beyond(schema),
+        BodyKind::Keys(known) if known.contains(&ENDS_AT) && schema < CONTROLS_SCHEMA => {
+            let keys: Map<String, Value> = keys();
+            let is_given = |key: &&str| keys.get(*key).is_some_and(|value| !value.is_null());
+            [ENDS_AFTER.key, ENDS_AT.key].into_iter().find(is_given)
+        }
+        BodyKind::Keys(_) | BodyKind::None | BodyKind::Backup => None,
+    };
+    let Some(what) = what else { return Ok(()) };
+    let sentence =
+        format!("a server of an older version does not know {what}; upgrade all servers first");
+    Err(ApiError::new(ErrorCode::NotUpgraded, sentence))
+}
+
+/// The keys of the job in a body, which may have it as a job file.
+fn job_keys(body: Map<String, Value>) -> Draft {
+    let draft = Draft::of(body);
+    let of_file = draft.file().and_then(|text| file::parse_one(text).ok());
+    of_file.map_or(draft, |job| Draft::of(job.keys))
+}

@@ -1,0 +1,70 @@
+//! The route that lists the jobs that are silenced or disabled: by whom, why, and until when.
+
+use crate::api::index::job_lists::ListQuery;
+use crate::api::response::etag::Responder;
+use crate::api::response::paging::{JobQuery, Page};
+use crate::api::response::search::{self, next_within};
+use crate::api::types::{Suspension, SuspensionKind};
+use crate::api::{ApiView, Call, Handled};
+use crate::ident::JobId;
+use crate::job::format::canonical::disabled_reason;
+use crate::json::object::ToJson;
+use crate::store::{JOBS_MAX, Job, REVISIONS_MAX};
+use crate::time::Second;
+
+/// How many items a response has by default, and at most.
+const SHOWN: usize = 100;
+const SHOWN_MAX: usize = 200;
+
+/// Lists the silenced jobs in the order in which their silences end, then the disabled ones by
+/// name.
+pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+    let (page, responder) = (Page::limited(call, SHOWN, 2 * JOBS_MAX)?, Responder::of(call));
+    let all: Vec<JobId> = call.view.state.silenced_jobs(call.view.now.wall).collect();
+    let (mut unread, mut silenced) = (all.into_iter(), Vec::new());
+    Ok(search::start(call.view, move |view, budget| {
+        while let Some(id) = next_within(budget, &mut unread)? {
+            let job = view.state.job(id).filter(|job| view.scope.contains_within(job, budget));
+            silenced.extend(job.map(|job| job.id));
+        }
+        let disabled = view.overview.list(view, ListQuery::Jobs(JobQuery::disabled()))?;
+        let total = silenced.len() + disabled.len();
+        let (wanted, first) = (page.positions(total), silenced.len());
+        let of_silenced = silenced[wanted.start.min(first)..wanted.end.min(first)].iter();
+        let of_silenced = of_silenced.filter_map(|id| silence(view, view.job(*id)?));
+        let rest = wanted.start.saturating_sub(first)..wanted.end.saturating_sub(first);
+        let of_disabled = disabled.snapshot(rest).filter_map(|(_, id)| view.job(id));
+        let shown = of_silenced.chain(of_disabled.map(|job| disabling(view, job)));
+        Ok(responder.json(shown.take(SHOWN_MAX).collect::<Vec<_>>().to_json(), Some(total)))
+    }))
+}
+
+fn silence<'a>(view: &ApiView<'_>, job: &'a Job) -> Option<Suspension<'a>> {
+    let silence = job.silence_at(view.now.wall)?;
+    Some(Suspension {
+        job: (&*job.name).into(),
+        kind: SuspensionKind::Silenced.into(),
+        since: Some(silence.since),
+        until: Some(silence.until),
+        author: (&*silence.author).into(),
+        note: (&*silence.note).into(),
+    })
+}
+
+fn disabling<'a>(view: &ApiView<'_>, job: &'a Job) -> Suspension<'a> {
+    let revisions = job.revisions();
+    let (since, author) = match revisions.iter().rfind(|revision| !revision.disabled) {
+        Some(enabled) => (Some(enabled.until), enabled.actor.to_string()),
+        None if revisions.len() == REVISIONS_MAX => (None, String::new()),
+        // It has been disabled since it was created.
+        None => (Some(job.created), view.state.creator_of(job).to_string()),
+    };
+    Suspension {
+        job: (&*job.name).into(),
+        kind: SuspensionKind::Disabled.into(),
+        since,
+        until: job.disabled_until().map(Second::wall),
+        author: author.into(),
+        note: disabled_reason(&job.spec).into(),
+    }
+}

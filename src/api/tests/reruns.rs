@@ -1,0 +1,199 @@
+//! Tests of reruns: which due times they repeat, and on which nodes.
+
+use super::why::{at, hourly, pass, world};
+use super::*;
+use crate::api::runs::rerun::RERUNS_MAX;
+use crate::store::Operation;
+use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
+
+/// Claims the due time so many hours after noon on as many nodes as there are `ends`.
+fn fire(world: &mut World, hour: i64, ends: &[FinalState]) {
+    let job = world.state.job_named("a").unwrap();
+    let (job, version, due) = (job.id, job.version, Some(at(60 * hour).second()));
+    let (trigger, targets) = (FireTrigger::Schedule, (1..=ends.len() as u32).map(node).collect());
+    pass(world, 60 * hour);
+    let claim = Claim { job, version, due, clock_era: 0, trigger, targets, parent: None };
+    world.apply(Record::Claim(claim));
+    let group = world.state.applied().0;
+    (1..).zip(ends).for_each(|(on, end)| world.end(group, on, *end, b""));
+}
+
+/// Misses the due times from the hour `first` to the hour `last`.
+fn miss(world: &mut World, first: i64, last: i64) {
+    let job = world.state.job_named("a").unwrap();
+    let (job, after, count) = (job.id, job.decided_until, (last - first + 1) as u32);
+    let [first, until] = [first, last].map(|hour| at(60 * hour).second());
+    let (reason, more) = (SkipReason::WindowPassed, false);
+    pass(world, 60 * last + 1);
+    let skip = Skip { job, clock_era: 0, after, until, first, count, more, reason, parent: None };
+    world.apply(Record::Skip(skip));
+}
+
+/// The hours after noon of the due times that `rerun --since` would repeat.
+fn planned(world: &mut World, query: &str) -> Vec<i64> {
+    let plan = world.body(&format!("GET /v1/jobs/a/rerun{query}"), 200);
+    let plan: types::RerunPlan = serde_json::from_value(plan).unwrap();
+    plan.due_times.iter().map(|due| due.scheduled_for.ms_since(NOON) / 3_600_000).collect()
+}
+
+/// Reruns what `target` names, and returns the group and the nodes of the new runs.
+fn rerun(world: &mut World, target: &str) -> (u64, Vec<u32>) {
+    world.talk(&[(&format!("POST /v1/jobs/a/{target}"), "200")]);
+    let fire = world.state.job_named("a").unwrap().open_reruns().last().unwrap();
+    (fire.group.0, fire.runs.iter().map(|run| run.node.get()).collect())
+}
+
+#[test]
+fn only_due_times_that_failed_or_were_missed_are_planned_until_they_succeed() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    for (hour, end) in [(1, Failed), (2, Succeeded), (3, Killed), (4, Lost), (5, TimedOut)] {
+        fire(&mut world, hour, &[end]);
+    }
+    miss(&mut world, 6, 8);
+    assert_eq!(planned(&mut world, ""), [1, 5, 6, 7, 8]);
+    assert_eq!(planned(&mut world, "?since=17:00&until=19:00"), [5, 6, 7]);
+    world.talk(&[("GET /v1/jobs/a/rerun", "200 | ~ \"lost\":1 | ~ \"complete_since\":null")]);
+    let [(first, _), (second, _)] =
+        ["13:00", "19:00"].map(|at| rerun(&mut world, &format!("rerun?at={at}")));
+    assert_eq!(planned(&mut world, ""), [5, 6, 8], "open reruns are not started twice");
+    world.talk(&[
+        ("POST /v1/jobs/a/rerun?at=19:00", "409 | ~ is still open"),
+        (
+            &format!("GET /v1/jobs/a/executions/{second}-n1-1"),
+            r#"200 | ~ queued | ~ "trigger":"rerun" | ~ "scheduled_for":"2026-06-01T19:00:00Z""#,
+        ),
+    ]);
+    world.end(first, 1, Succeeded, b"");
+    world.end(second, 1, Failed, b"");
+    assert_eq!(planned(&mut world, ""), [5, 6, 7, 8]);
+    world.talk(&[
+        (
+            "GET /v1/jobs/a/why?at=13:00",
+            "200 | ~ The due time 2026-06-01 13:00 was rerun. | ~ succeeded",
+        ),
+        ("GET /v1/audit?action=rerun", "200 | X-Total-Count: 2"),
+        ("POST /v1/jobs/a/rerun?at=13:00", "409 | ~ has succeeded"),
+        ("POST /v1/jobs/a/rerun?at=13:30", "404 | ~ no due time 2026-06-01T13:30:00Z"),
+        ("POST /v1/jobs/a/rerun", "400 | ~ \"parameter\":\"at\""),
+        ("POST /v1/jobs/a/executions/15-skip/rerun", "409 | ~ rerun them by time"),
+        ("POST /v1/jobs/a/executions/99-n1-1/rerun", "404"),
+        ("GET /v1/jobs/a/rerun?snice=1h", "400"),
+        ("PATCH /v1/jobs/a\n\n{\"idempotent\":true}", "201"),
+    ]);
+    assert_eq!(planned(&mut world, ""), [4, 5, 6, 7, 8]);
+    assert_eq!(world.state.job_named("a").unwrap().decided_until, at(8 * 60).second());
+}
+
+#[test]
+fn a_missed_due_time_is_not_planned_again_when_the_history_has_dropped_its_rerun() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","keep":1"#), "201")]);
+    fire(&mut world, 1, &[Failed]);
+    miss(&mut world, 2, 4);
+    for at in ["14:00", "15:00"] {
+        let (group, _) = rerun(&mut world, &format!("rerun?at={at}"));
+        world.end(group, 1, Succeeded, b"");
+    }
+    assert_eq!(planned(&mut world, ""), [4]);
+    world.talk(&[("GET /v1/jobs/a/rerun", "200 | ~ \"complete_since\":\"2026-06-01T16:01:00Z\"")]);
+}
+
+/// Skips in a row share one entry, whatever has happened between them.
+#[test]
+fn the_due_times_of_a_skip_are_those_that_the_job_had() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    miss(&mut world, 1, 2);
+    for (minutes, request) in [(150, "jobs/a/disable"), (210, "jobs/a/enable"), (270, "pause")] {
+        pass(&mut world, minutes);
+        world.talk(&[(&format!("POST /v1/{request}"), "200")]);
+        if request.ends_with("enable") {
+            miss(&mut world, 4, 4);
+        }
+    }
+    pass(&mut world, 330);
+    world.apply(Record::Operation(Operation::Unpause));
+    pass(&mut world, 345);
+    world.talk(&[("PATCH /v1/jobs/a\n\n{\"schedule\":\"0 */2 * * *\"}", "201")]);
+    miss(&mut world, 6, 10);
+    assert_eq!(world.state.job_named("a").unwrap().skips().count(), 1);
+    assert_eq!(planned(&mut world, ""), [1, 2, 4, 6, 8, 10]);
+}
+
+#[test]
+fn a_rerun_leaves_out_the_nodes_on_which_the_due_time_has_succeeded() {
+    let mut world = world();
+    for number in [2, 3] {
+        let other = member(number, &format!("n{number}"));
+        world.apply(Record::Node(Member { server: false, ..other }));
+    }
+    world.talk(&[(&hourly(""), "201")]);
+    fire(&mut world, 1, &[Succeeded, Failed, Failed]);
+    let (group, nodes) = rerun(&mut world, "executions/7-n2-1/rerun");
+    assert_eq!(nodes, [2, 3]);
+    world.end(group, 2, Succeeded, b"");
+    world.end(group, 3, Failed, b"");
+    let (group, nodes) = rerun(&mut world, "rerun?at=13:00");
+    assert_eq!(nodes, [3]);
+    world.end(group, 3, Succeeded, b"");
+    assert_eq!(planned(&mut world, ""), [0; 0]);
+    assert_eq!(rerun(&mut world, "executions/7-n1-1/rerun").1, [1]);
+
+    world.talk(&[(&hourly(r#","run_on":"any""#), "201")]);
+    let job = world.state.job_named("a").unwrap();
+    let (job, version, due) = (job.id, job.version, Some(at(120).second()));
+    let (trigger, targets) = (FireTrigger::Schedule, vec![node(2)]);
+    pass(&mut world, 120);
+    world.apply(Record::Claim(Claim {
+        job,
+        version,
+        due,
+        clock_era: 0,
+        trigger,
+        targets,
+        parent: None,
+    }));
+    world.end(world.state.applied().0, 2, Failed, b"");
+    assert_eq!(rerun(&mut world, "rerun?at=14:00").1, [1], "only n1 can be reached");
+}
+
+#[test]
+fn a_rerun_needs_force_in_a_pause_and_beside_a_lost_run_that_may_be_alive() {
+    let mut world = world();
+    world.talk(&[(&put("a", ""), "201"), ("POST /v1/jobs/a", "200 | X-Execution-Group: 5")]);
+    world.talk(&[("POST /v1/jobs/a/executions/5-n1-1/rerun", "409 | ~ is still open")]);
+    let run = RunId { group: Index(5), node: node(1), attempt: 1 };
+    let ending = Ending::decided(Lost, store::Reason::Forgotten, NOON);
+    world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+    world.talk(&[
+        ("POST /v1/jobs/a/executions/5-n1-1/rerun", "409 | ~ may still be running | ~ force"),
+        ("POST /v1/jobs/a/executions/5-n1-1/rerun?force", "200 | X-Execution-Group: 7"),
+    ]);
+    world.end(7, 1, Failed, b"");
+    world.talk(&[
+        ("POST /v1/pause", "200"),
+        ("POST /v1/jobs/a/executions/7-n1-1/rerun", "409 | ~ \"code\":\"paused\""),
+        ("POST /v1/jobs/a/executions/7-n1-1/rerun?force\nIdempotency-Key: k", "200"),
+        (
+            "POST /v1/jobs/a/executions/7-n1-1/rerun?force\nIdempotency-Key: k",
+            "200 | X-Execution-Group: 10",
+        ),
+    ]);
+}
+
+#[test]
+fn the_open_reruns_of_a_job_are_limited() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    miss(&mut world, 1, RERUNS_MAX as i64 + 1);
+    let time = |hour| crate::cron::civil::format_utc(at(60 * hour));
+    world.talk(&[("GET /v1/jobs/a/rerun", "200 | ~ \"more\":true")]);
+    for hour in planned(&mut world, "") {
+        rerun(&mut world, &format!("rerun?at={}", time(hour)));
+    }
+    world.talk(&[
+        ("GET /v1/jobs/a/rerun", "200 | ~ \"due_times\":[] | ~ \"more\":true"),
+        (&format!("POST /v1/jobs/a/rerun?at={}", time(RERUNS_MAX as i64 + 1)), "409 | ~ the limit"),
+    ]);
+}

@@ -1,0 +1,130 @@
+//! Tests of the history of a job's definition, and of rollbacks.
+
+use serde_json::json;
+
+use super::why::world;
+use super::*;
+
+fn rollback(version: &str) -> String {
+    format!("POST /v1/jobs/a/rollback\n\n{{\"version\":{version}}}")
+}
+
+fn patch(keys: &str) -> String {
+    format!("PATCH /v1/jobs/a\n\n{{{keys}}}")
+}
+
+#[test]
+fn each_version_has_its_author_its_definition_and_its_changes_without_secrets() {
+    let mut world = world();
+    world.talk(&[
+        (&put("a", r#""env":{"PW":"one"}"#), "201"),
+        ("POST /v1/jobs/a/run", "200 | X-Execution-Group: 5"),
+        (&patch(r#""command":"false","env":{"PW":"two"}"#), "201"),
+        ("GET /v1/jobs/a/executions", "200 | ~ \"job_version\":4"),
+        ("GET /v1/jobs/a/why", "200 | ~ The run has version 4; the job was changed since."),
+        ("DELETE /v1/jobs/a", "200"),
+        ("GET /v1/jobs/a/versions?_start=1&_end=2", "200 | X-Total-Count: 3 | ~ two | ! \"one"),
+        ("GET /v1/jobs/b/versions", "404"),
+    ]);
+    world.peer = peer(Some(Role::Read));
+    let list = world.body("GET /v1/jobs/a/versions", 200);
+    let shown =
+        |key: &str| json!(list.as_array().unwrap().iter().map(|it| &it[key]).collect::<Vec<_>>());
+    assert_eq!(
+        (shown("version"), shown("author")),
+        (json!([7, 6, 4]), json!(["test", "test", "test"]))
+    );
+    assert_eq!(shown("deleted"), json!([true, false, false]));
+    let changes = json!([
+        {"key": "command", "old": "true", "new": "false"},
+        {"key": "env.PW", "old": "********", "new": "********"},
+    ]);
+    assert_eq!(shown("changes"), json!([null, changes, null]));
+    assert_eq!(list[2]["definition"]["env"], json!({"PW": "********"}));
+}
+
+#[test]
+fn a_rollback_stores_an_earlier_definition_as_a_new_version() {
+    world().talk(&[
+        (&put("a", r#""env":{"PW":"one"}"#), "201"),
+        (&rollback("null"), "409 | ~ no earlier version"),
+        (&patch(r#""command":"bad","env":null,"schedule":"@hourly""#), "201 | ~ \"version\":5"),
+        ("POST /v1/jobs/a/disable\n\n{\"reason\":\"oops\"}", "200 | ~ \"version\":6"),
+        ("POST /v1/jobs/a/rollback?dry-run", "200 | X-Rolled-Back-To: 4 | ~ \"version\":6"),
+        ("POST /v1/jobs/a/rollback\nIf-Match: 5", "412"),
+        (
+            "POST /v1/jobs/a/rollback",
+            "200 | X-Rolled-Back-To: 4 | ~ \"version\":7 | ~ \"command\":\"true\" | ~ one | \
+             ~ \"disabled\":true | ~ oops | ~ stays disabled",
+        ),
+        (&rollback("4"), "200 | X-Unchanged: true"),
+        ("POST /v1/jobs/a/enable", "200 | ~ \"next\":null"),
+        (&rollback("6"), "200 | ~ \"disabled\":false | ~ \"next\":\"2026-06-01T13:00:00Z\""),
+        ("GET /v1/audit?action=rollback", "200 | X-Total-Count: 2"),
+        (&rollback("3"), "404 | ~ no version 3; these are kept: 9, 8, 7, 6, 5, 4"),
+        (&rollback("\"4\""), "400 | ~ must be the number"),
+        ("POST /v1/jobs/a/rollback\n\n{\"verison\":4}", "400 | ~ takes version, not"),
+        ("GET /v1/jobs/a", "200 | ~ \"version\":9"),
+    ]);
+}
+
+#[test]
+fn a_rollback_creates_a_deleted_job_again_if_it_can_be_stored_today() {
+    world().talk(&[
+        (&put("parent", ""), "201"),
+        (&put("a", r#""parent_job":"parent","lock":"db""#), "201"),
+        ("DELETE /v1/jobs/a", "200"),
+        ("DELETE /v1/jobs/parent", "200"),
+        ("POST /v1/jobs/a/rollback", "400 | ~ \"field\":\"parent_job\""),
+        ("POST /v1/jobs/parent/rollback", "200 | X-Rolled-Back-To: 4"),
+        (&put("b", r#""lock":"db","lock_slots":2"#), "201"),
+        ("POST /v1/jobs/a/rollback", "409 | ~ \"field\":\"lock_slots\""),
+        ("DELETE /v1/jobs/b", "200"),
+        ("POST /v1/jobs/a/rollback", "200 | ~ \"parent_job\":\"parent\""),
+        ("GET /v1/jobs/a/versions", "200 | X-Total-Count: 3 | ~ \"changes\":[]"),
+        ("DELETE /v1/jobs/a/versions", "200 | ~ \"current\":true"),
+        ("GET /v1/jobs/a/versions", "200 | X-Total-Count: 1"),
+        ("DELETE /v1/jobs/b/versions", "200 | = []"),
+        ("POST /v1/jobs/b/rollback", "404"),
+        ("GET /v1/audit?action=clear_versions&job=b", "200 | X-Total-Count: 1"),
+    ]);
+}
+
+#[test]
+fn a_rollback_needs_the_rights_for_the_earlier_definition() {
+    let mut world = world();
+    world.host.any_writer.push("ann".into());
+    world.talk(&[
+        (&put("a", r#""run_as_user":"root","note":"of root""#), "201"),
+        (&put("a", r#""run_as_user":"ann""#), "201"),
+    ]);
+    world.peer = peer(Some(Role::Write));
+    world.talk(&[(&rollback("4"), "403 | ~ needs the role admin")]);
+    world.peer.scope = Scope::default().with_user("ann").unwrap();
+    world.talk(&[
+        ("GET /v1/jobs/a/versions", "200 | X-Total-Count: 1 | ! root"),
+        (&rollback("4"), "404"),
+        (&rollback("null"), "409"),
+    ]);
+}
+
+#[test]
+fn a_cluster_with_an_older_server_refuses_what_that_one_would_ignore() {
+    let mut world = World::new();
+    world.talk(&[(&put("a", r#""lock":"","disabled_until":null,"lock_slots":1"#), "201")]);
+    for is_leader in [true, false] {
+        world.established = is_leader;
+        for (request, what) in [
+            (&*put("b", r#""LOCK":"db""#), "lock"),
+            (&patch(r#""disabled":true,"disabled_until":"2h""#), "disabled_until"),
+            ("PUT /v1/jobs/b\n\n{\"file\":\"[b]\\nlock = db\\n\"}", "lock"),
+            ("POST /v1/jobs/a/disable\n\n{\"for\":\"1h\"}", "for"),
+            ("POST /v1/pause\n\n{\"until\":\"13:00\"}", "until"),
+            ("POST /v1/jobs/a/silence\n\n{\"for\":\"1h\"}", "this request"),
+            ("POST /v1/jobs/a/rollback", "this request"),
+            ("POST /v1/jobs/a/rerun?at=1h", "this request"),
+        ] {
+            world.talk(&[(request, &format!("503 | ~ not_upgraded | ~ does not know {what};"))]);
+        }
+    }
+}

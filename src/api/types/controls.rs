@@ -1,0 +1,105 @@
+//! The responses about versions, reruns, suspensions and locks.
+
+use serde_json::Value;
+
+use super::keyword::keywords;
+use super::{ExecutionState, JsonStr, Keyword};
+use crate::audit::KeyChange;
+use crate::json::object::json_struct;
+use crate::time::Wall;
+
+json_struct! {
+    /// One version of a job, or its deletion.
+    pub struct JobVersion {
+        /// The number of the version. Numbers increase, but not by one.
+        pub version: u64,
+        /// When it was stored.
+        pub time: Wall,
+        /// Who stored it; empty if that is no longer known.
+        pub author: JsonStr<'static>,
+        /// Whether the job has this version now.
+        pub current: bool,
+        /// Whether this is the deletion of the job, which has no definition.
+        pub deleted: bool,
+        /// The keys of the job that do not have their default value.
+        pub definition: Value,
+        /// How it differs from the version before it, with secrets masked; null if none is kept.
+        pub changes: Option<Vec<KeyChange>>,
+    }
+
+    /// The due times of a job that have failed or were missed, and have not succeeded since.
+    pub struct RerunPlan {
+        /// The oldest of them, as many as can be rerun now.
+        pub due_times: Vec<FailedDueTime>,
+        /// Whether there are further ones.
+        pub more: bool,
+        /// How many reruns of one job may be open.
+        pub limit: usize,
+        /// How many due times are left out because they are lost, and may have succeeded.
+        pub lost: u64,
+        /// If the history has dropped failed runs: the time from which it is complete.
+        pub complete_since: Option<Wall>,
+    }
+
+    /// A due time that can be rerun.
+    pub struct FailedDueTime {
+        /// The due time.
+        pub scheduled_for: Wall,
+        /// How its last run has ended.
+        pub state: Keyword<ExecutionState>,
+        /// The id of that execution.
+        pub execution_id: JsonStr<'static>,
+    }
+
+    /// A job that is disabled or silenced.
+    pub struct Suspension<'a> {
+        /// The name of the job.
+        pub job: JsonStr<'a>,
+        /// disabled or silenced.
+        pub kind: Keyword<SuspensionKind>,
+        /// When it began; null if that is no longer known.
+        pub since: Option<Wall>,
+        /// When it ends; null if it does not end by itself.
+        pub until: Option<Wall>,
+        /// Who requested it; empty if that is no longer known.
+        pub author: JsonStr<'a>,
+        /// Why.
+        pub note: JsonStr<'a>,
+    }
+
+    /// A lock that is held.
+    pub struct HeldLock<'a> {
+        /// The name of the lock.
+        pub name: JsonStr<'a>,
+        /// cluster or node.
+        pub scope: JsonStr<'a>,
+        /// The node whose lock this is; null for a lock of the cluster.
+        pub node: Option<JsonStr<'a>>,
+        /// How many runs may hold it at once.
+        pub slots: u16,
+        /// The runs that hold it, oldest first.
+        pub holders: Vec<LockHolder<'a>>,
+        /// How many runs wait for it.
+        pub waiting: usize,
+    }
+
+    /// A run that holds a lock.
+    pub struct LockHolder<'a> {
+        /// The name of its job.
+        pub job: JsonStr<'a>,
+        /// The id of the execution.
+        pub run: JsonStr<'a>,
+        /// The name of its node.
+        pub node: JsonStr<'a>,
+    }
+}
+
+keywords! {
+    /// What an operator has suspended.
+    pub enum SuspensionKind {
+        /// The schedule.
+        Disabled = "disabled",
+        /// The notifications.
+        Silenced = "silenced",
+    }
+}

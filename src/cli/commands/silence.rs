@@ -1,0 +1,83 @@
+//! The commands that silence jobs and end their silence, and the options `--for` and `--until`.
+
+use std::process::ExitCode;
+
+use serde_json::{Map, Value};
+
+use super::selection;
+use crate::api::types::Job;
+use crate::cli::client::failure::Failure;
+use crate::cli::client::{Request, in_path, job_path, read_json};
+use crate::cli::context::Context;
+use crate::cron::civil;
+use crate::time::Wall;
+
+pub(in crate::cli) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    if !cx.line.has("for") && !cx.line.has("until") {
+        return Err(Failure::usage("silence needs --for DURATION or --until TIME"));
+    }
+    let names = selection::names(&selection::to_change(cx)?);
+    let note = cx.line.option("reason").map(|reason| ("note".to_owned(), reason.into()));
+    let ending = Ending::of(cx, note.into_iter().collect())?;
+    let request = |name: &str| ending.request(&format!("{}/silence", job_path(name)));
+    selection::check_all(cx, &names, request)?;
+    for name in &names {
+        let job: Job = cx.client.fetch(request(name)).map_err(|failure| failure.about(name))?;
+        let until = until(cx, job.totals.silence.map(|silence| silence.until));
+        let name = &job.name;
+        cx.report(&format!("{name} is silenced{until}"), &format!("silence {name}{until}"))?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(in crate::cli) fn unsilence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let names = selection::names(&selection::to_change(cx)?);
+    cx.client.require_upgrade("unsilence")?;
+    let request = |name: &str| Request::post(&format!("{}/unsilence", job_path(name)));
+    selection::check_all(cx, &names, request)?;
+    for name in &names {
+        let response = cx.client.send(request(name)).map_err(|failure| failure.about(name))?;
+        let was_silenced = response.field("X-Unchanged").is_none();
+        let name = read_json::<Job>(response)?.name;
+        if was_silenced {
+            cx.report(
+                &format!("{name} is no longer silenced"),
+                &format!("end the silence of {name}"),
+            )?;
+        } else {
+            cx.report(&format!("{name} was not silenced"), &format!("not change {name}"))?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The body and the query of a request for something that `--for` or `--until` may end.
+pub(super) struct Ending {
+    body: Value,
+    query: String,
+}
+
+impl Ending {
+    /// Adds the options to the other `keys` of the body.
+    ///
+    /// # Errors
+    /// If one of them is given, and a server would ignore it.
+    pub(super) fn of(cx: &Context<'_>, mut keys: Map<String, Value>) -> Result<Self, Failure> {
+        for option in ["for", "until"] {
+            let Some(value) = cx.line.option(option) else { continue };
+            cx.client.require_upgrade(&format!("{} --{option}", cx.line.command.name))?;
+            keys.insert(option.into(), value.into());
+        }
+        let zone = cx.line.has("until").then(|| format!("?timezone={}", in_path(cx.zone().name())));
+        Ok(Self { body: keys.into(), query: zone.unwrap_or_default() })
+    }
+
+    pub(super) fn request(&self, path: &str) -> Request {
+        Request::post(&format!("{path}{}", self.query)).json(&self.body)
+    }
+}
+
+/// ` until` and the local time of `end`; empty if there is none.
+pub(super) fn until(cx: &Context<'_>, end: Option<Wall>) -> String {
+    end.map_or(String::new(), |end| format!(" until {}", civil::format_in(end.second(), cx.zone())))
+}

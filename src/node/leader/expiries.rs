@@ -1,0 +1,157 @@
+//! Ends a pause, and enables jobs, when the time has come that an operator has set.
+//!
+//! These times are in the state, so a new leader finds them. The due times from then on are owed
+//! even if the record is late, and are caught up as after any outage.
+
+use super::Leader;
+use crate::ident::JobId;
+use crate::job::Spec;
+use crate::node::effect::Level;
+use crate::node::{BY_SCHEDULER, Core};
+use crate::store::{Facts, Job, JobPut, Operation, Record};
+use crate::time::Second;
+
+/// Most jobs that one turn looks at.
+const ENABLED_AT_ONCE: usize = 256;
+
+impl Leader {
+    /// Appends the records for what has expired.
+    pub(in crate::node) fn end_expired(&mut self, core: &mut Core) {
+        let now = core.now.wall.second();
+        if !core.may_decide() || self.is_restoring() {
+            return;
+        }
+        let jobs = self.disabled_jobs(core).take_while(|&(until, _)| until <= now);
+        for (until, id) in jobs.take(ENABLED_AT_ONCE).collect::<Vec<_>>() {
+            self.enable(core, id, until);
+        }
+        if pause_end(core).is_some_and(|until| until <= now) && core.may_unpause() {
+            core.append(Record::Operation(Operation::Unpause), BY_SCHEDULER);
+            core.log(Level::Info, "the pause has ended", Vec::new());
+        }
+    }
+
+    /// When [`Leader::end_expired`] must be called. What has expired already waits for records or
+    /// for the scheduler, which both cause another turn.
+    pub(in crate::node) fn expiry_alarm(&self, core: &Core) -> Option<Second> {
+        let now = core.now.wall.second();
+        let job = self.disabled_jobs(core).next().map(|(until, _)| until);
+        [job, pause_end(core)].into_iter().flatten().filter(|&until| until > now).min()
+    }
+
+    fn disabled_jobs<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = (Second, JobId)> + 'a {
+        let is_readable = |job: &Job| !self.unreadable.contains(&(job.id, job.version));
+        core.state
+            .disabled_for_a_time()
+            .filter(move |&(_, id)| core.state.job(id).is_some_and(is_readable))
+    }
+
+    fn enable(&mut self, core: &mut Core, id: JobId, until: Second) {
+        let job = core.state.job(id).filter(|_| core.log.is_settled(id, &core.state));
+        let Some(job) = job else { return };
+        let fields = vec![("job", job.name.to_string())];
+        let Some(mut record) = enabling(job, until) else {
+            self.unreadable.insert((id, job.version));
+            let message = "a job stays disabled: its stored definition cannot be read";
+            return core.log(Level::Error, message, fields);
+        };
+        // A run that is ending may delete an ephemeral job, which the record would create again.
+        if !core.log.delays(&record, &core.state) {
+            core.keep_decided_due_times(&mut record);
+            core.append(record, BY_SCHEDULER);
+            core.log(Level::Info, "a job is enabled, because its disabled_until has come", fields);
+        }
+    }
+}
+
+fn pause_end(core: &Core) -> Option<Second> {
+    core.state.paused()?.until
+}
+
+/// The record that enables `job` from `until` on; `None` if its definition can't be read.
+fn enabling(job: &Job, until: Second) -> Option<Record> {
+    let stored = Spec::from_bytes(&job.spec).ok()?;
+    let spec =
+        Spec { disabled: false, disabled_reason: String::new(), disabled_until: None, ..stored };
+    Some(Record::JobPut(JobPut {
+        name: job.name.to_string(),
+        spec: spec.to_bytes(),
+        timing: (*job.timing).clone(),
+        facts: Facts { disabled: false, ..job.facts },
+        mark: Some(job.mark_after_disabling(until)),
+        anchor: None,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::Method;
+    use crate::job::Catchup;
+    use crate::node::testing::{ask, at, every_second, node_after, records_of, sync};
+    use crate::node::{Input, Node};
+    use crate::store::{Member, SCHEMA};
+
+    fn records(spec: &Spec) -> Vec<Record> {
+        let mut records = records_of(spec);
+        let Record::Node(me) = records[2].clone() else { panic!("a registration") };
+        records[2] = Record::Node(Member { schema: SCHEMA, ..me });
+        records
+    }
+
+    /// The due times that have run, in seconds after the start.
+    fn fired(node: &Node) -> Vec<i64> {
+        let job = node.state().job_named("a").unwrap();
+        job.executions().filter_map(|run| Some(run.due? - at(0).wall.second())).collect()
+    }
+
+    #[test]
+    fn the_due_times_from_the_end_on_run_even_if_the_leader_is_late() {
+        for path in ["/v1/jobs/a/disable", "/v1/pause"] {
+            for ticks in [&[3, 4, 5, 6, 7, 8][..], &[8]] {
+                let mut node =
+                    node_after(records(&Spec { catchup: Catchup::All, ..every_second() }), 0);
+                sync(&mut node);
+                node.handle(Input::Tick, at(2));
+                sync(&mut node);
+                ask(&mut node, Method::Post, path, r#"{"for":"4s"}"#);
+                assert_eq!(sync(&mut node)[0].status, 200, "{path}");
+                for &second in ticks {
+                    node.handle(Input::Tick, at(second));
+                    sync(&mut node);
+                    assert!(second != 5 || node.poll_alarm() == Some(at(6).wall), "{path}");
+                }
+                assert_eq!(fired(&node), [1, 2, 6, 7, 8], "{path} {ticks:?}");
+                let by_itself = node.state().audit().filter(|entry| entry.actor == BY_SCHEDULER);
+                assert_eq!(by_itself.count(), 1, "{path} {ticks:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_new_leader_enables_more_jobs_than_one_turn_does_and_names_an_unreadable_one() {
+        let until = Some(at(3).wall);
+        let spec =
+            Spec { disabled: true, disabled_until: until, catchup: Catchup::All, ..every_second() };
+        let mut records = records(&spec);
+        let Some(Record::JobPut(first)) = records.pop() else { panic!("a job") };
+        let first = JobPut { facts: Facts { disabled: true, ..first.facts }, ..first };
+        let broken = String::from_utf8_lossy(&first.spec).replace('}', ",\"newer\":1}").into();
+        records.push(Record::JobPut(JobPut {
+            name: "broken".into(),
+            spec: broken,
+            ..first.clone()
+        }));
+        let manual = Spec { schedule: "@manually".into(), ..spec };
+        records.extend((0..ENABLED_AT_ONCE).map(|number| {
+            let (name, timing) = (format!("j{number}"), crate::schedule::timing(&manual));
+            Record::JobPut(JobPut { name, spec: manual.to_bytes(), timing, ..first.clone() })
+        }));
+        records.push(Record::JobPut(first));
+        let mut node = node_after(records, 5);
+        sync(&mut node);
+        let disabled = node.state().jobs().filter(|job| job.facts.disabled);
+        assert_eq!(disabled.map(|job| &*job.name).collect::<Vec<_>>(), ["broken"]);
+        assert_eq!(fired(&node), [3, 4, 5]);
+    }
+}

@@ -1,0 +1,77 @@
+//! What recipients are told during a silence, and after it.
+
+use super::*;
+use crate::job::NotificationKind::{Failure, Recovery, Success};
+use FinalState::{Failed, Succeeded};
+
+impl Office {
+    fn silence(&mut self, seconds: i64) {
+        let job = self.node.state().job_named("a").expect("it exists").id;
+        let until = at(self.second + seconds).wall.second();
+        self.append(Record::Operation(Operation::Silence(job, until, String::new())));
+    }
+}
+
+#[test]
+fn a_silence_holds_back_trouble_and_what_outlasts_it_is_told_once() {
+    let (failures, both) = (&[Failure][..], &[Failure, Recovery][..]);
+    for (on, each_run, before, during, wanted) in [
+        (failures, false, Succeeded, &[Failed, Failed][..], ["", "", "failure"]),
+        (both, false, Succeeded, &[Failed, Succeeded], ["", "", ""]),
+        (failures, false, Failed, &[Failed], ["failure", "", "failure"]),
+        (both, false, Failed, &[Failed], ["failure", "resolved", "failure"]),
+        (both, false, Failed, &[Succeeded], ["failure", "resolved", ""]),
+        (&[Failure, Success], true, Succeeded, &[Succeeded, Failed], ["success", "", "failure"]),
+    ] {
+        for restarts in [false, true] {
+            let mut spec = job("a");
+            (spec.notify[0].on, spec.notify[0].each_run) = (on.into(), each_run);
+            let mut office = Office::new(&[spec]);
+            let phase = |office: &mut Office, seconds| {
+                if restarts {
+                    office.restart(office.journal.len());
+                }
+                office.wait(seconds);
+                office.events().join(" ")
+            };
+            office.run("a", before);
+            let first = phase(&mut office, 100);
+            office.silence(300);
+            for end in during {
+                office.wait(1);
+                office.run("a", *end);
+            }
+            let told = [first, phase(&mut office, 290), phase(&mut office, 500)];
+            assert_eq!(told, wanted, "{on:?} {before:?} {during:?} {restarts}");
+        }
+    }
+}
+
+#[test]
+fn people_who_know_of_a_failure_hear_of_the_recovery_during_a_silence() {
+    let rule = NotificationRule { mail: "ann".into(), ..NotificationRule::default() };
+    let mut office = Office::new(&[Spec { notify: vec![rule], ..job("a") }]);
+    office.run("a", Failed);
+    office.wait(100);
+    office.silence(300);
+    office.wait(100);
+    assert_eq!(office.sent.len(), 1);
+    office.run("a", Succeeded);
+    office.wait(100);
+    let [_, last] = &office.sent[..] else { panic!("two mails are wanted") };
+    assert!(last.text.contains("Subject: [recovered] a"), "{}", last.text);
+}
+
+#[test]
+fn a_silence_also_holds_back_missed_due_times_and_can_end_early() {
+    let mut office = Office::new(&[job("a")]);
+    office.silence(3_600);
+    office.miss("a");
+    office.run("a", Failed);
+    office.wait(100);
+    assert_eq!(office.events(), [""; 0]);
+    let job = office.node.state().job_named("a").expect("it exists").id;
+    office.append(Record::Operation(Operation::Unsilence(job)));
+    office.wait(100);
+    assert_eq!(office.events(), ["failure"]);
+}
