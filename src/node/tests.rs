@@ -10,6 +10,7 @@ mod jobs;
 mod launcher;
 mod oracle;
 mod shipping;
+mod slots;
 mod turns;
 mod world;
 

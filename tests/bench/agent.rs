@@ -5,7 +5,7 @@
 //! `cargo bench --bench agent [-- [--runs N] [single] [thousand] [idle] [posts] [large]
 //! [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
-//! [tls] [handshakes] [audit]]`
+//! [tls] [handshakes] [audit] [locks]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
@@ -17,6 +17,7 @@ mod idle;
 mod large;
 mod lateness;
 mod load;
+mod locks;
 mod numbers;
 mod output;
 mod posts;
@@ -28,30 +29,6 @@ mod tls;
 use std::path::Path;
 
 const RUNS: usize = 3;
-const NAMES: &[&str] = &[
-    "single",
-    "thousand",
-    "idle",
-    "posts",
-    "large",
-    "snapshot",
-    "disk",
-    "restore",
-    "output",
-    "sustained",
-    "asked",
-    "noisy",
-    "strangers",
-    "pages",
-    "nginx",
-    "scraped",
-    "stalls",
-    "failover",
-    "workers",
-    "tls",
-    "handshakes",
-    "audit",
-];
 
 fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -61,74 +38,33 @@ fn main() {
     }
     let runs = args.iter().position(|arg| arg == "--runs").and_then(|at| args.get(at + 1));
     let runs = runs.map_or(RUNS, |runs| runs.parse().expect("--runs takes a number"));
-    let any = args.iter().any(|arg| NAMES.contains(&arg.as_str()));
-    let wanted = |name: &str| !any || args.iter().any(|arg| arg == name);
-
     let tools = lateness::Tools::compile(Path::new(env!("CARGO_TARGET_TMPDIR")));
-    if wanted("idle") {
-        idle::measure(runs);
-    }
-    if wanted("single") {
-        lateness::measure(&tools, lateness::SINGLE, runs);
-    }
-    if wanted("thousand") {
-        lateness::measure(&tools, lateness::THOUSAND, runs);
-    }
-    if wanted("posts") {
-        posts::measure_all(Path::new(env!("CARGO_TARGET_TMPDIR")), runs);
-    }
-    if wanted("large") {
-        large::measure(runs);
-    }
-    if wanted("snapshot") {
-        large::snapshot(&tools, runs);
-    }
-    if wanted("disk") {
-        large::disk(runs);
-    }
-    if wanted("restore") {
-        large::restore(runs);
-    }
-    if wanted("output") {
-        output::measure(runs);
-    }
-    if wanted("sustained") {
-        load::sustained(&tools, runs);
-    }
-    if wanted("asked") {
-        load::asked(runs);
-    }
-    if wanted("noisy") {
-        load::noisy(&tools, runs);
-    }
-    if wanted("strangers") {
-        strangers::measure(&tools, runs);
-    }
-    if wanted("pages") {
-        reads::pages();
-    }
-    if wanted("nginx") {
-        reads::beside_nginx(runs);
-    }
-    if wanted("scraped") {
-        load::scraped(runs);
-    }
-    if wanted("stalls") {
-        stalls::measure(runs);
-    }
-    if wanted("audit") {
-        audit::measure(runs);
-    }
-    if wanted("failover") {
-        cluster::failover();
-    }
-    if wanted("workers") {
-        cluster::workers(&tools, runs);
-    }
-    if wanted("tls") {
-        tls::beside_nginx(runs);
-    }
-    if wanted("handshakes") {
-        tls::stalled(&tools, runs);
-    }
+    let all: &[(&str, &dyn Fn())] = &[
+        ("idle", &|| idle::measure(runs)),
+        ("single", &|| lateness::measure(&tools, lateness::SINGLE, runs)),
+        ("thousand", &|| lateness::measure(&tools, lateness::THOUSAND, runs)),
+        ("posts", &|| posts::measure_all(Path::new(env!("CARGO_TARGET_TMPDIR")), runs)),
+        ("large", &|| large::measure(runs)),
+        ("snapshot", &|| large::snapshot(&tools, runs)),
+        ("disk", &|| large::disk(runs)),
+        ("restore", &|| large::restore(runs)),
+        ("output", &|| output::measure(runs)),
+        ("sustained", &|| load::sustained(&tools, runs)),
+        ("asked", &|| load::asked(runs)),
+        ("noisy", &|| load::noisy(&tools, runs)),
+        ("strangers", &|| strangers::measure(&tools, runs)),
+        ("pages", &reads::pages),
+        ("nginx", &|| reads::beside_nginx(runs)),
+        ("scraped", &|| load::scraped(runs)),
+        ("stalls", &|| stalls::measure(runs)),
+        ("audit", &|| audit::measure(runs)),
+        ("failover", &cluster::failover),
+        ("workers", &|| cluster::workers(&tools, runs)),
+        ("tls", &|| tls::beside_nginx(runs)),
+        ("handshakes", &|| tls::stalled(&tools, runs)),
+        ("locks", &|| locks::measure(&tools, runs)),
+    ];
+    let is_named = |name: &str| args.iter().any(|arg| arg == name);
+    let any = all.iter().any(|(name, _)| is_named(name));
+    all.iter().filter(|(name, _)| !any || is_named(name)).for_each(|(_, measure)| measure());
 }

@@ -155,6 +155,46 @@ fn servers_of_two_versions_run_each_due_time_once() {
     audit(&unix, &jobs, &seen, Losses::None);
 }
 
+/// An older leader would ignore the keys that it does not know.
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn locks_and_suspensions_are_refused_until_all_servers_are_upgraded() {
+    let mut cluster = Cluster::found();
+    cluster.replace(0, Version::This, false);
+    cluster.replace(1, Version::This, false);
+    let client = cluster.agents[0].unix();
+    let job = json!({"name": "a", "schedule": "@manually", "timezone": "UTC", "command": "true"});
+    let mut locked = job.clone();
+    locked["lock"] = "database".into();
+    let requests = [
+        ("/v1/jobs", locked, 201),
+        ("/v1/jobs/a/silence", json!({"for": "1h"}), 200),
+        ("/v1/jobs/a/disable", json!({"for": "1h"}), 200),
+        ("/v1/jobs/a/rollback", json!({}), 200),
+        ("/v1/pause", json!({"for": "1h"}), 200),
+    ];
+    for leader in [2, 1, 0] {
+        cluster.transfer_to(leader);
+        let store = || (client.post("/v1/jobs", &job).status == 201).then_some(());
+        wait_until(AGAIN_WITHIN, "the job is stored", store);
+        let before = client.get("/v1/jobs/a").json();
+        let rerun = ("/v1/jobs/a/rerun?at=12:00", json!({}), 404);
+        for (path, body, _) in requests.iter().chain([&rerun]) {
+            let refusal = client.post(path, body).expect(503).text();
+            assert!(refusal.contains("upgrade all servers first"), "{path}: {refusal}");
+        }
+        assert_eq!(client.get("/v1/jobs/a").json(), before);
+    }
+    cluster.replace(2, Version::This, false);
+    for (path, body, status) in requests {
+        wait_until(AGAIN_WITHIN, path, || {
+            (client.post(path, &body).status == status).then_some(())
+        });
+    }
+    // The version from before the upgrade is back.
+    assert_eq!(client.get("/v1/jobs/a").json()["lock"], "");
+}
+
 /// The first released version does not know the messages with which a restore is passed on.
 #[test]
 #[ignore = "needs the released program: make compat"]

@@ -1,6 +1,6 @@
 //! Runs a cluster of real agents while they are killed, paused and partitioned. The jobs write
-//! witness files, which must agree with the history: no due time starts twice, and none is lost
-//! without a record.
+//! witness files, which must agree with the history: no due time starts twice, none is lost
+//! without a record, and no lock has more holders than slots.
 //!
 //! `SOAK_SECONDS` says how long faults are injected. `SURVIVAL_SEED` repeats the same faults, but
 //! not the timing of the processes.
@@ -15,6 +15,7 @@ mod common;
 #[path = "../survival/jobs.rs"]
 mod jobs;
 mod ledger;
+mod locks;
 mod network;
 #[path = "../survival/observer.rs"]
 #[allow(dead_code, reason = "the trial of one node uses the rest")]
@@ -24,6 +25,7 @@ use bellwether::rng::Rng;
 use common::{Agent, Client, Seed, leader_of, make_key, pass, say, wait_until};
 use jobs::{BY_HAND, by_hand, every_second, is_busy};
 use ledger::Ledger;
+use locks::SharedLock;
 use network::Network;
 use std::fs;
 use std::path::Path;
@@ -75,6 +77,7 @@ struct Soak<'a> {
     agents: Vec<Agent>,
     servers: Vec<Client>,
     ledger: Ledger,
+    locks: [SharedLock; 2],
     began: Instant,
 }
 
@@ -109,10 +112,12 @@ impl<'a> Soak<'a> {
             }
         }
         jobs.push(by_hand(home));
-        for job in &jobs {
-            servers[0].post("/v1/jobs", &job.definition).expect(201);
+        let locks = [1, 2].map(|slots| SharedLock::new(slots, home));
+        let definitions = jobs.iter().map(|job| job.definition.clone());
+        for job in definitions.chain(locks.iter().flat_map(SharedLock::jobs)) {
+            servers[0].post("/v1/jobs", job).expect(201);
         }
-        Self { network, agents, servers, ledger: Ledger::new(jobs), began: Instant::now() }
+        Self { network, agents, servers, ledger: Ledger::new(jobs), locks, began: Instant::now() }
     }
 
     /// Injects one or two faults and ends them, while a user starts runs through the servers.
@@ -163,19 +168,20 @@ impl<'a> Soak<'a> {
 
     /// A cluster that starts nothing would break no other rule.
     fn wait_until_jobs_run(&mut self) {
-        let length = |job: &audit::Job| fs::metadata(&job.witness).map_or(0, |file| file.len());
-        for (job, before) in
-            self.ledger.scheduled().map(|job| (job, length(job))).collect::<Vec<_>>()
-        {
-            let what = format!("{} runs again", job.name);
-            wait_until(RECOVERS_WITHIN, &what, || (length(job) > before).then_some(()));
+        let length = |witness| fs::metadata(witness).map_or(0, |file| file.len());
+        let witnesses = self.ledger.scheduled().map(|job| &job.witness);
+        let witnesses = witnesses.chain(self.locks.iter().map(|lock| &lock.witness));
+        for (witness, before) in witnesses.map(|it| (it, length(it))).collect::<Vec<_>>() {
+            let what = format!("{} grows again", witness.display());
+            wait_until(RECOVERS_WITHIN, &what, || (length(witness) > before).then_some(()));
         }
         self.agents.iter_mut().for_each(Agent::wait_until_ready_on_socket);
     }
 
     fn end(mut self) {
-        for job in self.ledger.scheduled() {
-            let path = format!("/v1/jobs/{}/disable", job.name);
+        let jobs = self.ledger.scheduled().map(|job| job.definition.clone());
+        for job in jobs.chain(self.locks.iter().flat_map(SharedLock::jobs)) {
+            let path = format!("/v1/jobs/{}/disable", job["name"].as_str().expect("a name"));
             wait_until(RECOVERS_WITHIN, "a job is disabled", || {
                 (self.servers[0].post(&path, "").status == 200).then_some(())
             });
@@ -184,6 +190,7 @@ impl<'a> Soak<'a> {
         wait_until(RECOVERS_WITHIN, "every run has ended", is_idle);
         self.ledger.read(&self.servers);
         say(&self.ledger.summary());
+        self.locks.iter().for_each(|lock| say(&lock.check()));
         let wrong = self.ledger.faults();
         let few: Vec<&String> = wrong.iter().take(60).collect();
         assert!(wrong.is_empty(), "{} things are wrong: {few:#?}", wrong.len());

@@ -8,6 +8,7 @@
 mod audit;
 mod choices;
 mod clients;
+mod controls;
 mod crowd;
 mod failovers;
 mod health;
@@ -109,6 +110,7 @@ struct Seen {
     records: usize,
     spawns: u64,
     delivered: usize,
+    handovers: usize,
     answers: std::collections::BTreeMap<u16, u64>,
     counts: super::oracle::Counts,
 }
@@ -121,6 +123,7 @@ impl Seen {
         self.records += world.watch.committed.len();
         self.spawns += world.watch.spawns;
         self.delivered += world.delivered();
+        self.handovers += world.watch.oracle.slots.handovers();
         for (&status, &count) in &world.clients.answers {
             *self.answers.entry(status).or_default() += count;
         }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::launcher::{Launcher, Launchers};
+use super::slots::Slots;
 use super::turns::{Admission, Turns};
 use crate::cron::{self, JobTraits, Schedule, Zone};
 use crate::exec::order::{EndCause, ExitStatus, ListedRun as Known};
@@ -17,7 +18,7 @@ use crate::job::spec::RETRY_WAIT_MAX;
 use crate::job::{Concurrency, Spec};
 use crate::store::{
     CHAINED_MAX, Claim, Ending, Entry, FinalState, Finished, FireTrigger, Job, JobPut, Member,
-    Operation, Reason, Record, Restored, Retry, SetBack, Skip, State, StateChange,
+    Operation, Queue, Reason, Record, Restored, Retry, SetBack, Skip, State, StateChange,
 };
 use crate::time::{Second, Wall};
 
@@ -49,6 +50,7 @@ pub(super) struct Oracle {
     /// Runs that a user wants to end.
     killed: BTreeSet<RunId>,
     turns: Turns,
+    pub(super) slots: Slots,
     pub(super) counts: Counts,
 }
 
@@ -85,6 +87,9 @@ pub(super) struct Counts {
     pub(super) replaced: u64,
     /// Histories that were cleared.
     pub(super) cleared: u64,
+    pub(super) reruns: u64,
+    /// Jobs that were enabled, and pauses that were ended, because their time had come.
+    pub(super) expiries: u64,
 }
 
 impl Counts {
@@ -110,6 +115,8 @@ impl Counts {
         self.queued += other.queued;
         self.replaced += other.replaced;
         self.cleared += other.cleared;
+        self.reruns += other.reruns;
+        self.expiries += other.expiries;
     }
 }
 
@@ -129,6 +136,7 @@ impl Oracle {
             schedules: BTreeMap::new(),
             killed: BTreeSet::new(),
             turns: Turns::default(),
+            slots: Slots::default(),
             counts: Counts::default(),
         }
     }
@@ -140,6 +148,13 @@ impl Oracle {
             Record::Keyed(keyed) => keyed.record,
             record => record,
         };
+        let record = match record {
+            Record::Rollback(rollback) => Record::JobPut(rollback.put),
+            record => record,
+        };
+        // A pause that ends by itself leaves the due times from its end on to be decided.
+        let expiry = self.state.paused().and_then(|pause| pause.until);
+        let paused_until = expiry.map_or(wall.second(), |end| wall.second().min(end.plus(-1)));
         let before = match &record {
             Record::Claim(claim) => self.state.job(claim.job).cloned(),
             Record::Skip(skip) => self.state.job(skip.job).cloned(),
@@ -153,8 +168,7 @@ impl Oracle {
         let meant = self.meant(&record);
         if let Record::Operation(Operation::Unpause) = &record {
             let all: Vec<Job> = self.state.jobs().cloned().collect();
-            let owed =
-                all.iter().find_map(|job| self.owes(job).filter(|&due| due <= wall.second()));
+            let owed = all.iter().find_map(|job| self.owes(job).filter(|&due| due <= paused_until));
             assert_eq!(owed, None, "what was due before a pause is decided before it ends");
         }
         let marks = |state: &State| -> Vec<(JobId, Second)> {
@@ -176,6 +190,7 @@ impl Oracle {
         if let StateChange::Completed(job, ..) = change {
             marks_before.retain(|(id, _)| *id != job);
         }
+        self.slots.check(&self.state, wall);
         // With a large state, each comparison takes long.
         let size = self.state.jobs().len() + self.state.members().len();
         if size < 100 || index.0.is_multiple_of(64) {
@@ -245,6 +260,7 @@ impl Oracle {
             (Record::ClockSetBack(set_back), _) => self.set_back(set_back),
             (Record::HistoryCleared(job), _) => self.cleared(*job),
             (Record::JobDelete { .. }, _) => self.killed.extend(meant.iter().map(|(run, _)| run)),
+            (Record::Operation(Operation::Unpause), _) => self.unpaused(paused_until, wall),
             (Record::Operation(operation), _) => self.operate(operation, &meant, wall),
             _ => {}
         }
@@ -297,7 +313,7 @@ impl Oracle {
             Operation::Kill(run) => {
                 self.killed.insert(*run);
                 self.owed.remove(run);
-                if self.turns.is_queued(*run) {
+                if self.was_queued(*run) {
                     let ending = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
                     self.ended.insert(*run, ending);
                 }
@@ -305,7 +321,7 @@ impl Oracle {
             Operation::Remove(node) => {
                 assert_eq!(self.state.member(*node), None);
                 for &(run, job) in meant {
-                    let is_queued = self.turns.is_queued(run);
+                    let is_queued = self.was_queued(run);
                     let end = if is_queued { FinalState::Missed } else { FinalState::Lost };
                     self.counts.lost += u64::from(!is_queued);
                     let ending = Ending::decided(end, Reason::NodeRemoved, wall);
@@ -314,37 +330,47 @@ impl Oracle {
                     self.owe((job, run), end, wall);
                 }
             }
-            Operation::Unpause => {
-                let floor = wall.second();
-                let is_raised = self.state.jobs().all(|job| job.decided_until >= floor);
-                assert!(is_raised, "due times in a pause are not caught up");
-            }
             Operation::Drain(..)
             | Operation::Pause(_)
             | Operation::PauseUntil(..)
+            | Operation::Unpause
             | Operation::Silence(..)
             | Operation::Unsilence(_)
             | Operation::ClearVersions(_) => {}
         }
     }
 
+    /// Checks that the due times up to `last` are decided.
+    fn unpaused(&mut self, last: Second, wall: Wall) {
+        self.counts.operations += 1;
+        self.counts.expiries += u64::from(last < wall.second());
+        let is_raised = self.state.jobs().all(|job| job.decided_until >= last);
+        assert!(is_raised, "due times in a pause are not caught up");
+    }
+
+    /// Whether `run` waited for its place or its lock before this record.
+    fn was_queued(&self, run: RunId) -> bool {
+        self.turns.is_queued(run) || self.slots.was_waiting(run)
+    }
+
     /// Whether `run` may start: it is the first attempt of its target or follows a failed one, and
     /// it is not queued.
     pub(super) fn has_begun(&self, run: RunId) -> bool {
         let is_first = run.attempt == 1 || self.retried.values().any(|&next| next == run);
-        is_first && !self.turns.is_queued(run)
+        is_first && !self.turns.is_queued(run) && !self.slots.is_waiting(run)
     }
 
     /// When a run that was queued could start.
     pub(super) fn left_queue(&self, run: RunId) -> Option<Wall> {
-        self.turns.started(run)
+        self.slots.granted(run).or(self.turns.started(run))
     }
 
     /// Checks which runs of a new fire may start, wait or are skipped.
     fn admit(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
         let spec = &self.claimed[&index];
         let owes = |run| self.owed.contains_key(&run);
-        let admission = self.turns.claim(claim.job, spec, index, &claim.targets, &owes);
+        let waits = |run| self.slots.was_waiting(run);
+        let admission = self.turns.claim((claim, index), spec, &owes, &waits);
         let Admission { skipped, dropped, given_up, replaced } = admission;
         for run in dropped {
             let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
@@ -384,13 +410,15 @@ impl Oracle {
                 let is_over = self.ended.contains_key(&run) && !self.owed.contains_key(&run);
                 (!is_over).then_some(run)
             };
-            for run in self.turns.settle(id, spec.as_ref(), &newest, wall) {
+            let waits = |run| self.slots.was_waiting(run);
+            for run in self.turns.settle(id, spec.as_ref(), &newest, &waits, wall) {
                 let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
                 self.ended.insert(run, ending);
             }
             let job = self.state.job_or_deleted(id);
             let open = job.into_iter().flat_map(Job::open_runs);
-            let queued: Vec<RunId> = open.filter(|&run| self.state.is_queued(run)).collect();
+            let is_queued = |&run: &RunId| self.state.queue_of(run) == Some(Queue::Job);
+            let queued: Vec<RunId> = open.filter(is_queued).collect();
             assert_eq!(queued, self.turns.queued(id), "{id}: runs wait for earlier ones only");
             self.counts.queued += match change {
                 StateChange::Claimed(_, group) => {
@@ -463,7 +491,8 @@ impl Oracle {
             let owed = self.chained.remove(&(job.id, end));
             assert!(owed.is_some(), "{}: no fire is expected after the end at {end}", job.name);
         }
-        let Some(due) = claim.due else { return };
+        self.counts.reruns += u64::from(claim.trigger == FireTrigger::Rerun);
+        let Some(due) = claim.due.filter(|_| claim.trigger != FireTrigger::Rerun) else { return };
         assert!(!job.facts.disabled, "a disabled job is not claimed");
         let spec = Spec::from_bytes(&job.spec).unwrap();
         let expected = self.next(job, &spec, job.decided_until);
@@ -638,7 +667,7 @@ impl Oracle {
             // The end of a parent's run may have been recorded after the decisions for the edit.
             let mut owed = self.chained.keys().filter(|(id, _)| *id == job.id).count() as u64;
             if spec.concurrency == Concurrency::Forbid {
-                owed += self.turns.queued(job.id).len() as u64;
+                owed += self.turns.skippable(job.id) as u64;
             }
             let missed = self.state.job(job.id).expect("it is there").counts().missed_count;
             let what = "a fire after another job is counted as missed when it is given up";
@@ -649,6 +678,14 @@ impl Oracle {
             return;
         };
         assert!(moves, "{}: other edits leave the mark", put.name);
+        let expiry = old.disabled_until.map(|until| until.second_rounded_up().plus(-1));
+        if let Some(last) = expiry.filter(|_| mark < expected) {
+            self.counts.expiries += 1;
+            let expected = last.max(job.updated.second()).max(job.decided_until);
+            let is_start = spec.starts_at.is_some_and(|_| mark == start);
+            assert!(mark == expected || is_start, "{}: it is owed from its expiry", put.name);
+            return;
+        }
         assert!(mark >= expected, "{}: nothing is owed from before an edit", put.name);
         assert!(mark == expected || mark == job.decided_until);
         let owed = self.owes(job).filter(|&due| due <= now);

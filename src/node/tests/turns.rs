@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::ident::{Index, JobId, NodeId, RunId};
 use crate::job::{Concurrency, Spec};
+use crate::store::{Claim, FireTrigger};
 use crate::time::Wall;
 
 /// The unfinished targets of a job's fires, in order of claim.
@@ -15,6 +16,7 @@ struct Target {
     /// The newest attempt.
     run: RunId,
     is_queued: bool,
+    is_rerun: bool,
 }
 
 /// What a new fire does to runs of its job.
@@ -37,25 +39,27 @@ pub(super) struct Turns {
 }
 
 impl Turns {
-    /// Adds the fire `group`. `owes` says whether a failed run needs a retry.
+    /// Adds the fire `group`. `owes` says whether a failed run needs a retry, and `waits` whether a
+    /// run waits for its lock.
     pub(super) fn claim(
         &mut self,
-        job: JobId,
+        (claim, group): (&Claim, Index),
         spec: &Spec,
-        group: Index,
-        nodes: &[NodeId],
         owes: &dyn Fn(RunId) -> bool,
+        waits: &dyn Fn(RunId) -> bool,
     ) -> Admission {
-        let targets = self.jobs.entry(job).or_default();
+        let (targets, nodes) = (self.jobs.entry(claim.job).or_default(), &claim.targets);
         let (mut new, mut admission) = (Vec::new(), Admission::default());
+        let is_rerun = claim.trigger == FireTrigger::Rerun;
         for other in targets.clone() {
             let meets =
                 |&node: &NodeId| overlap(spec, RunId { group, node, attempt: 1 }, other.run);
-            if spec.concurrency != Concurrency::Replace || !nodes.iter().any(meets) {
+            let replaces = spec.concurrency == Concurrency::Replace && !is_rerun;
+            if !replaces || other.is_rerun || !nodes.iter().any(meets) {
                 continue;
             }
             let list = match () {
-                () if other.is_queued => &mut admission.dropped,
+                () if other.is_queued || waits(other.run) => &mut admission.dropped,
                 () if owes(other.run) => &mut admission.given_up,
                 () => {
                     admission.replaced.push(other.run);
@@ -65,25 +69,29 @@ impl Turns {
             list.push(other.run);
             targets.retain(|target| target.run != other.run);
         }
+        let first_rerun = targets.iter().find(|other| other.is_rerun).map(|other| other.run.group);
         for &node in nodes {
             let run = RunId { group, node, attempt: 1 };
             let others = targets.iter().filter(|other| overlap(spec, run, other.run));
+            let others =
+                others.filter(|other| !other.is_rerun || Some(other.run.group) == first_rerun);
             let mut queued: Vec<Index> = others
                 .clone()
-                .filter(|other| other.is_queued)
+                .filter(|other| other.is_queued && !other.is_rerun)
                 .map(|other| other.run.group)
                 .collect();
             queued.dedup();
             let is_free = others.count() == 0;
-            match spec.concurrency {
-                Concurrency::Allow => new.push(Target { run, is_queued: false }),
-                _ if is_free => new.push(Target { run, is_queued: false }),
-                Concurrency::Queue if queued.len() as u64 >= spec.queue_max => {}
-                Concurrency::Queue | Concurrency::Replace => {
-                    new.push(Target { run, is_queued: true });
-                }
-                Concurrency::Forbid => {}
-            }
+            let is_queued = match spec.concurrency {
+                _ if is_rerun && first_rerun.is_some() => true,
+                Concurrency::Allow => false,
+                _ if is_free => false,
+                _ if is_rerun => true,
+                Concurrency::Queue if queued.len() as u64 >= spec.queue_max => continue,
+                Concurrency::Queue | Concurrency::Replace => true,
+                Concurrency::Forbid => continue,
+            };
+            new.push(Target { run, is_queued, is_rerun });
         }
         admission.skipped = nodes.len() - new.len();
         targets.extend(new);
@@ -98,6 +106,7 @@ impl Turns {
         job: JobId,
         spec: Option<&Spec>,
         newest: &dyn Fn(RunId) -> Option<RunId>,
+        waits: &dyn Fn(RunId) -> bool,
         wall: Wall,
     ) -> Vec<RunId> {
         let Some(mut targets) = self.jobs.remove(&job) else { return Vec::new() };
@@ -108,16 +117,19 @@ impl Turns {
             }
             None => false,
         });
-        let mut skipped = Vec::new();
-        if spec.is_none_or(|spec| spec.concurrency == Concurrency::Forbid) {
-            skipped.extend(targets.extract_if(.., |target| target.is_queued).map(|one| one.run));
-        }
+        let is_skipped = |target: &mut Target| match spec.map(|spec| spec.concurrency) {
+            None => target.is_queued || waits(target.run),
+            Some(policy) => policy == Concurrency::Forbid && target.is_queued && !target.is_rerun,
+        };
+        let skipped = targets.extract_if(.., is_skipped).map(|one| one.run).collect();
         while let Some(spec) = spec {
             let holds = |own: &Target, other: &Target| {
-                own.run.group != other.run.group
-                    && !other.is_queued
-                    && overlap(spec, own.run, other.run)
-                    && spec.concurrency != Concurrency::Allow
+                let is_earlier = own.is_rerun && other.is_rerun && other.run.group < own.run.group;
+                is_earlier
+                    || own.run.group != other.run.group
+                        && !other.is_queued
+                        && overlap(spec, own.run, other.run)
+                        && spec.concurrency != Concurrency::Allow
             };
             let is_next =
                 |own: &Target| own.is_queued && !targets.iter().any(|other| holds(own, other));
@@ -146,6 +158,12 @@ impl Turns {
         let mut queued: Vec<RunId> = queued.map(|target| target.run).collect();
         queued.sort_unstable();
         queued
+    }
+
+    /// How many runs of a job `concurrency` would skip if it forbade overlaps.
+    pub(super) fn skippable(&self, job: JobId) -> usize {
+        let targets = self.jobs.get(&job).into_iter().flatten();
+        targets.filter(|target| target.is_queued && !target.is_rerun).count()
     }
 
     /// When a run that was queued could start.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::jobs::random_job;
+use super::controls;
 use super::world::World;
 use crate::api::{Caller, Role};
 use crate::http::{Body, Headers, Method, Request, Response};
@@ -55,6 +56,8 @@ pub(super) struct Clients {
     /// field is the time of the next action.
     operator: Rng,
     pub(super) operator_at: u64,
+    /// Whether the clients also use locks, reruns, rollbacks and suspensions.
+    pub(super) uses_controls: bool,
 }
 
 impl Clients {
@@ -67,6 +70,7 @@ impl Clients {
         Self {
             operator,
             operator_at,
+            uses_controls: false,
             rng,
             asked: BTreeMap::new(),
             again: BTreeMap::new(),
@@ -90,6 +94,9 @@ impl Clients {
         let name = NAMES[rng.below(5) as usize];
         let path = format!("/v1/jobs/{name}");
         let (method, path, body) = match rng.below(16) {
+            0..=5 if self.uses_controls => {
+                (Method::Post, "/v1/jobs".into(), controls::job_with_lock(rng, name, wall))
+            }
             0..=5 => (Method::Post, "/v1/jobs".into(), random_job(rng, name, wall)),
             6 => (Method::Patch, path, format!(r#"{{"keep":{}}}"#, rng.below(4))),
             7 if rng.chance(1, 2) => (Method::Delete, path, String::new()),
@@ -136,11 +143,24 @@ impl World {
         self.operate(asked, method, path);
     }
 
+    /// Lets the operator repeat a run, undo a change or suspend something.
+    fn control(&mut self) {
+        let rng = &mut self.clients.operator;
+        self.clients.operator_at = self.t + 1 + rng.below(2 * SECOND);
+        let asked = rng.below(self.machines.len() as u64) as usize;
+        let name = NAMES[rng.below(5) as usize];
+        let (path, body) = controls::request(rng, name, &self.watch.oracle.state);
+        self.operate_with(asked, (Method::Post, path), body);
+    }
+
     /// Requests a state that may already be reached.
     pub(super) fn operate(&mut self, machine: usize, method: Method, path: String) {
+        self.operate_with(machine, (method, path), String::new());
+    }
+
+    fn operate_with(&mut self, machine: usize, (method, path): (Method, String), body: String) {
         self.clients.next += 1;
         let who = format!("o{}", self.clients.next);
-        let body = String::new();
         self.ask(machine, Wish { who, method, path, body, keyed: false, changes: true, tries: 0 });
     }
 
@@ -148,6 +168,9 @@ impl World {
     pub(super) fn client(&mut self) {
         let t = self.t;
         if self.clients.operator_at <= t {
+            if self.clients.uses_controls && self.clients.operator.chance(4, 5) {
+                return self.control();
+            }
             return self.operator();
         }
         let due = self.clients.again.first_key_value().filter(|((at, _), _)| *at <= t);

@@ -13,10 +13,15 @@ const FAULTS: [(InjectedFault, u64); 10] = [
     (InjectedFault::MarkNotResetOnEdit, 0),
     (InjectedFault::SecondTargetRefused, 0),
     (InjectedFault::BackStepRefires, 10),
-    (InjectedFault::LostIsRetried, 81),
+    (InjectedFault::LostIsRetried, 176),
     (InjectedFault::SkipWithoutRecord, 0),
-    (InjectedFault::NoSessionMeansSkip, 13),
+    (InjectedFault::NoSessionMeansSkip, 18),
     (InjectedFault::ApplyReadsClock, 0),
+];
+/// The faults of locks, and what the invariant says of each.
+const OF_LOCKS: [(InjectedFault, &str); 2] = [
+    (InjectedFault::RetrySkipsLock, "is one holder too many"),
+    (InjectedFault::LockWaiterForgotten, "is forgotten"),
 ];
 /// Most simulations that may be needed to detect a fault.
 const WORLDS_MAX: u64 = 100;
@@ -38,6 +43,7 @@ pub(super) fn named(name: &str) -> Option<InjectedFault> {
         InjectedFault::SnapshotWithoutOpenRuns,
     ];
     let all = FAULTS.iter().chain(&OF_ONE).map(|&(fault, _)| fault).chain(steered);
+    let all = all.chain(OF_LOCKS.map(|(fault, _)| fault));
     all.into_iter().find(|fault| format!("{fault:?}") == name)
 }
 
@@ -49,6 +55,16 @@ fn each_fault_is_detected_in_a_cluster() {
         let found = (first..first + WORLDS_MAX).find(fails);
         assert!(found.is_some(), "{fault:?} is not caught");
         println!("{fault:?} is caught with seed {found:?}");
+    }
+}
+
+#[test]
+fn the_invariant_of_locks_detects_each_of_their_faults() {
+    for (fault, complaint) in OF_LOCKS {
+        let _injection = Injection::new(Some(fault));
+        let panics = (2..3 * WORLDS_MAX).step_by(3).map(|seed| live(&mut World::new(seed)).err());
+        let mut messages = panics.flatten().filter_map(|panic| panic.downcast::<String>().ok());
+        assert!(messages.any(|message| message.contains(complaint)), "{fault:?} is not caught");
     }
 }
 

@@ -38,6 +38,8 @@ struct Claimed {
     start_deadline: Duration,
     timeout: Duration,
     kill_grace: Duration,
+    has_lock: bool,
+    lock_timeout: Duration,
 }
 
 pub(super) struct Watch {
@@ -196,6 +198,8 @@ impl Watch {
                     start_deadline: spec.start_deadline,
                     timeout: spec.timeout.unwrap_or_default(),
                     kill_grace: spec.kill_grace,
+                    has_lock: spec.lock().is_some(),
+                    lock_timeout: spec.lock_timeout,
                 };
                 self.claims.insert(*group, claimed);
             }
@@ -249,6 +253,14 @@ impl Watch {
                 let least = (claimed.start_deadline + claimed.kill_grace).as_millis() as i64;
                 assert!(waited >= least - SKEW_MS, "{run} has waited for {waited} ms only");
             }
+            (FinalState::Missed, Some(Reason::Lock(_))) if !self.steps => {
+                let (waited, least) =
+                    (entry.wall.ms_since(since), claimed.lock_timeout.as_millis());
+                assert!(waited >= least as i64 - SKEW_MS, "{run} has waited for {waited} ms only");
+            }
+            // The time for which the node was unreachable before counts towards the deadline.
+            (FinalState::Missed, Some(Reason::Unreachable))
+                if claimed.has_lock && since != claimed.wall => {}
             (FinalState::Missed, _) if !self.steps => {
                 let waited = entry.wall.ms_since(since);
                 let same = entry.epoch == claimed.epoch && retry.is_none();
@@ -338,12 +350,22 @@ impl Watch {
         }
     }
 
+    /// Checks that no more processes are alive than the lock of `run` allows. Lost runs hold none.
+    fn has_slot(&self, machines: &[Machine], run: RunId) {
+        let is_lost = |run| self.oracle.ending(run).is_some_and(|it| it.end == FinalState::Lost);
+        let running = machines.iter().flat_map(|machine| machine.launcher.running());
+        let others: Vec<RunId> = running.filter(|&other| other != run && !is_lost(other)).collect();
+        let has_slot = is_lost(run) || self.oracle.slots.has_room(run, &others);
+        assert!(has_slot, "{run} is started without a slot of its lock, beside {others:?}");
+    }
+
     /// Handles the start of a process. If runs of the job must not overlap, there must be no
     /// earlier one, unless it was lost.
     pub(super) fn started(&mut self, machines: &[Machine], run: RunId, t: u64) {
         self.spawns += 1;
         self.started.insert(run);
         self.is_alone(machines, run);
+        self.has_slot(machines, run);
         if let Some(&(_, not_before)) = self.retries.get(&run).filter(|_| !self.steps) {
             let machine = machines.iter().find(|machine| machine.id == run.node).unwrap();
             let early = not_before.ms_since(machine.clock.read(t).wall);

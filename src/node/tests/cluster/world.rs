@@ -105,7 +105,7 @@ enum Event {
 }
 
 impl World {
-    /// The random simulation of a seed.
+    /// The random simulation of a seed. In every third one, jobs share locks.
     pub(super) fn new(seed: u64) -> Self {
         let mut rng = Rng::new(mix(seed ^ 0x5eed));
         // In every fourth simulation, there are other nodes beside the voters, and the voters may
@@ -122,7 +122,11 @@ impl World {
         // If the voters change, the loss of one could leave no majority.
         let may_lose = seed % 4 != 3 && crew.voters > 2;
         let plan = plan.with_disks(&mut Rng::new(mix(seed ^ 0xd15c)), crew.count(), may_lose);
-        Self::of(crew, plan, rng)
+        let mut world = Self::of(crew, plan, rng);
+        if seed % 3 == 2 {
+            (world.clients.uses_controls, world.clients.operator_at) = (true, 5 * SECOND);
+        }
+        world
     }
 
     /// A simulation with these nodes and this plan.
@@ -821,6 +825,7 @@ impl World {
         let before = Wall(self.now(0).wall.0 - 5_000);
         for job in state.jobs().filter(|job| !job.facts.disabled) {
             let failing = RecentRuns::of(job).failing_since.filter(|since| *since < before);
+            let failing = failing.filter(|_| job.last_silence().is_none_or(|it| it.until < before));
             let is_told = state.notifications().told(job.id).next().is_some();
             assert!(failing.is_none() || is_told, "nobody hears that {} fails", job.name);
         }
