@@ -2,11 +2,11 @@
 
 import { brokenOff, query, request } from "./api.js";
 import { differences } from "./changes.js";
-import { choices, form, h, input, select, table } from "./dom.js";
+import { choices, form, h, input, joined, select, table } from "./dom.js";
 import { options } from "./job-actions.js";
 import { periodFields } from "./runs.js";
 import { mark } from "./states.js";
-import { count, jobLink, ownZone, time, words } from "./text.js";
+import { count, full, jobLink, ownZone, time, words } from "./text.js";
 
 const PAGE_SIZE = 50;
 /** One request searches only a part of the log. A page makes at most so many. */
@@ -14,14 +14,15 @@ const REQUESTS_MAX = 8;
 /** An entry with more changed keys is folded. */
 const CHANGES_UNFOLDED_MAX = 3;
 const JOB_ACTIONS = [
-  "create", "change", "enable", "disable", "delete", "clear_history",
+  "create", "change", "rollback", "enable", "disable", "silence", "unsilence", "delete",
+  "clear_history", "clear_versions",
 ];
 const CLUSTER_ACTIONS = [
   "forget", "restore", "pause", "unpause", "drain", "undrain", "remove_node", "change_voters",
 ];
 const LOGS = {
   changes: { label: "Changes", actions: [...JOB_ACTIONS, ...CLUSTER_ACTIONS] },
-  runs: { label: "Runs and kills", actions: ["run", "kill"] },
+  runs: { label: "Runs and kills", actions: ["run", "rerun", "kill"] },
   refusals: { label: "Refusals", actions: [] },
 };
 
@@ -38,17 +39,17 @@ export function auditView({ log: wanted, before, who, job, action, since, until 
   return {
     title: "Audit",
     command: `bellwether audit${options({ log, user: who, job, action, since, until })}`,
-    async load(agent) {
+    async load() {
       // A search is costly, so it is repeated only if the log has grown.
       const { last } = await readEntries(log, { before: Number.MAX_SAFE_INTEGER, count: 1 });
       if (!page || (page.last !== last && !before)) {
         page = { ...await readPage(log, filters, before ?? Number.MAX_SAFE_INTEGER), last };
       }
-      return { ...page, node: agent.name };
+      return page;
     },
     tools: () => choices("Logs", Object.entries(LOGS).map(([name, { label }]) =>
       [label, address({ log: name, action: "" }), name === log])),
-    render: ({ entries, next, node }) => [
+    render: ({ entries, next }, { name: node }) => [
       form((values) => { location.hash = address(values); },
         input("who", "User or address", who), input("job", "Job", job),
         actions.length > 0 && select("action", "Action", [["", "Any"], ...actions], action),
@@ -100,14 +101,21 @@ const entryTable = (entries) => table(["Action", "Object", "Time", "User", "Deta
 
 function objectOf({ action, name, request: refused }) {
   if (refused) return h("code", refused);
-  return name && ([...JOB_ACTIONS, "run"].includes(action) ? jobLink(name) : name);
+  return name && ([...JOB_ACTIONS, "run", "rerun"].includes(action) ? jobLink(name) : name);
 }
 
-function detailsOf({ action, changes, status, count: times, reason }) {
+function detailsOf(entry) {
+  const { action, changes = [], status, count: times, reason } = entry;
   if (action === "gap") return `${times.toLocaleString("en")} missing: ${reason}`;
   if (status) return `Status ${status}${times > 1 ? `, ${count(times, "time")}` : ""}`;
-  if (!changes?.length) return false;
-  return changes.length > CHANGES_UNFOLDED_MAX
-    ? h("details", h("summary", count(changes.length, "key")), differences(changes))
-    : differences(changes);
+  const remarks = joined([
+    entry.rolled_back_to && `to version ${entry.rolled_back_to}`,
+    entry.scheduled_for && `due at ${full(entry.scheduled_for)}`,
+    entry.until && `until ${full(entry.until)}`,
+    entry.note,
+  ], " · ");
+  if (changes.length <= CHANGES_UNFOLDED_MAX) {
+    return [remarks, changes.length > 0 && differences(changes)];
+  }
+  return [remarks, h("details", h("summary", count(changes.length, "key")), differences(changes))];
 }

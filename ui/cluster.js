@@ -4,16 +4,19 @@ import { action, send } from "./actions.js";
 import { get, getOptional, path, query } from "./api.js";
 import { card, form, h, input, joined, table, unseen } from "./dom.js";
 import { healthLine, nodeProblems, readHealth } from "./health.js";
-import { options } from "./job-actions.js";
+import { durationMenu, options } from "./job-actions.js";
 import { pages } from "./jobs.js";
+import { background } from "./page.js";
 import { mayForAll } from "./roles.js";
 import { OPEN_STATES, banner, mark } from "./states.js";
-import { quote, runPath, sentence, time } from "./text.js";
+import { count, jobLink, quote, runPath, sentence, time } from "./text.js";
 
 const PAGE_SIZE = 50;
 const OPEN_RUNS_MAX = 200;
 /** How many runs are named for a node or a lock. */
 const RUNS_SHOWN = 4;
+const SUSPENSIONS_SHOWN = 20;
+const SUSPENSIONS_MAX_AGE_MS = 30_000;
 /** The tags that every node has without any setting, with their values. */
 const AUTOMATIC_TAGS = {
   dc: "dc1", dkron_server: "true", region: "global", role: "dkron", server: "true",
@@ -25,22 +28,25 @@ const AUTOMATIC_TAGS = {
  */
 export function clusterView({ start }) {
   const first = Math.max(0, Number(start) || 0);
+  const suspensions = background(() => get(`/suspensions?_end=${SUSPENSIONS_SHOWN}`));
   return {
     title: "Cluster",
     command: "bellwether nodes",
-    async load(agent) {
-      const [nodes, health, runs] = await Promise.all([
+    async load() {
+      const [nodes, health, runs, locks] = await Promise.all([
         get("/members?cluster&_sort=Name"),
         readHealth(),
-        getOptional(`/busy?_end=${OPEN_RUNS_MAX}&fields=id,job_name,node_name`),
+        getOptional(`/busy?_end=${OPEN_RUNS_MAX}&fields=id,job_name,node_name,state`),
+        mayForAll("read") && getOptional("/locks"),
       ]);
-      return { agent, nodes, health, runs };
+      suspensions.poll(SUSPENSIONS_MAX_AGE_MS);
+      return { nodes, health, runs, locks };
     },
-    tools({ agent, nodes, health }) {
+    tools({ nodes, health }, agent) {
       const number = (status) => nodes.filter((node) => node.statusText === status).length;
       return healthLine(agent, { alive: number("alive"), failed: number("failed") }, health);
     },
-    render: ({ agent, nodes, health, runs }) => [
+    render: ({ nodes, health, runs, locks }, agent) => [
       nodeProblems(agent, health),
       health.voters?.warnings.map((warning) => banner("warning", sentence(warning))),
       health.voters?.under_way
@@ -48,6 +54,8 @@ export function clusterView({ start }) {
       card("Nodes", null, nodeTable(nodes.slice(first, first + PAGE_SIZE), health.voters, runs)),
       nodes.length > PAGE_SIZE
         && pages(nodes.length, first, PAGE_SIZE, "node", (page) => `#/nodes${query(page)}`),
+      locks && lockCard(locks),
+      suspensions.value?.length > 0 && suspensionCard(suspensions.value),
       mayForAll("write") && pauseCard(agent.paused === "true"),
     ],
   };
@@ -80,7 +88,8 @@ function runsOn(node, all) {
   const hasMore = runs.length > RUNS_SHOWN || all.total > all.length;
   if (!runs.length && !hasMore) return h("span.off", "none");
   const href = `#/runs${query({ node, state: OPEN_STATES })}`;
-  const links = runs.slice(0, RUNS_SHOWN).map((run) => runLink(run.job_name, run.id));
+  const links = runs.slice(0, RUNS_SHOWN).map((run) =>
+    [runLink(run.job_name, run.id), run.state !== "running" && h("small", run.state)]);
   return joined([...links, hasMore && h("a", { href }, "all…")], ", ");
 }
 
@@ -113,6 +122,28 @@ function nodeActions({ Name: name, statusText: status, drained }) {
     }, { question: `Remove ${name} permanently?` }));
 }
 
+const lockCard = (locks) => card("Held locks", null, locks.length
+  ? table(["Lock", "Scope", "Slots in use", "Held by", "Waiting"], locks.map((lock) => [
+    `${lock.name} ${lock.node}`,
+    h("span.name", lock.name),
+    lock.node ? `node ${lock.node}` : lock.scope,
+    `${lock.holders.length} of ${lock.slots}`,
+    joined([
+      ...lock.holders.slice(0, RUNS_SHOWN).map(({ job, run }) => runLink(job, run)),
+      lock.holders.length > RUNS_SHOWN && `and ${lock.holders.length - RUNS_SHOWN} more`,
+    ], ", "),
+    lock.waiting ? count(lock.waiting, "run") : h("span.off", "none"),
+  ]))
+  : h("p.empty", "No lock is held."));
+
+const suspensionCard = (suspensions) => card("Disabled and silenced jobs",
+  suspensions.total > suspensions.length
+    && h("span.off", `${suspensions.length} of ${suspensions.total.toLocaleString("en")}`),
+  table(["State", "Job", "Since", "Until", "By", "Reason"], suspensions.map((one) => [
+    `${one.kind} ${one.job}`,
+    mark(one.kind), jobLink(one.job), time(one.since), time(one.until), one.author, one.note,
+  ])));
+
 function pauseCard(isPaused) {
   const pause = ({ note, for: duration }) => send({
     path: "/pause",
@@ -124,6 +155,6 @@ function pauseCard(isPaused) {
     { path: "/unpause", command: "bellwether unpause", done: "All schedules are resumed." };
   return card("Schedules", null, h("div.card-body", isPaused
     ? action("Unpause", unpause)
-    : form(pause, input("note", "Reason"),
+    : form(pause, input("note", "Reason"), durationMenu("Until unpaused"),
       h("button", "Pause all schedules"))));
 }

@@ -2,7 +2,7 @@
 
 import { getOptional, path } from "./api.js";
 import { action, dialogAction, send } from "./actions.js";
-import { h, input } from "./dom.js";
+import { h, input, select } from "./dom.js";
 import { notice } from "./page.js";
 import { may } from "./roles.js";
 import { moment, quote, runPath, span } from "./text.js";
@@ -10,6 +10,9 @@ import { moment, quote, runPath, span } from "./text.js";
 const UNDO_MS = 10_000;
 /** Among so many of the newest runs of a job, the page looks for the one that it has started. */
 const STARTED_AMONG = 50;
+const DURATIONS = [
+  ["1h", "1 hour"], ["4h", "4 hours"], ["12h", "12 hours"], ["24h", "1 day"], ["168h", "1 week"],
+];
 
 /**
  * Starts a run, and opens its view.
@@ -25,6 +28,23 @@ export const runButton = (job, attributes) => may("run", job) && action("Run", {
 }, { attributes });
 
 /**
+ * Repeats a run that has ended, and opens the view of the new one. For a lost run it asks first.
+ * @param {object} job
+ * @param {{id: string, state: string}} run
+ * @param {object} [attributes]
+ * @returns {Element | false}
+ */
+export function rerunButton(job, { id, state }, attributes) {
+  const isLost = state === "lost";
+  return may("run", job) && action("Rerun", {
+    path: path("jobs", job.name, "executions", id, "rerun") + (isLost ? "?force" : ""),
+    command: `bellwether rerun ${id}${isLost ? " --force" : ""}`,
+    done: `A rerun of ${job.name} was requested.`,
+    then: (response) => openStartedRun(job.name, response),
+  }, { attributes, question: isLost && "It may still be running. Rerun anyway?" });
+}
+
+/**
  * Kills a run that is open.
  * @param {object} run
  * @param {object} [job]
@@ -36,6 +56,34 @@ export const killButton = (run, job = { name: run.job_name }) =>
     command: `bellwether kill ${run.id}`,
     done: `The run of ${run.job_name} is being killed.`,
   }, { question: `Kill the run on ${run.node_name}?` });
+
+/**
+ * Silences the notifications of a job, or ends the silence.
+ * @param {object} job
+ * @param {boolean} isSilenced
+ * @returns {Element | false}
+ */
+export function silenceButton(job, isSilenced) {
+  const { name } = job;
+  if (!may("write", job)) return false;
+  if (isSilenced) {
+    return action("Unsilence", {
+      path: path("jobs", name, "unsilence"),
+      command: `bellwether unsilence ${name}`,
+      done: `${name} sends notifications again.`,
+    });
+  }
+  return dialogAction("Silence", {
+    title: `Silence ${name}`,
+    text: "The job keeps running, but sends no notifications.",
+    fields: () => [select("for", "Duration", DURATIONS), input("note", "Reason")],
+  }, (body) => ({
+    path: path("jobs", name, "silence"),
+    body,
+    command: `bellwether silence ${name}${options({ for: body.for, reason: body.note })}`,
+    done: `${name} is silenced.`,
+  }));
+}
 
 /**
  * Disables a job, or enables it.
@@ -55,10 +103,10 @@ export function disableButton(job) {
   return dialogAction("Disable", {
     title: `Disable ${name}`,
     text: "The job no longer runs on its schedule. Open runs continue.",
-    fields: () => [input("reason", "Reason")],
+    fields: () => [durationMenu("Until it is enabled"), input("reason", "Reason")],
   }, (values) => ({
     path: path("jobs", name, "disable"),
-    body: { reason: values.reason },
+    body: { reason: values.reason, for: values.for || undefined },
     command: `bellwether job disable ${name}${options(values)}`,
     done: `${name} is disabled.`,
   }));
@@ -88,6 +136,13 @@ export function deleteButton(job) {
   return may("write", job)
     && h("button.danger", { key: command, "data-command": command, onclick: remove }, "Delete");
 }
+
+/**
+ * The field `for` of a suspension that may have no end.
+ * @param {string} endless the text of that choice
+ * @returns {Element}
+ */
+export const durationMenu = (endless) => select("for", "Duration", [["", endless], ...DURATIONS]);
 
 /**
  * The options of a command for these values. Empty ones are left out.

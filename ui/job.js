@@ -2,7 +2,7 @@
 
 import { get, getOptional, path, query } from "./api.js";
 import { card, facts, form, h, input, joined } from "./dom.js";
-import { deleteButton, disableButton, runButton } from "./job-actions.js";
+import { deleteButton, disableButton, runButton, silenceButton } from "./job-actions.js";
 import { commandOf, jobFacts } from "./job-facts.js";
 import { background } from "./page.js";
 import { historyPlot, readHistory } from "./plot.js";
@@ -12,6 +12,7 @@ import { RUN_FIELDS, isOpen, runTable } from "./run-table.js";
 import { FAILED_STATES, banner, stateOfJob } from "./states.js";
 import { away, runPath, sentence, short, stamp, time, zoneOf } from "./text.js";
 import { timeline } from "./timeline.js";
+import { versionList } from "./versions.js";
 
 const RUNS_SHOWN = 10;
 const DUE_TIMES_SHOWN = 5;
@@ -25,6 +26,7 @@ const SUMMARY_MAX_AGE_MS = 15_000;
  */
 export function jobView(name, why) {
   const lane = timeline(name);
+  const versions = versionList(name);
   const summary = background(() => get("/summary"));
   // What changes only together with the job or its runs.
   let details = {};
@@ -34,20 +36,26 @@ export function jobView(name, why) {
     command: why === undefined ? `bellwether job show ${name}` : `bellwether why ${name} ${why}`,
     isLive: ({ runs }) => runs?.some(isOpen),
     async load() {
-      const [job, runs] = await Promise.all([
-        get(path("jobs", name)),
-        get(`${path("jobs", name, "executions")}?state=all&_end=${RUNS_SHOWN}&${RUN_FIELDS}`),
-      ]);
+      let job, runs;
+      try {
+        [job, runs] = await Promise.all([
+          get(path("jobs", name)),
+          get(`${path("jobs", name, "executions")}?state=all&_end=${RUNS_SHOWN}&${RUN_FIELDS}`),
+        ]);
+      } catch (failure) {
+        if (failure.status === 404 && await versions.loadOfDeleted()) return {};
+        throw failure;
+      }
       const state = JSON.stringify([job, runs.tag]);
       if (details.state !== state) details = { state, ...await readDetails(job, why) };
       summary.poll(SUMMARY_MAX_AGE_MS, state);
       lane.poll(1);
+      versions.poll(job);
       return { ...details, job: { ...job, ...details.derived }, runs };
     },
     tools: ({ job }) => job && tools(job),
-    render: ({ job, runs, dueTimes, history, failure, explanation }) => [
-      warningFor(name, summary.value),
-      status(job, failure),
+    render: ({ job, runs, dueTimes, history, failure, explanation }) => (job ? [
+      status(job, failure, warningFor(name, summary.value)),
       silenceOf(job),
       job.warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(job),
@@ -58,8 +66,9 @@ export function jobView(name, why) {
       history.length > 0 && historyPlot(name, history),
       lane.render(),
       lastRuns(job, runs),
-      card("Definition", null, h("pre", job.file)),
-    ],
+      h("div.columns.even", { key: "definition" },
+        versions.render(job), card("Definition", null, h("pre", job.file))),
+    ] : [banner("disabled", h("b", "This job was deleted.")), versions.render({ name })]),
   };
 }
 
@@ -83,11 +92,12 @@ const tools = (job) => [
       "Edit"),
     h("a.button", { key: "copy", href: `#/new${query({ from: job.name })}` }, "Duplicate"),
   ],
+  silenceButton(job, Boolean(job.silence)),
   disableButton(job),
   deleteButton(job),
 ];
 
-function status(job, failure) {
+function status(job, failure, warning) {
   const [state, word] = stateOfJob(job);
   const next = job.next && ` The next run is ${away(job.next)}.`;
   if (job.disabled) {
@@ -98,19 +108,23 @@ function status(job, failure) {
   const failures = job.failures_in_a_row;
   if (!failures) {
     const text = { running: "Running", waiting: "It has not run yet" }[state];
-    return banner(state, h("b", text ?? `Last run: ${word}`, "."), next);
+    return warning ?? banner(state, h("b", text ?? `Last run: ${word}`, "."), next);
   }
   const href = `#/runs${query({ job: job.name, state: FAILED_STATES })}`;
+  // The agent counts only the failures that are still in the history.
+  const atLeast = failures >= job.keep ? "at least " : "";
+  const times = failures > 1 ? `${failures} times in a row` : "once";
   const success = job.last_success && ` The last success was ${away(job.last_success)}.`;
-  return banner("failed",
-    h("b", "Failed ", h("a", { href }, failures > 1 ? `${failures} times in a row` : "once"), "."),
-    success, next,
-    failure && h("p.cause", joined([
-      sentence(failure.reason),
-      lastLineOf(failure) && h("samp", lastLineOf(failure)),
-      h("a", { href: runPath(failure) }, "Output"),
-    ], " ")));
+  return [warning, banner("failed",
+    h("b", "Failed ", h("a", { href }, atLeast, times), "."),
+    success, next, failure && causeOf(failure))];
 }
+
+const causeOf = (run) => h("p.cause", joined([
+  sentence(run.reason),
+  lastLineOf(run) && h("samp", lastLineOf(run)),
+  h("a", { href: runPath(run) }, "Output"),
+], " "));
 
 const silenceOf = ({ silence }) => silence && banner("silenced",
   h("b", `Silenced until ${short(silence.until)}`), silence.author && ` by ${silence.author}`,

@@ -88,7 +88,7 @@ export const noJobs = () => h("div.card.welcome", { key: "welcome" },
   h("h2", "There are no jobs yet"),
   may("write") ? [
     h("p", h("a.button.main", { href: "#/new" }, "Create a job")),
-    h("p.off", "Or import a crontab: ", h("code", "bellwether import crontab")),
+    h("p.off", "Or import a crontab: ", h("code.whole", "bellwether import crontab")),
   ] : h("p.off", "Jobs that you may see appear here."));
 
 /**

@@ -1,32 +1,38 @@
 // Finds the view for the address. Start reading here; page.js shows the views.
 
 import { setToken } from "./api.js";
-import { auditView } from "./audit.js";
-import { clusterView } from "./cluster.js";
-import { editView } from "./edit.js";
-import { jobView } from "./job.js";
-import { jobsView } from "./jobs.js";
 import { enableShortcuts } from "./keys.js";
-import { nowView } from "./now.js";
-import { $, open } from "./page.js";
-import { runView } from "./run.js";
-import { runsView } from "./runs.js";
+import { $, notice, open, showIdentity } from "./page.js";
 
+// The first view does not wait for the modules of the others.
+const MODULES = {
+  now: () => import("./now.js"),
+  jobs: () => import("./jobs.js"),
+  job: () => import("./job.js"),
+  run: () => import("./run.js"),
+  runs: () => import("./runs.js"),
+  cluster: () => import("./cluster.js"),
+  audit: () => import("./audit.js"),
+  edit: () => import("./edit.js"),
+};
+/** So long the first view has the browser for itself. */
+const SETTLE_MS = 500;
 const THEMES = ["", "light", "dark"];
 
 // The view for an address such as #/jobs/backup/runs/17-n1-1, or #/jobs?status=failing.
-function viewOf(hash) {
+async function viewOf(hash) {
   const [path, search] = hash.replace(/^#\/?/, "").split("?");
   const [kind, name, part, id] = path.split("/").map(decode);
   const parameters = Object.fromEntries(new URLSearchParams(search));
-  if (kind === "new") return editView(null, parameters.from);
-  if (kind === "runs") return runsView(parameters);
-  if (kind === "nodes") return clusterView(parameters);
-  if (kind === "audit") return auditView(parameters);
-  if (kind !== "jobs") return nowView();
-  if (!name) return jobsView(parameters);
-  if (part === "edit") return editView(name);
-  return id ? runView(name, id) : jobView(name, parameters.why);
+  if (kind === "new") return (await MODULES.edit()).editView(null, parameters.from);
+  if (kind === "runs") return (await MODULES.runs()).runsView(parameters);
+  if (kind === "nodes") return (await MODULES.cluster()).clusterView(parameters);
+  if (kind === "audit") return (await MODULES.audit()).auditView(parameters);
+  if (kind !== "jobs") return (await MODULES.now()).nowView();
+  if (!name) return (await MODULES.jobs()).jobsView(parameters);
+  if (part === "edit") return (await MODULES.edit()).editView(name);
+  if (id) return (await MODULES.run()).runView(name, id);
+  return (await MODULES.job()).jobView(name, parameters.why);
 }
 
 // A link that was cut off may end in the middle of an escape.
@@ -38,7 +44,7 @@ function decode(text) {
   }
 }
 
-function route() {
+async function route() {
   const token = location.hash.match(/^#t=(.+)/);
   if (token) {
     setToken(decode(token[1]));
@@ -49,7 +55,14 @@ function route() {
   for (const link of document.querySelectorAll("header nav a")) {
     link.ariaCurrent = link.hash === `#/${kind === "new" ? "jobs" : kind}` ? "page" : null;
   }
-  open(viewOf(location.hash));
+  const { hash } = location;
+  // The request overlaps with the loading of modules. After an error, `open` repeats it.
+  showIdentity().catch(() => {});
+  const view = await viewOf(hash).catch((error) => {
+    notice("A part of the dashboard could not be loaded. Reload the page.", "bellwether status");
+    throw error;
+  });
+  if (hash === location.hash) await open(view);
 }
 
 function setTheme(theme) {
@@ -70,4 +83,5 @@ addEventListener("focusin", showCommand);
 addEventListener("pointerover", showCommand);
 enableShortcuts();
 setTheme(localStorage.theme ?? "");
-route();
+// The other modules follow soon, while the agent is there and has the same version.
+route().then(() => setTimeout(() => Object.values(MODULES).forEach((load) => load()), SETTLE_MS));

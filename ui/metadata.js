@@ -4,6 +4,7 @@ import { get } from "./api.js";
 import { h } from "./dom.js";
 import { background, draw } from "./page.js";
 import { mark } from "./states.js";
+import { count } from "./text.js";
 
 const MAX_AGE_MS = 30_000;
 /** How many keys, and values of each, are shown before the filters are unfolded. */
@@ -55,7 +56,7 @@ function facet({ key, values, chosen, more_values: hasMore }, address) {
     key: value,
     href: address({ [`metadata[${key}]`]: value === chosen ? "" : value }),
     "aria-current": value === chosen && "true",
-  }, h("span", value), " ", jobs && h("small", jobs.toLocaleString("en")), " ",
+  }, h("span", value), " ", jobs && h("small", count(jobs, "job")), " ",
   failing > 0 && mark("failed", `${failing.toLocaleString("en")} failing`));
   // An address cannot have an empty filter.
   const shown = values.filter(({ value }, at) =>

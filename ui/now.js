@@ -22,18 +22,18 @@ export function nowView() {
   return {
     title: "Now",
     command: "bellwether status",
-    isLive: ({ summary }) => summary.open_runs > 0,
-    async load(agent) {
+    isLive: (summary) => summary.open_runs > 0,
+    async load() {
       const summary = await get("/summary");
       problems.poll(summary);
-      health.poll(HEALTH_MAX_AGE_MS, `${agent.leader} ${summary.nodes_alive}`);
+      health.poll(HEALTH_MAX_AGE_MS, `${summary.leader} ${summary.nodes_alive}`);
       if (summary.jobs) lanes.poll(summary.jobs);
-      return { agent, summary };
+      return summary;
     },
-    tools: ({ agent, summary }) => healthLine(agent,
+    tools: (summary, agent) => healthLine(agent,
       { alive: summary.nodes_alive, failed: summary.nodes_failed },
       health.error ? null : health.value),
-    render: ({ agent, summary }) => [
+    render: (summary, agent) => [
       nodeProblems(agent, health.value),
       summary.notify_warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(summary),

@@ -12,9 +12,10 @@ export { may } from "./roles.js";
  * @typedef {object} View
  * @property {string} title
  * @property {string} command what shows the same in a terminal
- * @property {(agent: object) => Promise<any>} load queries the API
- * @property {(data: any) => any} render builds elements from the result of `load`
- * @property {(data: any) => any} [tools] builds the buttons beside the title
+ * @property {() => Promise<any>} load queries the API
+ * @property {(data: any, agent: object) => any} render builds elements from the result of `load`
+ *   and the state of the node that serves the page
+ * @property {(data: any, agent: object) => any} [tools] builds the buttons beside the title
  * @property {(data: any) => boolean} [isLive] whether the view is to be loaded again soon
  * @property {Array<[string, string]>} [parents] the title and the address of the views above it
  */
@@ -45,10 +46,11 @@ let changes = 0;
 /**
  * Goes to another view. The old one stays on the screen until the new one has its data.
  * @param {View} next
+ * @returns {Promise<void>}
  */
 export function open(next) {
   view = next;
-  refresh();
+  return refresh();
 }
 
 /**
@@ -59,25 +61,27 @@ export async function refresh(isByTimer) {
   clearTimeout(timer);
   const number = ++lastRefresh;
   const requested = view;
+  let needsToken = false;
   $("progress").hidden = Boolean(isByTimer);
   try {
-    const [{ agent }] = await Promise.all([get(""), showIdentity()]);
-    const [data, pause] = await Promise.all([
-      requested.load(agent), agent.paused === "true" && get("/pause"),
-    ]);
+    await showIdentity();
+    const [{ agent }, data] = await Promise.all([get(""), requested.load()]);
+    const pause = agent.paused === "true" && await get("/pause");
     if (number !== lastRefresh) return;
     update($("trouble"), [!agent.leader && leaderless(), pause?.paused && paused(pause)]);
     $("main").classList.toggle("stale", !agent.leader);
-    show(data, isByTimer);
+    show(data, agent, isByTimer);
   } catch (failure) {
     // Other errors are bugs in the page.
     if (failure.status === undefined) throw failure;
+    needsToken = failure.status === 401;
     if (number === lastRefresh) showFailure(failure);
   } finally {
     if (number === lastRefresh) {
       $("progress").hidden = true;
       const waitMs = $("trouble").firstChild || isLive() ? LIVE_MS : QUIET_MS;
-      if (!document.hidden) timer = setTimeout(() => refresh(true), waitMs);
+      // The agent would lock out a browser that keeps sending a wrong token.
+      if (!document.hidden && !needsToken) timer = setTimeout(() => refresh(true), waitMs);
     }
   }
 }
@@ -94,7 +98,8 @@ export function refreshAfterChange() {
  */
 export function draw(isByTimer) {
   if (shown.view !== view) return;
-  update($("main"), [heading(view.tools?.(shown.data)), view.render(shown.data)], isByTimer);
+  const { data, agent } = shown;
+  update($("main"), [heading(view.tools?.(data, agent)), view.render(data, agent)], isByTimer);
 }
 
 /**
@@ -137,9 +142,11 @@ export function notice(text, command, button) {
   return close;
 }
 
-const isLive = () => shown.view === view && view.isLive?.(shown.data);
-
-async function showIdentity() {
+/**
+ * Reads and shows who the caller is, unless that was done lately.
+ * @returns {Promise<void>}
+ */
+export async function showIdentity() {
   if (Date.now() - identityReadAt < IDENTITY_MAX_AGE_MS) return;
   const { name, roles } = await readIdentity();
   identityReadAt = Date.now();
@@ -147,9 +154,11 @@ async function showIdentity() {
   $("audit-link").hidden = !mayForAll("audit");
 }
 
-function show(data, isByTimer) {
+const isLive = () => shown.view === view && view.isLive?.(shown.data);
+
+function show(data, agent, isByTimer) {
   const isNew = shown.view !== view;
-  shown = { view, data, at: now() };
+  shown = { view, data, agent, at: now() };
   if (isNew) clear();
   draw(isByTimer);
   if (!isNew) return;

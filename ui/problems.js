@@ -2,12 +2,13 @@
 
 import { get, getOptional, path, query } from "./api.js";
 import { card, h, joined } from "./dom.js";
-import { killButton, runButton } from "./job-actions.js";
+import { killButton, rerunButton, runButton, silenceButton } from "./job-actions.js";
 import { background, draw } from "./page.js";
 import { SCOPE_KEYS } from "./roles.js";
+import { canRerun, isOpen } from "./run-table.js";
 import { banner, colourOf, mark } from "./states.js";
 import { plainLines } from "./terminal.js";
-import { count, jobLink, moment, runPath, sentence, short } from "./text.js";
+import { count, jobLink, runPath, sentence, short } from "./text.js";
 
 /**
  * @typedef {object} Problem
@@ -18,6 +19,7 @@ import { count, jobLink, moment, runPath, sentence, short } from "./text.js";
  * @property {string} [cause] if the summary has it
  * @property {string} [runId] the run that shows the problem
  * @property {string} [dueAt] the due time at which no run started
+ * @property {string} [missedId] the entry for that due time, if it can be repeated
  * @property {string} [silencedUntil]
  */
 
@@ -149,12 +151,13 @@ function ofUnstartedRun(run, all) {
     cause: sentence(run.reason),
     runId: run.node_name ? run.id : undefined,
     dueAt: run.scheduled_for,
+    missedId: canRerun(run) ? run.id : undefined,
   };
 }
 
 async function readDetails(name, runId) {
   const [job, run] = await Promise.all([
-    getOptional(`${path("jobs", name)}?fields=${SCOPE_KEYS},note`),
+    getOptional(`${path("jobs", name)}?fields=${SCOPE_KEYS},note,silence`),
     runId && getOptional(
       `${path("jobs", name, "executions", runId)}?output_size_limit=${OUTPUT_END_BYTES}`),
   ]);
@@ -162,8 +165,9 @@ async function readDetails(name, runId) {
 }
 
 function problemItem(problem, details) {
-  const { name, state, word, when, runId, silencedUntil } = problem;
+  const { name, state, word, when, runId } = problem;
   const job = details?.job ?? { name };
+  const silencedUntil = problem.silencedUntil ?? job.silence?.until;
   // The details may still be those of the failure before.
   const run = details?.run?.id === runId ? details?.run : null;
   const cause = problem.cause ?? (run && sentence(run.reason));
@@ -175,19 +179,20 @@ function problemItem(problem, details) {
       (cause || lastLine) && h("p.cause", cause, " ", lastLine && h("samp", lastLine)),
       job.note && h("p.note", h("b", "Note: "), job.note)),
     h("div.tools", { role: "group", "aria-label": `Actions for ${name}` },
-      remedies(problem, job, run)));
+      remedies(problem, job, run), silenceButton(job, Boolean(silencedUntil))));
 }
 
-function remedies({ name, word, runId, dueAt }, job, run) {
+function remedies({ name, word, runId, dueAt, missedId }, job, run) {
   if (word === "blocked") return h("a.button", { href: "#/nodes" }, "Cluster");
   if (!runId) {
     const href = `#${path("jobs", name)}${query({ why: dueAt }) || "?why"}`;
-    return [h("a.button", { href }, "Explain"), runButton(job)];
+    return [h("a.button", { href }, "Explain"),
+      missedId ? rerunButton(job, { id: missedId }) : runButton(job)];
   }
-  const isOpen = run ? moment(run.finished_at) === null : word === "slow";
+  const isRunning = run ? isOpen(run) : word === "slow";
   return [
     h("a.button", { href: runPath({ job_name: name, id: runId }) }, "Output"),
-    isOpen && run && killButton(run, job),
+    isRunning ? run && killButton(run, job) : rerunButton(job, run ?? { id: runId }),
   ];
 }
 

@@ -4,6 +4,7 @@ import { get } from "./api.js";
 
 // The roles that include each right.
 const ROLES = {
+  read: ["read", "audit", "run", "write", "admin"],
   audit: ["audit", "write", "admin"],
   run: ["run", "write", "admin"],
   write: ["write", "admin"],
@@ -36,7 +37,7 @@ export const may = (right, job) => identity.roles.some((role, at) =>
 
 /**
  * Whether the caller has a right for what concerns all jobs.
- * @param {"audit" | "write" | "admin"} right
+ * @param {"read" | "audit" | "write" | "admin"} right
  * @returns {boolean}
  */
 export const mayForAll = (right) => identity.roles.some(({ role, jobs, user, node }) =>

@@ -39,6 +39,13 @@ export const runTable = (runs, job) => table(
 export const isOpen = (run) => moment(run.finished_at) === null;
 
 /**
+ * Whether a run has ended, and stands for a single due time.
+ * @param {object} run
+ * @returns {boolean}
+ */
+export const canRerun = (run) => !isOpen(run) && parseInt(run.skipped_count ?? 1, 10) === 1;
+
+/**
  * How long a run took or has taken until now, beside its usual duration. Nothing if it has not
  * started, or if its end is unknown.
  * @param {object} run
@@ -47,7 +54,8 @@ export const isOpen = (run) => moment(run.finished_at) === null;
 export function duration(run) {
   const isRunning = ["running", "terminating"].includes(run.state);
   const ms = isRunning ? Math.max(0, now() - moment(run.started_at)) : run.duration_ms;
-  return Number.isFinite(ms) && h("span.whole", span(ms),
+  const isKnown = Number.isFinite(ms) && Boolean(run.node_name) && run.state !== "lost";
+  return isKnown && h("span.whole", span(ms),
     run.usual_ms > 0 && [" ", h("small", `usually ${span(run.usual_ms)}`)]);
 }
 

@@ -2,10 +2,10 @@
 
 import { get, getOptional, path } from "./api.js";
 import { card, facts, h, lasting } from "./dom.js";
-import { killButton } from "./job-actions.js";
+import { killButton, rerunButton } from "./job-actions.js";
 import { commandOf } from "./job-facts.js";
 import { outputPanel } from "./output.js";
-import { duration, explainLink, isOpen, reasonOf } from "./run-table.js";
+import { canRerun, duration, explainLink, isOpen, reasonOf } from "./run-table.js";
 import { banner, mark } from "./states.js";
 import { exactTime, runPath, sentence, size, span, words } from "./text.js";
 
@@ -39,6 +39,7 @@ export function runView(name, id) {
       return { run: { usual_ms: history[0]?.usual_ms, ...run }, history, ...origin };
     },
     tools: ({ run, history, job }) => [
+      job && canRerun(run) && rerunButton(job, run, { class: "main", "data-key": "r" }),
       killButton(run, job ?? undefined),
       job && !run.node_name && explainLink(run),
       neighbours(run, history),

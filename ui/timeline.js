@@ -28,7 +28,9 @@ const LABEL_DISTANCE_MIN = 0.045;
 const LANE_HEIGHT = 24;
 const TOTALS_HEIGHT = 44;
 // Failures are taller than successes, so that they differ in more than colour.
-const BAR_HEIGHTS = { broken: 18, absent: 14, due: 8 };
+const BAR_HEIGHTS = { broken: 18, absent: 14, due: 8, off: 5 };
+// Failures are drawn last, so that nothing covers them.
+const DRAWING_ORDER = ["due", "fine", "live", "off", "absent", "broken"];
 const BAR_HEIGHT = 10;
 
 /**
@@ -126,11 +128,11 @@ function grid({ place, ticks, readAt }) {
 }
 
 function track(lane, scale) {
-  const runs = lane.runs.map((run) => ({ ...run, end: run.end ?? scale.readAt, isOpen: !run.end }));
+  const runs = lane.runs.map((run) => ({ ...run, end: run.end ?? scale.readAt }));
   const due = lane.due.map((times) => ({ ...times, state: "due" }));
-  // Failures are drawn last, so that nothing covers them.
+  const layerOf = (one) => DRAWING_ORDER.indexOf(kindOf(one));
   const bars = coalesce([...runs, ...due], scale)
-    .sort((one, other) => heightOf(one) - heightOf(other));
+    .sort((one, other) => layerOf(one) - layerOf(other));
   const unknown = lane.complete_since && scale.place(lane.complete_since);
   return h("svg", { height: LANE_HEIGHT, role: "img", "aria-label": describe(lane.job_name, bars) },
     grid(scale),

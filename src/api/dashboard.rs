@@ -50,6 +50,7 @@ pub(super) static FILES: &[(&str, &str)] = files![
     "terminal.js",
     "text.js",
     "timeline.js",
+    "versions.js",
     "views.css",
 ];
 

@@ -27,7 +27,7 @@ fn axe_finds_no_violation_in_any_view() {
     for (view, text) in [
         ("#/", "Due"),
         ("#/jobs", "1 failing"),
-        ("#/jobs/bad?why", "Definition"),
+        ("#/jobs/bad?why", "Roll back"),
         ("#/runs", "failed"),
         ("#/nodes", "slow"),
         ("#/audit", "good"),
@@ -74,7 +74,7 @@ fn make_jobs(cluster: &Cluster) -> String {
         .expect(201);
     add_job(agent, "good", json!({"command": "true", "run_on": "any"}));
     add_job(agent, "off", json!({"command": "true", "disabled": true}));
-    add_job(agent, "slow", json!({"command": "sleep 600", "run_on": "any"}));
+    add_job(agent, "slow", json!({"command": "sleep 600", "run_on": "any", "lock": "disk"}));
     agent.post("/v1/jobs/slow/run", "").expect(200);
     run_to_end(agent, "good");
     run_to_end(agent, "bad")

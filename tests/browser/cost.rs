@@ -41,9 +41,9 @@ fn with_100_000_jobs_first_rows_come_at_once_and_ten_tabs_cost_little() {
     let Some(browser) = Browser::start() else { return };
     let home = tempfile::tempdir().expect("a directory can be made");
     let servers = Net::draw().found(3, home.path(), |server| server);
+    make_jobs(&servers[leader_of(&servers)]);
     let leader = leader_of(&servers);
     let (leader, follower) = (&servers[leader], &servers[(leader + 1) % 3]);
-    make_jobs(leader);
     wait_until(DEADLINE, "the follower has all jobs", || {
         (follower.get("/v1").json()["agent"]["jobs"] == *JOBS.to_string()).then_some(())
     });
@@ -80,7 +80,9 @@ fn make_jobs(agent: &Agent) {
                 "metadata": {"team": format!("team-{}", number % 40)},
             })
         });
-        agent.unix().post("/v1/restore", Value::from_iter(jobs)).expect(200);
+        let jobs = Value::from_iter(jobs);
+        let restore = || (agent.unix().post("/v1/restore", &jobs).status == 200).then_some(());
+        wait_until(DEADLINE, "the jobs are stored", restore);
     }
     for number in 0..FAILING_JOBS {
         run_to_end(agent, &format!("job-{number}"));

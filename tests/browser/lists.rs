@@ -16,7 +16,7 @@ fn the_filters_show_in_which_set_something_fails() {
     run_to_end(&agent, "b");
     let tab = open(&browser, &agent, "#/jobs");
     tab.sees("1 failing");
-    let chips = ["shop 2 1 failing", "ops 1", "red & co 1 1 failing", "red 2"];
+    let chips = ["shop 2 jobs 1 failing", "ops 1 job", "red & co 1 job 1 failing", "red 2 jobs"];
     assert_eq!(tab.texts(".facets a"), chips);
     for (chip, count, jobs) in [
         ("shop", "2 jobs", &["b", "c"][..]),
@@ -24,7 +24,7 @@ fn the_filters_show_in_which_set_something_fails() {
         ("red & co", "2 jobs", &["b", "c"]),
     ] {
         tab.click(".facets", chip);
-        tab.sees(count);
+        tab.wait(&format!("document.querySelector('[aria-label=Pages]').innerText === '{count}'"));
         assert_eq!(tab.texts("td .name"), jobs, "{chip}");
     }
 }

@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 
 /// The buttons beside the title of a view.
 const TOOLS: &str = ".heading :is(button, .button)";
-const EDITS: &str = "Run Edit Duplicate Disable Delete";
+const EDITS: &str = "Run Edit Duplicate Silence Disable Delete";
 
 #[test]
 fn what_a_role_may_not_do_is_not_on_the_page() {
@@ -19,10 +19,10 @@ fn what_a_role_may_not_do_is_not_on_the_page() {
     let rows = [
         ("read", Role::Read, "", "Output", "", ""),
         ("audit", Role::Audit, "", "Output", "", ""),
-        ("run", Role::Run, "", "Output", "Run", ""),
-        ("scoped", Role::Write, " jobs=back*", "Output", EDITS, ""),
-        ("write", Role::Write, "", "Output", EDITS, "Pause all schedules"),
-        ("admin", Role::Admin, "", "Output", EDITS, "Drain Pause all schedules"),
+        ("run", Role::Run, "", "Output Rerun", "Run", ""),
+        ("scoped", Role::Write, " jobs=back*", "Output Rerun Silence", EDITS, ""),
+        ("write", Role::Write, "", "Output Rerun Silence", EDITS, "Pause all schedules"),
+        ("admin", Role::Admin, "", "Output Rerun Silence", EDITS, "Drain Pause all schedules"),
     ];
     let lines =
         rows.map(|(name, role, limits, ..)| token_line(name, role, name).expect("a name") + limits);
@@ -50,14 +50,20 @@ fn what_a_role_may_not_do_is_not_on_the_page() {
         assert_eq!(tab.text().contains("other"), name != "scoped", "{name}");
         tab.go("#/jobs/backup", "Definition");
         assert_eq!(buttons(TOOLS), for_job, "{name}");
+        tab.sees("Version ");
+        assert_eq!(tab.text().contains("Roll back"), for_job == EDITS, "{name}");
         tab.go(&run, "Exit code");
+        assert_eq!(buttons(TOOLS) == "Rerun", for_problem.contains("Rerun"), "{name}");
         tab.go("#/nodes", "leader");
         assert_eq!(buttons("main button"), for_cluster, "{name}");
+        let refusals = tab.complaints();
+        assert!(!format!("{refusals:?}").contains("status of 403"), "{name}: {refusals:?}");
         let status = tab.eval(&format!(
             "fetch('../v1/unpause', {{method: 'POST', headers: {{Authorization: 'Bearer {name}'}}}})
                 .then((answer) => answer.status)"
         ));
         assert_eq!(status, if for_cluster.is_empty() { 403 } else { 200 }, "{role:?}");
+        tab.complaints();
     }
 }
 

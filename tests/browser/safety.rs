@@ -24,6 +24,7 @@ fn names_notes_and_output_stay_text() {
     add_job(&agent, "job", keys);
     agent.patch("/v1/jobs/job", json!({"owner": format!("{HOSTILE}2")})).expect(201);
     let run = run_to_end(&agent, "job");
+    agent.post("/v1/jobs/job/silence", json!({"for": "1h", "note": HOSTILE})).expect(200);
     agent.post("/v1/pause", json!({"note": HOSTILE})).expect(200);
     let tab = open(&browser, &agent, "#/runs");
     tab.sees(SHOWN);
@@ -39,6 +40,8 @@ fn names_notes_and_output_stay_text() {
         ("#/", &["#trouble", ".problems samp", ".problems .note"][..]),
         ("#/jobs", &["td small", ".facets"]),
         ("#/jobs/job", &[".banner samp", ".command", ".facts .note", ".facts .chip", "pre"]),
+        ("#/jobs/job?why", &[".versions ins", ".banner.off"]),
+        ("#/nodes", &["td[data-label=Reason]"]),
         ("#/audit", &["tbody", "ins"]),
         (&run, &[".command", ".output .broken"]),
     ] {

@@ -27,7 +27,11 @@ fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
     }
     tab.wait("document.activeElement.name === 'q'");
     tab.write("bac");
+    let other = open(&browser, &agent, "");
+    other.sees("Cluster healthy");
     agent.kill9();
+    other.sees("does not respond");
+    assert!(!other.text().contains("healthy") && !other.text().contains("No job needs"));
     tab.wait(&format!("{TROUBLE}.includes('does not respond')"));
     tab.sees("backup");
     agent.restart();
