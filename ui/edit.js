@@ -10,8 +10,9 @@ import {
   schemaOf, valueOf, withEntries,
 } from "./form-fields.js";
 import { conflict, preview } from "./form-preview.js";
-import { $, draw, may, notice } from "./page.js";
-import { quote } from "./text.js";
+import { $, draw, notice } from "./page.js";
+import { may } from "./roles.js";
+import { quote, sentence } from "./text.js";
 
 const TYPING_MS = 250;
 const PREVIEWED_RUNS = 5;
@@ -63,14 +64,15 @@ async function loadEditor(name, from) {
   return editor;
 }
 
-/** An error of the API, with the field and the column that its message names. */
-function located({ message }) {
-  const [, key = "", part, detail] = message.match(/^(\w+)((?:[.[][^:]*)?): ([^]*)/) ?? [];
-  const wrongPath = key.toLowerCase() + part;
-  const field = key && fieldAt(wrongPath);
+/** An error of the API, with the field that it is about. One in a job file names its line. */
+function located({ message, detail, field: key, parameter, line, column }) {
+  const wrongPath = key ?? parameter;
+  const field = wrongPath && !line && fieldAt(wrongPath);
   if (!field) return { message };
-  const text = field.path === wrongPath ? detail[0].toUpperCase() + detail.slice(1) : message;
-  return { field, wrongPath, message: text, column: detail.match(/column (\d+)/)?.[1] };
+  // The label names the field, but not a part of it.
+  const isWhole = field.path === wrongPath;
+  const text = isWhole ? sentence(detail ?? message.replace(/^\w+: /, "")) : message;
+  return { field, wrongPath, message: text, column };
 }
 
 /** What the user has entered, and what the agent says about it. */
@@ -81,7 +83,7 @@ class Editor {
     this.stored = stored;
     // The job that another user has stored since then.
     this.theirs = null;
-    this.jobNames = [];
+    this.names = { zones: [], jobs: [] };
     this.defaultZone = "UTC";
     // The definition that the fields began with, and the states of those that were touched.
     this.source = {};
@@ -107,6 +109,10 @@ class Editor {
     this.source = source;
     this.entered = new Map();
     this.generation += 1;
+  }
+
+  maySave() {
+    return may("write", this.stored);
   }
 
   isShown(field, definition) {
@@ -191,10 +197,13 @@ class Editor {
     return null;
   }
 
-  /** Reads names for the field of the parent job, which works without them, too. */
-  async suggestJobs() {
+  /** Lists time zones and parent jobs. The lists are long, and few edits need them. */
+  async suggestNames() {
     const jobs = await get(`/jobs?fields=name&_end=${SUGGESTED_JOBS}`).catch(() => []);
-    this.jobNames = jobs.map(({ name }) => name).filter((name) => name !== this.stored?.name);
+    this.names = {
+      zones: [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((zone) => [zone]),
+      jobs: jobs.filter(({ name }) => name !== this.stored?.name).map(({ name }) => [name]),
+    };
     draw();
   }
 
@@ -217,7 +226,7 @@ class Editor {
     const isComplete = this.isFileChanged() || this.stored || (name && (command || config?.url));
     const [times, job] = await Promise.allSettled([
       schedule && this.file === null && this.explain(definition),
-      isComplete && may("write") && this.send("?dry-run&fields=next,warnings"),
+      isComplete && this.maySave() && this.send("?dry-run&fields=next,warnings"),
     ]);
     if (revision !== this.revision) return;
     this.checked = { schedule: times.value, job: job.value };
@@ -236,7 +245,7 @@ class Editor {
     draw();
     const place = field && $(`field-${field.name}`);
     if (!place) return;
-    place.closest("details")?.setAttribute("open", "");
+    place.closest("details:not([open])")?.querySelector("summary").click();
     const inputs = [...place.querySelectorAll("input, select, textarea, button")];
     const input = inputs.find((one) => one.name === wrongPath) ?? inputs[0];
     input.focus();
@@ -318,7 +327,7 @@ function renderEditor(editor) {
   const shown = (fields) => fields.filter((field) => editor.isShown(field, definition));
   const onsubmit = (event) => {
     event.preventDefault();
-    if (may("write")) editor.attempt(() => editor.save());
+    if (editor.maySave()) editor.attempt(() => editor.save());
   };
   return [
     theirs && file === null && conflict(editor.changesTo(definition),
@@ -348,8 +357,8 @@ const renderFile = (editor) => h("div.edit-field", { key: "file" },
 
 function renderActions(editor) {
   const { error, file, stored } = editor;
-  if (!may("write")) {
-    return h("p.edit-actions.edit-quiet", { key: "actions" }, "Your role cannot change jobs.");
+  if (!editor.maySave()) {
+    return h("p.edit-actions.edit-quiet", { key: "actions" }, "Your role cannot save this job.");
   }
   const isAtField = error?.field && file === null && schemaOf(editor.schema, error.field);
   return h("div.edit-actions", { key: "actions" },
@@ -375,7 +384,7 @@ function renderGroup(editor, { title, about, fields }, zone) {
   };
   const wrong = fields.find((field) => errorAt(editor, field));
   const set = fields.filter(isSet).map(brief).join(" · ");
-  const onclick = fields.includes(fieldAt("parent_job")) && (() => editor.suggestJobs());
+  const onclick = fields.includes(fieldAt("parent_job")) && (() => editor.suggestNames());
   return h("details", { key: title },
     h("summary", { onclick }, h("b", title), " ", wrong
       ? h("span.edit-error", `Error in ${wrong.label}`)
@@ -408,7 +417,7 @@ function renderField(editor, field, zone) {
     schema: schemaOf(editor.schema, field),
     wrongPath: error?.wrongPath,
     zone,
-    jobNames: editor.jobNames,
+    names: editor.names,
   });
   const note = h("div.edit-note", { key: "note", id: `${id}-note`, "aria-live": "polite" },
     error ? h("span.edit-error", error.message) : h(words ? "b" : "span", words || field.hint));

@@ -19,7 +19,7 @@ import { h } from "./dom.js";
  * @property {object} schema The JSON Schema of the value.
  * @property {?string} wrongPath What the API has refused, such as "env.PATH".
  * @property {string} zone The time zone of the job.
- * @property {string[]} jobNames
+ * @property {{zones: string[][], jobs: string[][]}} names Suggestions, once they are needed.
  */
 
 const MEBIBYTE = 2 ** 20;

@@ -35,7 +35,6 @@ const SCHEDULES = [
   ["0 0 1 * *", "On the first of each month"],
   ["@manually", "Only when it is started"],
 ];
-const ZONES = [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((zone) => [zone]);
 const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD"].map((word) => [word, word]);
 
 const method = select(Object.fromEntries(METHODS));
@@ -83,9 +82,8 @@ export const GROUPS = [
     title: "Timing",
     about: "Time zone, parent job, dates, disabling",
     fields: [
-      field("timezone", "Time zone", controls.text({ suggest: () => ZONES })),
-      field("parent_job", "Parent job",
-        controls.text({ suggest: ({ jobNames }) => jobNames.map((name) => [name]) }),
+      field("timezone", "Time zone", controls.text({ suggest: ({ names }) => names.zones })),
+      field("parent_job", "Parent job", controls.text({ suggest: ({ names }) => names.jobs }),
         { empty: "None", hint: "Each success of it starts this job, in place of the schedule." }),
       field("starts_at", "Not before", dateTime),
       field("expires_at", "Not after", dateTime),

@@ -8,8 +8,14 @@ import { away, count, ownZone } from "./text.js";
 const DAY = { weekday: "short", day: "numeric", month: "short", year: "numeric" };
 const CLOCK = { hour: "2-digit", minute: "2-digit", second: "2-digit" };
 
-const format = (ms, timeZone, style) => new Date(ms)
-  .toLocaleString("en-GB", { timeZone, ...style }).replace(",", "").replace(/(:\d\d):00$/, "$1");
+// Making a format is slow, and the form is drawn after each key.
+const formats = new Map();
+
+function format(at, timeZone, style) {
+  const key = timeZone + Object.keys(style);
+  if (!formats.has(key)) formats.set(key, new Intl.DateTimeFormat("en-GB", { timeZone, ...style }));
+  return formats.get(key).format(new Date(at)).replace(",", "").replace(/(:\d\d):00$/, "$1");
+}
 
 function inZone(at, zone) {
   try {
@@ -91,7 +97,7 @@ export function preview(checked, definition, zone, stored) {
   if (set) warnings.push(setWarning(set, Boolean(stored)));
   return h("section.edit-preview", { key: "preview", "aria-labelledby": "edit-preview" },
     h("h2", { id: "edit-preview" }, "Next runs"),
-    definition.disabled && h("p", "None while the job is disabled."),
+    definition.disabled && h("p", "The job is disabled. These runs need it to be enabled."),
     nextRuns(checked, definition, zone),
     move(stored?.next, checked.job?.next, zone),
     h("div", { role: "status" }, warnings.map((warning) => h("p.edit-warning", warning))));

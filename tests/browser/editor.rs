@@ -1,8 +1,8 @@
 //! The editor of a job, as a form and as text.
 
-use crate::common::{Agent, Net, make_key};
+use crate::common::Agent;
 use crate::driver::{Browser, Tab};
-use crate::{add_job, open};
+use crate::{Cluster, add_job, open};
 use serde_json::{Value, json};
 
 const OPEN_GROUPS: &str = "document.querySelectorAll('.edit details').forEach((one) => {
@@ -98,23 +98,16 @@ fn differing(one: &Value, other: &Value) -> Vec<String> {
 #[test]
 fn a_job_is_created_by_keyboard_alone_on_a_follower_without_scrolling() {
     let Some(browser) = Browser::start() else { return };
-    let home = tempfile::tempdir().expect("a directory can be made");
-    let (key, net) = (home.path().join("key"), Net::draw());
-    make_key(env!("CARGO_BIN_EXE_bellwether").as_ref(), &key);
-    let mut agents = [1, 2, 3].map(|number| {
-        let agent = Agent::builder().flag("--bootstrap-expect", "3");
-        net.node(agent.flag("--timezone", "Asia/Tokyo"), number, &key).launch()
-    });
-    agents.iter_mut().for_each(Agent::wait_until_ready_again);
-    let is_follower = |agent: &&Agent| agent.get("/v1/isleader").status == 404;
-    let follower = agents.iter().find(is_follower).expect("a follower");
+    let cluster = Cluster::start();
+    let follower = cluster.follower();
     let tab = open(&browser, follower, "#/new");
     tab.wait("document.activeElement.name === 'name'");
     tab.write("report");
     tab.press("Tab");
     tab.write("30 4 * * *");
-    tab.sees("The schedule is in the time zone Asia/Tokyo");
-    assert_eq!(tab.eval("document.querySelector('.edit-times b').innerText"), "04:30");
+    let daily = follower.get("/v1/schedule/next?schedule=@daily&explain").json();
+    let zone = daily["text"].as_str().and_then(|text| text.rsplit(' ').next()).expect("a zone");
+    tab.sees(&format!("The schedule is in the time zone {zone}."));
     tab.focus("[name=command]");
     tab.write("echo $A | wc");
     for width in [360, 1280] {
@@ -123,6 +116,13 @@ fn a_job_is_created_by_keyboard_alone_on_a_follower_without_scrolling() {
             .eval("scrollY + document.querySelector('.edit .main').getBoundingClientRect().bottom");
         assert!(bottom.as_f64() < Some(640.0), "Save ends at {bottom} in {width} px");
     }
+    tab.focus(".edit summary");
+    tab.press("Enter");
+    tab.press("Tab");
+    tab.write("Asia/Tokyo");
+    tab.sees("at 04:30 every day, Asia/Tokyo");
+    tab.sees("The schedule is in the time zone Asia/Tokyo");
+    assert_eq!(tab.texts(".edit-times b"), ["04:30"; 5]);
     tab.focus(".edit details:nth-child(2) summary");
     tab.press("Enter");
     tab.focus("#field-env .edit-add button");
@@ -134,11 +134,14 @@ fn a_job_is_created_by_keyboard_alone_on_a_follower_without_scrolling() {
     tab.press("Enter");
     tab.wait("location.hash === '#/jobs/report'");
     let wanted = json!({
-        "schedule": "30 4 * * *", "zone": "Asia/Tokyo", "command": "echo $A | wc", "shell": true,
-        "run_on": "any", "env": {"A": "1"},
+        "schedule": "30 4 * * *", "timezone": "Asia/Tokyo", "command": "echo $A | wc",
+        "shell": true, "run_on": "any", "env": {"A": "1"},
     });
     check_keys(&follower.get("/v1/jobs/report").json(), &wanted);
-    assert_eq!(tab.complaints(), Vec::<Value>::new());
+    // The agent refuses half a schedule if the typing is slow, and the browser logs that.
+    let mut complaints = tab.complaints();
+    complaints.retain(|complaint| !complaint.to_string().contains("status of 400"));
+    assert_eq!(complaints, Vec::<Value>::new());
 }
 
 /// Fields, what is entered in each, and the JSON that the job then has under the same path.
@@ -151,11 +154,16 @@ const TYPED: &[(&str, &str, &str)] = &[
     ("starts_at", "2100-03-28T01:30", r#""2100-03-28T00:30:00Z""#),
     ("expires_at", "2100-03-28T03:30", r#""2100-03-28T01:30:00Z""#),
     ("disabled_reason", "moving", r#""moving""#),
+    ("disabled_until", "2100-07-01T12:00", r#""2100-07-01T10:00:00Z""#),
     ("run_as_user", "nobody", r#""nobody""#),
     ("cwd", "/srv", r#""/srv""#),
     ("payload", "in\n", r#""in\n""#),
     ("concurrency", "queue", r#""queue""#),
     ("queue_max", "3", "3"),
+    ("lock", "database", r#""database""#),
+    ("lock_scope", "node", r#""node""#),
+    ("lock_slots", "2", "2"),
+    ("lock_timeout", "40s", r#""40s""#),
     ("timeout", "1h30m", r#""1h30m""#),
     ("kill_grace", "20s", r#""20s""#),
     ("retries", "2", "2"),
@@ -195,6 +203,7 @@ fn every_control_stores_its_value_shows_it_again_and_is_duplicated() {
     unfold(&tab, "#/new");
     tab.eval("document.querySelector('.edit summary').click()");
     tab.wait("document.querySelector('#field-parent_job option[value=first]')");
+    tab.wait(&find("#field-timezone [value='Europe/Paris']"));
     TICKED.iter().for_each(|name| tick(&tab, name));
     TYPED.iter().for_each(|(name, text, _)| fill(&tab, name, text));
     let others = [("shell_path", "/bin/bash"), ("run_on", "some"), ("node_count", "3")];
@@ -244,12 +253,21 @@ fn every_control_stores_its_value_shows_it_again_and_is_duplicated() {
     assert_eq!(differing(&job, &copy), ["command", "executor_config", "name"]);
 }
 
-/// Checks the page wide and narrow, light and dark, and leaves pictures of it.
+/// Checks a filled form, narrow and dark, and wide and light. Leaves pictures of it.
 #[track_caller]
 fn check_looks(tab: &Tab<'_>, name: &str) {
+    const VIOLATIONS: &str = "window.axe?.run({
+        preload: false, resultTypes: ['violations'], rules: {'target-size': {enabled: true}},
+    }).then(({violations}) => violations.map(({id, nodes}) => `${id}: ${nodes[0].html}`)) ?? []";
+    // The test in `access` complains if axe-core is not installed.
+    if let Ok(axe) = std::fs::read_to_string(concat!(env!("CARGO_TARGET_TMPDIR"), "/axe.min.js")) {
+        tab.eval(&axe);
+    }
     for (width, is_dark) in [(360, true), (1280, false)] {
         tab.resize(width, is_dark);
+        tab.eval("scrollTo(0, 0)");
         tab.shoot(&format!("{name}-unfolded-{width}"));
+        assert_eq!(tab.eval(VIOLATIONS), json!([]), "{width}");
         let page = "document.documentElement";
         assert_eq!(tab.eval(&format!("{page}.scrollWidth <= {page}.clientWidth")), true, "{width}");
     }
@@ -306,6 +324,29 @@ fn what_the_user_does_not_touch_stays_as_it_is() {
     tick(&tab, "[aria-label='Remove recipient 1']");
     tick(&tab, "notify_nobody");
     assert_eq!(save(&tab, &agent, "odd")["notify"], json!([{"on": []}]));
+}
+
+#[test]
+fn keys_that_an_older_agent_does_not_know_have_no_field() {
+    const OLDER_SCHEMA: &str = "const original = fetch;
+        window.fetch = async (url, options) => {
+            const response = await original(url, options);
+            if (!url.includes('openapi')) return response;
+            const {properties} = await response.json();
+            const isOld = ([key]) => !key.startsWith('lock') && key !== 'disabled_until';
+            return Response.json({
+                properties: Object.fromEntries(Object.entries(properties).filter(isOld)),
+            });
+        }";
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "old", json!({"command": "true", "disabled": true, "lock": "kept"}));
+    let tab = open(&browser, &agent, "#/jobs");
+    tab.eval(OLDER_SCHEMA);
+    unfold(&tab, "#/jobs/old/edit");
+    assert_eq!(tab.eval(&format!("!{}", find("[name^=lock], [name=disabled_until]"))), true);
+    fill(&tab, "owner", "ann");
+    check_keys(&save(&tab, &agent, "old"), &json!({"owner": "ann", "lock": "kept"}));
 }
 
 #[test]
@@ -393,6 +434,7 @@ fn a_job_is_edited_as_a_form_and_as_text() {
     click(&tab, "As text");
     tab.sees("99 is out of range");
     tab.wait("document.activeElement.name === 'schedule'");
+    assert_eq!(tab.eval("document.activeElement.selectionEnd"), 1, "the column is selected");
     assert_eq!(value(&tab, "schedule"), "99 * * * *");
     assert_eq!(value(&tab, "owner"), "ann");
     fill(&tab, "schedule", "@daily");
