@@ -75,6 +75,6 @@ done
 # Root cannot use the sandbox of Chromium.
 TZ=UTC chromium --headless=new --no-sandbox --disable-gpu --user-data-dir="$home/browser" \
     --host-resolver-rules="MAP * ~NOTFOUND, EXCLUDE $net.2" --hide-scrollbars \
-    --window-size=1280,1040 --virtual-time-budget=3000 --screenshot="$picture" \
+    --window-size=1280,910 --virtual-time-budget=3000 --screenshot="$picture" \
     "http://$net.2:8080/ui/" 2>"$home/browser.log"
 test -s "$picture"
