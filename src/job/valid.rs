@@ -86,17 +86,15 @@ impl ValidJob {
     /// existing job stays enabled or disabled as it is; a deleted one is enabled if its
     /// `disabled_until` has passed.
     pub fn rolled_back(mut spec: Spec, stored: Option<&Spec>, now: Wall) -> Self {
-        let mut warnings = Vec::new();
         if let Some(stored) = stored {
-            if stored.disabled {
-                warnings.push("disabled: the job stays disabled until you enable it".to_owned());
-            }
             (spec.disabled, spec.disabled_until) = (stored.disabled, stored.disabled_until);
             spec.disabled_reason.clone_from(&stored.disabled_reason);
         } else if spec.disabled_until.is_some_and(|until| until <= now) {
             spec.disabled = false;
             clear_disabling(&mut spec, None);
         }
+        let warnings =
+            Vec::from_iter(spec.disabled.then(|| "disabled: the job stays disabled".into()));
         Self {
             canonical: spec.to_bytes(),
             spec,

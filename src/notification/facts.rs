@@ -363,6 +363,7 @@ impl<'a> NotificationFacts<'a> {
         match self.job.filter(|job| job.deletion().is_none()) {
             None => "the job was deleted",
             Some(job) if job.facts.disabled => "the job was disabled",
+            Some(job) if job.silence_at(self.notification.at).is_some() => "the job was silenced",
             Some(_) => "it no longer applies, but the job has not succeeded since",
         }
     }

@@ -4,7 +4,7 @@
 //! notifications use this module to name the node, and what an operator can do.
 
 use super::launch::execution_id;
-use crate::ident::{NodeId, RunId};
+use crate::ident::{JobId, NodeId, RunId};
 use crate::store::{Execution, FinalState, Job, Overlap, State};
 use crate::time::Wall;
 
@@ -19,7 +19,9 @@ pub type HasFailed<'a> = &'a dyn Fn(NodeId) -> bool;
 pub struct Blockage {
     /// The name of the node that does not respond.
     pub node: String,
-    /// When the run on that node was claimed.
+    /// The job of the run on that node.
+    pub holder: JobId,
+    /// When that run was claimed.
     pub since: Wall,
     /// The cause, as a clause.
     pub reason: String,
@@ -28,7 +30,8 @@ pub struct Blockage {
 }
 
 impl Blockage {
-    /// What blocks `job`: one of its own runs, or one of a job above it. `None` if nothing does.
+    /// What blocks `job`: one of its own runs, the holder of its lock, or a run of a job above it.
+    /// `None` if nothing does.
     pub fn of(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Self> {
         let new = |holder: &Job, execution: Execution| {
             let (run, node) = (execution.id(), name(state, execution.run.node));
@@ -40,7 +43,7 @@ impl Blockage {
             // The next fire of a job that runs on each node would wait for this node again.
             let advice = advice(state, run.node, Some(run).filter(|_| !holder.facts.per_node));
             let reason = format!("{reason}, which does not respond");
-            Self { node, since: execution.claimed, reason, advice }
+            Self { node, holder: holder.id, since: execution.claimed, reason, advice }
         };
         if job.facts.disabled {
             return None;
@@ -51,12 +54,22 @@ impl Blockage {
             parent => state.job_named(parent),
         };
         let ancestors = std::iter::successors(parent_of(job), |job| parent_of(job));
-        own.or_else(|| {
+        own.or_else(|| Self::by_lock(state, job, has_failed)).or_else(|| {
             ancestors.take(ANCESTORS_MAX).find_map(|parent| {
                 let awaited = || awaited_run(state, parent, has_failed);
                 exclusive_run(parent, has_failed).or_else(awaited).map(|run| new(parent, run))
             })
         })
+    }
+
+    /// The first waiting run of `job` is blocked if all holders of its lock are on failed nodes.
+    fn by_lock(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Self> {
+        let (lock, mut holders) = state.awaited_lock(job.lock_waiter()?)?;
+        let run = holders.next().filter(|first| has_failed(first.node))?;
+        let holder = state.open_run(run).filter(|_| holders.all(|run| has_failed(run.node)))?;
+        let (node, since) = (name(state, run.node), state.fire(holder, run.group)?.claimed);
+        let reason = format!("its lock {lock} is held on {node}, which does not respond");
+        Some(Self { node, holder, since, reason, advice: advice(state, run.node, Some(run)) })
     }
 }
 

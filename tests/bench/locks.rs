@@ -31,7 +31,10 @@ pub(crate) fn measure(tools: &Tools, runs: usize) {
 fn run(tools: &Tools, servers: usize, waiters: usize) -> (Sample, Sample) {
     let home = tempfile::tempdir().expect("a directory can be made");
     let (stamps, gate) = (home.path().join("stamps"), home.path().join("gate"));
-    let agents = Net::draw().found(servers, home.path(), |agent| agent);
+    let agents = match servers {
+        1 => vec![Agent::start()],
+        _ => Net::draw().found(servers, home.path(), |agent| agent),
+    };
     let leader = &agents[leader_of(&agents)];
     for (name, command) in [
         ("holder", format!("sh -c 'until rm {}; do sleep 0.05; done'", gate.display())),

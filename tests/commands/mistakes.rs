@@ -57,6 +57,7 @@ fn a_mistake_changes_nothing_and_is_explained_in_terms_of_the_command_line() {
         ("job delete a b", 1, "b is the parent_job of 1 job (c)"),
         ("job delete a b --dry-run", 1, "b is the parent_job of 1 job (c)"),
         ("pause b", 2, "bellwether job disable b"),
+        ("pause 30m", 2, "to pause for that time: bellwether pause --for 30m"),
         ("pause status", 2, "whether the cluster is paused: bellwether status"),
         ("jobs delete a", 2, "bellwether job delete"),
         ("jobs show a", 2, "bellwether job show"),

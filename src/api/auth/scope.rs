@@ -221,7 +221,10 @@ impl<'a> ApiView<'a> {
     /// What blocks `job`. `None` also if a job above it is outside the scope, because the reason
     /// might tell of that job.
     pub(in crate::api) fn blockage(&self, job: &Job, failed: HasFailed<'_>) -> Option<Blockage> {
-        let blockage = Blockage::of(self.state, job, failed)?;
+        let mut blockage = Blockage::of(self.state, job, failed)?;
+        if self.job_or_deleted(blockage.holder).is_none() {
+            blockage.advice = "Ask the owner of the job that holds the lock".into();
+        }
         let parent = |job: &&Job| self.state.job_named(&job.timing.parent);
         let mut chain = std::iter::successors(Some(job), parent).take(1 + ANCESTORS_MAX);
         chain.all(|job| self.scope.contains(job)).then_some(blockage)

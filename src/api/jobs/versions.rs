@@ -182,7 +182,7 @@ fn previous(
         Some((version.number, ValidJob::rolled_back(spec, current, view.now.wall)))
     });
     let mut changing = readable.filter(|(_, job)| Some(job.spec()) != current);
-    changing.next().ok_or_else(|| {
-        conflict("no earlier version is kept that differs in more than being disabled")
-    })
+    changing
+        .next()
+        .ok_or_else(|| conflict("the job has no earlier version with another definition"))
 }

@@ -65,6 +65,7 @@ pub(in crate::api) fn explain(call: &Call<'_>) -> Handled {
         Subject::Execution(shown) => current.execution(&shown),
     };
     question.add_context(&mut explained);
+    question.add_awaited_lock(&mut explained);
     question.add_blockage(&mut explained, is_latest);
     question.add_silence(&mut explained, is_latest);
     // Only the leader knows what an open run waits for.

@@ -83,14 +83,16 @@ impl NewestRuns {
 
     /// Adds the wanted runs of a job, except those after `newest`, which came during the search.
     fn read_job(&mut self, view: &ApiView<'_>, id: JobId, newest: i64, budget: &mut Budget) {
-        let mut follows = self.wanted.follows(view);
-        for shown in view.job_or_deleted(id).into_iter().flat_map(newest_first) {
+        let Some(job) = view.job_or_deleted(id) else { return };
+        let (mut follows, is_hidden) = (self.wanted.follows(view), self.wanted.hides(job));
+        for shown in newest_first(job) {
             budget.scan_entries(1);
             let group = group(&shown);
             if !self.has_room(group) {
                 return;
             }
-            if group <= newest && self.wanted.takes(view, &shown) && follows(&shown) {
+            let is_wanted = || self.wanted.takes(view, &shown) && !is_hidden(&shown);
+            if group <= newest && is_wanted() && follows(&shown) {
                 budget.spend(1);
                 self.read += 1;
                 self.found.insert((Reverse(group), self.read), (id, ExecutionItem::of(&shown)));

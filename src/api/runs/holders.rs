@@ -17,7 +17,7 @@ pub(in crate::api) fn job_of(state: &State, run: RunId) -> Option<&Job> {
 
 /// The clause that names the lock that `run` waits for, and its holders; `None` if it waits for
 /// none.
-pub(super) fn awaited(view: &ApiView<'_>, run: RunId) -> Option<String> {
+pub(in crate::api) fn awaited(view: &ApiView<'_>, run: RunId) -> Option<String> {
     let (name, holders) = view.state.awaited_lock(run)?;
     let holders = holders.take(NAMED_MAX + 1).map(|run| (job_of(view.state, run), run));
     let mut names: Vec<String> = holders.map(|(job, run)| holder_name(view, job, run)).collect();

@@ -1,5 +1,7 @@
 //! Which runs a client wants to see in a list.
 
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::history::{id_of, newest_first};
@@ -11,11 +13,12 @@ use crate::api::router::source::require_leader;
 use crate::api::types::ExecutionState;
 use crate::api::{ApiView, Call};
 use crate::cron::moment::Direction;
+use crate::ident::NodeId;
 use crate::job::fields::value::Word;
 use crate::run::launch::node_name;
 use crate::schedule::Budget;
-use crate::store::{FinalState, Job};
-use crate::time::Wall;
+use crate::store::{Execution, FinalState, FireTrigger, Job};
+use crate::time::{Second, Wall};
 
 /// A list of jobs is used for all values of `since` and `until` in this many milliseconds, because
 /// a client that asks for the last hour again and again means another time in each request.
@@ -33,6 +36,8 @@ pub(in crate::api) struct RunQuery {
     before: Option<i64>,
     /// The id of the last run before the page, whose fire may have more.
     last: Option<String>,
+    /// Whether runs are left out that a rerun has taken the place of.
+    hides_repeated: bool,
 }
 
 impl RunQuery {
@@ -56,14 +61,15 @@ impl RunQuery {
             until: call.end_time(&UNTIL, Direction::Past, since)?,
             before,
             last,
+            hides_repeated: false,
         })
     }
 
-    /// The runs since `since` that were missed or lost.
+    /// The runs since `since` that were missed or lost, and were not rerun.
     pub(in crate::api) fn unstarted(since: Wall) -> Self {
         let (node, until, before, last) = (None, None, None, None);
         let states = [FinalState::Lost, FinalState::Missed].map(ExecutionState::Ended).into();
-        Self { states, node, since: Some(since), until, before, last }
+        Self { states, node, since: Some(since), until, before, last, hides_repeated: true }
     }
 
     /// The query for the jobs that have such runs.
@@ -86,8 +92,24 @@ impl RunQuery {
             Some(_) => self.states.contains(&shown.state(view)),
         };
         let mut runs = newest_first(job).inspect(|_| budget.scan_entries(1));
-        let newest = runs.find(|shown| may_be(shown) && self.takes_otherwise(view, shown))?;
+        let is_hidden = self.hides(job);
+        let newest =
+            runs.find(|it| may_be(it) && self.takes_otherwise(view, it) && !is_hidden(it))?;
         Some(Rank { number: group(&newest), text: Rc::clone(&job.name) })
+    }
+
+    /// Tells whether a run of `job` that the query otherwise takes is left out.
+    pub(super) fn hides<'a>(&self, job: &'a Job) -> impl Fn(&Shown<'_>) -> bool + use<'a> {
+        let (hides_repeated, reruns) = (self.hides_repeated, OnceCell::<BTreeMap<_, _>>::new());
+        let read = || {
+            let all = job.executions().filter(|run| run.trigger == FireTrigger::Rerun);
+            all.map(|run| (place(job, &run), run.group)).collect()
+        };
+        move |shown| match shown {
+            _ if !hides_repeated => false,
+            Shown::Run(run) => reruns.get_or_init(read).get(&place(job, run)) > Some(&run.group),
+            Shown::Skip(_, _, skip) => job.was_all_rerun(skip),
+        }
     }
 
     /// Tells whether runs follow the last one before the page. They must be passed in order.
@@ -119,6 +141,11 @@ impl RunQuery {
             && self.until.is_none_or(|until| at <= until)
             && self.node.as_ref().is_none_or(is_on)
     }
+}
+
+/// What a rerun has in common with the run that it repeats.
+fn place(job: &Job, run: &Execution) -> (Second, Option<NodeId>) {
+    (run.scheduled_for().second(), job.facts.per_node.then_some(run.run.node))
 }
 
 /// The states that a list of runs shows. Without `state` in the query, skipped and missed runs are

@@ -156,6 +156,9 @@ pub(super) fn start_errno(ending: &Ending) -> Option<i32> {
     (errno != 0 && is_failed_start(ending)).then_some(errno)
 }
 
+/// The `reason` of an open run whose node has no connection to the leader.
+pub const NODE_UNREACHABLE: &str = "its node cannot be reached";
+
 /// Why an open run has no process yet, as a clause; empty if it may have one. The leader knows this
 /// from `dispatch`.
 pub(in crate::api) fn of_waiting(
@@ -179,7 +182,7 @@ pub(in crate::api) fn of_waiting(
             }
             _ => "it waits until its node accepts it".into(),
         },
-        _ if !dispatch.is_reachable(run.node) => "its node cannot be reached".into(),
+        _ if !dispatch.is_reachable(run.node) => NODE_UNREACHABLE.into(),
         (RunContact::Nothing | RunContact::Unsent, None) => {
             "its node has not confirmed the start yet".into()
         }

@@ -42,7 +42,7 @@ impl BlockedJobs {
             // Each run of the parent's newest fire may be read.
             budget.scan_entries(view.state.members().len());
             let blockage = view.blockage(job, &|node| failed.contains(&node));
-            let Some(Blockage { node, since, reason, advice }) = blockage else { continue };
+            let Some(Blockage { node, since, reason, advice, .. }) = blockage else { continue };
             self.count += 1;
             if self.found.len() < max {
                 let (job_name, node_name) = (job.name.to_string().into(), node.into());

@@ -141,6 +141,23 @@ fn a_job_that_a_dead_node_blocks_names_the_node_and_the_remedy() {
 }
 
 #[test]
+fn a_job_is_blocked_if_all_holders_of_its_lock_are_on_a_dead_node() {
+    let wanted = "b: its lock db is held on w1, which does not respond. If w1 will not return: \
+                  bellwether kill 7-w1-1 --forget, or bellwether node remove w1";
+    for (nodes, wanted) in [(&[2][..], &[wanted][..]), (&[1], &[]), (&[1, 2], &[])] {
+        let mut world = with_a_dead_worker();
+        world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+        let keys = format!(r#""lock":"db","lock_slots":{}"#, nodes.len());
+        world.talk(&[(&put("a", &keys), "201"), (&put("b", &keys), "201")]);
+        claim(&mut world, "a", nodes);
+        claim(&mut world, "b", &[1]);
+        assert_eq!(blocked(&mut world, &["a", "b"]), wanted, "{nodes:?}");
+        world.peer.scope = Scope::default().with_jobs("b").unwrap();
+        world.talk(&[("GET /v1/jobs/b/why", "200 | ! 7-w1-1")]);
+    }
+}
+
+#[test]
 fn a_child_stays_blocked_when_its_parent_has_given_up_on_the_dead_node() {
     let mut world = with_a_dead_worker();
     world.talk(&[(&put("a", r#""run_on":"all""#), "201"), (CHILD, "201")]);

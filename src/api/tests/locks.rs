@@ -1,6 +1,6 @@
 //! Tests of locks: their definitions, and what the API says about holders and waiters.
 
-use super::why::{pass, world};
+use super::why::{hourly, pass, world};
 use super::*;
 use crate::store::{LockMiss, Reason};
 
@@ -19,6 +19,7 @@ fn all_jobs_of_a_lock_must_agree_and_can_change_it_together() {
         (&put("c", two), differs),
         (&put("c", r#""lock":"db","lock_scope":"node""#), "409 | ~ \"field\":\"lock_scope\""),
         (&put("c", r#""lock":"a b""#), "400 | ~ \"field\":\"lock\""),
+        (&put("c", r#""lock":"db","lock_slots":0"#), "400 | ~ 1-1000"),
         (&put("c", r#""lock":"db","lock_slots":1001"#), "400 | ~ 1-1000"),
         (&put("c", r#""lock_slots":2"#), "201 | ~ lock_slots: has no effect without lock"),
         (&restore("", &[("b", two)]), differs),
@@ -59,6 +60,25 @@ fn a_waiting_run_names_the_holder_also_after_its_timeout() {
     world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
     let missed = "not free within its lock_timeout; db was held by full (run 6-n1-1)";
     world.talk(&[("GET /v1/jobs/a/why", &format!("200 | ~ \"slug\":\"lock\" | ~ {missed}"))]);
+}
+
+#[test]
+fn the_holder_is_named_for_a_due_time_that_was_skipped_behind_a_waiter() {
+    let mut world = world();
+    world.talk(&[
+        (&put("full", r#""lock":"db""#), "201"),
+        (&hourly(r#","lock":"db","concurrency":"forbid""#), "201"),
+        ("POST /v1/jobs/full", "200"),
+        ("POST /v1/jobs/a", "200"),
+    ]);
+    pass(&mut world, 60);
+    let job = world.state.job_named("a").unwrap();
+    let (job, version, due) = (job.id, job.version, Some(world.now.wall.second()));
+    let (trigger, targets) = (FireTrigger::Schedule, vec![node(1)]);
+    let claim = Claim { job, version, due, clock_era: 0, trigger, targets, parent: None };
+    world.apply(Record::Claim(claim));
+    let named = "was open. That run is queued: it waits for the lock db, held by full";
+    world.talk(&[("GET /v1/jobs/a/why?at=13:00", &format!("200 | ~ {named} | ! concurrency"))]);
 }
 
 #[test]

@@ -197,3 +197,18 @@ fn the_open_reruns_of_a_job_are_limited() {
         (&format!("POST /v1/jobs/a/rerun?at={}", time(RERUNS_MAX as i64 + 1)), "409 | ~ the limit"),
     ]);
 }
+
+#[test]
+fn the_summary_lists_what_was_missed_until_all_of_it_is_rerun() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    fire(&mut world, 1, &[FinalState::Missed]);
+    miss(&mut world, 2, 3);
+    for (at, listed) in [("13:00", 2), ("14:00", 1), ("15:00", 1), ("", 0)] {
+        let summary = world.body("GET /v1/summary", 200);
+        assert_eq!(summary["unstarted"].as_array().unwrap().len(), listed, "before {at}");
+        if !at.is_empty() {
+            rerun(&mut world, &format!("rerun?at={at}"));
+        }
+    }
+}

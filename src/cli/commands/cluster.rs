@@ -34,6 +34,12 @@ pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
              to suspend all jobs: bellwether pause --note TEXT"
         )));
     }
+    if crate::cron::duration::parse_with_days(first).is_some() {
+        return Err(Failure::usage(format!(
+            "pause takes \"{first}\" as its note, and would not end; nothing was changed\n\
+             to pause for that time: bellwether pause --for {first}"
+        )));
+    }
     if note.is_some() && !cx.line.args.is_empty() {
         return Err(Failure::usage("NOTE cannot be used with --note"));
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::selection;
 use crate::api::ErrorCode;
+use crate::api::NODE_UNREACHABLE;
 use crate::api::types::ExecutionState::{self, Ended};
 use crate::api::types::{self, Job};
 use crate::cli::client::failure::Failure;
@@ -76,14 +77,17 @@ pub(super) fn conclude_start(
     if cx.line.has("follow") && !cx.line.is_dry_run() {
         return follow_group(cx, &path, &job, group.unwrap_or(0));
     }
-    let may_wait = !due.is_empty() || !job.lock.is_empty() || job.concurrency != "allow";
     // The run is claimed, so the command has succeeded even if this request fails.
-    let runs = group.filter(|_| may_wait).and_then(|group| runs_of(cx, &path, group).ok());
+    let runs =
+        group.filter(|_| !cx.line.is_dry_run()).and_then(|group| runs_of(cx, &path, group).ok());
     let is_queued = |run: &Execution| run.state.is(ExecutionState::Queued);
     let runs = runs.unwrap_or_default();
     let done = match runs.first() {
         Some(run) if runs.iter().all(is_queued) => {
             format!("{name} is queued{due} as {}: {}", run.id, run.reason)
+        }
+        Some(run) if runs.iter().all(|run| run.reason == NODE_UNREACHABLE) => {
+            format!("{name} waits{due} as {}: {NODE_UNREACHABLE}", run.id)
         }
         Some(run) if !due.is_empty() => {
             format!("{name} runs{due}; follow it: bellwether output {} -f", run.id)

@@ -109,7 +109,8 @@ pub(in crate::cli) fn clear(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let request = Request::change("DELETE", &format!("{}/versions", job_path(name)));
     cx.client.send(request).map_err(|failure| cx.client.or_unknown(name, failure))?;
-    cx.report(&format!("{what} were deleted"), &format!("delete {what}"))?;
+    let done = format!("{} has no former versions now", escape_control(name));
+    cx.report(&done, &format!("delete {what}"))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -8,6 +8,7 @@ use crate::codec::fields;
 use crate::ident::JobId;
 use crate::job::format::canonical::disabled_until;
 use crate::store::interruptions::PauseNote;
+use crate::store::record::Skip;
 use crate::store::{State, StateChange};
 use crate::time::{Second, Wall};
 
@@ -99,6 +100,12 @@ impl Job {
         self.controls().is_some_and(|Controls { rerun, .. }| {
             rerun.contains(&due) || rerun.len() == RERUN_TIMES_MAX && Some(&due) < rerun.first()
         })
+    }
+
+    /// Whether a rerun is known to be claimed for each due time of `skip`.
+    pub fn was_all_rerun(&self, skip: &Skip) -> bool {
+        let rerun = self.controls().into_iter().flat_map(|it| it.rerun.range(skip.first..));
+        !skip.more && rerun.take_while(|&&due| due <= skip.until).count() >= skip.count as usize
     }
 
     /// Remembers that `due` is rerun, if it was skipped.

@@ -157,9 +157,15 @@ impl State {
     /// Keeps the definition of the job `id`, which the record that is being applied replaces by
     /// `new`.
     pub(super) fn keep_version(&mut self, id: JobId, new: &[u8]) {
-        // Restoring a backup would otherwise fill the budget with copies.
-        let Some(job) = self.job(id).filter(|job| *job.spec != *new) else { return };
-        if self.schema() >= CONTROLS_SCHEMA {
+        let Some(job) = self.job(id) else { return };
+        // A restore stores the same definition again. Its author is kept once, but such copies must
+        // not displace the versions that differ.
+        let is_needed = *job.spec != *new
+            || match self.versions.of(id).back() {
+                Some(last) => last.version.spec != job.spec,
+                None => self.versions.bytes < VERSIONS_MAX_BYTES / 2,
+            };
+        if is_needed && self.schema() >= CONTROLS_SCHEMA {
             let (version, replaced) = (self.current_version(job), self.applying());
             let replaced_by = self.news.actor();
             self.versions.push(FormerVersion { job: id, version, replaced, replaced_by });

@@ -126,6 +126,11 @@ impl Job {
         may_wait && self.next_runs(None).is_empty()
     }
 
+    /// The oldest run that waits for its lock.
+    pub fn lock_waiter(&self) -> Option<RunId> {
+        self.open_fires().flat_map(|fire| fire.runs_in(Queue::Lock)).next()
+    }
+
     /// The runs that wait for their place or their lock, in order of claim.
     pub fn queued_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         self.open_fires().flat_map(Fire::queued_runs)

@@ -15,18 +15,19 @@ fn numbers(world: &World, job: u64) -> Vec<u64> {
 }
 
 #[test]
-fn a_job_keeps_each_definition_that_differs_if_all_servers_can() {
+fn a_job_keeps_the_first_version_with_each_definition_if_all_servers_can() {
     for (schema, wanted, of_runs) in [
-        (SCHEMA, &[3, 6, 8][..], [Some(3), Some(6), Some(8)]),
-        (CONTROLS_SCHEMA - 1, &[8], [None, None, Some(8)]),
+        (SCHEMA, &[3, 5, 7, 9][..], [Some(3), Some(7), Some(9)]),
+        (CONTROLS_SCHEMA - 1, &[9], [None, None, Some(9)]),
     ] {
         let mut world = world(schema);
-        for line in ["put a", "claim 3 hand", "put a x", "put a x", "claim 3 hand", "put a y"] {
+        let (run, same) = ("claim 3 hand", "put a x");
+        for line in ["put a", run, same, same, same, run, "put a y"] {
             world.line(line);
         }
         assert_eq!(numbers(&world, 3), wanted);
         let job = world.state.job(JobId(3)).unwrap();
-        assert_eq!([4, 7, 9].map(|group| world.state.version_at(job, Index(group))), of_runs);
+        assert_eq!([4, 8, 10].map(|group| world.state.version_at(job, Index(group))), of_runs);
         assert!(world.state.versions(job).iter().all(|version| &*version.author == "test"));
         assert_eq!(load(&chunks(&world.state)).as_ref(), Ok(&world.state));
     }

@@ -1,10 +1,9 @@
 //! What an explanation says about reruns, versions, silences and the holders of locks.
 
 use super::{Explained, WhyQuestion};
-use crate::api::runs::holders::holder_name;
+use crate::api::runs::holders::{awaited, holder_name};
 use crate::ident::RunId;
 use crate::job::Lock;
-use crate::run::blocked::advice;
 use crate::store::{Execution, FireTrigger, Job, RunState};
 use crate::time::Wall;
 
@@ -39,15 +38,17 @@ impl WhyQuestion<'_> {
         explained.text.insert_str(0, &sentence);
     }
 
-    /// What an operator can do if `run` waits for a lock whose holder is on a failed node.
-    pub(super) fn advice_about_holder(&self, run: RunId) -> Option<String> {
-        let (view, (_, mut holders)) = (self.view, self.view.state.awaited_lock(run)?);
-        let holder = holders.find(|holder| view.has_failed(holder.node))?;
-        view.job_or_deleted(view.state.open_run(holder)?)?;
-        Some(format!(
-            "The holder's node does not respond. {}",
-            advice(view.state, holder.node, Some(holder))
-        ))
+    /// Names the holders of the lock, if the run that has caused an overlap still waits for them.
+    pub(super) fn add_awaited_lock(&self, explained: &mut Explained) {
+        let is_cause = |run: &RunId| {
+            let fire = self.view.state.fire(self.job.id, run.group);
+            explained.slug == "overlap" && fire.is_some_and(|it| it.claimed.second() < self.until)
+        };
+        let waiter = self.job.lock_waiter().filter(is_cause);
+        if let Some(clause) = waiter.and_then(|run| awaited(self.view, run)) {
+            explained.text += &format!(" That run is queued: {clause}.");
+            explained.advice.clear();
+        }
     }
 
     /// The clause that names a run that had the job's lock at `at`; empty if none is known.

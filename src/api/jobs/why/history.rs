@@ -151,11 +151,8 @@ impl WhyQuestion<'_> {
         let why = leads.map(|leads| reason::of_waiting(self.view, leads.dispatch, run));
         let why = why.filter(|why| !why.is_empty());
         let why = why.unwrap_or_else(|| format!("{node} is about to start it"));
-        let advice = self.advice_about_holder(run.id()).unwrap_or_default();
-        Explained {
-            advice,
-            ..Explained::new("waiting", format!("It was claimed and waits: {why}."))
-        }
+        let state = if run.run.is_queued() { "is queued" } else { "was claimed and waits" };
+        Explained::new("waiting", format!("It {state}: {why}."))
     }
 
     fn ended(&self, runs: &[Execution], last: &Execution, ending: &Ending) -> Explained {
