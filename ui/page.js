@@ -6,8 +6,6 @@ import { mayForAll, readIdentity } from "./roles.js";
 import { banner } from "./states.js";
 import { short } from "./text.js";
 
-export { may } from "./roles.js";
-
 /**
  * @typedef {object} View
  * @property {string} title

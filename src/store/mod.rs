@@ -38,7 +38,7 @@ pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::revisions::DELETED_MAX;
 pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
-pub use jobs::{Job, REVISIONS_MAX, Revision};
+pub use jobs::{Job, REVISIONS_MAX, Revision, SKIPS_MAX};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
     AddressChange, NODE_ALERTS_SCHEMA, Notification, NotificationChanges, Notifications,

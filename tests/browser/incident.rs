@@ -1,6 +1,6 @@
 //! How people understand and resolve an incident, on a follower of three servers.
 
-use crate::common::Agent;
+use crate::common::{Agent, DEADLINE, leader_of, wait_until};
 use crate::driver::Browser;
 use crate::{Cluster, add_job, open, run_to_end};
 use serde_json::{Value, json};
@@ -98,4 +98,32 @@ fn the_cluster_shows_who_holds_a_lock_and_what_is_suspended() {
     assert_eq!(cells, ["database", "dump", "1 run"]);
     tab.click("[data-label='Held by']", "dump");
     tab.sees("Running.");
+}
+
+#[test]
+fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question() {
+    let Some(browser) = Browser::start() else { return };
+    let mut cluster = Cluster::start();
+    let leader = leader_of(&cluster.servers);
+    let (client, victim) = (cluster.servers[leader].unix(), (leader + 2) % 3);
+    for (name, node, command) in [("dump", victim, "sleep 600"), ("vacuum", leader, "true")] {
+        let tags = json!({"node": format!("n{}", node + 1)});
+        add_job(cluster.follower(), name, json!({"command": command, "lock": "db", "tags": tags}));
+        client.post(&format!("/v1/jobs/{name}/run"), "").expect(200);
+    }
+    let runs = || client.get("/v1/jobs/dump/executions").json();
+    wait_until(DEADLINE, "it runs", || (runs()[0]["state"] == "running").then_some(()));
+    let tab = open(&browser, cluster.follower(), "");
+    cluster.servers[victim].kill9();
+    tab.sees(&format!("Its lock db is held on n{}, which does not respond", victim + 1));
+    let id = runs()[0]["id"].as_str().expect("an id").to_owned();
+    let forget = format!("/v1/jobs/dump/executions/{id}/forget");
+    wait_until(DEADLINE, "it is lost", || (client.post(&forget, "").status == 200).then_some(()));
+    add_job(&cluster.servers[leader], "dump", json!({"command": "true", "run_on": "any"}));
+    tab.go(&format!("#/jobs/dump/runs/{id}"), "Lost");
+    tab.click(".heading", "Rerun");
+    tab.sees("It may still be running");
+    assert_eq!(runs()[1], Value::Null, "the button asks first");
+    tab.click(".heading", "It may still be running");
+    tab.sees("Succeeded.");
 }

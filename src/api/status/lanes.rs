@@ -20,7 +20,7 @@ use crate::api::{ApiView, Call, Handled};
 use crate::ident::JobId;
 use crate::json::object::ToJson;
 use crate::schedule::Budget;
-use crate::store::Job;
+use crate::store::{Job, SKIPS_MAX};
 use crate::time::Wall;
 
 /// Most lanes in a response, and how many it has if the query does not say.
@@ -28,8 +28,6 @@ pub(in crate::api) const LANES_MAX: usize = 200;
 const LANES_DEFAULT: usize = 20;
 /// Most runs in a lane, and most due times. More are merged by the slot in which they start.
 pub(in crate::api) const SPANS_MAX: usize = 100;
-/// The number of skips at which a history begins to drop the oldest.
-const SKIPS_KEPT: usize = 100;
 
 /// Shows the runs and due times of each job, the jobs with problems first.
 pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
@@ -108,7 +106,7 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
         // A restore brings the counts without the runs.
         None => last_end,
     };
-    let oldest_skip = job.skips().nth_back(SKIPS_KEPT - 1);
+    let oldest_skip = job.skips().nth_back(SKIPS_MAX - 1);
     of_runs.max(oldest_skip.map(|(_, _, skip)| skip.first.wall()))
 }
 

@@ -33,7 +33,7 @@ use facts::{Facts, JobTiming};
 /// Maximum number of revisions of one job. Beyond it, the oldest is forgotten.
 pub const REVISIONS_MAX: usize = 20;
 /// Maximum number of skips in a job's history.
-pub(super) const SKIPS_MAX: usize = 100;
+pub const SKIPS_MAX: usize = 100;
 
 /// A job in the replicated state. In a large installation most jobs have never fired, so the data
 /// that only fired jobs need is kept separately, in `past`.
