@@ -90,7 +90,7 @@ impl Trial {
         for number in 0..120 {
             agent.unix().post("/v1/jobs", scratch(number % 10)).expect(201);
         }
-        agent.unix().delete("/v1/jobs/scratch", "").expect(200);
+        remove_scratch(&agent.unix());
         let writers = (0..WRITERS).map(Writer::new).collect();
         Self { agent, writers, snapshots: BTreeSet::new(), firsts: BTreeSet::new(), seed }
     }
@@ -218,9 +218,9 @@ impl Trial {
             for number in 0..10 {
                 unix.post("/v1/jobs", scratch(number)).expect(201);
             }
+            remove_scratch(&unix);
             (found() != before).then_some(())
         });
-        unix.delete("/v1/jobs/scratch", "").expect(200);
     }
 }
 
@@ -232,6 +232,12 @@ fn scratch(retries: u32) -> Value {
         "name": "scratch", "schedule": "@manually", "command": "true", "retries": retries,
         "metadata": labels,
     })
+}
+
+/// Its former versions would make each snapshot large, and so the next one late.
+fn remove_scratch(client: &Client) {
+    client.delete("/v1/jobs/scratch", "").expect(200);
+    client.delete("/v1/jobs/scratch/versions", "").expect(200);
 }
 
 /// All jobs by name.
