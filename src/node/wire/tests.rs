@@ -605,7 +605,7 @@ fn only_listed_header_names_are_forwarded() {
         (&of_forward, HEADER + 8 + 2 + 9, 2, "truth value"),
         (&of_forward, HEADER + 8 + 2 + 9 + 1, 7, "method"),
         (&of_forward, end - 6 - 8, 5, "header field of a request"),
-        (&of_answer, HEADER + 8 + 8 + 2 + 4, 11, "header field of a response"),
+        (&of_answer, HEADER + 8 + 8 + 2 + 4, 12, "header field of a response"),
         (&of_report, of_report.len() - 1, 4, "report"),
     ] {
         let mut bad = frame.clone();

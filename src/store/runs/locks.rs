@@ -169,11 +169,10 @@ impl Locks {
         let mut granted = Vec::new();
         while let Some((name, freed)) = self.left.pop_first() {
             let Some(used) = self.used.get_mut(&name) else { continue };
-            let mut places = vec![freed];
-            // Waiters of the other scope need the whole lock.
-            if used.holders.is_empty() {
-                places.extend(used.places());
-            }
+            // Waiters of the other scope need the whole lock, and the oldest one gets it.
+            let is_whole = freed.is_none() || used.holders.is_empty();
+            let mut places = if is_whole { used.places().collect() } else { vec![freed] };
+            places.sort_by_key(|&place| at(&used.waiters, place).next().map(|(_, run, _)| run));
             for place in places {
                 while let Some((run, slots)) = used.next(place) {
                     used.waiters.remove(&(place, run));

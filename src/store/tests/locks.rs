@@ -134,6 +134,24 @@ fn while_the_definition_of_a_lock_changes_the_strictest_one_applies() {
     }
 }
 
+/// The next run of the job took the lock of its node first, and the other nodes were not looked at.
+#[test]
+fn the_end_of_a_holder_in_the_cluster_frees_the_lock_of_every_node() {
+    check(
+        "from cluster to node",
+        &[
+            ("put a lock=db queue=1", "put 1"),
+            ("claim 1 hand", "claimed 1 as 2"),
+            ("put a lock=db scope=node queue=1", "put 1"),
+            ("put b lock=db scope=node", "put 4"),
+            ("claim 1 hand", "claimed 1 as 5"),
+            ("claim 4 hand on=2", "claimed 4 as 6"),
+            ("end 2.1 succeeded", "ended 1 2.1"),
+            ("locks", "db: 5.1 6.2 +0"),
+        ],
+    );
+}
+
 #[test]
 fn reruns_run_one_after_another_and_are_neither_skipped_nor_replaced() {
     for concurrency in ["", "forbid", "queue=1", "replace"] {
