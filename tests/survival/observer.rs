@@ -177,13 +177,26 @@ pub(crate) fn contradictions(
     for (id, old) in before {
         match now.get(id) {
             None => wrong.push(format!("{job}: {old} is gone")),
-            Some(new) if FINAL.contains(&text(old, "state")) && old != new && !grew(old, new) => {
+            Some(new)
+                if FINAL.contains(&text(old, "state")) && differs(old, new) && !grew(old, new) =>
+            {
                 wrong.push(format!("{job}: the end {old} became {new}"));
             }
             Some(_) => {}
         }
     }
     wrong
+}
+
+/// Whether two executions differ. One has no `job_version` if its server has not kept that version.
+fn differs(old: &Value, new: &Value) -> bool {
+    let mut both = [old.clone(), new.clone()];
+    if both.iter().any(|entry| entry["job_version"].is_null()) {
+        for entry in both.iter_mut().filter_map(Value::as_object_mut) {
+            entry.remove("job_version");
+        }
+    }
+    both[0] != both[1]
 }
 
 /// Whether `new` is the entry `old` of due times that were skipped in a row, with more of them.
