@@ -317,8 +317,11 @@ impl Writer {
         for (name, runs) in &seen.runs {
             for run in runs.iter().filter(|run| is_over(run)) {
                 let id = run["id"].as_str().expect("an id").to_owned();
+                // A run loses this key when its version is no longer kept.
+                let mut run = run.clone();
+                run["job_version"] = Value::Null;
                 let old = self.ends.entry((name.clone(), id)).or_insert_with(|| run.clone());
-                if old != run {
+                if *old != run {
                     self.wrong.push(format!("{name}: the end {old} became {run}"));
                 }
             }
