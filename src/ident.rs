@@ -181,7 +181,9 @@ impl Lineage {
 
     /// Whether `boot` was a start of this directory; `None` if it is older than all known starts.
     pub fn has(&self, boot: Boot) -> Option<bool> {
-        let (mut at, mut age, mut bits) = (self.newest.0, 0_u64, 0);
+        let mut at = self.newest.0;
+        let mut age = 0_u64;
+        let mut bits = 0;
         for byte in self.before {
             if at <= boot.0 {
                 break;
@@ -281,7 +283,8 @@ fn check_characters(
     }
     let is_wrong = |&(_, c): &(usize, char)| !is_letter(c) && !matches!(c, '_' | '.' | '-');
     if let Some((at, c)) = name.chars().enumerate().find(is_wrong) {
-        let (shown, column) = (character(c), at + 1);
+        let shown = character(c);
+        let column = at + 1;
         return Err(format!(
             "has {shown} at column {column}; {letters}, digits, '_', '.' and '-' are allowed"
         ));
@@ -354,7 +357,8 @@ mod tests {
 
     #[test]
     fn a_lineage_contains_the_last_starts() {
-        let (day, year) = (86_400, 365 * 86_400);
+        let day = 86_400;
+        let year = 365 * 86_400;
         let loops: Vec<u64> = (0..30).map(|start| 56 * year + 5 * start).collect();
         let years: Vec<u64> = (0..30).map(|start| 56 * year + 90 * day * start).collect();
         for (starts, boot, has) in [

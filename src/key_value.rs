@@ -144,7 +144,9 @@ fn parse_line<K: Key>(
         return Err((key_at + 1, what));
     };
     let column = content.len() - text.trim_start().len() + 1;
-    let (key, text, key_column) = (key.trim(), text.trim(), key_at + 1);
+    let key = key.trim();
+    let text = text.trim();
+    let key_column = key_at + 1;
     let known = find(key).map_err(|what| (key_column, what))?;
     if text.is_empty() {
         let what = format!("{key}: has no value; write {key} = {}", known.placeholder());
@@ -160,7 +162,9 @@ fn parse_line<K: Key>(
 /// Where the comment begins; the length of `line` if there is none.
 fn comment_start(line: &[u8]) -> usize {
     // `start` is the first `#` after an open quote. It counts if that quote is never closed.
-    let (mut start, mut is_quoted, mut before) = (None, false, b' ');
+    let mut start = None;
+    let mut is_quoted = false;
+    let mut before = b' ';
     for (at, &byte) in line.iter().enumerate() {
         match byte {
             b'#' if matches!(before, b' ' | b'\t') && !is_quoted => return at,

@@ -55,9 +55,11 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
 
 fn one_edit_apart(a: &[char], b: &[char]) -> bool {
     let same_start = a.iter().zip(b).take_while(|(x, y)| x == y).count();
-    let (a, b) = (&a[same_start..], &b[same_start..]);
+    let a = &a[same_start..];
+    let b = &b[same_start..];
     let same_end = a.iter().rev().zip(b.iter().rev()).take_while(|(x, y)| x == y).count();
-    let (a, b) = (&a[..a.len() - same_end], &b[..b.len() - same_end]);
+    let a = &a[..a.len() - same_end];
+    let b = &b[..b.len() - same_end];
     match (a, b) {
         ([_], []) | ([], [_]) | ([_], [_]) => true,
         ([a0, a1], [b0, b1]) => a0 == b1 && a1 == b0,
@@ -244,7 +246,8 @@ pub fn from_base64(text: &str) -> Result<Vec<u8>, usize> {
     let symbols = text.trim_end_matches('=').as_bytes();
     let padding = text.len() - symbols.len();
     let mut bytes = Vec::with_capacity(symbols.len() / 4 * 3 + 2);
-    let (mut word, mut bits) = (0_u32, 0);
+    let mut word = 0_u32;
+    let mut bits = 0;
     for (at, symbol) in symbols.iter().enumerate() {
         let value = ALPHABET.iter().position(|known| known == symbol);
         word = word << 6 | value.ok_or(at)? as u32;

@@ -93,10 +93,12 @@ impl Second {
     /// the last second of that range.
     pub fn utc(self) -> UtcTime {
         let seconds = self.0.clamp(0, 253_402_300_799);
-        let (days, time) = (seconds / 86_400, seconds % 86_400);
+        let days = seconds / 86_400;
+        let time = seconds % 86_400;
         // Years begin in March here, so that a leap day is the last day of its year.
         let since_march_0 = days + 719_468;
-        let (era, day) = (since_march_0 / 146_097, since_march_0 % 146_097);
+        let era = since_march_0 / 146_097;
+        let day = since_march_0 % 146_097;
         let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
         let day = day - (365 * year + year / 4 - year / 100);
         let march_month = (5 * day + 2) / 153;

@@ -153,7 +153,8 @@ fn a_survivor_says_that_it_has_no_leader_and_gives_a_backup_even_after_a_restart
 
     survivor.kill9();
     survivor.relaunch();
-    let (socket, file) = (survivor.data_dir().join("api.sock"), home.path().join("backup"));
+    let socket = survivor.data_dir().join("api.sock");
+    let file = home.path().join("backup");
     let done = wait_until(DEADLINE, "it gives a backup", || {
         let mut backup = Command::new(env!("CARGO_BIN_EXE_bellwether"));
         let done = backup.arg("backup").arg(&file).arg("--addr").arg(&socket).output();

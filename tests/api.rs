@@ -290,7 +290,8 @@ fn only_one_of_many_changes_to_the_same_version_is_made() {
     let tag = agent.get("/v1/jobs/a").header("etag").expect("a tag").to_owned();
     let threads: Vec<_> = (0..16)
         .map(|number| {
-            let (client, tag) = (agent.tcp(), tag.clone());
+            let client = agent.tcp();
+            let tag = tag.clone();
             thread::spawn(move || {
                 let body = json!({ "owner": number.to_string() }).to_string();
                 let headers = [("If-Match", tag.as_str())];
@@ -449,7 +450,8 @@ fn overlapping_runs_are_refused_and_a_disabled_job_runs_manually() {
 #[test]
 fn a_client_can_wait_for_the_end_of_a_run() {
     let agent = Agent::start();
-    let (first, gate) = (agent.home().join("first"), agent.home().join("gate"));
+    let first = agent.home().join("first");
+    let gate = agent.home().join("gate");
     let mut retried =
         job("retried", &format!("mkdir {} 2>/dev/null && exit 3; echo done", first.display()));
     (retried["retries"], retried["retry_backoff"]) = (1.into(), "100ms".into());
@@ -524,7 +526,8 @@ fn one_request_shows_what_failed_and_what_comes() {
 #[test]
 fn the_run_of_a_deleted_job_continues_and_a_new_job_with_its_name_is_another_job() {
     let agent = Agent::start();
-    let (gate, done) = (agent.home().join("gate"), agent.home().join("done"));
+    let gate = agent.home().join("gate");
+    let done = agent.home().join("done");
     let command = format!(
         "while [ ! -e {} ]; do sleep 0.05; done; echo end > {}",
         gate.display(),

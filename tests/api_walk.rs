@@ -50,7 +50,8 @@ fn agent() -> Agent {
 fn the_general_rules_hold() {
     let agent = agent();
     let json = "Content-Type: application/json; charset=utf-8";
-    let (tcp, new) = (agent.tcp(), r#"{"schedule":"@manually","command":"true"}"#);
+    let tcp = agent.tcp();
+    let new = r#"{"schedule":"@manually","command":"true"}"#;
     talk(
         &tcp,
         &[

@@ -14,7 +14,8 @@ const MANUAL: &str = include_str!("../docs/audit.md");
 
 /// A shell in the home of `agent`, in which `bellwether` talks to it and `$DIR` is its directory.
 fn shell(agent: &Agent, script: &str) -> Command {
-    let (mut shell, program) = (Command::new("/bin/sh"), program());
+    let mut shell = Command::new("/bin/sh");
+    let program = program();
     let bin = program.parent().expect("the program is in a directory").display().to_string();
     shell.args(["-ec", script]).current_dir(agent.home()).stdin(Stdio::null()).env_clear();
     shell.env("PATH", bin + ":/usr/bin:/bin").env("TZ", "UTC").env("DIR", agent.data_dir());
@@ -256,7 +257,8 @@ fn the_journal_keeps_the_changes_while_the_log_cannot_be_written() {
 
 #[test]
 fn each_server_has_the_whole_log_after_snapshots_a_failover_and_a_recovery() {
-    let (home, net) = (tempfile::tempdir().expect("room"), Net::draw());
+    let home = tempfile::tempdir().expect("room");
+    let net = Net::draw();
     let key = home.path().join("key");
     make_key(&program(), &key);
     let server = |number| net.node(Agent::builder().flag("--snapshot-after", "4096"), number, &key);
@@ -264,7 +266,8 @@ fn each_server_has_the_whole_log_after_snapshots_a_failover_and_a_recovery() {
         [1, 2, 3].map(|number| server(number).flag("--bootstrap-expect", "3").launch());
     servers.iter_mut().for_each(Agent::wait_until_ready_again);
     let leader = leader_of(&servers);
-    let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let away = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     put(&servers[away], "first");
     changes(&servers[away], 1);
     servers[away].kill9();

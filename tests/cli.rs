@@ -228,7 +228,8 @@ fn a_closed_output_causes_no_panic() {
         (&["agent", "--max-running", "x"], 2),
     ] {
         // Both ends of both pipes are closed before the program writes.
-        let (out, err) = (closed_pipe(), closed_pipe());
+        let out = closed_pipe();
+        let err = closed_pipe();
         let status = program(line).stdout(out).stderr(err).status();
         assert_eq!(status.expect("it starts").code(), Some(code), "{line:?}: closed pipes");
 

@@ -32,7 +32,9 @@ fn check_due_times(block: &Block, zones: &SystemZones) {
     let place = &block.place;
     let mut parts = block.header.split(" | ").map(str::trim);
     let mut part = |what: &str| parts.next().unwrap_or_else(|| panic!("{place}: no {what}"));
-    let (schedule, zone, from) = (part("schedule"), part("zone"), part("from"));
+    let schedule = part("schedule");
+    let zone = part("zone");
+    let from = part("from");
     let mut name = "job";
     let mut at = time(from, place);
     let mut anchor = at;
@@ -118,10 +120,12 @@ fn real_clock_changes_follow_the_rule() {
 /// Checks schedules from some hours before to some hours after the change at `change`.
 fn check_change(zone: &Zone, change: i64) {
     const DAY: i64 = 86_400;
-    let (before, after) = (offset(change - 1, zone), offset(change, zone));
+    let before = offset(change - 1, zone);
+    let after = offset(change, zone);
     let shown = |at: i64| at + if at < change { before } else { after };
     let width = (after - before).abs() + 4 * 3_600;
-    let (start, end) = (change - width, change + width);
+    let start = change - width;
+    let end = change + width;
     let mut seen = BTreeSet::new();
     let mut last = shown(start - width) - 60;
     let mut minutes_shown = Vec::new();

@@ -34,7 +34,8 @@ const TREE_NAMES: [&str; 4] = ["agent", "child", "session", "daemon"];
 #[test]
 fn dropping_an_agent_kills_everything_it_started() {
     let agent = Agent::builder().stand_in(TREE).launch();
-    let (pids, id) = (tree_pids(agent.data_dir()), agent.id());
+    let pids = tree_pids(agent.data_dir());
+    let id = agent.id();
     assert!(pids.iter().all(|&pid| agent.owns(pid)), "{pids:?}");
     assert_eq!(agent.pid(), pids[0]);
     assert!(!leftovers(&id).is_empty());

@@ -135,7 +135,9 @@ fn fires(schedule: &str) -> Vec<i64> {
     let mut weekdays = values(weekday, 0, 7, &DAYS);
     weekdays[0] |= weekdays[7];
     let has_star = day.starts_with('*') || weekday.starts_with('*');
-    let (mut date, mut weekday, mut found) = (YEAR.0, YEAR.1, Vec::new());
+    let mut date = YEAR.0;
+    let mut weekday = YEAR.1;
+    let mut found = Vec::new();
     for (month, length) in (1..).zip(LENGTHS) {
         for &by_day in days.iter().skip(1).take(length) {
             let by_weekday = weekdays[weekday];

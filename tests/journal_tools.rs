@@ -32,8 +32,10 @@ fn tool(line: &[&str], dir: &Path) -> Output {
 #[track_caller]
 fn check(line: &[&str], dir: &Path, code: i32, parts: &[&str]) -> Vec<Value> {
     let got = tool(line, dir);
-    let (out, err) = (String::from_utf8(got.stdout), String::from_utf8(got.stderr));
-    let (out, err) = (out.expect("UTF-8"), err.expect("UTF-8"));
+    let out = String::from_utf8(got.stdout);
+    let err = String::from_utf8(got.stderr);
+    let out = out.expect("UTF-8");
+    let err = err.expect("UTF-8");
     assert_eq!(got.status.code(), Some(code), "{line:?}: {out}\n{err}");
     for part in parts {
         assert!(err.contains(part), "{line:?}: {part:?} is not in {err}");
@@ -158,7 +160,8 @@ fn run_to_its_end(client: &Client, job: &str) {
 
 /// The position of each record in a log file.
 fn frames(bytes: &[u8]) -> Vec<usize> {
-    let (mut found, mut at) = (Vec::new(), FILE_HEADER);
+    let mut found = Vec::new();
+    let mut at = FILE_HEADER;
     while let Some(length) = bytes.get(at + 4..at + 8) {
         found.push(at);
         let length = u32::from_le_bytes(length.try_into().expect("four bytes"));
@@ -299,7 +302,8 @@ fn an_incomplete_end_is_reported_but_is_no_damage() {
 #[test]
 fn other_directories_are_refused_with_their_name() {
     let home = tempfile::tempdir().expect("a directory");
-    let (empty, file) = (home.path().join("empty"), home.path().join("file"));
+    let empty = home.path().join("empty");
+    let file = home.path().join("file");
     fs::create_dir(&empty).expect("a directory");
     fs::write(&file, "precious").expect("a file");
     for verb in [
@@ -315,7 +319,8 @@ fn other_directories_are_refused_with_their_name() {
     check(&["journal", "recover", "--accept-loss"], &empty, 1, &["holds no data of an agent"]);
     assert_eq!(fs::read_dir(&empty).expect("it is there").count(), 0, "something was made");
 
-    let (stopped, other) = (Stopped::new(), Stopped::new());
+    let stopped = Stopped::new();
+    let other = Stopped::new();
     for file in [JOURNAL, "runs"] {
         let good = stopped.read(file);
         stopped.write(file, &other.read(file));

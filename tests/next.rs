@@ -26,7 +26,8 @@ fn run(args: &[&str], out: &mut dyn Write, err: &mut dyn Write) -> ExitCode {
 }
 
 fn next(args: &[&str]) -> Answer {
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let code = run(args, &mut out, &mut err);
     let [out, err] = [out, err].map(|bytes| String::from_utf8(bytes).unwrap());
     Answer { out, err, code }

@@ -57,7 +57,8 @@ fn serve_mail() -> (SocketAddr, Receiver<String>) {
     let (sender, mails) = channel();
     thread::spawn(move || {
         for client in listener.incoming().flatten() {
-            let (mut said, mut in_data) = (String::new(), false);
+            let mut said = String::new();
+            let mut in_data = false;
             let reply = |text: &str| (&client).write_all(format!("{text}\r\n").as_bytes());
             let _ = reply("220 here");
             for line in BufReader::new(&client).lines().map_while(Result::ok) {
@@ -315,7 +316,8 @@ fn the_script_for_mails_sends_a_whole_mail() {
 
 #[test]
 fn an_agent_tells_of_a_failure_by_mail_and_by_webhook() {
-    let ((hook, requests), (server, mails)) = (serve(), serve_mail());
+    let (hook, requests) = serve();
+    let (server, mails) = serve_mail();
     let mut password = tempfile::NamedTempFile::new().expect("a file");
     password.write_all(b"old\n").expect("a password");
     let mut agent = Agent::builder()
@@ -403,7 +405,8 @@ fn a_deferred_address_gets_the_mail_later() {
 #[test]
 fn an_agent_mails_through_sendmail_and_sends_heartbeats() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mail, beat) = (dir.path().join("mail"), dir.path().join("beat"));
+    let mail = dir.path().join("mail");
+    let beat = dir.path().join("beat");
     let sendmail = dir.path().join("sendmail");
     // The file appears as a whole.
     let script = "#!/bin/sh\ncat >\"$0.new\" && echo \"$*\" >>\"$0.new\" && mv \"$0.new\" ";
@@ -453,7 +456,8 @@ fn dkrons_webhooks_get_the_facts_of_each_run() {
 #[test]
 fn the_output_of_each_run_is_mailed_and_a_missing_program_is_a_warning() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mails, sendmail) = (dir.path().join("mails"), dir.path().join("sendmail"));
+    let mails = dir.path().join("mails");
+    let sendmail = dir.path().join("sendmail");
     let script = format!("#!/bin/sh\n/bin/cat >>'{}'\n", mails.display());
     fs::write(&sendmail, script).expect("a script");
     fs::set_permissions(&sendmail, fs::Permissions::from_mode(0o755)).expect("a program");
@@ -541,7 +545,8 @@ fn the_log_and_a_test_have_the_reason_of_a_webhook() {
 #[test]
 fn a_webhook_uses_a_proxy_that_is_passed_and_the_log_names_one_that_is_not() {
     for is_passed in [false, true] {
-        let ((hook, direct), (proxy, proxied)) = (serve(), serve());
+        let (hook, direct) = serve();
+        let (proxy, proxied) = serve();
         let agent = Agent::builder()
             .env("http_proxy", &format!("http://{proxy}"))
             .flag("--notify-webhook", &format!("http://{hook}/hook"))

@@ -152,7 +152,8 @@ fn the_middle_of_a_huge_output_is_dropped_and_ranges_say_what_is_kept() {
         assert!((limit * MIB..=(limit + 1) * MIB).contains(&kept), "{kept}");
     }
     let range = |range: &str| {
-        let (path, field) = (format!("{path}/output"), format!("bytes={range}"));
+        let path = format!("{path}/output");
+        let field = format!("bytes={range}");
         agent.unix().try_request("GET", &path, &[("Range", &field)], None).expect("a reply")
     };
     for (wanted, status, field, text) in [
@@ -279,7 +280,8 @@ fn a_full_spool_gives_up_the_output_of_the_oldest_runs_except_for_its_end() {
             files.flatten().map(|file| file.metadata().map_or(0, |it| it.len())).sum()
         });
         assert!(size == "1GiB" || kept <= 8 * MIB as u64, "{size}: {kept}");
-        let (oldest, newest) = (output(&agent, &paths[0]), output(&agent, &paths[4]));
+        let oldest = output(&agent, &paths[0]);
+        let newest = output(&agent, &paths[4]);
         assert_eq!(missing(&newest).is_empty(), size != "0");
         assert_eq!(missing(&oldest).is_empty(), oldest_is_kept);
         assert!(oldest.ends_with(b"\n399999\n400000\n"));

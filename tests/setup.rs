@@ -29,7 +29,8 @@ struct Host {
 impl Host {
     fn install(net: &Net, number: usize, settings: &str) -> Self {
         let etc = tempfile::tempdir().expect("a directory");
-        let (config, data) = (etc.path().join("bellwether.conf"), etc.path().join("data"));
+        let config = etc.path().join("bellwether.conf");
+        let data = etc.path().join("data");
         let text =
             format!("# ours\nnode-name = n{number}\ndata-dir = {}\n{settings}", data.display());
         fs::write(&config, text).expect("room");
@@ -164,7 +165,8 @@ fn a_single_node_joins_by_its_settings_only_if_it_has_never_had_a_job() {
     // The first node has the same settings, and so finds itself in the list.
     let first = hosts[0].address.clone();
     for host in &mut hosts {
-        let (own, key) = (&host.address, key.display());
+        let own = &host.address;
+        let key = key.display();
         host.add_settings(&format!(
             "bind-addr = {own}\njoin = {first}\nencrypt-file = {key}\nserver = true\n"
         ));
@@ -191,7 +193,8 @@ fn single_nodes_without_jobs_create_a_cluster_with_bootstrap_expect() {
     make_key(PROGRAM.as_ref(), &key);
     let all = [1, 2, 3].map(|number| net.address(number)).join(", ");
     for host in &mut hosts {
-        let (own, key) = (&host.address, key.display());
+        let own = &host.address;
+        let key = key.display();
         host.add_settings(&format!(
             "bind-addr = {own}\njoin = {all}\nencrypt-file = {key}\nbootstrap-expect = 3\n"
         ));

@@ -63,7 +63,8 @@ impl TlsFiles {
     /// A warning if the certificate is valid at `now`, but not for much longer.
     pub(crate) fn date_warning(&self, validity: Validity, now: Wall) -> Option<String> {
         (warn_from(validity)..=validity.until).contains(&now).then(|| {
-            let (name, until) = (shown(&self.certificate), format_utc(validity.until));
+            let name = shown(&self.certificate);
+            let until = format_utc(validity.until);
             format!("{name}: a certificate expires at {until}; renew it and reload the agent")
         })
     }
@@ -137,7 +138,8 @@ pub(crate) fn read_public(path: &Path) -> Result<Pem, String> {
 fn check_access(path: &Path, reader: Reader) -> Result<(), String> {
     // Reading the file reports this error.
     let Ok(found) = fs::metadata(path) else { return Ok(()) };
-    let (name, mode) = (shown(path), found.mode());
+    let name = shown(path);
+    let mode = found.mode();
     let is_unreadable = match reader {
         Reader::Agent(uid, gid) if uid != 0 && uid != found.uid() => {
             mode & if gid == found.gid() { 0o040 } else { 0o004 } == 0
@@ -199,7 +201,8 @@ mod tests {
         assert!(read_public(file.path()).err().unwrap().contains("is larger than"));
         assert!(read_public(Path::new("/")).err().unwrap().contains("is not a file"));
         let found = file.as_file().metadata().unwrap();
-        let (other, group) = (found.uid() + 1, found.gid());
+        let other = found.uid() + 1;
+        let group = found.gid();
         for (mode, reader, wanted) in [
             (0o644, Reader::Agent(other, group + 1), ""),
             (0o640, Reader::Agent(other, group), ""),

@@ -162,7 +162,8 @@ impl Agent<'_> {
 
     fn event(&mut self, event: &Event) {
         let token = event.token();
-        let (readable, writable) = (event.is_readable(), event.is_writable());
+        let readable = event.is_readable();
+        let writable = event.is_writable();
         if self.peers.as_mut().is_some_and(|peers| peers.event(token, readable, writable)) {
             return;
         }
@@ -451,7 +452,8 @@ impl Agent<'_> {
         self.accept_again_at = None;
         for number in std::mem::take(&mut self.to_accept) {
             let Some(listener) = self.listeners.get(number) else { continue };
-            let (registry, mut requests) = (self.poll.registry(), Vec::new());
+            let registry = self.poll.registry();
+            let mut requests = Vec::new();
             let accepted = self.conns.accept(listener, registry, self.now, &mut requests);
             let has_more = accepted.unwrap_or_else(|error| {
                 error!(why:% = error; "cannot accept a connection");

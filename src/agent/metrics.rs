@@ -40,7 +40,8 @@ pub(super) struct Meter {
 impl Meter {
     /// A meter for the data directory `dir`, which wakes the event loop through `waker`.
     pub(super) fn new(dir: &Dir, waker: Arc<Waker>) -> Self {
-        let (started, last) = (clock::now().wall, SystemMeasures::default());
+        let started = clock::now().wall;
+        let last = SystemMeasures::default();
         Self { dir: dir.try_clone().ok(), waker, started, thread: None, last, waiting: Vec::new() }
     }
 

@@ -229,7 +229,8 @@ mod tests {
 
     #[test]
     fn keys_are_read_from_where_the_settings_say() {
-        let (one, two) = (generate([1; 32]), generate([2; 32]));
+        let one = generate([1; 32]);
+        let two = generate([2; 32]);
         let both = file(&format!("{two}\n{one}\n"), 0o600);
         let count = |keys: &Option<Keys>| keys.as_ref().map_or(0, |keys| keys.ids().count());
         for (files, counts) in [
@@ -255,7 +256,8 @@ mod tests {
 
     #[test]
     fn a_file_that_others_can_use_is_refused_with_the_command_that_corrects_it() {
-        let (agent, unknown) = (Reader::Agent(7, 70), Reader::UnknownAgent);
+        let agent = Reader::Agent(7, 70);
+        let unknown = Reader::UnknownAgent;
         for (reader, owner, mode, command) in [
             (agent, (7, 70), 0o600, None),
             (agent, (7, 70), 0o400, None),
@@ -290,7 +292,10 @@ mod tests {
 
     #[test]
     fn an_acl_may_let_the_agent_read_and_nothing_else() {
-        let (owner, group, mask, other) = ((1, 4, 0), (4, 0, 0), (16, 4, 0), (32, 0, 0));
+        let owner = (1, 4, 0);
+        let group = (4, 0, 0);
+        let mask = (16, 4, 0);
+        let other = (32, 0, 0);
         for (entries, wanted) in [
             (&[owner, (2, 4, 7), group, mask, other][..], true),
             (&[owner, (2, 4, 8), group, mask, other], false),
@@ -306,7 +311,8 @@ mod tests {
                 entries.iter().flat_map(|&(tag, rights, id)| [tag, 0, rights, 0, id, 0, 0, 0]);
             let acl: Vec<u8> = [2, 0, 0, 0].into_iter().chain(bytes).collect();
             assert_eq!(is_only_for(&acl, Reader::Agent(7, 70)), wanted, "{entries:?}");
-            let (file, flags) = (file("a", 0o400), rustix::fs::XattrFlags::empty());
+            let file = file("a", 0o400);
+            let flags = rustix::fs::XattrFlags::empty();
             // Not every file system has ACLs.
             let is_set = rustix::fs::fsetxattr(&file, "system.posix_acl_access", &acl, flags);
             if is_set.is_ok() && user::uid() == 0 {

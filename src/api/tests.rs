@@ -123,7 +123,8 @@ impl World {
 
     fn apply(&mut self, record: Record) -> store::StateChange {
         let index = Index(self.state.applied().0 + 1);
-        let (wall, actor) = (self.now.wall, "test".to_owned());
+        let wall = self.now.wall;
+        let actor = "test".to_owned();
         let entry = Entry { index, epoch: Epoch(1), wall, actor, record };
         let change = self.state.apply(entry);
         self.dispatch.update(&self.state, &self.scheduler, &change, self.now);
@@ -341,7 +342,8 @@ impl World {
         let record = keyed(record, key.clone().filter(|_| !wanted));
         // The record must survive encoding and decoding.
         let payload = record.encode(self.now.wall, "");
-        let (index, kind) = (Index(self.state.applied().0 + 1), record.kind());
+        let index = Index(self.state.applied().0 + 1);
+        let kind = record.kind();
         let entry = Entry::decode(index, Epoch(1), kind, store::SCHEMA, &payload);
         assert_eq!(entry.unwrap().record, record);
         assert!(!matches!(self.apply(record), store::StateChange::Void(_)));

@@ -115,7 +115,8 @@ impl Archive {
     pub fn handle(&mut self, task: AuditTask, storage: Stored<&dyn Storage>) -> Option<AuditNews> {
         match task {
             AuditTask::Append(change) => {
-                let (log, number) = (self.log_mut(change.log()), change.number);
+                let log = self.log_mut(change.log());
+                let number = change.number;
                 if log.announce(number) {
                     log.add(number, Body::of(&change.into_entry()));
                 }
@@ -191,7 +192,8 @@ impl Archive {
     }
 
     fn excerpt(&self, storage: &dyn Storage, Reader { log, after, .. }: Reader) -> Option<Excerpt> {
-        let (bound, filter) = (Bound::After(after), AuditFilter::default());
+        let bound = Bound::After(after);
+        let filter = AuditFilter::default();
         let query = AuditQuery { log, bound, count: usize::MAX, filter };
         let page = self.log(log).search(storage, &query).ok()?;
         let mut shared = Vec::new();
@@ -239,7 +241,8 @@ fn fill(log: &mut Log, after: u64, excerpt: &Excerpt) {
             }
         }
         Excerpt::Gap(gap) => {
-            let (first, last) = (after + 1, gap.last.clamp(after + 1, *missing.end()));
+            let first = after + 1;
+            let last = gap.last.clamp(after + 1, *missing.end());
             if !(gap.is_expired && log.begin_after(last)) {
                 let reason = if gap.is_expired { EXPIRED } else { LOST };
                 let entry = LogEntry::gap(log.name, first, last, reason);

@@ -218,7 +218,8 @@ impl LogEntry {
 /// The keys in which two canonical definitions differ. A secret that has changed is listed, with
 /// its values masked.
 pub fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
-    let (old, new) = (object(before), object(after));
+    let old = object(before);
+    let new = object(after);
     let mut masked = None;
     let mut found = Vec::new();
     for field in FIELDS.iter().filter(|field| field.key != "name") {

@@ -215,7 +215,8 @@ impl Log {
         segments.sort_unstable_by_key(|segment| segment.first);
         let mut tip = Tip::default();
         while let Some(newest) = segments.last_mut() {
-            let (file, bytes) = (self.file(newest.first), self.content(storage, newest.first)?);
+            let file = self.file(newest.first);
+            let bytes = self.content(storage, newest.first)?;
             let whole = whole_lines(&bytes);
             if whole.is_empty() {
                 remove_if_there(storage, &file)?;
@@ -239,7 +240,8 @@ impl Log {
 
     /// Writes as many waiting entries as the newest segment takes, or a new one.
     fn write_segment(&mut self, storage: &mut dyn Storage, keep: Retention) -> Stored<()> {
-        let (first, limit) = (self.tip.number + 1, keep.bytes / u64::from(SEGMENTS_MIN));
+        let first = self.tip.number + 1;
+        let limit = keep.bytes / u64::from(SEGMENTS_MIN);
         let is_full = |bytes: u64, begun: Option<Wall>, body: &Body| {
             let times = begun.zip(body.time);
             bytes >= limit.min(SEGMENT_BYTES)
@@ -257,7 +259,8 @@ impl Log {
                 break;
             }
             let hash = chain::link(&body.json, &tip.hash.unwrap_or(body.previous), &mut out);
-            let (time, begun) = (body.time, tip.begun.or(body.time));
+            let time = body.time;
+            let begun = tip.begun.or(body.time);
             tip = Tip { number: body.number, hash: Some(hash), time, begun };
         }
         let file = self.file(segment.first);

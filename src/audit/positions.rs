@@ -105,7 +105,8 @@ impl FromStr for Positions {
 
 fn position(line: &str) -> Option<(LogName, Position)> {
     let mut words = line.split_whitespace();
-    let (log, number) = (LogName::from_name(words.next()?)?, words.next()?.parse().ok()?);
+    let log = LogName::from_name(words.next()?)?;
+    let number = words.next()?.parse().ok()?;
     let hash = match words.next() {
         Some(hex) => Some(from_hex(hex.as_bytes())?),
         None => None,

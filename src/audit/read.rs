@@ -99,14 +99,17 @@ impl AuditFilter {
 
 impl Log {
     pub(super) fn search(&self, storage: &dyn Storage, query: &AuditQuery) -> Stored<AuditPage> {
-        let (last, pending) = (self.tip.number, self.expected.saturating_sub(self.tip.number));
+        let last = self.tip.number;
+        let pending = self.expected.saturating_sub(self.tip.number);
         let oldest = self.segments.front().map_or(last + 1, |segment| segment.first);
         let (mut wanted, is_forward) = match query.bound {
             Bound::Oldest => (oldest..=last, true),
             Bound::After(after) => (after.saturating_add(1)..=last, true),
             Bound::Before(before) => (oldest..=last.min(before.saturating_sub(1)), false),
         };
-        let (mut found, mut count, mut searched) = (Vec::new(), 0, 0);
+        let mut found = Vec::new();
+        let mut count = 0;
+        let mut searched = 0;
         let is_full = |found: &[u8], count| count >= query.count || found.len() >= PAGE_BYTES;
         while !wanted.is_empty() && !is_full(&found, count) && searched < SEARCHED_BYTES {
             let mut items = if *wanted.start() < oldest {
@@ -148,7 +151,8 @@ impl Log {
         let following = self.segments.partition_point(|segment| segment.first <= at);
         let first = self.segments[following - 1].first;
         let last = self.segments.get(following).map_or(self.tip.number, |next| next.first - 1);
-        let (mut next, end) = (first.max(*wanted.start()), last.min(*wanted.end()));
+        let mut next = first.max(*wanted.start());
+        let end = last.min(*wanted.end());
         let bytes = self.content(storage, first)?;
         let mut items = Vec::new();
         for line in lines(&bytes) {

@@ -56,7 +56,8 @@ impl Refusals {
             return None;
         }
         requests.insert(kind, 0);
-        let (actor, request) = (actor.to_owned(), request.to_owned());
+        let actor = actor.to_owned();
+        let request = request.to_owned();
         Some(Refusal { wall: now.wall, actor, request, status, count: 1 })
     }
 

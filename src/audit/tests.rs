@@ -85,7 +85,8 @@ impl Server {
     fn fill_from(&mut self, other: &mut Self) {
         self.archive.flush(&mut self.disk).unwrap();
         while let Some((log, missing)) = self.archive.status(None).missing.pop() {
-            let (node, after) = (NodeId::new(1).unwrap(), missing.start() - 1);
+            let node = NodeId::new(1).unwrap();
+            let after = missing.start() - 1;
             let AuditNews::Excerpt(_, Some(excerpt)) =
                 other.ask(AuditTask::Share(Reader { node, log, after }))
             else {
@@ -100,7 +101,8 @@ impl Server {
 /// The change `number`, on the day of that number, by ann if it is even.
 fn change(number: u64, action: AuditAction) -> AuditedChange {
     let actor = ["uid 1000 (ann)", "bob from 192.0.2.7"][number as usize % 2].to_owned();
-    let (index, wall) = (Index(number), Wall(number as i64 * DAY_MS));
+    let index = Index(number);
+    let wall = Wall(number as i64 * DAY_MS);
     let entry = AuditEntry { index, wall, actor, action, subject: format!("job{}", number % 3) };
     AuditedChange {
         number,
@@ -145,7 +147,8 @@ fn verify(bytes: &[u8], head: Head) -> (String, Option<Head>) {
 fn the_line_of_a_change_never_changes() {
     let job = Spec { name: "job1".into(), command: "true".into(), ..Spec::default() };
     let changed = Spec { command: "echo \"é\"\n".into(), ..job.clone() };
-    let (before, after) = (job.to_bytes(), changed.to_bytes());
+    let before = job.to_bytes();
+    let after = changed.to_bytes();
     let mut server = Server::with(LARGE, 0);
     server.task(AuditTask::Append(
         AuditedChange { before, after, ..change(1, AuditAction::Change) }.into(),
@@ -321,7 +324,8 @@ fn runs_and_refusals_displace_only_their_own_kind() {
     let mut server = Server::with(SMALL, 3);
     for number in 1..=500 {
         server.task(AuditTask::Append(change(number, AuditAction::Run).into()));
-        let (actor, request) = ("eve".to_owned(), "GET /".to_owned());
+        let actor = "eve".to_owned();
+        let request = "GET /".to_owned();
         server.task(AuditTask::Refuse(Refusal {
             wall: Wall(0),
             actor,
@@ -358,7 +362,8 @@ fn a_server_fills_its_hole_from_another_one() {
         (0, 6, "6 7 8 9 10 11 12", true),
         (3, 6, "1 2 3 4-5:expired 6 7 8 9 10 11 12", false),
     ] {
-        let (mut server, mut other) = (Server::with(SMALL, own), Server::with(SMALL, 12));
+        let mut server = Server::with(SMALL, own);
+        let mut other = Server::with(SMALL, 12);
         if first > 1 {
             other.archive.expire(&mut other.disk, Wall(999 * DAY_MS)).unwrap();
         }
@@ -366,7 +371,8 @@ fn a_server_fills_its_hole_from_another_one() {
         assert!(!server.archive.is_complete());
         server.fill_from(&mut other);
         assert!(server.archive.is_complete());
-        let (ours, theirs) = (server.all(), other.all());
+        let ours = server.all();
+        let theirs = other.all();
         assert_eq!(numbers(&ours), wanted);
         assert_eq!(
             lines(&ours).next_back() == lines(&theirs).next_back(),
@@ -378,7 +384,8 @@ fn a_server_fills_its_hole_from_another_one() {
 
 #[test]
 fn servers_that_have_lost_the_same_entries_have_the_same_gap() {
-    let (mut server, mut other) = (Server::with(SMALL, 2), Server::with(SMALL, 2));
+    let mut server = Server::with(SMALL, 2);
+    let mut other = Server::with(SMALL, 2);
     for one in [&mut server, &mut other] {
         [expect(4), append(5)].into_iter().for_each(|task| one.task(task));
     }
@@ -449,7 +456,8 @@ fn a_changed_or_truncated_log_is_detected() {
 
 #[test]
 fn a_flood_of_refusals_is_counted_in_few_entries_and_hides_no_other_caller() {
-    let (mut refusals, now) = (Refusals::default(), Now { mono: Mono(5), wall: Wall(0) });
+    let mut refusals = Refusals::default();
+    let now = Now { mono: Mono(5), wall: Wall(0) };
     let mut requests: Vec<_> = (0..5_000).map(|path| ("eve".to_owned(), path)).collect();
     requests.extend([0; 3].map(|path| ("ann".to_owned(), path)));
     requests.extend((0..5_000).map(|caller| (format!("host{caller}"), 0)));
@@ -487,8 +495,8 @@ fn damage_at_any_place_ends_every_search_and_fails_the_check() {
     let mut good = Server::with(SMALL, 12);
     let head = verify(&good.all(), Head::new()).1.unwrap();
     for seed in 0..500 {
-        let (mut rng, mut server) =
-            (Rng::new(seed), Server { disk: good.disk.clone(), ..Server::with(SMALL, 0) });
+        let mut rng = Rng::new(seed);
+        let mut server = Server { disk: good.disk.clone(), ..Server::with(SMALL, 0) };
         let file = file([1, 6, 11][rng.below(3) as usize]);
         let mut bytes = server.disk.bytes(&file).unwrap().to_vec();
         let at = rng.below(bytes.len() as u64 - 1) as usize;

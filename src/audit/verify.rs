@@ -67,7 +67,8 @@ impl Verifier {
         let entry =
             parse(line).and_then(|entry| Some((LogName::from_name(entry.log.raw())?, entry)));
         let Some((log, entry)) = entry else { return self.find(Finding::Unreadable) };
-        let (first, number) = (entry.first(), entry.number);
+        let first = entry.first();
+        let number = entry.number;
         let before = self.chains.get(&log).map(|chain| chain.last);
         let previous = chain::unlink(line).map(|(_, previous)| previous);
         match before {

@@ -126,7 +126,8 @@ fn is_help(token: &Token<'_>) -> bool {
 }
 
 fn add_option(line: &mut CommandLine, option: &'static Opt, value: String) -> Result<(), String> {
-    let (name, command) = (option.name, line.command.name);
+    let name = option.name;
+    let command = line.command.name;
     let is_other_format = matches!(option.kind, Kind::Format(own) if !own.contains(&&*value));
     if !line.command.options().any(|own| own == option) {
         line.warnings.push(format!("--{name} has no effect on {command}"));

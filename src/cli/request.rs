@@ -94,7 +94,8 @@ fn receive(
 ) -> io::Result<(Option<u16>, String)> {
     let pipes = curl.stdout.take().zip(curl.stderr.take());
     let (mut stdout, stderr) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
-    let (mut stderr, mut report) = (BufReader::new(stderr), LastBytes::new(REPORT_MAX_BYTES));
+    let mut stderr = BufReader::new(stderr);
+    let mut report = LastBytes::new(REPORT_MAX_BYTES);
     let status = if request.needs_heads() { read_head(&mut stderr, &mut report)? } else { None };
     let redirect = status.filter(|status| request.is_redirect(*status));
     let reader = thread::Builder::new()
@@ -112,7 +113,9 @@ fn receive(
 /// Reads the head of the final response, and returns its status if it has a location. If curl ends
 /// before that head does, its report is in `report`.
 fn read_head(heads: &mut impl BufRead, report: &mut LastBytes) -> io::Result<Option<u16>> {
-    let (mut status, mut has_location, mut line) = (None, false, Vec::new());
+    let mut status = None;
+    let mut has_location = false;
+    let mut line = Vec::new();
     while heads.take(REPORT_MAX_BYTES as u64).read_until(b'\n', &mut line)? > 0 {
         report.write_all(&line)?;
         let text = String::from_utf8_lossy(&line).to_ascii_lowercase();
@@ -180,15 +183,16 @@ mod tests {
 
     #[test]
     fn only_the_final_head_counts() {
-        let (moved, end) =
-            ("HTTP/2 308 \r\nLOCATION: /\r\n", "\nHTTP location \nHTTP status 000\n");
+        let moved = "HTTP/2 308 \r\nLOCATION: /\r\n";
+        let end = "\nHTTP location \nHTTP status 000\n";
         for (text, status, error) in [
             (format!("HTTP/1.1 100 Go on\r\n\r\n{moved}\r\n{end}"), Some(308), ""),
             (format!("HTTP/1.1 308 X\nA: curl: (1) b\n\n{end}"), None, ""),
             (format!("curl: (7) no\n{end}"), None, "curl: (7) no\n"),
             (format!("{moved}curl: (28) slow\n{end}"), None, "curl: (28) slow\n"),
         ] {
-            let (mut rest, mut report) = (text.as_bytes(), LastBytes::new(REPORT_MAX_BYTES));
+            let mut rest = text.as_bytes();
+            let mut report = LastBytes::new(REPORT_MAX_BYTES);
             assert_eq!(read_head(&mut rest, &mut report).unwrap(), status, "{text}");
             report.write_all(rest).unwrap();
             let report = report.text();

@@ -197,10 +197,13 @@ mod tests {
                 Some("1,2,3,4,5,6+8"),
             ),
         ] {
-            let (there, near) = (nodes(there), nodes(near));
-            let (is_reachable, is_near) =
-                (|node| there.contains(&node), |node| near.contains(&node));
-            let (wanted, servers, me) = (nodes(wanted), nodes(servers), NodeId::new(1).unwrap());
+            let there = nodes(there);
+            let near = nodes(near);
+            let is_reachable = |node| there.contains(&node);
+            let is_near = |node| near.contains(&node);
+            let wanted = nodes(wanted);
+            let servers = nodes(servers);
+            let me = NodeId::new(1).unwrap();
             let step = config(from).step(&wanted, &servers, me, is_reachable, is_near);
             assert_eq!(step, next.map(config), "{why}");
             if let Some(step) = step {
@@ -226,7 +229,8 @@ mod tests {
             for turn in 0..60 {
                 let there = if turn < 20 { some(&mut rng) } else { all.clone() };
                 let near = if turn < 40 { some(&mut rng) } else { all.clone() };
-                let (there, near) = (|node| there.contains(&node), |node| near.contains(&node));
+                let there = |node| there.contains(&node);
+                let near = |node| near.contains(&node);
                 if let Some(next) = at.step(&wanted, &all, me, there, near) {
                     assert!(at.may_become(&next) && next.learners.len() <= LEARNERS_MAX);
                     at = next;

@@ -195,7 +195,8 @@ impl Consensus {
     pub fn configured(&mut self, index: Index, config: Config) {
         self.configs.push(index, config);
         let next = Index(self.log.shape.last().index.0 + 1);
-        let (leadership, config) = (&mut self.log.leadership, self.configs.newest());
+        let leadership = &mut self.log.leadership;
+        let config = self.configs.newest();
         if let (Some(leadership), Some(config)) = (leadership, config) {
             leadership.configured(config, self.me, next);
         }
@@ -230,7 +231,8 @@ impl Consensus {
     /// Handles a read. It is answered when a majority has confirmed that this node still leads.
     pub fn read(&mut self, id: u64, now: Now) {
         self.now = now;
-        let (is_established, committed) = (self.log.is_established(), self.log.committed);
+        let is_established = self.log.is_established();
+        let committed = self.log.committed;
         let leadership = self.log.leadership.as_mut().filter(|_| is_established);
         if !leadership.is_some_and(|leadership| leadership.read(id, committed, now.mono)) {
             self.out.push_back(ConsensusAction::ReadFailed(id));

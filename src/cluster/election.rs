@@ -398,7 +398,8 @@ impl Election {
     ) {
         let epoch = Epoch(self.highest.max(self.promise.epoch).0 + 1);
         self.make_promise(Promise { epoch, to: Some(self.me) }, context);
-        let (promised, ask_at) = (BTreeSet::new(), context.now);
+        let promised = BTreeSet::new();
+        let ask_at = context.now;
         self.role = VoterRole::Candidate { epoch, promised, transfer_of, ask_at };
         self.deadline = None;
         if !own_copy_waits_for_disk() {

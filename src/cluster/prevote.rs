@@ -27,8 +27,10 @@ impl Election {
         // A voter that is being removed should lead only if no other voter is as good.
         let stays = |node| context.voters.is_some_and(|voters| voters.contains(node));
         let is_better = ranks_higher((own, stays(self.me), self.me), (tail, stays(from), from));
-        let (log_ok, sticky) = (is_up_to_date(tail, own), self.hears_leader(context));
-        let (outranks, promised) = (is_better && context.electable, self.promise.epoch);
+        let log_ok = is_up_to_date(tail, own);
+        let sticky = self.hears_leader(context);
+        let outranks = is_better && context.electable;
+        let promised = self.promise.epoch;
         let answer = Message::PreVote { nonce, promised, log_ok, sticky, outranks };
         context.send(from, promised, answer);
         if outranks && !sticky && self.role == VoterRole::Follower {
@@ -56,7 +58,8 @@ impl Election {
 
     pub(super) fn request_pre_votes(&mut self, context: &mut ElectionContext<'_>) {
         self.nonce += 1;
-        let (nonce, tail) = (self.nonce, self.tail(context));
+        let nonce = self.nonce;
+        let tail = self.tail(context);
         let answers = BTreeMap::from([(self.me, PreVote { granted: true, outranks: false })]);
         self.role = VoterRole::PreCandidate { nonce, answers, yields_until: None };
         self.deadline = Some(context.now + PRE_VOTE);

@@ -132,7 +132,8 @@ impl Replication {
     pub(super) fn recent(&self, index: Index, bytes: usize) -> Option<Vec<RawRecord>> {
         let first = self.recent.front()?.index;
         let skip = usize::try_from(index.0.checked_sub(first.0)?).ok()?;
-        let (mut size, mut taken) = (0, Vec::new());
+        let mut size = 0;
+        let mut taken = Vec::new();
         for raw in self.recent.iter().skip(skip) {
             size += RECORD_BYTES + raw.payload.len();
             if size > bytes && !taken.is_empty() {
@@ -162,7 +163,8 @@ impl Replication {
     /// being written.
     pub(super) fn take(&mut self, leader: NodeId, epoch: Epoch, append: Append, out: &mut Out) {
         let Append { prev, records, commit, round } = append;
-        let (verified, acked) = (Index(0), Index(0));
+        let verified = Index(0);
+        let acked = Index(0);
         let new = Following { leader, epoch, verified, round, acked, owes_answer: false };
         let following = self.following.filter(|old| old.epoch == epoch).unwrap_or(new);
         let round = following.round.max(round);

@@ -255,7 +255,8 @@ impl Append {
     /// Sets the indexes of the records. Refuses records that no leader of `epoch` sends: epochs
     /// never decrease in a journal.
     fn number_records(&mut self, epoch: Epoch) -> Result<(), &'static str> {
-        let (mut last, mut bytes) = (self.prev, 0);
+        let mut last = self.prev;
+        let mut bytes = 0;
         for (nth, raw) in self.records.iter_mut().enumerate() {
             raw.index = Index(last.index.0 + 1);
             if raw.epoch < last.epoch || raw.epoch > epoch || raw.index > INDEX_MAX {

@@ -108,7 +108,8 @@ fn json(text: &str) -> Vec<Item> {
 }
 
 fn yaml(text: &str) -> Vec<Item> {
-    let (mut items, mut lines) = (Vec::new(), text.lines().peekable());
+    let mut items = Vec::new();
+    let mut lines = text.lines().peekable();
     while let Some(line) = lines.next() {
         let is_key = line.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '"');
         let Some((key, first)) = line.split_once(':').filter(|_| is_key) else { continue };

@@ -50,7 +50,8 @@ impl Findings {
 
     /// Adds an error in the value `given`.
     pub(super) fn add_error(&mut self, given: &GivenSetting, why: impl fmt::Display) {
-        let (place, text) = (given.place.clone(), format!("{given}: {why}"));
+        let place = given.place.clone();
+        let text = format!("{given}: {why}");
         self.errors.push(SettingError { place, text });
     }
 }

@@ -99,7 +99,9 @@ pub fn launcher(
 ) -> Result<(launcher::LauncherSettings, Option<PathBuf>), String> {
     let mut dir = None;
     let mut idle_exit = Some(launcher::IDLE_EXIT);
-    let (mut policy, mut resume, mut after_stop) = (None, None, false);
+    let mut policy = None;
+    let mut resume = None;
+    let mut after_stop = false;
     for given in given {
         match value::read(&given.setting.kind, &given.text) {
             Ok(Value::Text(path)) if given.setting.name == "policy" => policy = Some(path.into()),
@@ -203,7 +205,8 @@ impl Sum {
                 (None, _) => {
                     let near = settings::suggest(short, settings::all()).and_then(settings::find);
                     let hint = near.map(|near| format!("; did you mean {}?", near.variable()));
-                    let (name, hint) = (escape_control(&name), hint.unwrap_or_default());
+                    let name = escape_control(&name);
+                    let hint = hint.unwrap_or_default();
                     self.found.warn(format!("{name}: is not a setting{hint}"));
                 }
             }

@@ -44,7 +44,9 @@ impl Findings {
             each_run: false,
         };
         let only = |webhook: &WebhookFormat, on: &[NotificationKind]| {
-            let (mail, command, webhook) = (String::new(), String::new(), webhook.url.clone());
+            let mail = String::new();
+            let command = String::new();
+            let webhook = webhook.url.clone();
             NotificationRule { mail, command, webhook, on: on.into(), each_run: true, ..rule }
         };
         let ends = [NotificationKind::Failure, NotificationKind::Success];
@@ -128,8 +130,10 @@ impl Findings {
         };
         let port = if port == SMTP_PORT { values.count("mail-port") as u16 } else { port };
         let text = |name| values.text(name).unwrap_or_default();
-        let (username, password) = (text("mail-username"), text("mail-password"));
-        let (ca_file, client_name) = (values.text("mail-ca-file"), world.hostname.clone());
+        let username = text("mail-username");
+        let password = text("mail-password");
+        let ca_file = values.text("mail-ca-file");
+        let client_name = world.hostname.clone();
         Some(MailServer { host, port, username, password, ca_file, client_name })
     }
 

@@ -53,7 +53,8 @@ pub(super) fn is_url(text: &str) -> bool {
 
 /// Splits `text` at each comma before the name of a header. Other commas belong to a value.
 pub(super) fn split_headers(text: &str) -> Vec<&str> {
-    let (mut parts, mut start) = (Vec::new(), 0);
+    let mut parts = Vec::new();
+    let mut start = 0;
     for (at, _) in text.match_indices(',') {
         let next = text[at + 1..].split(',').next().unwrap_or_default().trim();
         if http::header(next).is_some() && !is_url(next) {

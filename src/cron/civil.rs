@@ -95,7 +95,8 @@ pub(super) fn date_time(seconds: i64) -> DateTime {
 /// have many times, and a format string takes ten times as long.
 fn digits_of(local: DateTime) -> [u8; 19] {
     let mut text = *b"0000-00-00T00:00:00";
-    let (date, time) = (local.date(), local.time());
+    let date = local.date();
+    let time = local.time();
     for (at, number) in [
         (0, (date.year() / 100).unsigned_abs() as u8),
         (2, (date.year() % 100).unsigned_abs() as u8),

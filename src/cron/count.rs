@@ -59,9 +59,11 @@ impl Calendar {
             if at <= after {
                 shown = shown.max(after.min(span.end - 1) + span.offset);
             }
-            let (from, to) = (at.max(after + 1), span.end.min(until + 1));
+            let from = at.max(after + 1);
+            let to = span.end.min(until + 1);
             if from < to {
-                let (from, to) = (from + span.offset, to + span.offset);
+                let from = from + span.offset;
+                let to = to + span.offset;
                 if self.wild_hours {
                     count += self.count_local(from, to);
                 } else {

@@ -44,7 +44,8 @@ impl Calendar {
         if from >= to {
             return 0;
         }
-        let (from, to) = (date_time(from), date_time(to));
+        let from = date_time(from);
+        let to = date_time(to);
         // The matching seconds before this time on the same day.
         let earlier = |at: DateTime| {
             let is_due = self.days_from(at.date(), at.date().tomorrow().unwrap_or(at.date())) > 0;
@@ -61,7 +62,8 @@ impl Calendar {
 
     /// The number of matching days from `from` on and before `to`.
     fn days_from(&self, from: Date, to: Date) -> u64 {
-        let (mut month, mut days) = (from.first_of_month(), 0);
+        let mut month = from.first_of_month();
+        let mut days = 0;
         while month < to {
             if self.plain(Field::Month) & (1 << month.month()) != 0 {
                 let weekday = month.weekday().to_sunday_zero_offset().unsigned_abs();
@@ -87,7 +89,8 @@ impl Calendar {
             let is_set = bits >> value & 1;
             (u64::from((bits & !(!0 << value)).count_ones()), is_set)
         };
-        let (minutes, seconds) = (self.plain(Field::Minute), self.plain(Field::Second));
+        let minutes = self.plain(Field::Minute);
+        let seconds = self.plain(Field::Second);
         let [minutes, seconds] = [minutes, seconds].map(|bits| u64::from(bits.count_ones()));
         let (hours_before, in_hour) = split(Field::Hour, at.hour());
         let (minutes_before, in_minute) = split(Field::Minute, at.minute());

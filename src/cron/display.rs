@@ -93,7 +93,8 @@ enum Star {
 
 /// The items for the plain values of a field.
 fn plain_items(field: Field, values: u64, star: Star) -> Vec<String> {
-    let (min, max) = (field.min(), field.max());
+    let min = field.min();
+    let max = field.max();
     if values == 0 {
         return Vec::new();
     }

@@ -136,7 +136,8 @@ pub fn format(duration: Duration) -> String {
         };
         return format!("{}{name}", decimal(nanos, unit));
     }
-    let (hours, minutes) = (seconds / 3_600, seconds / 60 % 60);
+    let hours = seconds / 3_600;
+    let minutes = seconds / 60 % 60;
     let rest = decimal(seconds % 60 * NANOS_PER_SECOND + nanos, NANOS_PER_SECOND);
     match (hours, minutes) {
         (0, 0) => format!("{rest}s"),
@@ -148,7 +149,8 @@ pub fn format(duration: Duration) -> String {
 /// Formats `value / unit` as a decimal number without trailing zeros. `unit` must be a power of
 /// ten.
 fn decimal(value: u64, unit: u64) -> String {
-    let (whole, rest) = (value / unit, value % unit);
+    let whole = value / unit;
+    let rest = value % unit;
     if rest == 0 {
         return whole.to_string();
     }

@@ -418,7 +418,8 @@ impl ListItem<'_> {
 fn split_range(field: Field, first: u8, last: u8) -> String {
     let range =
         |low: u8, high: u8| if low == high { low.to_string() } else { format!("{low}-{high}") };
-    let (min, max) = (field.min(), field.max());
+    let min = field.min();
+    let max = field.max();
     format!("{},{}", range(first.min(max), max), range(min, last))
 }
 

@@ -139,7 +139,8 @@ fn clock_changes_in_quick_succession_follow_the_rule() {
 fn check_around(rng: &mut Rng, zone: &Zone, change: i64, offset: impl Fn(i64) -> i64) {
     let model = Model::random(rng, false);
     let schedule = parse(&model.text()).unwrap().schedule;
-    let (start, end) = (change - 4 * DAY, change + 5 * DAY);
+    let start = change - 4 * DAY;
+    let end = change + 5 * DAY;
     let shown = |at: i64| at + offset(at);
     let mut expected = BTreeSet::new();
     if model.hour.is_wild() {
@@ -217,7 +218,8 @@ fn the_first_and_last_representable_times_are_handled() {
 #[test]
 fn equal_schedules_have_the_same_text_which_can_be_parsed() {
     with_seeds(2_000, |rng| {
-        let (a, b) = (Model::random(rng, true), Model::random(rng, true));
+        let a = Model::random(rng, true);
+        let b = Model::random(rng, true);
         let [a, b] = [a, b].map(|model| parse(&model.text()).unwrap().schedule);
         let again = parse(&a.canonical()).unwrap();
         assert_eq!(again.schedule, a, "{a}");
@@ -498,7 +500,8 @@ impl Model {
             });
             set.text.clone() + &rules.collect::<String>()
         };
-        let (dom, dow) = (with(&self.dom, &self.dom_rules), with(&self.dow, &self.dow_rules));
+        let dom = with(&self.dom, &self.dom_rules);
+        let dow = with(&self.dow, &self.dow_rules);
         format!("{dom} {} {dow}", self.month.text)
     }
 

@@ -73,7 +73,8 @@ impl Zone {
     pub fn agrees_with(&self, other: &Self, time: Range<Second>) -> bool {
         let mut at = time.start.0;
         while at < time.end.0 {
-            let (own, theirs) = (self.span_at(at), other.span_at(at));
+            let own = self.span_at(at);
+            let theirs = other.span_at(at);
             let name = |zone: &Self| zone.0.to_offset_info(timestamp(at)).abbreviation().to_owned();
             if own.offset != theirs.offset || name(self) != name(other) {
                 return false;

@@ -165,7 +165,8 @@ mod tests {
             (3, &[(0, "abcd")], "abc".into()),
             (3, &[(0, "a"), (7, "b")], format!("a\n{}", gap(2))),
         ] {
-            let (mut text, mut out) = (OutputText::new(0, end), Vec::new());
+            let mut text = OutputText::new(0, end);
+            let mut out = Vec::new();
             parts.iter().for_each(|(at, bytes)| text.add(*at, bytes.as_bytes(), &mut out));
             assert_eq!(String::from_utf8(out).unwrap(), wanted, "{parts:?}");
             assert_eq!(text.is_complete(), end == 3, "{parts:?}");

@@ -44,7 +44,8 @@ impl BodyReader {
             BodyLength::Known(bytes) => BodyPart::Data(bytes),
             BodyLength::Chunked => BodyPart::Size,
         };
-        let (is_chunked, lines) = (length == BodyLength::Chunked, LineScanner::default());
+        let is_chunked = length == BodyLength::Chunked;
+        let lines = LineScanner::default();
         Self { next, is_chunked, lines, max, left: max, extension_bytes: 0 }
     }
 

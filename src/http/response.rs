@@ -145,7 +145,8 @@ fn push_date(out: &mut Vec<u8>, at: Wall) {
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let UtcTime { year, month, day, weekday, hour, minute, second } = at.second().utc();
     let name = |names: &[&'static str], at: i64| names[at as usize % names.len()];
-    let (weekday, month) = (name(&WEEKDAYS, weekday), name(&MONTHS, month - 1));
+    let weekday = name(&WEEKDAYS, weekday);
+    let month = name(&MONTHS, month - 1);
     let _ = write!(
         out,
         "Date: {weekday}, {day:02} {month} {year:04} {hour:02}:{minute:02}:{second:02} GMT\r\n"

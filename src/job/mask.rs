@@ -36,7 +36,8 @@ fn mask_password(spec: &mut Spec) {
 /// # Errors
 /// If `stored` has no password for the same scheme, user and host.
 pub(super) fn unmask_password(spec: &mut Spec, stored: &Spec) -> Result<(), DefinitionError> {
-    let (url, old_url) = (get(spec, URL), get(stored, URL));
+    let url = get(spec, URL);
+    let old_url = get(stored, URL);
     let Some(mask) = password(spec).filter(|password| url[password.clone()] == *MASK) else {
         return Ok(());
     };

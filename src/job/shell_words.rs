@@ -112,7 +112,8 @@ impl CommandWord {
 /// The start of the redirections with which `words` end, or the number of words if there are none.
 /// The first word is always the program.
 fn redirections(words: &[CommandWord]) -> usize {
-    let (mut start, mut at) = (None, 1);
+    let mut start = None;
+    let mut at = 1;
     while let Some(word) = words.get(at) {
         let has_file = words.get(at + 1).is_some_and(|next| redirection(next).is_none());
         match redirection(word) {
@@ -200,7 +201,8 @@ impl<'a> WordSplitter<'a> {
 
     /// The next character with its position.
     fn next(&mut self) -> Option<(usize, char)> {
-        let (at, c) = (self.at, self.command[self.at..].chars().next()?);
+        let at = self.at;
+        let c = self.command[self.at..].chars().next()?;
         self.at += c.len_utf8();
         Some((at, c))
     }

@@ -486,7 +486,8 @@ mod tests {
     #[test]
     fn each_available_field_has_a_valid_example() {
         for field in &FIELDS {
-            let (key, meaning) = (field.key, field.meaning.trim());
+            let key = field.key;
+            let meaning = field.meaning.trim();
             assert!(meaning.ends_with('.') && meaning.len() > 10, "{key}: {meaning}");
             let is_available = !field.json(&Spec::default()).is_empty();
             assert_eq!(is_available, !field.example.is_empty(), "{key}");
@@ -522,7 +523,8 @@ mod tests {
             assert!(masked.env.keys().eq(spec.env.keys()), "seed {seed}");
             let mut hidden = masked.notify.iter().map(|rule| (&*rule.command, &*rule.webhook));
             assert!(hidden.all(|(command, url)| ["", MASK].contains(&command) && url == MASK));
-            let (env, notify) = (spec.env.clone(), spec.notify.clone());
+            let env = spec.env.clone();
+            let notify = spec.notify.clone();
             assert_eq!(Spec { env, notify, ..masked }, spec, "seed {seed}");
         }
     }

@@ -148,7 +148,8 @@ fn clear_disabling(spec: &mut Spec, stored: Option<&Spec>) -> Vec<String> {
     if spec.disabled {
         return Vec::new();
     }
-    let (reason, until) = (std::mem::take(&mut spec.disabled_reason), spec.disabled_until.take());
+    let reason = std::mem::take(&mut spec.disabled_reason);
+    let until = spec.disabled_until.take();
     let has_reason = !reason.is_empty() && stored.is_none_or(|old| old.disabled_reason != reason);
     let has_end = until.is_some() && stored.is_none_or(|old| old.disabled_until != until);
     let keys = [has_reason.then_some("disabled_reason"), has_end.then_some("disabled_until")];

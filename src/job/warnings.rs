@@ -50,7 +50,8 @@ pub type TagLookup<'a> = &'a dyn Fn(&[u8]) -> bool;
 
 /// Limits the number and the length of `warnings`, and removes repeated ones.
 pub fn limited(warnings: impl IntoIterator<Item = String>) -> Vec<String> {
-    let (mut kept, mut more) = (Vec::<String>::new(), 0);
+    let mut kept = Vec::<String>::new();
+    let mut more = 0;
     for mut warning in warnings {
         if let Some((end, _)) = warning.char_indices().nth(WARNING_MAX_CHARS) {
             warning.truncate(end);
@@ -89,7 +90,9 @@ pub fn lasting(stored: &[u8], has_node: TagLookup<'_>) -> Vec<String> {
 /// The bytes that a shell may treat in another way than the author of a command expects. Lists look
 /// at each byte of every command, and a table is the fastest way.
 const IS_SIGN: [bool; 256] = {
-    let (signs, mut table, mut byte) = (b"|><;&$*~`\\#=\n\r", [false; 256], 0);
+    let signs = b"|><;&$*~`\\#=\n\r";
+    let mut table = [false; 256];
+    let mut byte = 0;
     while byte < 256 {
         table[byte] = byte >= 128;
         byte += 1;
@@ -169,7 +172,8 @@ pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<St
     };
     let mut warnings: Vec<String> = Vec::new();
     for key in unknown.keys() {
-        let (near, key) = (near(key, &mut known.clone()), shown_name(key));
+        let near = near(key, &mut known.clone());
+        let key = shown_name(key);
         warnings.push(format!("{key}: is ignored, because no job has this key{near}"));
     }
     let request: &[&str] = if spec.executor == Executor::Http { &http::KEYS } else { &[] };
@@ -177,7 +181,8 @@ pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<St
         |(key, value): &(&String, &String)| !value.is_empty() && !request.contains(&key.as_str());
     for (key, _) in spec.executor_config.iter().filter(is_unused) {
         let mut known = dkron.clone().chain(request.iter().copied());
-        let (near, key) = (near(key, &mut known), shown_name(key));
+        let near = near(key, &mut known);
+        let key = shown_name(key);
         warnings.push(format!("executor_config.{key}: is kept, but has no effect{near}"));
     }
     let unusable = mailboxes(&spec.owner_email).filter_map(Result::err);
@@ -403,7 +408,8 @@ mod tests {
     fn lasting_warnings_are_computed_from_the_stored_bytes() {
         let spec = |command: &str, shell, tag: &str| {
             let tags = tag.split_once('=').map(|(key, value)| (key.into(), value.into()));
-            let (name, command) = ("a".into(), command.into());
+            let name = "a".into();
+            let command = command.into();
             let shell = if shell { Shell::Standard } else { Shell::None };
             Spec { name, command, shell, tags: tags.into_iter().collect(), ..Spec::default() }
         };

@@ -105,7 +105,8 @@ impl RecordHeader {
     /// The header of `record`, which follows `before`. Its group starts at the index `group`.
     fn of(record: &RawRecord<&[u8]>, before: LogPosition, group: Index, last: bool) -> Self {
         let &RawRecord { index, epoch, kind, schema, payload } = record;
-        let (length, payload_crc) = (payload.len() as u32, crc32fast::hash(payload));
+        let length = payload.len() as u32;
+        let payload_crc = crc32fast::hash(payload);
         let chain = 0;
         let mut header =
             Self { length, payload_crc, chain, index, epoch, group, kind, last, schema };
@@ -175,7 +176,8 @@ pub(crate) fn encode_group(before: LogPosition, records: &[RawRecord<&[u8]>]) ->
     for (place, record) in records.iter().enumerate() {
         let length = record.payload.len();
         assert!(length <= PAYLOAD_MAX_BYTES, "a payload of {length} bytes is over the limit");
-        let (index, epoch) = (record.index, record.epoch);
+        let index = record.index;
+        let epoch = record.epoch;
         assert!(index.0 == position.index.0 + 1, "{index:?} must follow {position:?}");
         assert!(epoch >= position.epoch, "{epoch:?} must not follow {position:?}");
         let is_last = place + 1 == records.len();
@@ -203,7 +205,8 @@ pub(crate) fn frames(mut group: &[u8]) -> impl Iterator<Item = (RecordHeader, &[
 /// [`GROUP_MAX_BYTES`], or a single record. `bytes` returns the length of a record in a file.
 pub fn in_groups<T>(records: &[T], bytes: impl Fn(&T) -> usize) -> Vec<&[T]> {
     let mut parts = Vec::new();
-    let (mut from, mut sum) = (0, 0);
+    let mut from = 0;
+    let mut sum = 0;
     for (at, record) in records.iter().enumerate() {
         let size = bytes(record);
         if at > from && sum + size > GROUP_MAX_BYTES / 2 {
@@ -259,7 +262,8 @@ mod tests {
 
     #[test]
     fn the_chain_does_not_depend_on_the_grouping() {
-        let (one, two) = (record(1, 1, b"a"), record(2, 1, b"b"));
+        let one = record(1, 1, b"a");
+        let two = record(2, 1, b"b");
         let (_, together) = encoded(&[one, two]);
         let (_, first) = encoded(&[one]);
         let second = encode_group(first, &[two]);

@@ -101,7 +101,8 @@ impl HardFile {
     /// # Errors
     /// As [`Self::load`].
     pub fn read(storage: &dyn Storage) -> Result<Option<HardCopy>, OpenError> {
-        let (mut newest, mut other_copy_bad) = (None::<(u64, Hard)>, false);
+        let mut newest = None::<(u64, Hard)>;
+        let mut other_copy_bad = false;
         for block in [0, 1] {
             match read_copy(storage, block) {
                 Ok(copy) if newest.is_none_or(|(generation, _)| generation < copy.0) => {
@@ -114,7 +115,8 @@ impl HardFile {
             }
         }
         let Some((generation, hard)) = newest else {
-            let (file, what) = (HARD_FILE.to_owned(), "neither of its two copies is valid");
+            let file = HARD_FILE.to_owned();
+            let what = "neither of its two copies is valid";
             return Err(Damage { file, offset: 0, what }.into());
         };
         Ok(Some(HardCopy { generation, hard, other_copy_bad }))
@@ -159,7 +161,8 @@ fn read_copy(storage: &dyn Storage, block: u64) -> Result<(u64, Hard), OpenError
     let (hard, _, generation): (Hard, u32, u64) = copy;
     // A copy in the wrong block, or with an impossibly high generation, was not written by `store`.
     if generation % 2 != block || generation > GENERATION_MAX {
-        let (file, what) = (HARD_FILE.to_owned(), "a copy has a wrong generation");
+        let file = HARD_FILE.to_owned();
+        let what = "a copy has a wrong generation";
         return Err(Damage { file, offset: block * BLOCK_BYTES, what }.into());
     }
     Ok((generation, hard))

@@ -211,7 +211,8 @@ impl<'s> Inspection<'s> {
         is_last: bool,
         visit: &mut Visit<'_>,
     ) -> Result<(), OpenError> {
-        let (needed, file) = (self.needed(), log.name.clone());
+        let needed = self.needed();
+        let file = log.name.clone();
         match self.segments.last() {
             Some(previous) if log.before != previous.end => {
                 return Err(damage(&file, 0, "it does not continue the previous segment"));

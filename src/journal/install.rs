@@ -148,7 +148,8 @@ impl Journal {
         self.pending = None;
         let begun = SnapshotWriter::begin(storage, self.settings.owner, meta);
         let writer = begun.map_err(|error| self.setback(storage, error.into()))?;
-        let (bytes_before, copied) = (self.bytes_since_snapshot, CopyProgress::default());
+        let bytes_before = self.bytes_since_snapshot;
+        let copied = CopyProgress::default();
         self.pending = Some(PendingSnapshot { writer, bytes_before, copied });
         Ok(())
     }

@@ -135,7 +135,8 @@ impl LogFile {
         owner: DirectoryOwner,
         records: &[RawRecord<&[u8]>],
     ) -> Stored<Self> {
-        let (beside, name) = (self.log_type.beside, self.name.clone());
+        let beside = self.log_type.beside;
+        let name = self.name.clone();
         let header = seal(self.log_type.magic, &FileHeader::of_log(owner, self.before));
         replace(storage, beside, &name, &mut |storage| {
             storage.append(beside, &header)?;
@@ -192,7 +193,8 @@ impl LogFile {
         may_be_torn: bool,
         visit: &mut RecordVisit<'_>,
     ) -> Result<(), OpenError> {
-        let (name, length) = (self.name.clone(), storage.length(&self.name)?);
+        let name = self.name.clone();
+        let length = storage.length(&self.name)?;
         let mut reader = GroupReader::new(storage, &name, length, self.length, Some(self.end));
         loop {
             match reader.next() {
@@ -225,7 +227,8 @@ impl LogFile {
 
     /// What was read, and what is wrong with the rest.
     pub(crate) fn summary(&self, storage: &dyn Storage, wrong: Option<OpenError>) -> FileSummary {
-        let (first, last) = (self.before.next(), self.end);
+        let first = self.before.next();
+        let last = self.end;
         let has_records = last.index >= first;
         FileSummary {
             records: last.index.0 - self.before.index.0,
@@ -255,7 +258,9 @@ impl LogFile {
             })?;
         }
         self.replace_by_start(storage, &[])?;
-        let (index, file, offset) = (self.end.next(), self.name.clone(), self.length);
+        let index = self.end.next();
+        let file = self.name.clone();
+        let offset = self.length;
         let bytes = torn.len() as u64;
         Ok((bytes > 0).then_some(Torn { index, file, offset, bytes, kept_as }))
     }
@@ -265,7 +270,8 @@ impl LogFile {
     pub(crate) fn cut(&self, storage: &mut dyn Storage, index: Index) -> Result<Self, OpenError> {
         let mut shorter = Self::new(self.log_type, self.name.clone(), self.before);
         let mut rest = Vec::new();
-        let (start, before) = (FILE_HEADER_BYTES as u64, Some(self.before));
+        let start = FILE_HEADER_BYTES as u64;
+        let before = Some(self.before);
         let mut reader = GroupReader::new(storage, &self.name, self.length, start, before);
         while rest.is_empty() && shorter.end.next() < index && reader.next()? {
             let group = reader.frames()?.take_while(|(header, _)| header.index < index);

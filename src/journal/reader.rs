@@ -49,7 +49,9 @@ impl<'s> GroupReader<'s> {
     /// [`OpenError::Damaged`] with the first invalid place, or [`OpenError::Storage`].
     pub(crate) fn next(&mut self) -> Result<bool, OpenError> {
         let start = self.group.end;
-        let (mut at, mut position, mut first) = (start, self.position, None);
+        let mut at = start;
+        let mut position = self.position;
+        let mut first = None;
         loop {
             let Some(header) = self.record_at(at, position, first)? else {
                 return match first {

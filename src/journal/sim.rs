@@ -408,7 +408,8 @@ impl UnsyncedChange {
                 }
             }
             Self::Write(offset, bytes) => {
-                let (mut at, mut rest) = (*offset, bytes.as_slice());
+                let mut at = *offset;
+                let mut rest = bytes.as_slice();
                 while !rest.is_empty() {
                     let room = (SECTOR_BYTES - at % SECTOR_BYTES) as usize;
                     let (sector, later) = rest.split_at(room.min(rest.len()));

@@ -180,7 +180,8 @@ impl Tails {
         extract: Extract<'_>,
     ) -> Result<bool, OpenError> {
         let start = progress.segment_bytes.max(FILE_HEADER_BYTES as u64);
-        let (mut copied, mut is_complete) = (Encoder::new(), false);
+        let mut copied = Encoder::new();
+        let mut is_complete = false;
         let mut groups = segment.groups(storage, start);
         while groups.offset() - start < STEP_BYTES && !is_complete {
             is_complete = !groups.next()?;
@@ -293,7 +294,8 @@ fn walk(
     mut offset: u64,
     visit: &mut dyn FnMut(FramePosition) -> ControlFlow<()>,
 ) -> Stored<()> {
-    let (mut block, mut start) = (vec![0; MARK_BYTES as usize], offset);
+    let mut block = vec![0; MARK_BYTES as usize];
+    let mut start = offset;
     let mut filled = storage.read_at(name, start, &mut block)?;
     loop {
         let at = (offset - start) as usize;

@@ -332,7 +332,8 @@ fn read_all(disk: &mut SimStorage) -> Result<(Journal, RecoveryReport, Vec<Entry
 /// The first problem that an inspection finds, and the offset of a torn group.
 fn inspect(disk: &SimStorage) -> (Option<OpenError>, Option<u64>) {
     let mut inspection = Inspection::begin(disk, OWNER).unwrap();
-    let (mut wrong, mut torn) = (None, None);
+    let mut wrong = None;
+    let mut torn = None;
     while let Some(part) = inspection.next(&mut |_| Ok(())) {
         torn = torn.or(part.torn);
         wrong = wrong.or(part.wrong);
@@ -348,7 +349,10 @@ fn kept_of(mut inspection: Inspection<'_>) -> LogPosition {
 }
 
 fn open_all(disk: &mut SimStorage) -> Result<(Journal, RecoveryReport, Vec<Entry>), OpenError> {
-    let (mut chunks, mut meta, mut tail, mut next) = (Vec::new(), None, Vec::new(), 1);
+    let mut chunks = Vec::new();
+    let mut meta = None;
+    let mut tail = Vec::new();
+    let mut next = 1;
     let (journal, report) = Journal::open(disk, settings(), &mut |item| {
         match item {
             JournalItem::Snapshot(found) => {
@@ -546,7 +550,9 @@ fn at_rest() -> Rig {
 
 /// The offset of the last group in a log file, and the number of records before it.
 fn last_group(bytes: &[u8]) -> (usize, usize) {
-    let (mut at, mut start, mut count) = (64, 64, 0);
+    let mut at = 64;
+    let mut start = 64;
+    let mut count = 0;
     let mut before = 0;
     while at < bytes.len() {
         let header = RecordHeader::read(&bytes[at..]).unwrap();
@@ -657,7 +663,8 @@ fn any_flipped_byte_of_the_runs_log_or_the_hard_state_is_detected() {
             }
         }
     }
-    let (old, new) = (hard(500), hard(501));
+    let old = hard(500);
+    let new = hard(501);
     let (mut file, _) = HardFile::load(&mut rig.disk).unwrap().unwrap();
     file.store(&mut rig.disk, &old).unwrap();
     file.store(&mut rig.disk, &new).unwrap();
@@ -1087,7 +1094,8 @@ fn a_full_disk_at_any_step_of_a_merge_loses_no_output() {
     for step in 0.. {
         let mut disk = SimStorage::new();
         let mut tails = Tails::open(&mut disk, OWNER, 3_000).unwrap();
-        let (mut segments, mut before) = (Vec::new(), LogPosition::default());
+        let mut segments = Vec::new();
+        let mut before = LogPosition::default();
         for first in [1, 3, 5] {
             let entries = [(1, 1, vec![7; 100]), (1, 1, vec![8; 200])];
             let segment = new_segment(before);
@@ -1116,7 +1124,8 @@ fn a_full_disk_at_any_step_of_a_merge_loses_no_output() {
 
 #[test]
 fn a_crash_at_any_step_keeps_the_output_that_was_not_thinned_out() {
-    let (mut step, mut crashes) = (0, 0);
+    let mut step = 0;
+    let mut crashes = 0;
     loop {
         let mut rig = Rig::new();
         rig.disk.set_fault(step, DiskFault::Crash);

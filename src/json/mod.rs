@@ -154,7 +154,8 @@ fn at_start(message: String) -> JsonError {
 /// Separates the position from the message, because serde_json appends it to the message. Names
 /// what people can't see: a byte in `json` that is not UTF-8, or a character that deceives them.
 fn placed(error: serde_json::Error, json: &[u8]) -> JsonError {
-    let (line, column) = (error.line(), error.column());
+    let line = error.line();
+    let column = error.column();
     let text = error.to_string();
     let message = match text.strip_suffix(&format!(" at line {line} column {column}")) {
         Some("recursion limit exceeded") => format!("nesting is deeper than {MAX_DEPTH}"),

@@ -124,7 +124,8 @@ pub fn push_text(out: &mut Vec<u8>, text: &str) {
         copied = at + 1;
         out.extend_from_slice(&[b'\\', short]);
         if short == b'u' {
-            let (high, low) = (HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]);
+            let high = HEX[usize::from(byte >> 4)];
+            let low = HEX[usize::from(byte & 15)];
             out.extend_from_slice(&[b'0', b'0', high, low]);
         }
     }

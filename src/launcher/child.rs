@@ -56,7 +56,8 @@ impl Surroundings {
     /// If there are no free descriptors.
     pub(super) fn new(policy: Policy) -> io::Result<Self> {
         let null = file::empty()?;
-        let (descriptors, signals) = (limits::original_descriptors()?, signal::Changed::now());
+        let descriptors = limits::original_descriptors()?;
+        let signals = signal::Changed::now();
         Ok(Self { null, descriptors, signals, policy })
     }
 
@@ -158,7 +159,8 @@ impl Surroundings {
         };
         let words = texts(["sh", "-c", COPY, file]).map_err(at(SpawnStep::Exec))?;
         let env = texts([format!("PATH={DEFAULT_PATH}")]).map_err(at(SpawnStep::Exec))?;
-        let (directory, or_root) = (c"/".into(), true);
+        let directory = c"/".into();
+        let or_root = true;
         let paths = vec![spawn::SHELL.into()];
         let image = Image {
             paths,
@@ -400,7 +402,8 @@ impl Children {
     fn forget(&mut self, serial: usize) {
         self.by_serial.remove(&serial);
         if self.by_serial.is_empty() {
-            let (next_serial, left_open_max) = (self.next_serial, self.left_open_max);
+            let next_serial = self.next_serial;
+            let left_open_max = self.left_open_max;
             *self = Self { next_serial, left_open_max, ..Self::default() };
         }
     }

@@ -73,7 +73,8 @@ impl OutputMask {
 
     /// Removes the output before `limit`, and the rest of a copy that begins there.
     fn release(&mut self, limit: u32) -> Vec<u8> {
-        let (mut out, mut at) = (Vec::new(), 0);
+        let mut out = Vec::new();
+        let mut at = 0;
         for (start, end) in self.copies.extract_if(.., |copy| copy.0 < limit) {
             out.extend_from_slice(&self.held[at as usize..start as usize]);
             out.extend_from_slice(MASK);
@@ -146,7 +147,8 @@ mod tests {
             };
             let values = [text(7), text(7)];
             let pieces: Vec<String> = (0..8).map(|_| text(6)).collect();
-            let (mut mask, mut passed) = (mask_of(&[&values[0], &values[1]]), Vec::new());
+            let mut mask = mask_of(&[&values[0], &values[1]]);
+            let mut passed = Vec::new();
             for piece in &pieces {
                 passed.extend(mask.push(piece.as_bytes()));
                 mask = OutputMask::from_bytes(&mask.to_bytes()).unwrap();

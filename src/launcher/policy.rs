@@ -173,7 +173,8 @@ impl Policy {
         user: &JobUser,
     ) -> Option<Result<PathBuf, String>> {
         let WatchedPolicy { current, file, .. } = self.watched()?;
-        let (mut secrets, user) = (current.grants.secrets.iter(), &user.name);
+        let mut secrets = current.grants.secrets.iter();
+        let user = &user.name;
         let secret = secrets.find(|secret| secret.name == name && secret.users.contains(user));
         Some(match (secret, current.errors.first()) {
             (Some(secret), _) => secret.path(),
@@ -311,7 +312,8 @@ impl WatchedPolicy {
 
     fn status(&self) -> PolicyStatus {
         let ParsedPolicy { agent_user, grants, errors } = &self.current;
-        let (path, mut errors) = (self.file.name(), errors.clone());
+        let path = self.file.name();
+        let mut errors = errors.clone();
         if self.has_other_agent() {
             errors.insert(0, format!("{path}: agent-user has changed: restart the launcher"));
             return PolicyStatus { path: Some(path), errors, ..PolicyStatus::default() };

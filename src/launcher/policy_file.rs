@@ -155,7 +155,8 @@ pub fn parse_policy(name: &str, bytes: &[u8]) -> ParsedPolicy {
             Vec::new()
         })
     };
-    let (agent_user, default_user) = (users("agent-user").pop(), users("default-user").pop());
+    let agent_user = users("agent-user").pop();
+    let default_user = users("default-user").pop();
     let (users, any_writer) = (users("users"), users("any-writer"));
     let spool_dir = entries.iter().find(|entry| entry.key.name == "spool-dir");
     let mut spool_dir = spool_dir.map(|entry| entry.value.to_owned());

@@ -392,7 +392,8 @@ impl EventReader {
                     table.push((run, entry));
                 }
                 (LauncherReply::ListedAll, ListingReader::Open(instance, table)) => {
-                    let (instance, table) = (*instance, std::mem::take(table));
+                    let instance = *instance;
+                    let table = std::mem::take(table);
                     self.listing = ListingReader::Done;
                     return Ok(Some(LauncherEvent::Welcome { instance, table }));
                 }

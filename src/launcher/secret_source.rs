@@ -35,7 +35,8 @@ impl SecretGrant {
     /// Reads the value of a line.
     pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
         let mut words = text.split([' ', '\t', ',']).filter(|it| !it.is_empty()).map(str::to_owned);
-        let (name, source) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+        let name = words.next().unwrap_or_default();
+        let source = words.next().unwrap_or_default();
         let users: Vec<String> = words.collect();
         if users.is_empty() {
             Err("must be a name, a file and the users that get it")

@@ -279,7 +279,8 @@ impl Service {
         let idle = self.is_idle().then(|| self.idle_since + self.idle_exit.unwrap_or(IDLE_EXIT));
         let runs =
             [self.table.poll_timeout(), self.tracker.poll_timeout(), self.secrets.poll_timeout()];
-        let (cgroups, stop) = (self.cgroups.poll_timeout(), self.stop_by);
+        let cgroups = self.cgroups.poll_timeout();
+        let stop = self.stop_by;
         let policy = self.surroundings.policy.poll_timeout();
         let deadlines = [hello, idle, stop, cgroups, policy, self.report_by];
         let deadline = deadlines.into_iter().chain(runs).flatten().min();
@@ -533,7 +534,8 @@ mod tests {
             };
             let service = Service::open(&settings, None, None).unwrap().unwrap();
             let agent = crate::launcher::connect(&Dir::open(dir).unwrap()).unwrap();
-            let (reader, ended) = (EventReader::default(), BTreeMap::new());
+            let reader = EventReader::default();
+            let ended = BTreeMap::new();
             let mut rig = Self { service, agent, reader, instance: Instance(0), ended };
             let mut hello = Vec::new();
             protocol::encode_hello(protocol::VERSION, &mut hello);

@@ -307,7 +307,8 @@ mod tests {
     fn an_order_is_refused_for_each_thing_that_can_be_wrong() {
         let words = |count: usize| Program::Words(vec!["x".into(); count]);
         let shell = |text: String| Program::Shell(text);
-        let (long, path) = ("x".repeat(STRING_MAX_BYTES), "/".repeat(PATH_MAX_BYTES));
+        let long = "x".repeat(STRING_MAX_BYTES);
+        let path = "/".repeat(PATH_MAX_BYTES);
         let fine = |change: &dyn Fn(&mut SpawnOrder)| {
             let mut order = order(1, words(1));
             change(&mut order);

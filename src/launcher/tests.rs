@@ -255,7 +255,8 @@ fn the_environment_is_made_from_nothing() {
     let mut lines: Vec<String> = text(&agent.end(1)).lines().map(String::from).collect();
     lines.sort();
     let user = user::look_up(user::uid()).unwrap().unwrap();
-    let (name, home) = (user.name.to_str().unwrap(), user.home.to_str().unwrap());
+    let name = user.name.to_str().unwrap();
+    let home = user.home.to_str().unwrap();
     let wanted = [
         "BELLWETHER_JOB_NAME=x".to_string(),
         format!("HOME={home}"),
@@ -493,7 +494,8 @@ fn the_next_agent_hears_what_happened_while_none_was_there() {
     agent.shell(1, &format!("mkfifo {fifo}; echo up; read x < {fifo}; echo $x; exit 7"));
     agent.shell(2, "exec sleep 600");
     agent.shell(3, "exit 0");
-    let (first, second) = (agent.running(1), agent.running(2));
+    let first = agent.running(1);
+    let second = agent.running(2);
     agent.end(3);
     let instance = agent.instance;
     drop(agent);

@@ -355,7 +355,8 @@ fn terminate(group: Option<Pid>, members: &[&ListedProcess]) -> io::Result<()> {
 fn kill(group: Option<Pid>, members: &[&ListedProcess]) -> io::Result<()> {
     // A signal to a group also reaches the processes that are newer than the list. The number of a
     // group cannot be reused while it has a child of this process.
-    let (own, own_session) = (Pid::own().get(), process::own_session());
+    let own = Pid::own().get();
+    let own_session = process::own_session();
     let children =
         members.iter().filter(|it| it.stat.parent == own && it.stat.session != own_session);
     let groups = children.filter_map(|child| Pid::new(child.stat.group)).filter(|it| it.get() > 1);

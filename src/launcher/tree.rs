@@ -106,7 +106,9 @@ impl ProcessTree {
     /// Returns the processes of the run in `list`, and remembers them for the next list.
     pub(super) fn find<'l>(&mut self, list: &'l ProcessList) -> Vec<&'l ListedProcess> {
         let mut waiting: Vec<Tie> = self.found.drain(..).chain(self.roots.clone()).collect();
-        let (mut followed, mut pids, mut members) = (HashSet::new(), HashSet::new(), Vec::new());
+        let mut followed = HashSet::new();
+        let mut pids = HashSet::new();
+        let mut members = Vec::new();
         while let Some(tie) = waiting.pop() {
             // The session of a foreign leader is foreign. If the leader turns out to be a member,
             // it brings this tie again.

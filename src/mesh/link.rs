@@ -58,7 +58,9 @@ pub(super) enum Taken {
 
 impl PeerLink {
     pub(super) fn new(address: SocketAddr, purpose: StreamPurpose) -> Self {
-        let (waiting, waiting_bytes, output) = (VecDeque::new(), 0, Buffer::default());
+        let waiting = VecDeque::new();
+        let waiting_bytes = 0;
+        let output = Buffer::default();
         let lane = match purpose {
             StreamPurpose::Frames(lane, _) => Some(lane),
             StreamPurpose::List | StreamPurpose::Accepted => None,

@@ -315,7 +315,8 @@ impl Mesh {
             Ok(opened) => opened,
             Err(error) => return self.unsealable((from, "a datagram"), &error, false, now.mono),
         };
-        let (sender, cookies) = (opened.sender, opened.answer);
+        let sender = opened.sender;
+        let cookies = opened.answer;
         // Ignore the content of an unverified datagram, because it may be a replay. A live sender
         // returns the cookie from the answer, and its next datagram is then verified.
         if opened.verified {

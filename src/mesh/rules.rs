@@ -202,7 +202,8 @@ mod tests {
             assert_eq!(starts.meet(&start(node, 1, after(&[10]), 20), None), Ok(true));
         }
         assert_eq!(starts.0.len(), MET_MAX);
-        let (last, registered) = (MET_MAX as u32 + 1, Some(at(20)));
+        let last = MET_MAX as u32 + 1;
+        let registered = Some(at(20));
         assert!(starts.meet(&start(last, 1, after(&[10]), 30), registered).is_err());
     }
 }

@@ -107,7 +107,8 @@ impl Mesh {
             StreamPurpose::List => (None, Proof::Gossip),
             StreamPurpose::Accepted => return,
         };
-        let (ring, out) = (&self.ring, link.output.end());
+        let ring = &self.ring;
+        let out = link.output.end();
         match Handshake::initiate(self.me, expected, proof, ring, random, out) {
             Ok(handshake) => {
                 link.stage = LinkStage::Proving(handshake);
@@ -125,7 +126,8 @@ impl Mesh {
     pub fn received(&mut self, id: LinkId, mut bytes: &[u8], now: Now) {
         while let Some(link) = self.links.get_mut(&id) {
             let taken = link.take(&self.ring, &mut bytes);
-            let (address, has_output) = (link.address, !link.output.is_empty());
+            let address = link.address;
+            let has_output = !link.output.is_empty();
             if has_output {
                 self.actions.push_back(MeshAction::Write(id));
             }
@@ -244,7 +246,8 @@ impl Mesh {
     pub(super) fn connect_to_servers(&mut self, now: Mono) {
         self.connect_at = None;
         self.reopen(now);
-        let (mine, is_server) = (self.me.cluster, self.gossip.me().meta.is_some_and(|m| m.server));
+        let mine = self.me.cluster;
+        let is_server = self.gossip.me().meta.is_some_and(|m| m.server);
         if is_server && mine != ClusterId(0) {
             return;
         }
@@ -347,7 +350,8 @@ impl Mesh {
             let alike = of_peer.filter(|_| self.peer(other).is_some_and(|(_, is)| is == role));
             let Some(session) = alike else { continue };
             if session.peer.boot != peer.boot {
-                let (node, first) = (peer.node, link.address.ip());
+                let node = peer.node;
+                let first = link.address.ip();
                 let why = format!(
                     "node {node} runs already, at {first}, and this is another start of it with a \
                      copy of its data directory; stop one of the two, and give it a number of its \
@@ -403,7 +407,8 @@ impl Mesh {
         let read = FrameHeader::read(&frame).ok().filter(|(header, _)| header.from == peer.node);
         let Some((header, body)) = read else { return self.close(id) };
         let Some(link) = self.links.get(&id) else { return };
-        let (address, accepted) = (link.address, link.is_accepted());
+        let address = link.address;
+        let accepted = link.is_accepted();
         let is_list = matches!(header.kind, LIST | LIST_ANSWER);
         match header.kind {
             _ if link.is_refused => {}

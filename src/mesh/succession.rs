@@ -73,8 +73,10 @@ mod tests {
     #[test]
     fn a_recovered_cluster_succeeds_its_predecessors_and_no_other() {
         for first in [1, 0xff00_0000, 0x1234_5678_7f00_0001, u64::MAX].map(ClusterId) {
-            let (second, sibling) = (successor(first, 0), successor(first, 2));
-            let (third, stranger) = (successor(second, u64::MAX), ClusterId(first.0 ^ 1 << 40));
+            let second = successor(first, 0);
+            let sibling = successor(first, 2);
+            let third = successor(second, u64::MAX);
+            let stranger = ClusterId(first.0 ^ 1 << 40);
             for (new, old, is_so) in [
                 (second, first, true),
                 (third, first, true),

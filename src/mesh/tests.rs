@@ -100,7 +100,9 @@ impl World {
     fn add(&mut self, expect: u8, server: bool, cluster: u64, ring: Keyring) -> usize {
         let at = self.machines.len();
         let node = NodeId::new(at as u32 + 1).unwrap();
-        let (store, boot, cluster) = (StoreId(at as u64 + 50), Boot(0), ClusterId(cluster));
+        let store = StoreId(at as u64 + 50);
+        let boot = Boot(0);
+        let cluster = ClusterId(cluster);
         let identity = NodeIdentity { node, store, found: Lineage::default(), boot, cluster };
         self.add_as(identity, expect, server, ring)
     }
@@ -114,7 +116,10 @@ impl World {
 
     fn add_as(&mut self, identity: NodeIdentity, expect: u8, server: bool, ring: Keyring) -> usize {
         let at = self.machines.len();
-        let (agreed, mesh, received, news) = (None, None, Vec::new(), Vec::new());
+        let agreed = None;
+        let mesh = None;
+        let received = Vec::new();
+        let news = Vec::new();
         self.machines.push(Machine {
             identity,
             expect,
@@ -135,7 +140,8 @@ impl World {
 
     fn start(&mut self, at: usize) {
         self.stop(at);
-        let (now, rng) = (self.now(), &mut self.rng);
+        let now = self.now();
+        let rng = &mut self.rng;
         let randoms = Randoms {
             seed: rng.next_u64(),
             salt: rng.next_u64(),
@@ -155,8 +161,9 @@ impl World {
             expect: machine.expect,
             tags: Vec::new(),
         };
-        let (identity, ring, agreed) =
-            (machine.identity, machine.ring.clone(), machine.agreed.clone());
+        let identity = machine.identity;
+        let ring = machine.ring.clone();
+        let agreed = machine.agreed.clone();
         let me = LocalNode { identity, meta, ring, join: vec![address(0), address(1)], agreed };
         machine.mesh = Some(Mesh::new(me, randoms, now).unwrap());
         self.act(at);
@@ -239,7 +246,8 @@ impl World {
     }
 
     fn happen(&mut self, event: Event) {
-        let (now, random) = (self.now(), [self.rng.next_u64() as u8; 32]);
+        let now = self.now();
+        let random = [self.rng.next_u64() as u8; 32];
         let at = match event {
             Event::Datagram(to, from, mut bytes) => {
                 let Some(at) = self.at(to) else { return };
@@ -320,7 +328,8 @@ impl World {
     }
 
     fn send(&mut self, from: usize, to: usize, count: u64) {
-        let (node, now) = (self.machines[to].identity.node, self.now());
+        let node = self.machines[to].identity.node;
+        let now = self.now();
         let mesh = self.machines[from].mesh.as_mut().unwrap();
         mesh.send(node, Lane::Talk, numbered_frame(from, count), (None, None), now.mono);
         self.act(from);
@@ -554,7 +563,8 @@ fn an_old_server_is_superseded_only_by_a_server_of_the_recovered_cluster() {
         world.add(0, true, cluster, other);
         world.add(0, true, 5, own.clone());
         // The old server calls the voter that had this address.
-        let (voter, now) = (NodeId::new(77).unwrap(), world.now().mono);
+        let voter = NodeId::new(77).unwrap();
+        let now = world.now().mono;
         let old = world.machines[1].mesh.as_mut().unwrap();
         old.send(voter, Lane::Talk, numbered_frame(1, 1), (None, Some(address(0))), now);
         world.act(1);
@@ -595,7 +605,8 @@ fn the_unsent_bytes_of_a_stream_are_limited() {
     world.pass(10 * SECOND);
     world.send(0, 1, 0);
     world.pass(SECOND);
-    let (now, to) = (world.now(), world.machines[1].identity.node);
+    let now = world.now();
+    let to = world.machines[1].identity.node;
     let mesh = world.machines[0].mesh.as_mut().unwrap();
     let large = [numbered_frame(0, 0), vec![0; 1 << 19]].concat();
     for _ in 0..20 {
@@ -679,7 +690,8 @@ fn a_worker_key_never_receives_frames_for_a_server() {
     world.add(0, true, 5, server);
     world.pass(10 * SECOND);
     let deliver = |world: &mut World, count| {
-        let (to, now) = (world.machines[1].identity.node, world.now().mono);
+        let to = world.machines[1].identity.node;
+        let now = world.now().mono;
         let mesh = world.machines[0].mesh.as_mut().unwrap();
         mesh.send(to, Lane::Talk, numbered_frame(0, count), (Some(&ProvenRole::Server), None), now);
         world.act(0);
@@ -752,7 +764,8 @@ fn the_end_of_a_server_is_noticed_without_the_gossip() {
             world.stop(at);
         }
     }
-    let (ended, now) = (world.machines[2].identity.node, world.now().mono);
+    let ended = world.machines[2].identity.node;
+    let now = world.now().mono;
     let registered = (Some(&ProvenRole::Server), Some(address(2)));
     let mesh = world.machines[3].mesh.as_mut().unwrap();
     mesh.send(ended, Lane::Talk, numbered_frame(3, 1), registered, now);

@@ -111,7 +111,8 @@ impl Attention {
         let is_paused = state.paused().is_some();
         let late = late.range(..(now.plus(1), JobId(0))).take_while(|_| !is_paused);
         let others = late.chain(long.range(..(now.plus(1), JobId(0))));
-        let (mut known, mut worst) = (BTreeSet::new(), Vec::new());
+        let mut known = BTreeSet::new();
+        let mut worst = Vec::new();
         for &(_, job) in failing.iter().chain(others) {
             if worst.len() == max {
                 break;

@@ -61,7 +61,8 @@ impl JobSeries {
     /// The values of the job `id` at `now`; `None` if it was deleted.
     pub fn of(state: &State, scheduler: &Scheduler, id: JobId, now: Now) -> Option<Self> {
         let job = state.job(id)?;
-        let (recent, counts) = (RecentRuns::of(job), job.counts());
+        let recent = RecentRuns::of(job);
+        let counts = job.counts();
         let at = |second: Second| second.0 as f64;
         let late_from = scheduler.late_from(job, &recent, 1).filter(|_| state.paused().is_none());
         let values = [

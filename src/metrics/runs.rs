@@ -87,7 +87,8 @@ impl RunEnds {
         let queue_of = |job: Option<&Job>| {
             job.into_iter().flat_map(|job| job.queued_runs().map(|run| (job.id, run))).collect()
         };
-        let (mut ends, mut queued) = (Vec::new(), Vec::new());
+        let mut ends = Vec::new();
+        let mut queued = Vec::new();
         match record {
             Record::Finished(finished) => ends.extend(finished_run(state, finished)),
             Record::Claim(claim) => {

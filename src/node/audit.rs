@@ -187,7 +187,8 @@ impl Core {
 
     /// Does what is due.
     pub(super) fn tend_audit(&mut self, leader: Option<&Leader>) {
-        let (now, stops) = (self.now.mono, self.leaving != Leaving::No);
+        let now = self.now.mono;
+        let stops = self.leaving != Leaving::No;
         if self.auditor.refusals.poll_timeout().is_some_and(|at| at <= now || stops) {
             self.audit_refusals();
         }
@@ -199,7 +200,9 @@ impl Core {
     }
 
     fn fill_hole(&mut self, log: LogName, leader: Option<NodeId>) {
-        let (me, now, servers) = (self.identity.node, self.now.mono, self.state.servers());
+        let me = self.identity.node;
+        let now = self.now.mono;
+        let servers = self.state.servers();
         let has_log = |node: &NodeId| {
             let is_new = self.state.member(*node).is_some_and(|it| it.schema >= AUDIT_LOG_SCHEMA);
             log != LogName::Refusals && *node != me && is_new
@@ -210,7 +213,8 @@ impl Core {
         let has_leader = leader.is_some_and(|it| it == me || hole.lacking.contains_key(&it));
         hole.ask_at = now + ASK_AGAIN;
         hole.asked = hole.next(&others, has_leader, now);
-        let (after, gap) = (hole.after(), hole.gap());
+        let after = hole.after();
+        let gap = hole.gap();
         if let Some(node) = hole.asked {
             return self.send(node, PeerMessage::AuditWanted(log, after));
         }
@@ -261,7 +265,9 @@ impl Core {
         let Auditor { holes, error, .. } = &self.auditor;
         let old = holes.iter().filter(|(_, hole)| self.now.mono.since(hole.since) >= PROBLEM_AFTER);
         let waits = old.map(|(log, Hole { numbers, .. })| {
-            let (log, first, last) = (log.name(), numbers.start(), numbers.end());
+            let log = log.name();
+            let first = numbers.start();
+            let last = numbers.end();
             format!("the audit log waits for another server to send the {log} {first} to {last}")
         });
         let error = error.iter().map(|why| format!("the audit log cannot be written: {why}"));

@@ -140,7 +140,8 @@ impl Core {
     }
 
     fn write_next_part(&mut self, index: Index) {
-        let (mut chunks, mut bytes) = (Vec::new(), 0);
+        let mut chunks = Vec::new();
+        let mut bytes = 0;
         let work = loop {
             match self.state.snapshot_piece() {
                 Piece::Chunk(chunk) => {
@@ -198,7 +199,8 @@ mod tests {
         records.extend((0..12).map(big));
         records.push(Record::Checkpoint { previous: None });
         let mut node: Node = node_after(records, 0);
-        let (mut parts, mut ends) = (0, Vec::new());
+        let mut parts = 0;
+        let mut ends = Vec::new();
         while let Some(effect) = node.poll_effect() {
             let input = match effect {
                 Effect::Commit(Batch { ticket, .. }) => {
@@ -223,7 +225,8 @@ mod tests {
 
     #[test]
     fn a_node_whose_state_differs_from_the_leaders_state_stops() {
-        let (mine, other) = ([1; 32], [2; 32]);
+        let mine = [1; 32];
+        let other = [2; 32];
         for (made, previous, goes_on) in [
             (None, None, true),
             (None, Some((Index(3), mine)), true),

@@ -365,7 +365,8 @@ mod tests {
         while let Some(effect) = node.poll_effect() {
             match effect {
                 Effect::Commit(batch) => {
-                    let (ticket, now) = (batch.ticket, node.core.now);
+                    let ticket = batch.ticket;
+                    let now = node.core.now;
                     node.handle(Input::Durable(Durable { ticket, ..Durable::default() }), now);
                 }
                 Effect::Log(note) => {
@@ -386,18 +387,21 @@ mod tests {
     /// The clock was an hour ahead, and was set right before the agent was started again.
     #[test]
     fn after_a_small_step_back_log_and_ready_say_which_jobs_wait() {
-        let (hour, mut records) = (3_600, records_of(&every_second()));
+        let hour = 3_600;
+        let mut records = records_of(&every_second());
         let Record::JobPut(often) = &mut records[3] else { panic!("a job") };
         often.mark = Some(RELEASE.second().plus(2 * hour));
         let spec = Spec { name: "b".into(), schedule: "0 2 * * *".into(), ..every_second() };
-        let (timing, bytes) = (crate::schedule::timing(&spec), spec.to_bytes());
+        let timing = crate::schedule::timing(&spec);
+        let bytes = spec.to_bytes();
         let fixed = JobPut { name: spec.name, spec: bytes, timing, ..often.clone() };
         records.push(Record::JobPut(fixed));
         let mut node = node_after(records, hour);
         let lines = logged(&mut node);
         let line = "go_on=1 wait=1 until=2026-01-01T02:00:00Z";
         assert_eq!(lines.iter().filter(|shown| shown.ends_with(line)).count(), 1, "{lines:?}");
-        let (warning, next) = (r#""clock_set_back""#, 2 * hour + 1);
+        let warning = r#""clock_set_back""#;
+        let next = 2 * hour + 1;
         for (second, often, is_told) in [(hour + 1, 1, true), (hour + 9, 9, true), (next, 0, false)]
         {
             node.handle(Input::Tick, testing::at(second));

@@ -268,7 +268,8 @@ impl Core {
             PeerMessage::Response(number, applied, Box::new(Response { status, headers, body }))
         };
         let message = answer(headers.clone(), body);
-        let (me, config) = (self.identity.node, self.consensus.config_at());
+        let me = self.identity.node;
+        let config = self.consensus.config_at();
         let fits = |message: &PeerMessage| message.frame(me, config).is_ok();
         let message = Some(message).filter(fits).unwrap_or_else(|| {
             // The status is kept, because it says whether the change was made.
@@ -312,7 +313,8 @@ impl Core {
 
     /// Sends the answers whose change is applied here, or that have waited too long.
     pub(super) fn answer_forwarded(&mut self) {
-        let (applied, now) = (self.state.applied(), self.now.mono);
+        let applied = self.state.applied();
+        let now = self.now.mono;
         let is_due = |held: &mut ForwardedRequest| held.until <= applied || held.late_at <= now;
         let due: Vec<ForwardedRequest> = self.forwards.held.extract_if(.., is_due).collect();
         for ForwardedRequest { request, answer, .. } in due {

@@ -138,8 +138,10 @@ impl Leader {
 impl Core {
     fn configure(&mut self, next: Config) {
         let servers = self.state.servers();
-        let (cluster, wanted) = (servers.cluster, servers.wanted.clone());
-        let (voters, learners) = (next.voters.nodes().to_vec(), next.learners);
+        let cluster = servers.cluster;
+        let wanted = servers.wanted.clone();
+        let voters = next.voters.nodes().to_vec();
+        let learners = next.learners;
         let fields = vec![("voters", listed(&voters)), ("learners", listed(&learners))];
         self.log(Level::Info, "another configuration", fields);
         self.append(Record::Config(Servers { cluster, voters, learners, wanted }), BY_NODE);
@@ -245,7 +247,8 @@ impl Core {
             // If no other node can lead, this node leads once more, to hand over or to record that
             // it leaves.
             self.consensus.set_electable(!knows_leader);
-            let (late, is_late) = (request.take_if(|(_, late_at)| *late_at <= now), *until <= now);
+            let late = request.take_if(|(_, late_at)| *late_at <= now);
+            let is_late = *until <= now;
             self.reply(late.map(|(request, _)| request), api::outcome_unknown());
             if is_late {
                 self.log(Level::Warn, "no leader has recorded that this node leaves", Vec::new());

@@ -67,7 +67,8 @@ impl Core {
 
     /// Says in the log that runs start late, and when that is over.
     pub(super) fn tell_lateness(&mut self, leader: Option<&Leader>) {
-        let (behind, now) = (self.behind(leader), self.now.mono);
+        let behind = self.behind(leader);
+        let now = self.now.mono;
         if behind > OVERDUE && self.told_late.is_none_or(|told| now.since(told) >= LATE_AGAIN) {
             self.told_late = Some(now);
             let message = "runs start late, because more is due than can be started";
@@ -292,7 +293,8 @@ mod tests {
     /// Makes all batches durable. The launcher ends each run at once if `ends`, and otherwise says
     /// nothing. Returns the messages of the log about lateness.
     fn run_jobs(node: &mut Node, ends: bool, started: &mut Vec<RunId>) -> Vec<&'static str> {
-        let (mut told, now) = (Vec::new(), node.core.now);
+        let mut told = Vec::new();
+        let now = node.core.now;
         loop {
             match node.poll_effect() {
                 None if ends && !started.is_empty() => {
@@ -321,7 +323,8 @@ mod tests {
         for (ends_at, behind, missed) in [(50, 47, 0), (100, 91, 34)] {
             let mut node = leader(&every_second());
             node.core.settings.waiting_per_node = 3;
-            let (mut started, mut told) = (Vec::new(), Vec::new());
+            let mut started = Vec::new();
+            let mut told = Vec::new();
             for second in 1..ends_at {
                 node.handle(Input::Tick, at(second));
                 told.extend(run_jobs(&mut node, false, &mut started));
@@ -355,14 +358,19 @@ mod tests {
 
     /// A follower whose state contains a run that waits for a retry.
     fn follower_with_a_retry() -> Node {
-        let (me, leader) = (node_id(), NodeId::new(8).expect("not 0"));
+        let me = node_id();
+        let leader = NodeId::new(8).expect("not 0");
         let mut records = records_of(&every_second());
         records[0] = Record::Config(Servers::of(ClusterId(1), vec![me, leader]));
-        let (job, version, due) = (JobId(4), 4, Some(RELEASE.second().plus(1)));
+        let job = JobId(4);
+        let version = 4;
+        let due = Some(RELEASE.second().plus(1));
         if let Record::JobPut(put) = &mut records[3] {
             put.facts.retries = 1;
         }
-        let (clock_era, trigger, targets) = (0, FireTrigger::Schedule, vec![me]);
+        let clock_era = 0;
+        let trigger = FireTrigger::Schedule;
+        let targets = vec![me];
         let claim = Claim { job, version, due, clock_era, trigger, targets, parent: None };
         let run = RunId { group: Index(5), node: me, attempt: 1 };
         let ending = Ending::decided(FinalState::Failed, Reason::Untraceable, RELEASE);

@@ -133,7 +133,8 @@ impl Core {
         leader.metrics.write(&self.state, &self.scheduler, scrape.jobs.len(), out);
         OPEN_RUNS.by(out, "state", scrape.open_runs.by_state(&self.state));
         let view = self.view(Some(leader));
-        let (members, quorum) = (api::members_by_status(&view), view.quorum());
+        let members = api::members_by_status(&view);
+        let quorum = view.quorum();
         MEMBERS.by(out, "status", members.map(|(status, count)| (status, count as f64)));
         let voters = [("alive", quorum.responding), ("failed", quorum.voters - quorum.responding)];
         VOTERS.by(out, "status", voters.map(|(status, count)| (status, count as f64)));
@@ -168,8 +169,8 @@ impl Node {
 
     fn scrape_on(&mut self, scrape: &mut Scrape, buf: &mut Vec<u8>) -> Produced {
         let Self { core, leader } = self;
-        let (jobs_max, dkron) =
-            (core.settings.values.metrics_jobs, core.settings.values.metrics_dkron);
+        let jobs_max = core.settings.values.metrics_jobs;
+        let dkron = core.settings.values.metrics_dkron;
         // A node that ceases to lead in the meantime leaves out the rest.
         let Some(leader) = leader else {
             if let ScrapeStep::Node(text, _) = &mut scrape.step {

@@ -339,8 +339,10 @@ impl Node {
     /// Handles an input. Afterwards, poll the effects with [`Node::poll_effect`], and both
     /// deadlines with [`Node::poll_timeout`] and [`Node::poll_alarm`].
     pub fn handle(&mut self, input: Input, now: Now) {
-        let (is_calm, is_tick) = (self.check_clock(now), matches!(input, Input::Tick));
-        let (core, leader) = (&mut self.core, self.leader.as_mut());
+        let is_calm = self.check_clock(now);
+        let is_tick = matches!(input, Input::Tick);
+        let core = &mut self.core;
+        let leader = self.leader.as_mut();
         match input {
             Input::Tick | Input::ClockSet => {}
             Input::Request { id, peer, request } => {

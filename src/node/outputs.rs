@@ -99,7 +99,8 @@ impl Core {
         }
         self.next_stream += 1;
         let id = StreamId(self.next_stream);
-        let (request, text) = (Some(request), OutputText::new(0, u64::MAX));
+        let request = Some(request);
+        let text = OutputText::new(0, u64::MAX);
         let step = ReaderStep::Unasked;
         let reader = OutputReader { wanted, request, text, end: None, step, misses: 0 };
         self.outputs.by_stream.insert(id, reader);
@@ -204,7 +205,8 @@ impl Core {
     /// the output is known before the last question.
     fn read_on(&mut self, id: StreamId) {
         let Some(reader) = self.outputs.by_stream.get_mut(&id) else { return };
-        let (job, run) = (reader.wanted.job, reader.wanted.run);
+        let job = reader.wanted.job;
+        let run = reader.wanted.run;
         if reader.end.is_none() {
             let execution = self.state.job_or_deleted(job).and_then(|job| job.execution(run));
             reader.end = match execution.map(|execution| execution.run.state) {
@@ -232,7 +234,8 @@ impl Core {
 
     fn ask(&mut self, id: StreamId) {
         let Some(reader) = self.outputs.by_stream.get_mut(&id) else { return };
-        let (run, offset) = (reader.wanted.run, reader.text.next());
+        let run = reader.wanted.run;
+        let offset = reader.text.next();
         let schema = self.state.member(run.node).map_or(0, |member| member.schema);
         if run.node != self.identity.node && schema < OUTPUTS_SCHEMA {
             // An older node keeps only the end, and a removed one nothing.
@@ -249,7 +252,8 @@ impl Core {
         self.outputs.next_question += 1;
         let number = self.outputs.next_question;
         let question = OutputQuestion { number, run, offset, looks_around };
-        let (again_at, late_at) = (self.now.mono + ASK_AGAIN, self.now.mono + RESPONSE_TIMEOUT);
+        let again_at = self.now.mono + ASK_AGAIN;
+        let late_at = self.now.mono + RESPONSE_TIMEOUT;
         reader.step = ReaderStep::SentRequest { question, again_at, late_at };
         self.send_question(question);
     }
@@ -351,7 +355,8 @@ impl OutputReader {
     /// What is left of the text when its node has no more output; `None` if a part is missing in a
     /// range.
     fn finish(&mut self) -> Option<Vec<u8>> {
-        let (mut text, may_explain) = (Vec::new(), self.wanted.may_explain());
+        let mut text = Vec::new();
+        let may_explain = self.wanted.may_explain();
         if let Some(RunOutputEnd { total, tail, .. }) = &self.end {
             let start = total.saturating_sub(tail.len() as u64);
             if may_explain || start <= self.text.next() {

@@ -142,7 +142,8 @@ impl Core {
 
     /// Serves the reads whose index is applied, and refuses those that have waited too long.
     pub(super) fn serve_reads(&mut self, mut leader: Option<&mut Leader>) {
-        let (applied, now) = (self.state.applied(), self.now.mono);
+        let applied = self.state.applied();
+        let now = self.now.mono;
         let is_seen = |wait| matches!(wait, ReadWait::Applied(index) if index <= applied);
         // A large restore may take longer to apply than a read usually waits.
         let goes_on = |wait| matches!(wait, ReadWait::Applied(_)) && self.state.is_applying();
@@ -191,7 +192,8 @@ impl Core {
             };
         }
         self.reads.next += 1;
-        let (number, late_at) = (self.reads.next, self.now.mono + OUTCOME_WAIT);
+        let number = self.reads.next;
+        let late_at = self.now.mono + OUTCOME_WAIT;
         self.reads.waiting.insert(number, WaitingRead { requester, wait, late_at });
         match wait {
             ReadWait::Leader(leader) => self.send(leader, PeerMessage::ReadIndex(number)),

@@ -56,7 +56,8 @@ impl Recovery {
     pub fn give_up(&mut self, why: Reason, runs_log: &[RunsRecord], zones: &dyn Zones) {
         self.end_runs(why, runs_log);
         // The ends above may have added such fires.
-        let (now, clock_era) = (self.now.wall.second(), self.state.clock_era());
+        let now = self.now.wall.second();
+        let clock_era = self.state.clock_era();
         for (job, end) in self.state.chained().collect::<Vec<_>>() {
             self.lost_runs += 1;
             self.add(Record::Skip(Skip {
@@ -115,7 +116,8 @@ impl Recovery {
     pub fn leave(&mut self, old: &[Member], after: &Hard) {
         self.add(Record::Config(Servers::of(after.cluster, vec![after.node])));
         for member in old.iter().cloned() {
-            let (store, state) = (after.store, MemberState::Left);
+            let store = after.store;
+            let state = MemberState::Left;
             self.add(Record::Node(Member { store, state, ..member }));
         }
     }
@@ -160,7 +162,8 @@ impl Recovery {
     }
 
     fn add(&mut self, record: Record) {
-        let (index, epoch) = (self.state.applying(), self.state.epoch());
+        let index = self.state.applying();
+        let epoch = self.state.epoch();
         let entry = Entry { index, epoch, wall: self.now.wall, actor: "recovery".into(), record };
         self.state.apply(entry.clone());
         self.entries.push(entry);
@@ -187,8 +190,13 @@ mod tests {
     }
 
     fn claim() -> Record {
-        let (job, version, targets) = (JobId(4), 4, vec![node_id()]);
-        let (due, clock_era, trigger, parent) = (None, 0, FireTrigger::Manual, None);
+        let job = JobId(4);
+        let version = 4;
+        let targets = vec![node_id()];
+        let due = None;
+        let clock_era = 0;
+        let trigger = FireTrigger::Manual;
+        let parent = None;
         Record::Claim(Claim { job, version, due, clock_era, trigger, targets, parent })
     }
 

@@ -122,7 +122,8 @@ impl Core {
     }
 
     fn log_end(&mut self, run: RunId, ending: &Ending, tail: &[u8]) {
-        let (labels, ending) = (self.run_ends.runs.remove(&run), &memory::unpack(*ending, SCHEMA));
+        let labels = self.run_ends.runs.remove(&run);
+        let ending = &memory::unpack(*ending, SCHEMA);
         let mut labels = labels.unwrap_or_else(|| self.stored_labels(run, tail));
         let state = &self.state;
         let job = state.open_run(run).and_then(|job| state.job_or_deleted(job));
@@ -146,7 +147,8 @@ impl Core {
     /// The labels of a run that started before this node did. The default user of that time is not
     /// known.
     fn stored_labels(&self, run: RunId, tail: &[u8]) -> RunLabels {
-        let (state, is_request) = (&self.state, http::has_status(tail));
+        let state = &self.state;
+        let is_request = http::has_status(tail);
         let Some(id) = state.open_run(run).or_else(|| state.lost_run(run)) else {
             let execution = format!("{}-{}-{}", run.group, self.settings.name, run.attempt);
             return RunLabels { execution, is_request, ..RunLabels::default() };
@@ -321,7 +323,8 @@ mod tests {
     #[test]
     fn the_default_user_is_that_of_the_policy_or_else_that_of_the_agent() {
         let policy = |path: Option<&str>, user: Option<&str>| {
-            let (path, default_user) = (path.map(Into::into), user.map(Into::into));
+            let path = path.map(Into::into);
+            let default_user = user.map(Into::into);
             Some(PolicyStatus { path, default_user, ..PolicyStatus::default() })
         };
         for (policy, wanted) in [

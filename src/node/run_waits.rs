@@ -79,7 +79,8 @@ impl Core {
 
     /// Answers the requests whose runs have ended, and those that have waited long enough.
     pub(super) fn answer_ended(&mut self) {
-        let (applied, now) = (self.state.applied(), self.now.mono);
+        let applied = self.state.applied();
+        let now = self.now.mono;
         let is_late = self.run_waits.poll_timeout().is_some_and(|until| until <= now);
         let is_leaving = self.leaving != Leaving::No;
         if self.run_waits.seen == applied && !is_late && !is_leaving {

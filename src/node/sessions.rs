@@ -49,7 +49,8 @@ impl Node {
 
     /// Handles a message from the node `from`.
     pub(super) fn receive(&mut self, from: NodeId, message: PeerMessage) {
-        let (core, leader) = (&mut self.core, self.leader.as_mut());
+        let core = &mut self.core;
+        let leader = self.leader.as_mut();
         match message {
             PeerMessage::Consensus(mut envelope) => {
                 if let Message::Append(append) = &mut envelope.message
@@ -104,7 +105,8 @@ impl Node {
 
 impl Core {
     fn server_heard(&mut self, node: NodeId) {
-        let (now, election) = (self.now.mono, self.consensus.election());
+        let now = self.now.mono;
+        let election = self.consensus.election();
         let has_leader = election.leader().is_some() || election.leads().is_some();
         let span = if has_leader { HEARD_FOR } else { HEARD_WITHOUT_LEADER_FOR };
         self.heard_until.retain(|_, until| now < *until);
@@ -205,7 +207,8 @@ impl Core {
             }
         }
         if self.leader_session.poll_timeout().is_some_and(|at| at <= self.now.mono) {
-            let (me, may_greet) = (self.registration(), self.may_greet());
+            let me = self.registration();
+            let may_greet = self.may_greet();
             if let Some((to, message)) = self.leader_session.tick(&me, may_greet, self.now.mono) {
                 self.send_session(to, message);
             }

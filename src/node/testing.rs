@@ -75,7 +75,8 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
         record,
     };
     let promise = Promise { epoch: Epoch(1), to: Some(node_id()) };
-    let (start, boot) = (Boot(0), Boot(1));
+    let start = Boot(0);
+    let boot = Boot(1);
     let found = RecoveredData {
         identity: DirectoryIdentity {
             node: node_id(),
@@ -196,7 +197,8 @@ fn give(node: &mut Node, method: Method, path: &str, body: &str, headers: Header
         version_10: false,
     };
     let peer = Caller::new(Some(Role::Admin), "test", crate::api::CallerOrigin::UnixSocket);
-    let (now, request) = (node.core.now, Box::new(request));
+    let now = node.core.now;
+    let request = Box::new(request);
     node.handle(Input::Request { id: RequestId(1), peer, request }, now);
 }
 
@@ -233,7 +235,8 @@ pub(super) fn get(node: &mut Node, path: &str) -> (u16, String) {
 
 /// Encodes and decodes a message of `node`, which must not change it.
 pub(super) fn wired(node: &Node, message: PeerMessage) -> PeerMessage {
-    let (from, config) = (node.core.identity.node, node.config_at());
+    let from = node.core.identity.node;
+    let config = node.config_at();
     let frame = message.frame(from, config).expect("what a node says fits a frame");
     let decoded = PeerMessage::read(&frame).expect("what a node says is understood");
     assert_eq!(decoded, FrameContent { from, config, message });

@@ -133,7 +133,8 @@ impl Core {
         let leader = self.known_leader(None);
         let (true, Some(receiving)) = (due, &mut self.transfers.receiving) else { return };
         receiving.ask_at = self.now.mono + REPEAT_AFTER;
-        let (index, part) = (receiving.position.index, receiving.next);
+        let index = receiving.position.index;
+        let part = receiving.next;
         if let Some((leader, _)) = leader {
             self.send(leader, PeerMessage::SnapshotWanted(index, part));
         }
@@ -164,7 +165,9 @@ impl Core {
     fn begin_transfer(&mut self, position: LogPosition, digest: Digest) {
         self.state.end_snapshot();
         self.checkpoints.cancel();
-        let (loader, next, ask_at) = (SnapshotLoader::new(), 0, self.now.mono);
+        let loader = SnapshotLoader::new();
+        let next = 0;
+        let ask_at = self.now.mono;
         let receiving = IncomingSnapshot {
             position,
             digest,
@@ -204,7 +207,8 @@ impl Core {
         }
         self.set_log_start(entry_of(position));
         self.consensus.rebased(position.index);
-        let (first, last) = (position.index, self.consensus.log().last().index);
+        let first = position.index;
+        let last = self.consensus.log().last().index;
         self.log.keep(&(first.0 + 1..=last.0), &self.state);
         self.last_found = self.last_found.min(last);
         self.generation = self.consensus.generation();
@@ -252,13 +256,17 @@ mod tests {
             append(&mut node, Vec::new(), 1);
             if let Some(is_last) = is_last {
                 let position = LogPosition { index: Index(50), epoch: Epoch(2), chain: 5 };
-                let (digest, chunks) = ([3; 32], State::new().snapshot());
+                let digest = [3; 32];
+                let chunks = State::new().snapshot();
                 let part = SnapshotPart { position, digest, number: 0, chunks, is_last };
                 node.handle(Input::Peer(leader, PeerMessage::SnapshotPart(part)), at(1));
                 assert!(node.core.transfers.is_busy());
             }
-            let (kind, payload) = (next.kind(), next.encode(RELEASE, "test"));
-            let (index, epoch, schema) = (Index(5), Epoch(2), SCHEMA);
+            let kind = next.kind();
+            let payload = next.encode(RELEASE, "test");
+            let index = Index(5);
+            let epoch = Epoch(2);
+            let schema = SCHEMA;
             append(&mut node, vec![RawRecord { index, epoch, kind, schema, payload }], 2);
             assert_eq!(node.core.consensus.log().last().index, Index(newest), "{is_last:?}");
             assert_eq!(node.core.transfers.is_busy(), newest == 4);

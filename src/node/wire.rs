@@ -180,7 +180,8 @@ impl PeerMessage {
     /// When it is invalid. Never returns [`WireError::Unsendable`].
     pub fn read(frame: &[u8]) -> Result<FrameContent, WireError> {
         let (header, body) = FrameHeader::read(frame)?;
-        let (kind, epoch) = (header.kind, header.epoch);
+        let kind = header.kind;
+        let epoch = header.epoch;
         let message = if SESSION_KINDS.contains(&kind) {
             let read = |input: &mut Decoder<'_>| SessionMessage::decode(kind, epoch, input);
             Self::Session(header.body(body, read)?)

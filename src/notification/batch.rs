@@ -21,7 +21,9 @@ pub(super) fn compatible<'n>(
     context: &MessageContext<'n>,
     waiting: impl Iterator<Item = (NotificationId, &'n Notification)>,
 ) -> impl Iterator<Item = (NotificationId, &'n Notification)> {
-    let (state, mut changed, mut waits) = (context.state, BTreeSet::new(), BTreeSet::new());
+    let state = context.state;
+    let mut changed = BTreeSet::new();
+    let mut waits = BTreeSet::new();
     waiting.filter(move |(_, notification)| {
         // Programs know a job by its name, which a new job may take over.
         let name = state.notified_name((notification.job, notification.recipient));

@@ -200,7 +200,8 @@ fn json_in_field(part: &str) -> Option<String> {
 
 /// Each character of `skeleton`, and where it is.
 fn json_syntax(skeleton: &str) -> impl Iterator<Item = (char, Syntax)> {
-    let (mut syntax, mut is_escaped) = (Syntax::JsonValue, false);
+    let mut syntax = Syntax::JsonValue;
+    let mut is_escaped = false;
     skeleton.chars().map(move |c| {
         let before = syntax;
         match (std::mem::take(&mut is_escaped), syntax, c) {

@@ -154,7 +154,8 @@ impl<'a> NotificationFacts<'a> {
     }
 
     fn job_headline(&self) -> String {
-        let (name, notification) = (&self.name, self.notification);
+        let name = &self.name;
+        let notification = self.notification;
         let place =
             if self.node.is_empty() { name.clone() } else { format!("{name} on {}", self.node) };
         match self.trouble {
@@ -187,7 +188,8 @@ impl<'a> NotificationFacts<'a> {
     }
 
     fn job_sentence(&self) -> String {
-        let (name, notification) = (&self.name, self.notification);
+        let name = &self.name;
+        let notification = self.notification;
         let ended = self.ending().map(|ending| ending.finished);
         let at = self.clock.show_with_zone(ended.unwrap_or(notification.at));
         let on = if self.node.is_empty() { String::new() } else { format!(" on {}", self.node) };
@@ -404,7 +406,8 @@ fn failed_node(
     context: &MessageContext<'_>,
     notification: &Notification,
 ) -> Option<(String, String)> {
-    let (state, has_failed) = (context.state, |node| context.failed.contains(&node));
+    let state = context.state;
+    let has_failed = |node| context.failed.contains(&node);
     let job = state.job(notification.job)?;
     if let Some(Blockage { node, reason, advice, .. }) = Blockage::of(state, job, &has_failed) {
         let text = escape_control(&format!("The job is blocked: {reason}. {advice}."));

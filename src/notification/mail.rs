@@ -88,7 +88,8 @@ impl NotificationMail {
 
 /// A mailbox as a header has it.
 fn with_name(mailbox: &Mailbox<'_>) -> String {
-    let (name, address) = (mailbox.plain_name(), mailbox.address);
+    let name = mailbox.plain_name();
+    let address = mailbox.address;
     if name.is_empty() {
         return address.to_owned();
     }
@@ -123,7 +124,8 @@ fn notification_text(
     facts: &NotificationFacts<'_>,
     limits: MessageLimits,
 ) -> String {
-    let (name, clock) = (&facts.name, &facts.clock);
+    let name = &facts.name;
+    let clock = &facts.clock;
     let mut text = facts.sentence();
     if let Some(last) = facts.last_success().filter(|_| facts.is_failing()) {
         text += &format!(" The last success was {}.", clock.show(last));
@@ -184,7 +186,8 @@ fn encoded_words(text: &str) -> String {
     if text.is_ascii() && !text.contains("=?") {
         return text.to_owned();
     }
-    let (mut words, mut rest) = (Vec::new(), text);
+    let mut words = Vec::new();
+    let mut rest = text;
     while !rest.is_empty() {
         let word = shortened(rest, WORD_MAX_BYTES);
         rest = &rest[word.len()..];

@@ -158,7 +158,8 @@ impl<'m> NotificationMessage<'m, '_> {
     /// What a summary adds about failed nodes, as sentences after a blank.
     fn about_cluster(&self) -> String {
         let nodes = || self.facts.iter().filter_map(|facts| facts.about_node.as_ref());
-        let (failed, mut text) = (self.context.failed.len(), String::new());
+        let failed = self.context.failed.len();
+        let mut text = String::new();
         let named = nodes().filter(|node| node.label == "unreachable").count();
         if nodes().next().is_some() && failed > named.max(1) {
             text += &format!(" In all, {failed} nodes do not respond.");

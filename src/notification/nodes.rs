@@ -52,9 +52,14 @@ pub fn examine_nodes(
     now: Wall,
     changes: &mut NotificationChanges,
 ) {
-    let (wishes, voters) = (wishes(defaults), &state.servers().voters);
+    let wishes = wishes(defaults);
+    let voters = &state.servers().voters;
     let mut tell = |node, recipient, kind, since, first| {
-        let (job, at, count, run, report) = (node_subject(node), now, 0, None, None);
+        let job = node_subject(node);
+        let at = now;
+        let count = 0;
+        let run = None;
+        let report = None;
         let new = Notification { job, recipient, kind, at, since, count, run, report, first };
         if kind == NotificationKind::Failure {
             changes.addresses.extend(subscriptions(
@@ -140,8 +145,8 @@ impl NodeFacts {
         let is_voter = state.servers().voters.contains(&node);
         let voters = if is_voter { voters_sentence(context) } else { String::new() };
         let (event, label, sentence) = if notification.kind != NotificationKind::Recovery {
-            let (since, advice) =
-                (clock.show_with_zone(notification.since), advice(state, node, None));
+            let since = clock.show_with_zone(notification.since);
+            let advice = advice(state, node, None);
             let text = format!("Node {name} has not responded since {since}.{voters} {advice}.");
             ("node_failure", "unreachable", text)
         } else if is_expected(state, node) {

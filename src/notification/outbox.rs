@@ -151,7 +151,8 @@ impl OpenMessage {
 
     /// The notifications that it shows, and how many more it counts.
     pub fn content<'s>(&self, state: &'s State) -> (Vec<(NotificationId, &'s Notification)>, u32) {
-        let (notifications, to) = (state.notifications(), self.queue);
+        let notifications = state.notifications();
+        let to = self.queue;
         let shown = self.notifications.iter().take(SHOWN_MAX);
         let shown = shown.filter_map(|id| Some((*id, notifications.get(to, *id)?))).collect();
         let dropped = self.dropped.saturating_add(self.unshown() as u32);
@@ -273,7 +274,8 @@ impl Outbox {
         let recipient = if is_unmerged { &waiting[..1] } else { &waiting }.iter().find_map(address);
         let Some(recipient) = recipient else {
             let unwanted = waiting.iter().take_while(|one| !is_unmerged || address(one).is_none());
-            let (recipient, notifications) = (id, unwanted.map(|(id, _)| *id).collect());
+            let recipient = id;
+            let notifications = unwanted.map(|(id, _)| *id).collect();
             let delivered = false;
             return Some(SettledNotifications { recipient, notifications, dropped, delivered });
         };
@@ -420,7 +422,8 @@ impl Outbox {
         let ended = self.mailboxes.iter().filter_map(|(id, mailbox)| {
             let message = mailbox.message.as_ref()?;
             let DeliveryStep::Ended { delivered } = message.step else { return None };
-            let (notifications, dropped) = (message.notifications.clone(), message.dropped);
+            let notifications = message.notifications.clone();
+            let dropped = message.dropped;
             Some(SettledNotifications { recipient: *id, notifications, dropped, delivered })
         });
         ended.collect()
@@ -428,7 +431,8 @@ impl Outbox {
 
     /// Forgets a message that an applied record has settled, and counts its notifications.
     pub fn forget(&mut self, settled: &SettledNotifications) -> Option<OpenMessage> {
-        let (id, count) = (settled.recipient, settled.notifications.len() as u64);
+        let id = settled.recipient;
+        let count = settled.notifications.len() as u64;
         let left = self.counted.remove(&id).map(|counted| counted.saturating_sub(settled.dropped));
         self.counted.extend(left.filter(|left| *left > 0).map(|left| (id, left)));
         let mailbox = self.mailboxes.entry(id).or_default();

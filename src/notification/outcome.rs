@@ -286,7 +286,8 @@ mod tests {
             ("sent\nnot delivered: a: 550\nnot delivered: b\n", Some("a: 550; b".to_owned())),
             (&many, Some("a; ".repeat(REJECTED_MAX) + "and 2 more")),
         ] {
-            let (process, to) = (ListedRun::Ended(exit(0, output)), Recipient::Command("a".into()));
+            let process = ListedRun::Ended(exit(0, output));
+            let to = Recipient::Command("a".into());
             let found = caveat(&process, &to, &NotificationSettings::default());
             assert_eq!(found, wanted.map(Caveat::Partial));
         }

@@ -27,7 +27,8 @@ impl LocalClock {
     /// `03:31` for a time of today, `Mon 03:31` within six days, and otherwise `2026-12-17 03:31`.
     pub(super) fn show(&self, at: Wall) -> String {
         let text = format_in(at.second(), &self.zone);
-        let (date, time) = (text.get(..10).unwrap_or_default(), text.get(11..16));
+        let date = text.get(..10).unwrap_or_default();
+        let time = text.get(11..16);
         let time = time.unwrap_or_default();
         let (day, today) = (day(at.second(), &self.zone), day(self.now.second(), &self.zone));
         match day.abs_diff(today) {
@@ -57,7 +58,8 @@ fn weekday(day: i64) -> &'static str {
 /// A duration in its largest unit that is not too coarse: `40s`, `31m`, `5h 20m`, `2 days`.
 pub(super) fn spoken(duration: Duration) -> String {
     let seconds = duration.as_secs();
-    let (minutes, hours) = (seconds / 60, seconds / 3_600);
+    let minutes = seconds / 60;
+    let hours = seconds / 3_600;
     match hours {
         _ if seconds == 0 => format!("{}ms", duration.as_millis()),
         0 if minutes == 0 => format!("{seconds}s"),
@@ -81,7 +83,9 @@ pub(super) fn mail_date(at: Wall) -> String {
     let part = |from: usize, to: usize| text.get(from..to).unwrap_or_default();
     let month = part(5, 7).parse().ok().and_then(|month: usize| MONTHS.get(month - 1));
     let weekday = weekday(day(at.second(), &utc));
-    let (month, year, time) = (month.copied().unwrap_or_default(), part(0, 4), part(11, 19));
+    let month = month.copied().unwrap_or_default();
+    let year = part(0, 4);
+    let time = part(11, 19);
     format!("{weekday}, {} {month} {year} {time} +0000", part(8, 10))
 }
 

@@ -74,7 +74,8 @@ impl RunEvents {
 
     /// Notes the events of the record that was just applied.
     pub(super) fn applied(&mut self, state: &State, change: &StateChange) {
-        let (index, at) = (state.applied(), state.newest_wall());
+        let index = state.applied();
+        let at = state.newest_wall();
         for &(job, execution) in state.ended() {
             if self.concerns(state, job) {
                 let is_last = state.owed_retry(execution.id()).is_none();
@@ -314,7 +315,9 @@ mod tests {
             killed: Killed::No,
         };
         for group in (1..=RUN_EVENTS_MAX as u64 + 2).map(Index) {
-            let (due, claimed, trigger) = (None, Wall(0), FireTrigger::Manual);
+            let due = None;
+            let claimed = Wall(0);
+            let trigger = FireTrigger::Manual;
             let execution = Execution { group, due, claimed, trigger, run };
             events.push(group, RunEvent::start(JobId(1), execution, claimed));
         }

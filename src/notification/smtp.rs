@@ -130,7 +130,8 @@ mod tests {
             ("[::1]", 25, "secret", None, "ssl insecure"),
             ("localhost", 25, "", Some("/ca".to_owned()), "ssl-reqd cacert"),
         ] {
-            let (host, password) = (host.to_owned(), password.to_owned());
+            let host = host.to_owned();
+            let password = password.to_owned();
             let server = MailServer { host, port, password, ca_file, ..MailServer::default() };
             let names: Vec<&str> = tls(&server).iter().map(|(name, _)| *name).collect();
             assert_eq!(names.join(" "), wanted, "{server:?}");

@@ -33,7 +33,8 @@ pub(super) fn subscriptions(
     rules: &[NotificationRule],
     new: &[Notification],
 ) -> Vec<AddressChange> {
-    let (notifications, job) = (state.notifications(), state.job(subject));
+    let notifications = state.notifications();
+    let job = state.job(subject);
     let known = notifications.told(subject).map(|(to, told)| (to, told.kind));
     let alerts = known.chain(new.iter().map(|one| (one.recipient, one.kind)));
     let alerted: Vec<RecipientId> =

@@ -61,7 +61,9 @@ impl Template {
         if text.contains(SLOT) {
             return Err("has a NUL character".into());
         }
-        let (mut skeleton, mut names, mut rest) = (String::new(), Vec::new(), text);
+        let mut skeleton = String::new();
+        let mut names = Vec::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once("{{") {
             let Some((inside, after)) = after.split_once("}}") else {
                 return Err("has {{ without }}".into());
@@ -89,7 +91,8 @@ impl Template {
     /// The text with the values that `value` returns for the names, escaped for `body_type`.
     pub fn fill(&self, body_type: BodyType, value: impl Fn(&str) -> TemplateValue) -> String {
         let mut texts = self.skeleton.split(SLOT);
-        let (mut out, mut known) = (texts.next().unwrap_or_default().to_owned(), BTreeMap::new());
+        let mut out = texts.next().unwrap_or_default().to_owned();
+        let mut known = BTreeMap::new();
         let slots = self.names.iter().zip(body_type.places(&self.skeleton));
         for ((name, place), text) in slots.zip(texts) {
             out += &place.escape(known.entry(*name).or_insert_with(|| value(name)));
@@ -141,8 +144,11 @@ mod tests {
             "Output" => TemplateValue { text: "<\"'&]]>\n".into(), json: None },
             _ => TemplateValue { text: "[\"a\"]".into(), json: Some("[\"a\"]".into()) },
         };
-        let (plain, json, xml) = ("<\"'&]]>\n", "<\\\"'&]]>\\n", "&lt;&quot;&#39;&amp;]]&gt;\n");
-        let (form, both) = ("%3C%22%27%26%5D%5D%3E%0A", "%3C%5C%22%27%26%5D%5D%3E%5Cn");
+        let plain = "<\"'&]]>\n";
+        let json = "<\\\"'&]]>\\n";
+        let xml = "&lt;&quot;&#39;&amp;]]&gt;\n";
+        let form = "%3C%22%27%26%5D%5D%3E%0A";
+        let both = "%3C%5C%22%27%26%5D%5D%3E%5Cn";
         for (text, declared, kind, output) in [
             (r#"{"a": "\"O\\", "b": "it's O"}"#, "", JSON, json),
             (r#"[{"a": "O"}]"#, "", JSON, json),

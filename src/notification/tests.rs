@@ -123,7 +123,8 @@ impl World {
         let run =
             RunId { group: self.apply(started, Record::Claim(claim)), node: node(), attempt: 1 };
         if let Some((end, output)) = end {
-            let (started, duration_ms) = (at(started), 31 * 60_000);
+            let started = at(started);
+            let duration_ms = 31 * 60_000;
             let ending = Ending {
                 exit_code: (end == FinalState::Failed).then_some(1),
                 reason: (end == FinalState::Lost).then_some(Reason::Unreachable),
@@ -192,7 +193,8 @@ fn notification(
     since: &str,
     run: Option<RunId>,
 ) -> Notification {
-    let (recipient, since) = (RecipientId(5), at(since));
+    let recipient = RecipientId(5);
+    let since = at(since);
     Notification {
         job,
         recipient,
@@ -582,7 +584,8 @@ fn starts_have_a_webhook_format_of_their_own() {
     };
     world.settings.webhook = format("end");
     world.settings.start_webhook = format("start {{.StartTime}}");
-    let (run, start) = (world.run(job, "03:00", None), "start 2026-12-17T03:00:00Z");
+    let run = world.run(job, "03:00", None);
+    let start = "start 2026-12-17T03:00:00Z";
     for (kind, body) in [(NotificationKind::Start, start), (NotificationKind::Failure, "end")] {
         let one = notification(job, kind, "03:00", Some(run));
         let delivery = world.compose(&Recipient::Webhook(url.clone()), &[one], 0);
@@ -601,8 +604,11 @@ fn a_mail_server_gets_the_password_and_the_mail_on_the_standard_input() {
         ("localhost", 25, "a", &["ssl", r#"url = "smtp://localhost:25/n1.example.org""#]),
         ("mail.example.org", 465, "", &[r#"url = "smtps://mail.example.org:465/n1.example.org""#]),
     ] {
-        let (host, username, password) = (host.into(), "ann".into(), password.into());
-        let (ca_file, client_name) = (None, "n1.example.org".into());
+        let host = host.into();
+        let username = "ann".into();
+        let password = password.into();
+        let ca_file = None;
+        let client_name = "n1.example.org".into();
         world.settings.mail_server =
             Some(MailServer { host, port, username, password, ca_file, client_name });
         let failure = notification(job, NotificationKind::Failure, "03:31", Some(run));
@@ -834,13 +840,15 @@ fn recipients_that_fail_leave_room_for_others_and_waiting_messages_want_no_turn(
     let changes =
         NotificationChanges { decided: decided.collect(), ..NotificationChanges::default() };
     world.apply("03:00", Record::Notifications(Box::new(changes)));
-    let (mut outbox, mut now) = (Outbox::default(), Mono(1));
+    let mut outbox = Outbox::default();
+    let mut now = Mono(1);
     for id in outbox.ready(&world.state, now) {
         assert_eq!(outbox.begin(&world.context(), id, &[], now), None);
     }
     assert_eq!(outbox.poll_timeout(), Some(now));
     for wanted in [DELIVERIES_MAX, 4 + RETRIES_MAX, RETRIES_MAX] {
-        let (later, mut begun) = (now + std::time::Duration::from_secs(20), 0);
+        let later = now + std::time::Duration::from_secs(20);
+        let mut begun = 0;
         while let Some(message) = outbox.next_due(now) {
             message.set_step(DeliveryStep::Runs(Instance(1), later));
             begun += 1;

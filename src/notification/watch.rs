@@ -199,7 +199,8 @@ impl Watch {
             self.runs.see(&rules);
             let findings = examine(state, scheduler, id, &rules, defaults, now);
             self.watch(id, findings.again);
-            let (mut new, mut forgotten) = (findings.notifications, findings.forgotten);
+            let mut new = findings.notifications;
+            let mut forgotten = findings.forgotten;
             events.retain(|event| {
                 state.job(id).is_some_and(|job| job.silence_at(event.at).is_none())
             });
@@ -372,7 +373,8 @@ fn tell_event(
     event: JobEvent,
     new: &[Notification],
 ) -> Vec<Notification> {
-    let (JobEvent { at, count, run }, kind) = (event, NotificationKind::Missed);
+    let JobEvent { at, count, run } = event;
+    let kind = NotificationKind::Missed;
     let wanted = rules.iter().filter(|rule| rule.on.contains(&kind));
     let to = wanted.flat_map(|rule| recipients(rule).map(|recipient| recipient.id()));
     let knows = |recipient| {

@@ -34,7 +34,8 @@ impl Blockage {
     /// `None` if nothing does.
     pub fn of(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Self> {
         let new = |holder: &Job, execution: Execution| {
-            let (run, node) = (execution.id(), name(state, execution.run.node));
+            let run = execution.id();
+            let node = name(state, execution.run.node);
             let reason = if holder.id == job.id {
                 format!("run {} is open on {node}", execution_id(state, run))
             } else {
@@ -67,7 +68,8 @@ impl Blockage {
         let (lock, mut holders) = state.awaited_lock(job.lock_waiter()?)?;
         let run = holders.next().filter(|first| has_failed(first.node))?;
         let holder = state.open_run(run).filter(|_| holders.all(|run| has_failed(run.node)))?;
-        let (node, since) = (name(state, run.node), state.fire(holder, run.group)?.claimed);
+        let node = name(state, run.node);
+        let since = state.fire(holder, run.group)?.claimed;
         let reason = format!("its lock {lock} is held on {node}, which does not respond");
         Some(Self { node, holder, since, reason, advice: advice(state, run.node, Some(run)) })
     }

@@ -117,7 +117,8 @@ impl Dispatch {
         let runs = open.chain(state.lost_runs());
         for (run, job) in runs.filter(|&(run, _)| rules::is_asked_about(run)) {
             let deadline = now.mono + launch::late_time_left(state, scheduler, job, run, now.wall);
-            let (contact, not_before) = (RunContact::Nothing, not_before(state, job, run, now));
+            let contact = RunContact::Nothing;
+            let not_before = not_before(state, job, run, now);
             let manual = is_manual(state, job, run);
             let is_ordered = false;
             new.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
@@ -309,7 +310,8 @@ impl Dispatch {
         let Some(tracked) = tracked.filter(|own| own.contact != RunContact::Concluding) else {
             return;
         };
-        let (not_before, deadline) = (tracked.not_before, tracked.deadline);
+        let not_before = tracked.not_before;
+        let deadline = tracked.deadline;
         match report {
             RunReport::Starting => self.note(run, RunContact::Starting),
             RunReport::Running(since) => {

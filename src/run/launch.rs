@@ -274,7 +274,8 @@ mod tests {
             let waits: Vec<u128> = (0..2_000)
                 .map(|group| retry_wait(first, run(group, attempt)).as_millis())
                 .collect();
-            let (least, most) = (waits.iter().min().unwrap(), waits.iter().max().unwrap());
+            let least = waits.iter().min().unwrap();
+            let most = waits.iter().max().unwrap();
             let limit = (whole * 11 / 10).min(RETRY_WAIT_MAX.as_millis());
             assert!((whole * 9 / 10..=whole * 91 / 100).contains(least), "{attempt}: {least}");
             assert!((limit * 99 / 100..=limit).contains(most), "{attempt}: {most}");

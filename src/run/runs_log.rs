@@ -100,7 +100,8 @@ mod tests {
             RunsRecord::Exited { run, ending, tail: b"out".to_vec() },
             RunsRecord::Forgotten { run },
         ] {
-            let (kind, bytes) = (record.kind(), record.encode());
+            let kind = record.kind();
+            let bytes = record.encode();
             assert_eq!(RunsRecord::decode(kind, SCHEMA, &bytes), Ok(record));
             for end in 0..bytes.len() {
                 assert!(RunsRecord::decode(kind, SCHEMA, &bytes[..end]).is_err());

@@ -249,7 +249,8 @@ fn orphaned(
         RunEvent::ProcessGone(None) => lost(run, Reason::LauncherGone, started, now),
         RunEvent::ProcessGone(Some(OrphanEnd { status, output_bytes, tail })) => {
             let duration_ms = u64::try_from(now.ms_since(started)).unwrap_or(0);
-            let (cpu_ms, max_rss_bytes) = (0, 0);
+            let cpu_ms = 0;
+            let max_rss_bytes = 0;
             let exit = Exit {
                 status,
                 cause,

@@ -29,7 +29,8 @@ impl Scheduler {
         reach: Reach<'_>,
         now: Now,
     ) -> (usize, Vec<Record>) {
-        let (mut jobs, mut fires) = (Vec::new(), 0);
+        let mut jobs = Vec::new();
+        let mut fires = 0;
         while fires < JOBS_PER_POLL.min(reach.room) {
             let Some(id) = self.followers.pop_first() else { break };
             // A job with other records comes back when they are applied.

@@ -65,7 +65,8 @@ impl RecentRuns {
     /// Reads the history of `job`, newest fires first, as far as needed.
     pub fn of(job: &Job) -> Self {
         let mut recent = Self::default();
-        let (mut searched, mut due_times) = (0_u64, Vec::new());
+        let mut searched = 0_u64;
+        let mut due_times = Vec::new();
         let open: BTreeSet<Index> = job.open_fires().map(|fire| fire.group).collect();
         let ended = job.newest_executions().filter(|run| !open.contains(&run.group));
         let mut runs = ended.take(SEARCHED_MAX).peekable();

@@ -90,7 +90,8 @@ impl Scheduler {
             FireCause::Due(due, _) => (Some(due), None, FireTrigger::Catchup),
             FireCause::End(end) => (None, Some(end), FireTrigger::Parent),
         };
-        let (version, clock_era) = (job.version, state.clock_era());
+        let version = job.version;
+        let clock_era = state.clock_era();
         Record::Claim(Claim { job: job.id, version, due, clock_era, trigger, targets, parent })
     }
 
@@ -113,6 +114,9 @@ fn skip(state: &State, job: JobId, cause: FireCause, reason: SkipReason, now: No
         FireCause::Due(due, after) => (after, due, None),
         FireCause::End(end) => (at, at, Some(end)),
     };
-    let (clock_era, first, count, more) = (state.clock_era(), until, 1, false);
+    let clock_era = state.clock_era();
+    let first = until;
+    let count = 1;
+    let more = false;
     Record::Skip(Skip { job, clock_era, after, until, first, count, more, reason, parent })
 }

@@ -402,7 +402,8 @@ impl Scheduler {
         if self.plans.len() > 2 * self.jobs.len() + SPARE_PLANS_MAX {
             self.plans.retain(|_, plan| Rc::strong_count(plan) > 1);
         }
-        let (schedule, gap) = (expression.schedule, Cell::new(None));
+        let schedule = expression.schedule;
+        let gap = Cell::new(None);
         let plan = Rc::new(ParsedTiming { schedule, zone, gap, timing: Rc::clone(timing) });
         self.plans.insert(Rc::as_ptr(timing), Rc::clone(&plan));
         Some(plan)

@@ -87,7 +87,8 @@ impl Owed {
 
     /// The due times before `claimed`; all of them if nothing is claimed.
     pub(super) fn before(&self, claimed: Option<Second>, timeline: &Timeline<'_>) -> Option<Range> {
-        let (first, newest) = (self.first?, self.newest?);
+        let first = self.first?;
+        let newest = self.newest?;
         let last = match claimed {
             Some(claimed) if claimed <= first => return None,
             Some(claimed) => newest_up_to(timeline, first, claimed.plus(-1)),
@@ -114,7 +115,8 @@ pub(super) fn newest_up_to(timeline: &Timeline<'_>, first: Second, limit: Second
     let mut newest = first;
     // Invariant: the due time after `low` is not before `newest`, and the due time after `high` is
     // after `limit`.
-    let (mut low, mut high) = (first, limit);
+    let mut low = first;
+    let mut high = limit;
     let step = |at: Second| timeline.next_after(at).filter(|&due| due <= limit);
     match step(first) {
         None => return first,

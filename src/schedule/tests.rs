@@ -86,7 +86,9 @@ impl Office {
     /// Appends a record without applying it.
     fn append(&mut self, record: Record, now: Now) {
         let index = Index(self.state.applied().0 + self.unapplied.len() as u64 + 1);
-        let (epoch, wall, actor) = (Epoch(1), now.wall, "test".to_owned());
+        let epoch = Epoch(1);
+        let wall = now.wall;
+        let actor = "test".to_owned();
         self.unapplied.push(Entry { index, epoch, wall, actor, record }, &self.state);
     }
 
@@ -199,7 +201,8 @@ fn show(record: &Record) -> String {
                 _ => 's',
             };
             let more = if skip.more { "+" } else { "" };
-            let (first, until) = (relative(skip.first), relative(skip.until));
+            let first = relative(skip.first);
+            let until = relative(skip.until);
             format!("{kind}{first}-{until}({}{more})", skip.count)
         }
         other => panic!("{other:?}"),
@@ -245,7 +248,8 @@ fn decisions_depend_on_the_policy_the_window_and_the_deadline() {
         }
     };
     let wall = |second: i64| Some(Second(BEGIN + second).wall());
-    let (every, hour) = ("@every 10s", 3_600);
+    let every = "@every 10s";
+    let hour = 3_600;
     // The job, the start of the leader's term, the current time, and the decision. Due times are
     // decided up to 0.
     for (spec, live, now, decisions) in [
@@ -446,8 +450,12 @@ fn a_retry_avoids_nodes_with_an_open_run_if_overlaps_are_forbidden() {
         [2, 3].into_iter().for_each(|number| leader.register(number));
         let spec = Spec { concurrency, ..spec("@every 10s") };
         let job = leader.put(&spec, 0);
-        let (version, due, targets) = (job.0, None, vec![NodeId::new(2).unwrap()]);
-        let (clock_era, trigger, parent) = (0, FireTrigger::Manual, None);
+        let version = job.0;
+        let due = None;
+        let targets = vec![NodeId::new(2).unwrap()];
+        let clock_era = 0;
+        let trigger = FireTrigger::Manual;
+        let parent = None;
         let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
         leader.apply(Record::Claim(claim), at(1));
         let not_first = |node: NodeId| node.get() != 1;
@@ -487,7 +495,8 @@ fn due_times_are_decided_correctly_after_clock_changes() {
 /// The clock was ahead and is set back. A job waited until the clock had passed what was decided.
 #[test]
 fn jobs_that_follow_elapsed_time_go_on_after_the_clock_was_set_back() {
-    let (minute, hour) = (60, 3_600);
+    let minute = 60;
+    let hour = 3_600;
     let waits = |until| (0, 1, Some(until));
     let goes_on = (1, 0, None);
     for (schedule, made, fired, now, wanted, next) in [
@@ -605,7 +614,8 @@ fn every_due_time_is_decided_once_and_in_order() {
                 let next = schedule.next_after(mark, &place).unwrap();
                 assert_eq!(next.0 - BEGIN, numbers[0], "seed {seed}: {piece} at {now}");
                 if let [_, until, count] = numbers[..] {
-                    let (mut at, mut counted) = (next, 1);
+                    let mut at = next;
+                    let mut counted = 1;
                     while at.0 - BEGIN < until {
                         at = schedule.next_after(at, &place).unwrap();
                         counted += 1;

@@ -123,7 +123,8 @@ impl Setting {
 
     /// A setting with an effect, with one value at most and no default.
     pub(crate) const fn new(name: &'static str, value: &'static str, kind: ValueKind) -> Self {
-        let (fallback, status) = (Fallback::Nothing, Support::Works);
+        let fallback = Fallback::Nothing;
+        let status = Support::Works;
         Self { name, value, kind, values_max: 1, fallback, help: "", status }
     }
 

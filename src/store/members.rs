@@ -50,7 +50,9 @@ impl State {
     /// Registers a node or updates its registration. If the node has a new data directory, it has
     /// no records of its earlier runs, so those runs are marked as lost.
     pub(super) fn put_member(&mut self, member: Member, index: Index, wall: Wall) -> StateChange {
-        let (node, store, name) = (member.id, member.store, member.name.clone());
+        let node = member.id;
+        let store = member.store;
+        let name = member.name.clone();
         let Some(before) = self.members.insert(node, member) else { return StateChange::Members };
         if before.name != name {
             self.keep_name(node, before.name, index);

@@ -170,7 +170,8 @@ impl State {
         let wall = rules::time_of(&entry);
         self.news = News { actor: entry.actor, audited, ..News::default() };
         if let Record::EpochStart { leader } = entry.record {
-            let (from, cause) = (self.newest_wall, InterruptionCause::NoLeader(leader));
+            let from = self.newest_wall;
+            let cause = InterruptionCause::NoLeader(leader);
             self.keep_interruption(Interruption { from, until: entry.wall, cause });
         }
         self.newest_wall = self.newest_wall.max(entry.wall);
@@ -468,7 +469,9 @@ impl State {
             assert_eq!(&self.jobs[id].name, name);
         }
         self.timings.check(self.jobs.len() + self.staged.len());
-        let (mut open, mut owed, mut lost) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut open = BTreeSet::new();
+        let mut owed = BTreeSet::new();
+        let mut lost = BTreeSet::new();
         for job in self.jobs.values().chain(self.deleted.values()) {
             open.extend(job.open_runs().map(|run| (run, job.id)));
             owed.extend(job.owed_retries().map(|run| (run, job.id)));

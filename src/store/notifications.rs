@@ -324,7 +324,8 @@ impl Notifications {
                 self.subscriptions.entry(key).and_modify(|(_, end)| *end = Some(id));
             }
             NotificationKind::Missed if self.told.len() < TOLD_MAX => {
-                let (kind, since) = (notification.kind, notification.since);
+                let kind = notification.kind;
+                let since = notification.since;
                 self.told.entry(key).or_insert(NotifiedAlert { kind, since, at: wall, first: id });
             }
             NotificationKind::Missed
@@ -574,7 +575,8 @@ mod tests {
     use crate::store::SCHEMA;
 
     fn notification(job: u64, recipient: u64, kind: NotificationKind) -> Notification {
-        let (job, recipient) = (JobId(job), RecipientId(recipient));
+        let job = JobId(job);
+        let recipient = RecipientId(recipient);
         let at = Wall(7_000);
         Notification {
             job,
@@ -689,7 +691,8 @@ mod tests {
     }
 
     fn message(recipient: u64, id: u64) -> SettledNotifications {
-        let (recipient, notifications) = (RecipientId(recipient), vec![NotificationId(id)]);
+        let recipient = RecipientId(recipient);
+        let notifications = vec![NotificationId(id)];
         SettledNotifications { recipient, notifications, dropped: 0, delivered: false }
     }
 

@@ -51,7 +51,8 @@ fn nodes(list: &str) -> Vec<NodeId> {
 /// `7.2` is the first attempt of claim 7 on node 2, `7.2.3` the third.
 fn run_id(text: &str) -> RunId {
     let mut numbers = text.split('.').map(|number| number.parse::<u32>().unwrap());
-    let (group, target) = (numbers.next().unwrap(), numbers.next().unwrap());
+    let group = numbers.next().unwrap();
+    let target = numbers.next().unwrap();
     let attempt = numbers.next().unwrap_or(1);
     RunId { group: Index(group.into()), node: node(target), attempt }
 }

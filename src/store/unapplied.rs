@@ -338,7 +338,8 @@ mod tests {
             (Record::Operation(Operation::Remove(node)), all),
             (Record::Checkpoint { previous: None }, free),
         ] {
-            let (mut state, mut unapplied) = (State::new(), Unapplied::default());
+            let mut state = State::new();
+            let mut unapplied = Unapplied::default();
             state.apply(entry(1, put("one")));
             state.apply(entry(2, put("two")));
             unapplied.push(entry(3, record.clone()), &state);
@@ -358,7 +359,8 @@ mod tests {
     /// Under constant load there is always an unapplied record.
     #[test]
     fn an_applied_record_leaves_nothing_in_the_tables() {
-        let (mut state, mut unapplied) = (State::new(), Unapplied::default());
+        let mut state = State::new();
+        let mut unapplied = Unapplied::default();
         let name = |index: u64| format!("j{}", index % 20);
         for index in 1..=20 {
             state.apply(entry(index, put(&name(index))));

@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn both_clocks_go_forward_and_the_boot_id_stays() {
-        let (first, second) = (now(), now());
+        let first = now();
+        let second = now();
         assert!(second.mono >= first.mono);
         assert!(first.mono > Mono(0));
         assert!(first.wall > Wall(1_700_000_000_000), "{first:?}");

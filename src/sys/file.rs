@@ -161,7 +161,8 @@ impl Dir {
     /// Those of openat(2), write(2), fsync(2) and rename(2).
     pub fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         component(name)?;
-        let (dir, beside) = (self.magic_path(), format!(".{name}.tmp"));
+        let dir = self.magic_path();
+        let beside = format!(".{name}.tmp");
         // An earlier crash may have left this temporary file.
         self.unlink(&beside)?;
         let mut file = tempfile::Builder::new().prefix(&beside).rand_bytes(0).tempfile_in(&dir)?;
@@ -234,7 +235,8 @@ impl Dir {
     /// # Errors
     /// Those of fchown(2) and fchmod(2).
     pub fn give_to_root(&self, gid: u32) -> io::Result<()> {
-        let (root, group) = (rustix::fs::Uid::ROOT, rustix::fs::Gid::from_raw(gid));
+        let root = rustix::fs::Uid::ROOT;
+        let group = rustix::fs::Gid::from_raw(gid);
         rustix::fs::fchown(&self.fd, Some(root), Some(group))?;
         Ok(rustix::fs::fchmod(&self.fd, Mode::from(0o750))?)
     }
@@ -278,7 +280,8 @@ impl Dir {
     }
 
     fn open_at(&self, name: &str, flags: OFlags) -> io::Result<OwnedFd> {
-        let (name, flags) = (component(name)?, flags | OFlags::NOFOLLOW | OFlags::CLOEXEC);
+        let name = component(name)?;
+        let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let mode = Mode::from(FILE_MODE);
         Ok(retry_on_intr(|| rustix::fs::openat(&self.fd, name, flags, mode))?)
     }
@@ -357,7 +360,8 @@ pub fn is_locked(file: &File) -> io::Result<bool> {
         l_len: 0,
         l_pid: 0,
     };
-    let (fd, lock) = (file.as_raw_fd(), &raw mut whole);
+    let fd = file.as_raw_fd();
+    let lock = &raw mut whole;
     // SAFETY: reads and writes one flock, which lives through the call.
     check(unsafe { libc::fcntl(fd, libc::F_GETLK, lock) })?;
     Ok(whole.l_type != libc::F_UNLCK as libc::c_short)

@@ -123,7 +123,8 @@ pub fn reap(pid: Pid) -> io::Result<Option<Reaped>> {
     // SAFETY: a rusage contains only numbers, so all-zero bytes are a valid value.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
     let found = retry(|| {
-        let (status_at, usage_at) = (&raw mut status, &raw mut usage);
+        let status_at = &raw mut status;
+        let usage_at = &raw mut usage;
         // SAFETY: the kernel writes one number to `status_at` and one rusage to `usage_at`.
         check(unsafe { libc::wait4(pid.raw(), status_at, libc::WNOHANG, usage_at) })
     })?;

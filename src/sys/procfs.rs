@@ -64,8 +64,8 @@ pub fn output_pipe(pid: Pid) -> Option<u64> {
 
 /// The value that the variable `name` had when the process executed its program.
 pub fn variable(pid: Pid, name: &str) -> Option<String> {
-    let (file, mut bytes) =
-        (fs::File::open(format!("/proc/{}/environ", pid.get())).ok()?, Vec::new());
+    let file = fs::File::open(format!("/proc/{}/environ", pid.get())).ok()?;
+    let mut bytes = Vec::new();
     file.take(ENVIRONMENT_MAX_BYTES).read_to_end(&mut bytes).ok()?;
     let mut values =
         bytes.split(|byte| *byte == 0).filter_map(|it| it.strip_prefix(name.as_bytes()));

@@ -95,7 +95,8 @@ mod tests {
     fn a_stream_is_identified_by_device_and_inode() {
         let file = tempfile::tempfile().unwrap();
         let found = file.metadata().unwrap();
-        let (device, inode) = (found.dev(), found.ino());
+        let device = found.dev();
+        let inode = found.ino();
         for (stream, expected) in [
             (format!("{device}:{inode}"), true),
             (format!("{device}:{}", inode + 1), false),

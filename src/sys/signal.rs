@@ -75,7 +75,8 @@ impl SignalPipe {
     pub fn next(&self) -> io::Result<Option<Signal>> {
         // SAFETY: a signalfd_siginfo contains only numbers, so all-zero bytes are a valid value.
         let mut info: libc::signalfd_siginfo = unsafe { std::mem::zeroed() };
-        let (fd, size) = (self.fd.as_raw_fd(), size_of::<libc::signalfd_siginfo>());
+        let fd = self.fd.as_raw_fd();
+        let size = size_of::<libc::signalfd_siginfo>();
         let answer = retry(|| {
             // SAFETY: the kernel writes at most `size` bytes, which is the size of `info`.
             let count = unsafe { libc::read(fd, (&raw mut info).cast(), size) };

@@ -404,7 +404,8 @@ fn arrange(plan: &ChildPlan, report: &mut RawFd) -> Result<(), StartError> {
         unsafe { number_call(libc::SYS_dup3, from, to, 0) }.map_err(at(SpawnStep::Descriptors))?;
     }
     if *report != REPORT_FD {
-        let (to, flags) = (REPORT_FD as usize, libc::O_CLOEXEC as usize);
+        let to = REPORT_FD as usize;
+        let flags = libc::O_CLOEXEC as usize;
         // SAFETY: as above.
         unsafe { number_call(libc::SYS_dup3, *report, to, flags) }
             .map_err(at(SpawnStep::Descriptors))?;
@@ -434,7 +435,8 @@ fn set_limits(image: &Image) -> Result<(), i32> {
 
 /// Closes all descriptors above `last`, in a child that no longer uses them.
 pub(super) fn close_above(last: RawFd) {
-    let (first, every) = (last + 1, libc::c_uint::MAX as usize);
+    let first = last + 1;
+    let every = libc::c_uint::MAX as usize;
     // SAFETY: all arguments are numbers; no descriptor above is used any more.
     if unsafe { number_call(libc::SYS_close_range, first, every, 0) }.is_ok() {
         return;
@@ -501,7 +503,8 @@ fn replace_program(plan: &ChildPlan, path: *const c_char, words: &[Cell<*const c
 fn is_binary(path: *const c_char) -> bool {
     const MAGIC: [u8; 4] = *b"\x7fELF";
     let mut start = [0_u8; MAGIC.len()];
-    let (flags, at) = (libc::O_RDONLY | libc::O_CLOEXEC, start.as_mut_ptr().expose_provenance());
+    let flags = libc::O_RDONLY | libc::O_CLOEXEC;
+    let at = start.as_mut_ptr().expose_provenance();
     // SAFETY: the path ends with NUL.
     let opened = unsafe {
         number_call(libc::SYS_openat, libc::AT_FDCWD, path.expose_provenance(), flags as usize)

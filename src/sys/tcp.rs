@@ -65,7 +65,8 @@ const ANSWER_WAIT: Duration = Duration::from_secs(1);
 /// kernel does not answer because `tcp_diag` is missing or filtered. The caller must then treat the
 /// peer as an unknown user.
 pub fn owner_of_peer(local: SocketAddr, peer: SocketAddr) -> io::Result<SocketOwner> {
-    let (local_ip, peer_ip) = (local.ip().to_canonical(), peer.ip().to_canonical());
+    let local_ip = local.ip().to_canonical();
+    let peer_ip = peer.ip().to_canonical();
     if !(peer_ip.is_loopback() || peer_ip == local_ip) {
         return Err(invalid("the peer is on another machine"));
     }
@@ -163,11 +164,13 @@ fn read_answer(answer: &[u8], local: SocketAddr, peer: SocketAddr) -> io::Result
     let number = |at: usize| {
         u32::from_ne_bytes([message[at], message[at + 1], message[at + 2], message[at + 3]])
     };
-    let (family, state) = (message[0], message[1]);
+    let family = message[0];
+    let state = message[1];
     let port = |at: usize| u16::from_be_bytes([message[at], message[at + 1]]);
     let source = SocketAddr::new(address_in(family, &message[8..24]), port(4));
     let target = SocketAddr::new(address_in(family, &message[24..40]), port(6));
-    let (uid, inode) = (number(64), number(68));
+    let uid = number(64);
+    let inode = number(68);
     let same = same_address(source, peer) && same_address(target, local);
     if same && state != LISTENING && inode != 0 {
         Ok(SocketOwner::Uid(uid))
@@ -229,7 +232,8 @@ mod tests {
     fn a_peer_that_has_closed_belongs_to_nobody() {
         // The kernel would say user 0 for what lingers after a close.
         let (_listener, client, server) = check("127.0.0.1:0", "127.0.0.1");
-        let (local, peer) = (server.local_addr().unwrap(), server.peer_addr().unwrap());
+        let local = server.local_addr().unwrap();
+        let peer = server.peer_addr().unwrap();
         drop(client);
         assert_eq!(owner_of_peer(local, peer).unwrap(), SocketOwner::NotFound);
         drop(server);

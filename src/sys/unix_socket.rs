@@ -76,8 +76,10 @@ pub fn peer_uid(stream: &impl AsFd) -> io::Result<u32> {
 pub fn peer_groups(stream: &impl AsFd) -> io::Result<Vec<u32>> {
     let mut groups = vec![0u32; user::GROUPS_MAX];
     let mut length = size_of_val(groups.as_slice()) as libc::socklen_t;
-    let (level, option) = (libc::SOL_SOCKET, libc::SO_PEERGROUPS);
-    let (fd, value) = (stream.as_fd().as_raw_fd(), groups.as_mut_ptr().cast());
+    let level = libc::SOL_SOCKET;
+    let option = libc::SO_PEERGROUPS;
+    let fd = stream.as_fd().as_raw_fd();
+    let value = groups.as_mut_ptr().cast();
     // SAFETY: the kernel writes at most `length` bytes, which is the size of `groups`.
     check(unsafe { libc::getsockopt(fd, level, option, value, &raw mut length) })?;
     groups.truncate(length as usize / size_of::<u32>());
@@ -97,8 +99,10 @@ pub fn peer_process(stream: &impl AsFd) -> io::Result<Option<Pid>> {
 fn peer_credentials(stream: &impl AsFd) -> io::Result<libc::ucred> {
     let mut found = libc::ucred { pid: 0, uid: 0, gid: 0 };
     let mut length = size_of::<libc::ucred>() as libc::socklen_t;
-    let (level, option) = (libc::SOL_SOCKET, libc::SO_PEERCRED);
-    let (fd, value) = (stream.as_fd().as_raw_fd(), (&raw mut found).cast());
+    let level = libc::SOL_SOCKET;
+    let option = libc::SO_PEERCRED;
+    let fd = stream.as_fd().as_raw_fd();
+    let value = (&raw mut found).cast();
     // SAFETY: the kernel writes at most `length` bytes, which is the size of `found`.
     check(unsafe { libc::getsockopt(fd, level, option, value, &raw mut length) })?;
     Ok(found)

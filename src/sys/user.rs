@@ -51,7 +51,8 @@ impl Identity {
     /// Replaces the rights of a child before its execve(2), for good. The user comes last, because
     /// only root may change the others. Allocates no memory and does not use errno(3).
     pub(super) fn take_on(&self) -> Result<(), i32> {
-        let (uid, gid) = (self.uid as usize, self.gid as usize);
+        let uid = self.uid as usize;
+        let gid = self.gid as usize;
         let groups = [self.groups.len(), self.groups.as_ptr().expose_provenance(), 0, 0, 0];
         // SAFETY: the kernel reads as many numbers from the list as it has.
         unsafe { direct::call(libc::SYS_setgroups, groups) }?;
@@ -126,8 +127,10 @@ pub fn look_up_group(name: &CStr) -> io::Result<Option<u32>> {
         // value.
         let mut entry: libc::group = unsafe { std::mem::zeroed() };
         let mut found = std::ptr::null_mut();
-        let (start, length) = (buffer.as_mut_ptr().cast(), buffer.len());
-        let (name, entry_at) = (name.as_ptr(), &raw mut entry);
+        let start = buffer.as_mut_ptr().cast();
+        let length = buffer.len();
+        let name = name.as_ptr();
+        let entry_at = &raw mut entry;
         // SAFETY: all pointers are valid during the call, and `length` is the size of the buffer.
         match unsafe { libc::getgrnam_r(name, entry_at, start, length, &raw mut found) } {
             0 | libc::ENOENT | libc::ESRCH if found.is_null() => Ok(None),

@@ -157,7 +157,9 @@ fn a_backup_can_start_after_the_client_of_another_one_has_disconnected() {
 fn a_restore_during_which_the_agent_is_killed_takes_effect_completely_or_not_at_all() {
     let mut seed = Seed::new("killed restores");
     let mut agent = Agent::builder().flag("--snapshot-after", "64KiB").start();
-    let (mut whole, mut none, mut answered) = (0, 0, 0);
+    let mut whole = 0;
+    let mut none = 0;
+    let mut answered = 0;
     let names_of = |round: u32| -> Vec<String> {
         (0..JOBS).map(|number| format!("r{round}-{number}")).collect()
     };
@@ -173,7 +175,8 @@ fn a_restore_during_which_the_agent_is_killed_takes_effect_completely_or_not_at_
     let mut last: BTreeSet<String> = first.into_iter().collect();
     for round in 0..ROUNDS {
         let names = names_of(round);
-        let (body, unix) = (body_of(&names), agent.unix());
+        let body = body_of(&names);
+        let unix = agent.unix();
         let moment = longest.mul_f64(seed.rng.below(1_000) as f64 / 1_000.0);
         let ok = std::thread::scope(|scope| {
             let asked = scope

@@ -247,7 +247,8 @@ fn a_snapshot_is_whole_or_refused() {
 #[test]
 fn an_identity_is_refused_when_both_its_copies_are_bad_and_not_before() {
     let stopped = Stopped::new();
-    let (first, second) = (20, 4_096 + 20);
+    let first = 20;
+    let second = 4_096 + 20;
     let mut bad = stopped.read("hard");
     bad[first] ^= 1;
     bad[second] ^= 1;
@@ -344,7 +345,8 @@ fn a_missing_file_is_never_taken_for_an_empty_one() {
 
 #[test]
 fn a_file_of_another_node_is_refused() {
-    let (stopped, other) = (Stopped::new(), Stopped::new());
+    let stopped = Stopped::new();
+    let other = Stopped::new();
     for (file, part) in
         [(JOURNAL, "another node"), ("runs", "another node"), ("hard", "another node")]
     {

@@ -58,8 +58,10 @@ impl Calm {
 fn check_refusal(reply: &Reply, status: u16, part: &str, after: &str) {
     assert_eq!(reply.status, status, "after {after}: {}", reply.text());
     let body = reply.json();
-    let (error, code) = (body["error"].as_str(), body["code"].as_str());
-    let (error, code) = (error.unwrap_or_default(), code.unwrap_or_default());
+    let error = body["error"].as_str();
+    let code = body["code"].as_str();
+    let error = error.unwrap_or_default();
+    let code = code.unwrap_or_default();
     assert!(error.contains(part), "after {after}, {part:?} is not in {error:?}");
     assert!(!error.contains(|c: char| c.is_control()), "after {after}: {error:?}");
     let slug = |byte: u8| byte.is_ascii_lowercase() || byte == b'_';

@@ -13,7 +13,8 @@ const BODY_MAX_BYTES: usize = 1024 * 1024;
 fn a_malformed_or_invalid_job_is_refused_with_what_would_be_right() {
     let calm = Calm::start();
     let deep = |depth: usize| {
-        let (open, close) = ("[".repeat(depth), "]".repeat(depth));
+        let open = "[".repeat(depth);
+        let close = "]".repeat(depth);
         format!(r#"{{"name":"x","schedule":"@daily","command":"true","odd":{open}{close}}}"#)
     };
     let with =

@@ -17,7 +17,9 @@ fn a_damaged_or_missing_segment_is_refused_and_nothing_is_changed() {
     grow(&stopped, &stopped.start(), |files| files.len() == 3);
     let files = segments(&stopped);
     let [first, middle, last] = &files[..] else { panic!("three segments, not {files:?}") };
-    let (a, b, c) = (stopped.read(first), stopped.read(middle), stopped.read(last));
+    let a = stopped.read(first);
+    let b = stopped.read(middle);
+    let c = stopped.read(last);
     let frames = frames(&b);
     let (start, _) = frames[frames.len() / 2];
     let (end, _) = frames[frames.len() - 1];
@@ -88,7 +90,9 @@ fn a_journal_whose_beginning_is_in_a_snapshot_is_refused_without_it() {
 fn what_could_be_mended_is_left_alone_beside_what_can_not() {
     let stopped = Stopped::new();
     let file = segments(&stopped).remove(0);
-    let (journal, runs, hard) = (stopped.read(&file), stopped.read("runs"), stopped.read("hard"));
+    let journal = stopped.read(&file);
+    let runs = stopped.read("runs");
+    let hard = stopped.read("hard");
     let flipped = |bytes: &[u8], places: &[usize]| {
         let mut bad = bytes.to_vec();
         places.iter().for_each(|&at| bad[at] ^= 1);

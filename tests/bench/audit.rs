@@ -31,7 +31,8 @@ fn once() -> [f64; 4] {
     let memory_after = |restores: std::ops::Range<usize>| {
         for restore in restores {
             let job = |number| {
-                let (name, note) = (format!("job{number}"), format!("restore {restore}"));
+                let name = format!("job{number}");
+                let note = format!("restore {restore}");
                 json!({"name": name, "schedule": "@manually", "command": "true", "note": note})
             };
             agent.post("/v1/restore", Value::from_iter((0..JOBS).map(job))).expect(200);
@@ -46,7 +47,8 @@ fn once() -> [f64; 4] {
     let bytes: u64 =
         files.map(|file| file.and_then(|it| it.metadata()).expect("a file").len()).sum();
     let seconds = |line: &[&str]| {
-        let (mut command, begun) = (Command::new(program()), Instant::now());
+        let mut command = Command::new(program());
+        let begun = Instant::now();
         command.args(line).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         let status = command.stdout(Stdio::null()).stderr(Stdio::null()).status();
         assert!(status.expect("the program").success(), "{line:?}");

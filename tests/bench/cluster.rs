@@ -29,7 +29,8 @@ const WATCH: Duration = Duration::from_secs(15);
 pub(crate) fn failover() {
     let trials = number_in("BENCH_TRIALS", TRIALS);
     println!("\na manual run through a follower while the leader is killed, {trials} times");
-    let (home, mut seed) = (tempfile::tempdir().expect("a directory"), Seed::new("failover"));
+    let home = tempfile::tempdir().expect("a directory");
+    let mut seed = Seed::new("failover");
     let mut agents = Net::draw().found(3, home.path(), |agent| agent);
     let job = json!({"name": "a", "schedule": "@manually", "command": "true", "run_on": "any"});
     agents[0].post("/v1/jobs", job).expect(201);
@@ -79,7 +80,8 @@ pub(crate) fn workers(tools: &Tools, runs: usize) {
     let count = number_in("BENCH_WORKERS", WORKERS);
     println!("\n3 servers and {count} workers");
     raise_descriptors();
-    let (home, net) = (tempfile::tempdir().expect("a directory can be made"), Net::draw());
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let net = Net::draw();
     let mut agents = net.found(3, home.path(), |agent| agent);
     for numbers in (4..4 + count).collect::<Vec<_>>().chunks(STARTED_AT_ONCE) {
         let worker = || Agent::builder().args(["--server=false"]);
@@ -91,7 +93,8 @@ pub(crate) fn workers(tools: &Tools, runs: usize) {
     pass(SETTLE);
     let leader = &agents[leader_of(&agents[..3])];
     let idle = (0..runs).map(|_| {
-        let (before, began) = (process_time(leader), Instant::now());
+        let before = process_time(leader);
+        let began = Instant::now();
         pass(WATCH);
         (process_time(leader) - before) / began.elapsed().as_secs_f64() / 10.0
     });

@@ -137,7 +137,8 @@ fn measure(contenders: &mut Contenders<'_>, rounds: usize, turn: Duration) -> [V
     for _ in 0..rounds {
         for (contender, times) in contenders.iter_mut().zip(&mut times) {
             let Some(work) = contender else { continue };
-            let (mut calls, start) = (0_u32, Instant::now());
+            let mut calls = 0_u32;
+            let start = Instant::now();
             // A few calls at first, then the clock is read once for all starts: it takes as long
             // as a fast call. A slow contender has only its few.
             let mut batch = STARTS as usize / 20;

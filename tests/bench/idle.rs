@@ -21,7 +21,8 @@ struct Found {
 pub(crate) fn measure(runs: usize) {
     println!("\nidle, one job due in weeks; KiB of memory, and switches in {} s", WATCH.as_secs());
     println!("run              VmRSS  RssAnon      Pss  wake-ups");
-    let (mut agents, mut launchers) = (Vec::new(), Vec::new());
+    let mut agents = Vec::new();
+    let mut launchers = Vec::new();
     for number in 1..=runs {
         let agent = Agent::start();
         let job = serde_json::json!({

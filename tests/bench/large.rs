@@ -74,10 +74,13 @@ pub(crate) fn measure(runs: usize) {
     ] {
         let dir = write(&state);
         drop(state);
-        let (mut times, mut ratios, mut sizes) = (Vec::new(), Vec::new(), Vec::new());
+        let mut times = Vec::new();
+        let mut ratios = Vec::new();
+        let mut sizes = Vec::new();
         for number in 1..=runs {
             let found = Found::of(dir.path());
-            let (open, bare) = (found.open.as_secs_f64(), found.bare.as_secs_f64());
+            let open = found.open.as_secs_f64();
+            let bare = found.bare.as_secs_f64();
             println!("{number} {each} {what:12} {open:7.2} {bare:8.3} {:12}", found.rss_kib);
             times.push(open);
             ratios.push(open / bare);
@@ -115,7 +118,8 @@ pub(crate) fn snapshot(tools: &Tools, runs: usize) {
                 let dues: Vec<u64> = (from..to).collect();
                 let sample = Sample::new(lateness::read(&stamps, &dues));
                 let [p50, p99] = [50, 99].map(|percent| sample.percentile(percent));
-                let (max, seconds) = (sample.max(), dues.len());
+                let max = sample.max();
+                let seconds = dues.len();
                 println!("{number} {when:10} {seconds:8} {p50:8.2} {p99:8.2} {max:8.2}");
                 p99
             },
@@ -188,7 +192,8 @@ pub(crate) fn disk(runs: usize) {
     let jobs = std::env::var("BENCH_JOBS").map_or(DISK_JOBS, |n| n.parse().expect("a number"));
     println!("\nbytes of a directory with {jobs} jobs / bytes of its snapshot, at most");
     println!("run   at rest   while a snapshot is written");
-    let (mut rests, mut writings) = (Vec::new(), Vec::new());
+    let mut rests = Vec::new();
+    let mut writings = Vec::new();
     for number in 1..=runs {
         let dir = write(&with_jobs(jobs));
         let live = fs::metadata(dir.path().join("snapshot")).expect("a snapshot").len() as f64;
@@ -196,7 +201,8 @@ pub(crate) fn disk(runs: usize) {
         let ended = AtomicBool::new(false);
         let (rest, writing) = std::thread::scope(|scope| {
             for writer in 0..WRITERS {
-                let (client, ended) = (agent.unix(), &ended);
+                let client = agent.unix();
+                let ended = &ended;
                 scope.spawn(move || edit(&client, (writer, jobs), ended));
             }
             let found = watch(dir.path(), live);
@@ -233,7 +239,8 @@ fn edit(client: &Client, (writer, jobs): (u64, u64), ended: &AtomicBool) {
 fn watch(dir: &Path, live: f64) -> (f64, f64) {
     let inode = || fs::metadata(dir.join("snapshot")).expect("a snapshot").ino();
     let first = inode();
-    let (mut rest, mut writing) = (0.0_f64, 0.0_f64);
+    let mut rest = 0.0_f64;
+    let mut writing = 0.0_f64;
     wait_until(Duration::from_secs(600), "there is another snapshot", || {
         let is_writing = || dir.join("snapshot.tmp").exists();
         let before = is_writing();
@@ -336,7 +343,8 @@ fn copy_all(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a folder can be made");
     for entry in fs::read_dir(from).expect("it can be listed") {
         let entry = entry.expect("an entry");
-        let (path, to) = (entry.path(), to.join(entry.file_name()));
+        let path = entry.path();
+        let to = to.join(entry.file_name());
         if path.is_dir() {
             copy_all(&path, &to);
         } else {
@@ -383,7 +391,8 @@ pub(crate) fn now() -> Second {
 pub(crate) fn put_of(spec: Spec) -> Record {
     let keep = u16::try_from(spec.keep).expect("within the limit");
     let facts = Facts { disabled: false, per_node: true, keep, ..Facts::default() };
-    let (timing, bytes) = (timing(&spec), spec.to_bytes());
+    let timing = timing(&spec);
+    let bytes = spec.to_bytes();
     Record::JobPut(JobPut {
         name: spec.name,
         spec: bytes,
@@ -475,7 +484,8 @@ fn begin(disk: &mut SimStorage) -> Journal {
     };
     HardFile::create(disk, &hard).expect("an empty disk");
     RunsLog::create(disk, OWNER.store).expect("an empty disk");
-    let (segment_bytes, tails_max_bytes) = (SEGMENT_BYTES_DEFAULT, TAILS_MAX_BYTES);
+    let segment_bytes = SEGMENT_BYTES_DEFAULT;
+    let tails_max_bytes = TAILS_MAX_BYTES;
     let settings = JournalSettings { owner: OWNER, segment_bytes, tails_max_bytes };
     Journal::create(disk, settings).expect("an empty disk")
 }

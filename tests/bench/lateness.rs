@@ -55,7 +55,8 @@ impl Tools {
     pub(crate) fn compile(dir: &Path) -> Self {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/bench");
         let compile = |name: &str| {
-            let (from, to) = (source.join(format!("{name}.c")), dir.join(format!("bench-{name}")));
+            let from = source.join(format!("{name}.c"));
+            let to = dir.join(format!("bench-{name}"));
             let cc = std::env::var("CC").unwrap_or_else(|_| "cc".into());
             // A static program is at its first line sooner, but not every system can link one.
             let made = ["-static", "-O2"].iter().any(|flag| {
@@ -109,7 +110,8 @@ fn run(tools: &Tools, load: Load) -> Run {
     let bare_stamps = agent.home().join("bare.stamps");
     for number in 0..load.jobs {
         let command = format!("{} {}", tools.stamp.display(), stamps.display());
-        let (schedule, executor) = (load.schedule, "shell");
+        let schedule = load.schedule;
+        let executor = "shell";
         let body = serde_json::json!({
             "name": format!("job{number}"), "schedule": schedule, "executor": executor,
             "executor_config": { "command": command },

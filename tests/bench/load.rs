@@ -47,7 +47,8 @@ pub(crate) fn sustained(tools: &Tools, runs: usize) {
         pass(WARM_UP);
         let mut ratios = Vec::new();
         for number in 1..=runs {
-            let (begun, before) = (Instant::now(), successes(&agent));
+            let begun = Instant::now();
+            let before = successes(&agent);
             pass(WATCHED);
             // Each job is asked for after the same time, so the length of the questions cancels
             // out.
@@ -120,7 +121,8 @@ pub(crate) fn asked(runs: usize) {
 }
 
 fn ask(agent: &Agent, span: Duration) -> Sample {
-    let (begun, mut waits) = (Instant::now(), Vec::new());
+    let begun = Instant::now();
+    let mut waits = Vec::new();
     while begun.elapsed() < span {
         let asked = Instant::now();
         agent.unix().get("/v1/jobs/job-7").expect(200);

@@ -30,7 +30,8 @@ pub(crate) fn measure(tools: &Tools, runs: usize) {
 /// The intervals between the starts of the waiters, and those of the bare loop.
 fn run(tools: &Tools, servers: usize, waiters: usize) -> (Sample, Sample) {
     let home = tempfile::tempdir().expect("a directory can be made");
-    let (stamps, gate) = (home.path().join("stamps"), home.path().join("gate"));
+    let stamps = home.path().join("stamps");
+    let gate = home.path().join("gate");
     let agents = match servers {
         1 => vec![Agent::start()],
         _ => Net::draw().found(servers, home.path(), |agent| agent),

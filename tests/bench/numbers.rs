@@ -38,8 +38,9 @@ impl Spread {
 
 impl fmt::Display for Spread {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (least, middle, most) =
-            (self.0.percentile(0), self.0.percentile(50), self.0.percentile(100));
+        let least = self.0.percentile(0);
+        let middle = self.0.percentile(50);
+        let most = self.0.percentile(100);
         write!(f, "{middle:.2} ({least:.2} to {most:.2})")
     }
 }

@@ -82,7 +82,9 @@ fn measure(disk: &Slower, outstanding: usize, jobs: Jobs, aim: &str, runs: usize
     for number in 1..=runs {
         let agent = disk.agent();
         let mut client = Client::connect(&agent, outstanding, jobs);
-        let (mut posts, mut bare, mut used) = (Rate::default(), Rate::default(), [0.0; 3]);
+        let mut posts = Rate::default();
+        let mut bare = Rate::default();
+        let mut used = [0.0; 3];
         bare.add(|| disk.write_bare(&agent));
         for _ in 0..SLICES {
             let before = Times::now(agent.pid());
@@ -92,7 +94,8 @@ fn measure(disk: &Slower, outstanding: usize, jobs: Jobs, aim: &str, runs: usize
             bare.add(|| disk.write_bare(&agent));
         }
         let [ours, its, others] = used.map(|seconds| seconds / posts.seconds);
-        let (posts, bare) = (posts.per_second(), bare.per_second());
+        let posts = posts.per_second();
+        let bare = bare.per_second();
         println!("{number} {posts:10.0} {bare:10.0} {ours:37.2} {its:7.2} {others:7.2}");
         ratios.push(posts / bare);
     }
@@ -216,7 +219,8 @@ impl Client {
     /// were.
     fn run(&mut self) -> usize {
         let start = Instant::now();
-        let (mut asked, mut answered) = (0, 0);
+        let mut asked = 0;
+        let mut answered = 0;
         for at in 0..self.conns.len() {
             self.ask(at);
             asked += 1;
@@ -271,7 +275,8 @@ fn is_complete(answer: &[u8]) -> bool {
     let Some(head) = answer.windows(4).position(|part| part == b"\r\n\r\n") else { return false };
     let text = std::str::from_utf8(answer).expect("an answer is text");
     assert!(text.starts_with("HTTP/1.1 201 "), "{text}");
-    let (name, lines) = ("content-length: ", text[..head].split("\r\n"));
+    let name = "content-length: ";
+    let lines = text[..head].split("\r\n");
     let length = lines.skip(1).find_map(|line| {
         let (key, value) = line.split_at_checked(name.len())?;
         key.eq_ignore_ascii_case(name).then(|| value.parse::<usize>().ok())?

@@ -117,7 +117,8 @@ pub(crate) fn beside_nginx(runs: usize) {
     let mut ratios = Vec::new();
     let address = agent.address();
     for number in 1..=runs {
-        let (mut ours, mut theirs) = (0.0, 0.0);
+        let mut ours = 0.0;
+        let mut theirs = 0.0;
         for _ in 0..TURNS {
             ours += rate(&format!("http://{address}/v1/jobs/a"));
             theirs += rate(&format!("http://{}/v1/jobs/a", peer.address));
@@ -155,7 +156,8 @@ impl Nginx {
         fs::write(root.join("v1/jobs/a"), body).expect("the file is written");
         // The port is free again when the listener is dropped.
         let address = TcpListener::bind("127.0.0.1:0").and_then(|one| one.local_addr());
-        let (address, dir) = (address.expect("a free port"), root.display());
+        let address = address.expect("a free port");
+        let dir = root.display();
         let tls = tls.map_or(String::new(), |Certificate { file, key }| {
             format!(
                 " ssl; ssl_protocols TLSv1.3; ssl_certificate {file}; ssl_certificate_key {key}"

@@ -75,8 +75,10 @@ pub(crate) fn measure(runs: usize) {
 
 fn measure_route(agent: &Agent, path: &str, targets: &[String], runs: usize) {
     let Client::Unix(socket) = agent.unix() else { panic!("the agent has a socket") };
-    let (mut stalls, mut worst) = (vec![Stall::default(); runs], (0.0, ""));
-    let (start, mut succeeded) = (Instant::now(), 0);
+    let mut stalls = vec![Stall::default(); runs];
+    let mut worst = (0.0, "");
+    let start = Instant::now();
+    let mut succeeded = 0;
     for longest in &mut stalls {
         for target in targets {
             let (stall, status) = std::thread::scope(|scope| {
@@ -92,7 +94,8 @@ fn measure_route(agent: &Agent, path: &str, targets: &[String], runs: usize) {
         }
     }
     assert!(succeeded > 0, "no request for {path} is valid");
-    let (row, seconds) = (row(path, &stalls), start.elapsed().as_secs_f64() / runs as f64);
+    let row = row(path, &stalls);
+    let seconds = start.elapsed().as_secs_f64() / runs as f64;
     println!("{row} {:3}/{:<3} {seconds:8.1}  {:.80}", succeeded / runs, targets.len(), worst.1);
 }
 
@@ -107,7 +110,9 @@ fn poll_health(agent: &Agent, is_done: impl Fn() -> bool) -> Stall {
     let mut connection = agent.unix().connect().expect("the agent listens");
     let mut longest = Stall::default();
     loop {
-        let (is_last, used, start) = (is_done(), processor_ms(agent.pid()), Instant::now());
+        let is_last = is_done();
+        let used = processor_ms(agent.pid());
+        let start = Instant::now();
         connection.send(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("it is sent");
         connection.reply("GET").expect("/health answers before the timeout").expect(200);
         let wait_ms = start.elapsed().as_secs_f64() * 1_000.0;
@@ -126,7 +131,8 @@ fn get(socket: &Path, target: &str) -> u16 {
     stream.write_all(request.as_bytes()).expect("it is sent");
     let mut head = [0; "HTTP/1.1 200".len()];
     stream.read_exact(&mut head).expect(target);
-    let (start, mut buffer) = (Instant::now(), vec![0; 1 << 16]);
+    let start = Instant::now();
+    let mut buffer = vec![0; 1 << 16];
     while start.elapsed() < BODY_TIME && stream.read(&mut buffer).expect(target) > 0 {}
     String::from_utf8_lossy(&head["HTTP/1.1 ".len()..]).parse().expect("a status")
 }
@@ -148,7 +154,8 @@ fn targets(path: &str, parameters: &[Value]) -> Vec<String> {
 
 /// The extreme values of a parameter, as `key=value`. Some need other parameters to be extreme.
 fn extremes(parameter: &Value) -> Vec<String> {
-    let (key, schema) = (parameter["name"].as_str().expect("a name"), &parameter["schema"]);
+    let key = parameter["name"].as_str().expect("a name");
+    let schema = &parameter["schema"];
     let words = schema["enum"].as_array().or(schema["items"]["enum"].as_array());
     let long = "x".repeat(7_000);
     let never = NEVER.replace(' ', "+").replace('#', "%23");

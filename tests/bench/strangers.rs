@@ -29,7 +29,8 @@ pub(crate) fn measure(tools: &Tools, runs: usize) {
     );
     println!("run                p50      p99      max");
     assert!(raise_descriptors() > STRANGERS + 1_000, "the system allows too few open files");
-    let (mut waits, mut late) = (Vec::new(), Vec::new());
+    let mut waits = Vec::new();
+    let mut late = Vec::new();
     for number in 1..=runs {
         let dir = tempfile::tempdir().expect("a directory");
         let tokens = dir.path().join("tokens");
@@ -68,8 +69,9 @@ pub(crate) fn measure(tools: &Tools, runs: usize) {
 
 /// Does `what` while strangers hold connections. Each one that is closed comes back.
 fn among_strangers<T>(agent: &Client, what: impl FnOnce() -> T) -> T {
-    let (is_over, came_back, ready) =
-        (AtomicBool::new(false), AtomicUsize::new(0), AtomicUsize::new(0));
+    let is_over = AtomicBool::new(false);
+    let came_back = AtomicUsize::new(0);
+    let ready = AtomicUsize::new(0);
     let connect = || {
         let mut connection = agent.connect().ok()?;
         connection.send(b"GET /v1/jobs HTTP/1.1\r\nHost: localhost\r\nX-Slow: ").ok()?;
@@ -105,7 +107,8 @@ fn among_strangers<T>(agent: &Client, what: impl FnOnce() -> T) -> T {
 
 /// How long each GET of a job takes, on a new connection each time.
 fn ask(agent: &Client) -> Sample {
-    let (begun, mut waits) = (Instant::now(), Vec::new());
+    let begun = Instant::now();
+    let mut waits = Vec::new();
     let bearer = format!("Bearer {TOKEN}");
     while begun.elapsed() < WATCHED {
         let asked = Instant::now();

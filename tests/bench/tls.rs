@@ -67,11 +67,14 @@ pub(crate) fn beside_nginx(runs: usize) {
 /// Full handshakes with one GET each: in a second, and in a second of the server's processor time.
 /// The clients need more of it than the server. `wrk` would resume its sessions.
 fn handshakes(certificate: &Certificate, address: SocketAddr, server: Pid) -> (f64, f64) {
-    let (begun, before_ms) = (Instant::now(), processor_ms(server));
+    let begun = Instant::now();
+    let before_ms = processor_ms(server);
     let ask = || {
-        let (client, mut count) = (certificate.client(None), 0.0);
+        let client = certificate.client(None);
+        let mut count = 0.0;
         while begun.elapsed() < SHAKEN_FOR {
-            let (mut stream, mut response) = (client.connect(address).expect("TLS"), Vec::new());
+            let mut stream = client.connect(address).expect("TLS");
+            let mut response = Vec::new();
             let request = b"GET /v1/jobs/a HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
             stream.write_all(request).expect("it is open");
             stream.read_to_end(&mut response).expect("a response");
@@ -124,7 +127,8 @@ pub(crate) fn stalled(tools: &Tools, runs: usize) {
                 assert!(jobs.len() >= JOBS * dues.len(), "some jobs did not run");
                 jobs.percentile(99)
             };
-            let (address, hello) = (agent.address(), client_hello(&certificate));
+            let address = agent.address();
+            let hello = client_hello(&certificate);
             late[0].push(measure("alone"));
             late[1].push(while_stalled(address, &hello, false, || measure("stalled")));
             late[2].push(while_stalled(address, &hello, true, || measure("renewed")));
@@ -186,7 +190,9 @@ fn while_stalled<T>(
 
 /// How long each GET takes on one open connection, in milliseconds.
 fn ask(stream: &mut dyn Stream) -> Sample {
-    let (begun, mut waits, mut response) = (Instant::now(), Vec::new(), [0; 16 * 1024]);
+    let begun = Instant::now();
+    let mut waits = Vec::new();
+    let mut response = [0; 16 * 1024];
     while begun.elapsed() < WATCHED {
         let asked = Instant::now();
         stream.write_all(b"GET /v1/jobs/job-7 HTTP/1.1\r\nHost: a\r\n\r\n").expect("it is open");

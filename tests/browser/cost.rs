@@ -106,7 +106,8 @@ fn first_rows_ms(tab: &Tab<'_>, url: &str) -> f64 {
 
 /// The share of a core that each agent uses while it is watched.
 fn core_shares(agents: [&Agent; 2]) -> [f64; 2] {
-    let (before, started) = (agents.map(processor_seconds), Instant::now());
+    let before = agents.map(processor_seconds);
+    let started = Instant::now();
     wait_until(2 * WATCHED, "the time is over", || (started.elapsed() >= WATCHED).then_some(()));
     let seconds = started.elapsed().as_secs_f64();
     [0, 1].map(|at| (processor_seconds(agents[at]) - before[at]) / seconds)

@@ -105,7 +105,8 @@ fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question(
     let Some(browser) = Browser::start() else { return };
     let mut cluster = Cluster::start();
     let leader = leader_of(&cluster.servers);
-    let (client, victim) = (cluster.servers[leader].unix(), (leader + 2) % 3);
+    let client = cluster.servers[leader].unix();
+    let victim = (leader + 2) % 3;
     for (name, node, command) in [("dump", victim, "sleep 600"), ("vacuum", leader, "true")] {
         let tags = json!({"node": format!("n{}", node + 1)});
         add_job(cluster.follower(), name, json!({"command": command, "lock": "db", "tags": tags}));

@@ -61,7 +61,8 @@ fn every_view_stays_small_with_many_jobs() {
         let started = Instant::now();
         tab.load(&format!("{}{view}", address(&agent)));
         tab.sees(text);
-        let (took, bytes) = (started.elapsed(), received(&tab));
+        let took = started.elapsed();
+        let bytes = received(&tab);
         let elements = tab.eval("document.querySelectorAll('*').length");
         say(&format!("{view}: {took:?}, {bytes} bytes, {elements} elements"));
         assert!(bytes <= VIEW_MAX_BYTES, "{view}: {bytes} bytes");
@@ -93,7 +94,8 @@ fn received(tab: &Tab<'_>) -> u64 {
     let id = |event: &Value| event["requestId"].as_str().unwrap_or_default().to_owned();
     let is_api =
         |sent: &&Value| sent["request"]["url"].as_str().is_some_and(|url| url.contains("/v1"));
-    let (mut sent, mut ended) = (BTreeSet::new(), BTreeMap::new());
+    let mut sent = BTreeSet::new();
+    let mut ended = BTreeMap::new();
     wait_until(DEADLINE, "all answers are there", || {
         sent.extend(tab.events("Network.requestWillBeSent").iter().filter(is_api).map(id));
         let size = |event: &Value| event["encodedDataLength"].as_f64().unwrap_or(0.0) as u64;

@@ -21,10 +21,12 @@ impl Proxy {
         let own = listener.local_addr().expect("it listens");
         let proxy = Self { own, agent: Arc::new(Mutex::new(own)), astray: Arc::default() };
         proxy.lead_to(agent);
-        let (agent, astray) = (Arc::clone(&proxy.agent), Arc::clone(&proxy.astray));
+        let agent = Arc::clone(&proxy.agent);
+        let astray = Arc::clone(&proxy.astray);
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let (agent, astray) = (Arc::clone(&agent), Arc::clone(&astray));
+                let agent = Arc::clone(&agent);
+                let astray = Arc::clone(&astray);
                 // While the agent is away, the browser sees that its connection is closed.
                 std::thread::spawn(move || pass(client, &agent, &astray));
             }

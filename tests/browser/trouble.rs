@@ -82,7 +82,8 @@ fn the_second_of_two_editors_sees_what_the_first_has_saved() {
         tab.write(owner);
         tab
     };
-    let (first, second) = (edit("ann"), edit("ben"));
+    let first = edit("ann");
+    let second = edit("ben");
     let save = |tab: &Tab<'_>| {
         tab.eval("document.querySelector('form.edit button.main').click()");
     };

@@ -197,7 +197,8 @@ impl Stage {
 
 /// Starts the first `COUNT` of two servers that create a cluster.
 fn launch<const COUNT: usize>(directory: &Path) -> [Agent; COUNT] {
-    let (key, net) = (directory.join("key"), Net::draw());
+    let key = directory.join("key");
+    let net = Net::draw();
     make_key(env!("CARGO_BIN_EXE_bellwether").as_ref(), &key);
     let builder = || Agent::builder().flag("--bootstrap-expect", "2");
     std::array::from_fn(|index| net.node(builder(), index + 1, &key).launch())
@@ -258,7 +259,8 @@ fn a_dry_run_or_a_foreign_option_changes_nothing_but_the_line_itself_does() {
 fn an_agent_without_dry_runs_is_sent_no_change() {
     let stage = Stage::new(Needs::OpenRun);
     let path = stage.agents[0].home().join("old.sock");
-    let (listener, agent) = (UnixListener::bind(&path).expect("a socket"), stage.agents[0].unix());
+    let listener = UnixListener::bind(&path).expect("a socket");
+    let agent = stage.agents[0].unix();
     let old = std::thread::spawn(move || {
         let mut changes = Vec::new();
         for mut client in listener.incoming().flatten() {

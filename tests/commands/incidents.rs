@@ -62,7 +62,8 @@ fn a_bad_edit_and_a_deletion_are_undone() {
 #[test]
 fn each_failed_due_time_is_repeated_once_and_in_order() {
     let agent = Agent::start();
-    let (client, witness) = (agent.unix(), agent.home().join("witness"));
+    let client = agent.unix();
+    let witness = agent.home().join("witness");
     let failing = json!({"name": "report", "schedule": "* * * * * *", "command": "false"});
     client.post("/v1/jobs", failing).expect(201);
     let has_failed = || job(&agent, "report")["error_count"].as_u64() >= Some(4);
@@ -116,7 +117,8 @@ fn what_is_suspended_is_listed_and_resumes_after_a_restart() {
 #[test]
 fn two_jobs_with_one_lock_run_one_after_the_other() {
     let agent = Agent::start();
-    let (script, home) = (agent.home().join("backup"), agent.home().display());
+    let script = agent.home().join("backup");
+    let home = agent.home().display();
     let text = format!(
         "#!/bin/sh\ncd {home}\necho begin $1 >> witness\n\
          until test -e gate; do sleep 0.02; done\necho end $1 >> witness\n"

@@ -43,7 +43,8 @@ fn check_command(command: &mut Command, code: i32, out: &[&str], err: &[&str]) {
     let got = command.output().expect("the program can be started");
     let line: Vec<_> = command.get_args().collect();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (stdout, stderr) = (text(&got.stdout), text(&got.stderr));
+    let stdout = text(&got.stdout);
+    let stderr = text(&got.stderr);
     assert_eq!(got.status.code(), Some(code), "{line:?}: {stdout}{stderr}");
     for (part, all) in
         out.iter().map(|part| (part, &stdout)).chain(err.iter().map(|p| (p, &stderr)))
@@ -392,7 +393,8 @@ fn ctrl_c_ends_only_the_command_and_says_so() {
 #[test]
 fn following_runs_on_three_nodes_says_how_each_ended() {
     let home = tempfile::tempdir().expect("a directory can be made");
-    let (key, net) = (home.path().join("key"), Net::draw());
+    let key = home.path().join("key");
+    let net = Net::draw();
     make_key(env!("CARGO_BIN_EXE_bellwether").as_ref(), &key);
     let node = |number| {
         let agent = Agent::builder().flag("--bootstrap-expect", "3");
@@ -473,7 +475,8 @@ fn status_with(agent: &Agent, part: &str) -> String {
 
 #[test]
 fn status_and_voters_count_the_nodes_that_respond() {
-    let (home, net) = (tempfile::tempdir().expect("a directory can be made"), Net::draw());
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let net = Net::draw();
     let key = home.path().join("key");
     make_key(env!("CARGO_BIN_EXE_bellwether").as_ref(), &key);
     let node = |number| {

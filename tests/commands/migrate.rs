@@ -60,13 +60,15 @@ fn own_name() -> String {
 
 #[test]
 fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
-    let (host, user) = (Host::new(), own_name());
+    let host = Host::new();
+    let user = own_name();
     check_command(&mut host.migrate(&[]), 0, &["There is no line to move from crontab of"], &[]);
     fs::write(host.file("table"), CRONTAB).expect("room");
     let taken = format!("backup.{user}.n1");
     let other = json!({"name": taken, "schedule": "@manually", "command": "true"});
     host.agent.unix().post("/v1/jobs", other).expect(201);
-    let (before, name) = (host.jobs(), format!("backup-2.{user}.n1"));
+    let before = host.jobs();
+    let name = format!("backup-2.{user}.n1");
     let plan = [&format!("2  {name}  0 3 1 1 * backup --all\n"), "would move 1 line from crontab"];
     check_command(&mut host.migrate(&["--dry-run"]), 0, &plan, &["line 3: stays in the crontab"]);
     assert_eq!((&*host.table(), &host.jobs()), (CRONTAB, &before));

@@ -195,7 +195,8 @@ fn why_knows_runs_and_deleted_jobs() {
 
 #[test]
 fn a_long_name_hides_no_result_at_a_narrow_terminal() {
-    let (agent, long) = (Agent::start(), "n".repeat(66));
+    let agent = Agent::start();
+    let long = "n".repeat(66);
     for name in ["short", &long] {
         succeed(&agent, &format!("add {name} @daily true"), &[], &[]);
         succeed(&agent, &format!("run {name} -f"), &[], &[]);

@@ -32,7 +32,8 @@ impl Certificate {
     #[track_caller]
     pub(crate) fn made_at(offset_s: i64, dir: &Path, name: &str, options: &str) -> Self {
         let path = |ending| format!("{}/{name}.{ending}", dir.display());
-        let (file, key) = (path("crt"), path("key"));
+        let file = path("crt");
+        let key = path("key");
         let mut openssl = Command::new("faketime");
         openssl.args(["-f", &format!("{offset_s:+}"), "openssl", "req", "-x509", "-nodes"]);
         openssl.args(["-subj", &format!("/CN={name}"), "-out", &file, "-keyout", &key]);

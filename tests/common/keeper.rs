@@ -34,7 +34,8 @@ impl Keeper {
     pub(crate) fn start(mut command: Command) -> io::Result<Self> {
         let (keeper_life, life_line) = io::pipe()?;
         let (mut reports, keeper_reports) = io::pipe()?;
-        let (life, report) = (keeper_life.as_raw_fd(), keeper_reports.as_raw_fd());
+        let life = keeper_life.as_raw_fd();
+        let report = keeper_reports.as_raw_fd();
         // SAFETY: `split` and all it calls only make system calls on integers and on memory of
         // their own stack; none allocates or takes a lock, so it may run after a fork.
         unsafe { command.pre_exec(move || split(life, report)) };

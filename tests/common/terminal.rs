@@ -21,7 +21,8 @@ pub(crate) fn typing_at_terminal(
     input: Option<&str>,
 ) -> (Option<i32>, String) {
     let size = libc::winsize { ws_row: 24, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
-    let (mut master, mut slave) = (-1, -1);
+    let mut master = -1;
+    let mut slave = -1;
     // SAFETY: writes two descriptors, and reads `size`; the others may be null.
     let opened = unsafe {
         libc::openpty(&raw mut master, &raw mut slave, null_mut(), null_mut(), &raw const size)

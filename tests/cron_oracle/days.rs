@@ -64,7 +64,9 @@ pub(crate) fn seconds(text: &str) -> i64 {
 pub(crate) fn text(second: i64) -> String {
     let day = day_of(second);
     let in_day = second.rem_euclid(DAY);
-    let (hour, minute, second) = (in_day / 3600, in_day / 60 % 60, in_day % 60);
+    let hour = in_day / 3600;
+    let minute = in_day / 60 % 60;
+    let second = in_day % 60;
     let Day { year, month, day, .. } = day;
     format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
 }

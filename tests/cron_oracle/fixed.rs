@@ -129,7 +129,8 @@ fn a_wild_hour_goes_on_through_clock_changes() {
         let pair = Pair::system(zone);
         let change = seconds(change);
         assert_ne!(pair.oracle.offset(change), pair.oracle.offset(change - 1), "{zone}");
-        let (first, last) = (change - DAY, change + DAY - 1);
+        let first = change - DAY;
+        let last = change + DAY - 1;
         for hour in ["*", "?", "*,3", "?/1"] {
             let hour = Field(vec![Item::new(hour, Means::Values((0..24).collect()))]);
             let minute = Item::new("*/15", Means::Values(vec![0, 15, 30, 45]));
@@ -179,7 +180,9 @@ fn check_days(cron: &Cron, rng: &mut Rng) {
     let to = days().partition_point(|day| day.year < 2120);
     let fires: Vec<i64> = (from..to).filter(|&i| cron.matches_day(&days()[i])).map(noon).collect();
     let expression = parse(&cron.text()).expect("a good schedule");
-    let (zone, first, last) = (Zone::utc(), noon(from), noon(to) - 1);
+    let zone = Zone::utc();
+    let first = noon(from);
+    let last = noon(to) - 1;
     let probes: Vec<i64> =
         (0..10).map(|_| first + rng.below((last - first) as u64) as i64).collect();
     let next_after = next_after(&expression.schedule, &zone, "a name");

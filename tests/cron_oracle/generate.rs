@@ -30,7 +30,8 @@ pub(crate) fn cron(rng: &mut Rng, near: i64, with_seconds: bool) -> Cron {
     let second = near.rem_euclid(DAY) as u32;
     let hour = (second / 3600 + 22 + below(rng, 5)) % 24;
     let minute = pick(rng, &[0, 0, 30, 59, 1, 29, 31, second / 60 % 60]);
-    let (mut day, mut weekday) = (star(rng, DAYS), star(rng, DAYS_OF_WEEK));
+    let mut day = star(rng, DAYS);
+    let mut weekday = star(rng, DAYS_OF_WEEK);
     // Two restricted fields are seldom due together, and fields of one kind only are the most used.
     let shape = below(rng, 6);
     if shape == 1 || shape >= 4 {

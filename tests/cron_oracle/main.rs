@@ -145,7 +145,8 @@ fn check(cron: &Cron, zone: &Pair, centre: i64, rng: &mut Rng) -> Result<usize, 
             let count = expression.schedule.count(Second(after), Second(until), &place);
             let wanted = before(until) - before(after);
             if count != wanted {
-                let (from, to) = (days::text(after), days::text(until));
+                let from = days::text(after);
+                let to = days::text(until);
                 let what = format!("counts {count} of {wanted} after {from} and up to {to} UTC");
                 return Err(format!("{text} | {} | {what}", zone.name));
             }

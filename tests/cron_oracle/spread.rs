@@ -99,7 +99,8 @@ fn a_spread_hour_is_fixed() {
                 let expression = parse(schedule).expect(schedule);
                 let next = next_after(&expression.schedule, &pair.ours, name);
                 for change in pair.oracle.instants().filter(|&at| at > start).take(4) {
-                    let (first, last) = (change - 2 * DAY, change + 2 * DAY);
+                    let first = change - 2 * DAY;
+                    let last = change + 2 * DAY;
                     let expected = walk::fires(&cron, &pair.oracle, first, last);
                     let result = walk::compare(&expected, first, last, &[], &next);
                     assert_eq!(result, Ok(()), "{schedule} {name} {zone}");
@@ -130,7 +131,8 @@ fn words_stand_for_their_five_fields() {
             let pair = Pair::system(zone);
             let all: Vec<i64> = pair.oracle.instants().filter(|&at| at > 8_000 * DAY).collect();
             for &change in all.iter().rev().take(4).chain([&seconds("2012-01-01 00:00:00")]) {
-                let (first, last) = (change - 3 * DAY, change + 3 * DAY);
+                let first = change - 3 * DAY;
+                let last = change + 3 * DAY;
                 let expected = walk::fires(cron, &pair.oracle, first, last);
                 for word in words {
                     let expression = parse(word).unwrap_or_else(|wrong| panic!("{word}: {wrong}"));

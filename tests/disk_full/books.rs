@@ -80,8 +80,10 @@ impl Ticking {
                 assert_eq!(other, None, "second {at} is decided twice, once by {item}");
             }
         }
-        let (first, last) = (decided.keys().next(), decided.keys().last());
-        let (first, last) = (*first.expect("fires"), *last.expect("fires"));
+        let first = decided.keys().next();
+        let last = decided.keys().last();
+        let first = *first.expect("fires");
+        let last = *last.expect("fires");
         let lost: Vec<i64> = (first..=last).filter(|at| !decided.contains_key(at)).collect();
         assert!(lost.is_empty(), "seconds that nothing tells of: {lost:?}");
         let mut started = BTreeSet::new();

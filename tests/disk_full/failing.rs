@@ -44,7 +44,8 @@ int fdatasync(int fd) {
 "#;
 
 fn compile(dir: &Path) -> String {
-    let (source, shim) = (dir.join("shim.c"), dir.join("shim.so"));
+    let source = dir.join("shim.c");
+    let shim = dir.join("shim.so");
     fs::write(&source, SHIM).expect("it can be written");
     let mut cc = Command::new("cc");
     cc.args(["-shared", "-fPIC", "-o"]).arg(&shim).arg(&source).arg("-ldl");

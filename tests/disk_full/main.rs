@@ -184,7 +184,8 @@ fn a_job_that_fills_the_disk_stops_the_other_jobs_only_while_it_runs() {
     let tick = Ticking::create(&agent);
     let hog = agent.data_dir().join("hog");
     let go_on = agent.home().join("go-on");
-    let (hog, go_on) = (hog.display(), go_on.display());
+    let hog = hog.display();
+    let go_on = go_on.display();
     // The job uses all space that becomes free until a file tells it to stop. Then it frees
     // everything.
     let command = format!(

@@ -52,7 +52,8 @@ impl SmallDisk {
         command.arg(format!("size={kib}k,mode=700"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut holder = command.spawn()?;
-        let (orders, answers) = (holder.stdin.take(), holder.stdout.take());
+        let orders = holder.stdin.take();
+        let answers = holder.stdout.take();
         let answers = BufReader::new(answers.expect("it is a pipe"));
         let mut disk = Self { dir, holder, orders, answers };
         if disk.answer()? { Ok(disk) } else { Err(io::Error::other("mount was refused")) }

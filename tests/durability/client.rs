@@ -271,7 +271,8 @@ impl Writer {
     fn fitting(&mut self, pending: &[Arc<Ask>], seen: &Seen<'_>) -> Vec<usize> {
         let names = self.names();
         let mut ledger = self.ledger.clone();
-        let (mut fitting, mut reasons) = (Vec::new(), Vec::new());
+        let mut fitting = Vec::new();
+        let mut reasons = Vec::new();
         for count in 0..=pending.len() {
             match ledger.contradiction(&names, seen) {
                 None => fitting.push(count),
@@ -312,7 +313,8 @@ impl Writer {
 
     /// What has ended never changes.
     fn check_ends(&mut self, seen: &Seen<'_>) {
-        let (deleted, jobs) = (&self.deleted, &self.ledger.jobs);
+        let deleted = &self.deleted;
+        let jobs = &self.ledger.jobs;
         self.ends.retain(|(name, _), _| !deleted.contains(name) && jobs.contains_key(name));
         for (name, runs) in &seen.runs {
             for run in runs.iter().filter(|run| is_over(run)) {
@@ -331,7 +333,8 @@ impl Writer {
     /// Requests with keys are sent again: those without an answer, and some that had one.
     fn repeat(&mut self, client: &Client, pending: &[Arc<Ask>], fitting: &[usize]) {
         let mut again: Vec<(Arc<Ask>, bool, bool)> = Vec::new();
-        let (least, most) = (fitting[0], fitting[fitting.len() - 1]);
+        let least = fitting[0];
+        let most = fitting[fitting.len() - 1];
         for (place, ask) in pending.iter().enumerate() {
             // One that found no job, however early it was taken, has changed nothing.
             let given = ask.key.as_ref().is_some_and(|key| self.ledger.given.contains_key(key));

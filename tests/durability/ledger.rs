@@ -317,7 +317,8 @@ impl Version {
 
 impl Job {
     fn new() -> Self {
-        let (fields, version) = (defaults(), Version::Above(0));
+        let fields = defaults();
+        let version = Version::Above(0);
         Self { fields, version, shown: None, groups: BTreeSet::new(), unknown_runs: 0 }
     }
 

@@ -58,7 +58,8 @@ fn trial(title: &str, snapshot_after: &str) {
         rounds += 1;
     }
     let killing = began.elapsed();
-    let (snapshots, firsts) = (trial.snapshots.len(), trial.firsts.len());
+    let snapshots = trial.snapshots.len();
+    let firsts = trial.firsts.len();
     assert!(trial.has_compacted(), "{snapshots} snapshots and {firsts} first segments");
     let counts = trial.counts();
     let Counts { answered, refused, kept, dropped, replayed } = counts;
@@ -115,14 +116,18 @@ impl Trial {
         let names: Vec<String> = self.writers.iter().flat_map(Writer::names).collect();
         let dying = AtomicBool::new(false);
         let connect = |number: usize| clients[number % 2].connect().expect("the agent listens");
-        let (agent, rng) = (&mut self.agent, &mut self.seed.rng);
+        let agent = &mut self.agent;
+        let rng = &mut self.seed.rng;
         std::thread::scope(|scope| {
             for (number, writer) in self.writers.iter_mut().enumerate() {
-                let (connection, seed) = (connect(number), rng.next_u64());
+                let connection = connect(number);
+                let seed = rng.next_u64();
                 let dying = &dying;
                 scope.spawn(move || writer.work(connection, seed, dying));
             }
-            let (connection, names, seed) = (connect(0), &names, rng.next_u64());
+            let connection = connect(0);
+            let names = &names;
+            let seed = rng.next_u64();
             let reader = scope.spawn(move || Shown::read(connection, names, seed));
             pass(Duration::from_micros(rng.below(100_000)));
             if rng.chance(1, 3) {

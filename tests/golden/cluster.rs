@@ -34,7 +34,8 @@ fn each_record_of_a_cluster_says_what_it_said() {
 
 /// Starts all nodes, on addresses that they did not have before, and makes the first one lead.
 fn start(dirs: &[TempDir], home: &TempDir) -> Vec<Agent> {
-    let (net, key) = (Net::draw(), home.path().join("key"));
+    let net = Net::draw();
+    let key = home.path().join("key");
     make_key(&program(), &key);
     let launch = |(dir, number): (&TempDir, usize)| {
         let (tag, expects) = match number {

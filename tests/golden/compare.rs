@@ -15,16 +15,19 @@ const MAPS: [&str; 5] =
 #[track_caller]
 pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
     let wanted = fs::read_to_string(baseline.path(name)).unwrap_or_default();
-    let (got, wanted) = (&*without_digest(got), &*without_digest(&wanted));
+    let got = &*without_digest(got);
+    let wanted = &*without_digest(&wanted);
     if got == wanted {
         return;
     }
     let name = format!("{}-{name}", baseline.commit);
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(&name);
     fs::write(&file, got).expect("what was got can be kept");
-    let (mut old, mut new) = (wanted.lines(), got.lines());
+    let mut old = wanted.lines();
+    let mut new = got.lines();
     for number in 1.. {
-        let (old, new) = (old.next(), new.next());
+        let old = old.next();
+        let new = new.next();
         assert!(
             old == new && old.is_some(),
             "{name}, line {number}:\nrecorded {old:?}\n     got {new:?}\nall of it is in {}",
@@ -59,7 +62,8 @@ fn without_digest(text: &str) -> String {
 
 /// Works on text, because the order of keys and the layout are compared too.
 fn without_new_keys(json: &str, recorded: &str) -> String {
-    let (mut known, mut rest) = (String::new(), json);
+    let mut known = String::new();
+    let mut rest = json;
     while let Some(quote) = rest.find('"') {
         known.push_str(&rest[..quote]);
         rest = &rest[quote..];
@@ -94,7 +98,8 @@ fn string_length(json: &str) -> usize {
 
 /// The length of the key and the value at the start of `json`.
 fn member_length(json: &str) -> usize {
-    let (mut at, mut depth) = (0, 0);
+    let mut at = 0;
+    let mut depth = 0;
     loop {
         match json.as_bytes()[at] {
             b'"' => at += string_length(&json[at..]) - 1,

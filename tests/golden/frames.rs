@@ -98,7 +98,8 @@ fn runs_record(bytes: &[u8]) -> Result<Vec<u8>, String> {
 
 /// All that an agent says, from its hello on.
 fn to_launcher(bytes: &[u8]) -> Result<Vec<u8>, String> {
-    let (mut reader, mut out) = (RequestReader::default(), Vec::new());
+    let mut reader = RequestReader::default();
+    let mut out = Vec::new();
     reader.push(bytes);
     while let Some(request) = reader.next().map_err(text)? {
         match request {
@@ -116,7 +117,8 @@ fn to_launcher(bytes: &[u8]) -> Result<Vec<u8>, String> {
 
 /// All that a launcher says, from its welcome on.
 fn from_launcher(bytes: &[u8]) -> Result<Vec<u8>, String> {
-    let (mut reader, mut out) = (EventReader::default(), Vec::new());
+    let mut reader = EventReader::default();
+    let mut out = Vec::new();
     reader.push(bytes);
     let mut say = |answer| protocol::encode_answer(&answer, &mut out);
     loop {
@@ -169,7 +171,8 @@ fn each_frame_and_record_is_read_and_written_as_it_was() {
         let known = KINDS.iter().find(|(known, _)| *known == kind);
         let &(kind, again) = known.unwrap_or_else(|| panic!("{kind} is no kind"));
         kinds.insert(kind);
-        let (bytes, place) = (bytes_of(hex), format!("line {}, {kind} {name}", number + 1));
+        let bytes = bytes_of(hex);
+        let place = format!("line {}, {kind} {name}", number + 1);
         assert_eq!(again(&bytes).as_ref(), Ok(&bytes), "{place}");
         if kind == "refusal" {
             continue;

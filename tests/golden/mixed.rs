@@ -77,7 +77,8 @@ impl Cluster {
 
     /// Ends the agent and starts the other version in its place. Its launcher stays, with its jobs.
     fn replace(&mut self, at: usize, version: Version, is_killed: bool) {
-        let (link, agent) = (self.link(at), &mut self.agents[at]);
+        let link = self.link(at);
+        let agent = &mut self.agents[at];
         if is_killed {
             agent.kill9();
         } else {
@@ -93,7 +94,8 @@ impl Cluster {
 
     /// Makes the server lead.
     fn transfer_to(&self, at: usize) {
-        let (name, client) = (format!("n{}", at + 1), self.agents[at].unix());
+        let name = format!("n{}", at + 1);
+        let client = self.agents[at].unix();
         wait_until(AGAIN_WITHIN, "it leads", || {
             if client.get("/v1/isleader").status == 200 {
                 return Some(());
@@ -299,7 +301,8 @@ fn end(agent: &Agent, name: &str) -> Value {
 fn a_run_of_the_released_launcher_outlives_an_upgrade() {
     let upgrades = baseline().upgrades_launcher;
     let home = tempfile::tempdir().expect("a directory can be made");
-    let (link, go) = (home.path().join("bellwether"), home.path().join("go"));
+    let link = home.path().join("bellwether");
+    let go = home.path().join("go");
     symlink(Version::Released.program(), &link).expect("it is new");
     let mut agent = Agent::builder().program(&link).start();
     let wait = format!("echo a; until [ -e '{}' ]; do sleep 0.05; done; echo b", go.display());

@@ -28,7 +28,9 @@ fn storage(baseline: &Baseline, name: &str) -> SimStorage {
 fn check_written_again(baseline: &Baseline, name: &str) {
     let storage = storage(baseline, name);
     let owner = owner_in(&storage).expect("it is somebody's");
-    let (mut state, mut snapshot, mut until) = (State::new(), Vec::new(), None);
+    let mut state = State::new();
+    let mut snapshot = Vec::new();
+    let mut until = None;
     let mut is_compared = false;
     let mut visit = |item: JournalItem<'_>| {
         match item {

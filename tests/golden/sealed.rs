@@ -41,7 +41,8 @@ fn line(name: &str, bytes: &[u8]) -> String {
 
 /// All that both ends of a stream say: the handshake, and two frames from each.
 fn stream(name: &str, proof: Proof, (ours, theirs): (&Keyring, &Keyring)) -> String {
-    let (mut said, mut answered) = (Vec::new(), Vec::new());
+    let mut said = Vec::new();
+    let mut answered = Vec::new();
     let begun = Handshake::initiate(identity(1), Some(node(2)), proof, ours, [1; 32], &mut said);
     let mut initiator = begun.expect("the ring has the key");
     let mut acceptor = Handshake::accept(identity(2), [2; 32]);
@@ -70,9 +71,12 @@ fn datagrams(name: &str, keys: Option<Keys>) -> String {
         |number: u8| Opener::new(node(u32::from(number)), CLUSTER, keys.clone(), [number; 32]);
     let mut sealers = [sealer(1), sealer(2)];
     let mut openers = [opener(1), opener(2)];
-    let (mut text, mut cookies, mut is_verified) = (String::new(), Cookies::default(), Vec::new());
+    let mut text = String::new();
+    let mut cookies = Cookies::default();
+    let mut is_verified = Vec::new();
     for turn in 0..4 {
-        let (from, to) = (turn % 2, 1 - turn % 2);
+        let from = turn % 2;
+        let to = 1 - turn % 2;
         let target = (turn > 0).then(|| node(to as u32 + 1));
         let mut bytes = Vec::new();
         sealers[from].seal(target, cookies, b"payload", &mut bytes).expect("it is short");
@@ -87,7 +91,8 @@ fn datagrams(name: &str, keys: Option<Keys>) -> String {
 
 #[test]
 fn what_is_sealed_has_the_bytes_that_it_had() {
-    let (gossip, server) = (keys(1, KeyPurpose::Gossip), keys(2, KeyPurpose::Server));
+    let gossip = keys(1, KeyPurpose::Gossip);
+    let server = keys(2, KeyPurpose::Server);
     let worker = server.as_ref().map(|keys| keys.worker_line("w1"));
     let worker = worker.and_then(|line| Keys::parse(&line, KeyPurpose::Worker).ok());
     let none = Keyring::default();

@@ -21,7 +21,8 @@ struct Alertmanager {
 impl Alertmanager {
     fn start() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let (config, log) = (dir.path().join("config.yml"), dir.path().join("log"));
+        let config = dir.path().join("config.yml");
+        let log = dir.path().join("log");
         fs::write(&config, "route: {receiver: none}\nreceivers: [{name: none}]\n").expect("a file");
         let process = Command::new("prometheus-alertmanager")
             .args(["--web.listen-address=127.0.0.1:0", "--cluster.listen-address="])
@@ -77,7 +78,8 @@ fn the_alerts_of_many_jobs_all_fire_and_all_resolve() {
     };
     // Two more jobs never recover.
     for number in 0..jobs + 2 {
-        let (name, command) = (format!("j{number}"), format!("test -e {}", mended.display()));
+        let name = format!("j{number}");
+        let command = format!("test -e {}", mended.display());
         let job = json!({ "name": name, "schedule": "@manually", "command": command });
         agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
     }

@@ -81,7 +81,8 @@ fn a_process_has_the_limits_of_its_job_and_no_other_ones() {
             json!({"shell": true, "command": "cat /proc/self/limits; nice", "limits": limits});
         text(&run_with(&agent, &keys), "output").to_owned()
     };
-    let (with, without) = (shown(&limits), shown(&json!({})));
+    let with = shown(&limits);
+    let without = shown(&json!({}));
     // The kernel ignores this limit, which holds the mark of the run.
     let changed: Vec<String> = with
         .lines()

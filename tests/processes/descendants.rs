@@ -198,7 +198,8 @@ fn the_memory_of_a_whole_run_is_limited_and_other_limits_of_it_are_refused() {
 #[test]
 fn the_memory_of_a_process_counts_after_its_first_thread_has_ended() {
     let agent = Agent::start();
-    let (mut cc, program) = (Command::new("cc"), agent.home().join("threads"));
+    let mut cc = Command::new("cc");
+    let program = agent.home().join("threads");
     cc.args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/threads.c"), "-pthread", "-o"]);
     assert!(cc.arg(&program).status().expect("a C compiler").success());
     let run = run_with(&agent, &json!({"command": program, "limits": {"total_memory": "50MiB"}}));

@@ -58,7 +58,8 @@ fn a_run_that_the_agent_may_not_end_stays_open_and_says_why() {
         let agent = Agent::builder().program(place("bellwether")).through(&script);
         let mut agent = agent.data_dir(place(data)).start();
         for (name, before, after) in [("leader", "exec", ""), ("child", "", "& wait")] {
-            let (dir, mark) = (home.path().display(), format!("{data}-{name}"));
+            let dir = home.path().display();
+            let mark = format!("{data}-{name}");
             let command = format!(
                 "{before} {dir}/become --reuid 0 --regid 0 --clear-groups sh -c 'cd {dir}; \
                  echo $$ > {mark}; until [ -e go-{mark} ]; do sleep 0.05; done' {after}"

@@ -39,7 +39,8 @@ fn answer(client: TcpStream) -> std::io::Result<()> {
     let (status, wanted) = path[1..].split_once('/').unwrap_or_default();
     let location =
         if wanted.starts_with(|c: char| c.is_ascii_digit()) { wanted } else { "200/moved" };
-    let (mut location, mut more) = (format!("/{location}"), "");
+    let mut location = format!("/{location}");
+    let mut more = "";
     if let Some(other) = wanted.strip_prefix("to/") {
         location = format!("http://{other}");
     }
@@ -76,7 +77,8 @@ fn processes_with(text: &str) -> usize {
 
 #[test]
 fn a_job_sends_a_request_and_checks_the_response() {
-    let (agent, server) = (Agent::start(), serve());
+    let agent = Agent::start();
+    let server = serve();
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
     let refused = closed.expect("a port").to_string();
     let secret = json!([format!("Authorization: Basic {SECRET}")]).to_string();
@@ -138,7 +140,8 @@ fn a_job_sends_a_request_and_checks_the_response() {
 /// Texts that would be options, names of files or lines of a configuration file elsewhere.
 #[test]
 fn a_request_has_exactly_the_texts_of_its_job() {
-    let (agent, server) = (Agent::start(), serve());
+    let agent = Agent::start();
+    let server = serve();
     let url = format!("http://{server}/200/echo");
     let address = server.to_string();
     for (method, headers, body, wanted) in [
@@ -175,7 +178,8 @@ fn a_request_has_exactly_the_texts_of_its_job() {
 
 #[test]
 fn a_request_is_redirected_as_in_dkron() {
-    let (agent, server) = (Agent::start(), serve());
+    let agent = Agent::start();
+    let server = serve();
     let long = "b".repeat(5_000);
     for (method, status, wanted, keeps_body) in [
         ("PUT", 308, "PUT", true),
@@ -197,7 +201,8 @@ fn a_request_is_redirected_as_in_dkron() {
 
 #[test]
 fn the_whole_body_is_searched_and_a_failure_keeps_its_reason() {
-    let (agent, server) = (Agent::start(), serve());
+    let agent = Agent::start();
+    let server = serve();
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
     let closed = closed.expect("a port");
     for (address, expected, path, reason) in [

@@ -92,7 +92,8 @@ fn a_job_gets_its_secrets_and_no_file_log_or_response_has_the_value() {
     let credentials = home.path().join("credentials");
     fs::create_dir(&credentials).expect("a directory");
     write(&credentials.join("id"), "of-systemd", 0o440);
-    let (file, variable) = (json!(["db"]), json!({"db": "env:HOME"}));
+    let file = json!(["db"]);
+    let variable = json!({"db": "env:HOME"});
     let reversed: String = VALUE.chars().rev().collect();
     let rows = [
         (&file, "rev db; wc -c < db; cat db", format!("{reversed}\n15\n********\n")),
@@ -210,7 +211,8 @@ fn an_upgraded_launcher_masks_the_rest_of_a_copy_and_removes_the_files() {
         text(&run_as(&agent, "bob", &read, &json!({})), "output").contains("Permission denied")
     );
     fs::write(home.path().join("db"), "rotated").expect("written");
-    let (program, launcher) = (home.path().join("bellwether"), agent.launcher_pid());
+    let program = home.path().join("bellwether");
+    let launcher = agent.launcher_pid();
     install(&program);
     send(launcher, libc::SIGHUP).expect("it runs");
     wait_for_program(launcher, &program);
@@ -248,10 +250,12 @@ fn a_file_with_the_output_of_a_job_with_secrets_is_private() {
 
 #[test]
 fn a_secret_header_reaches_only_the_server_of_the_job() {
-    let (agent, own, other) = (start_alone(), serve(), serve());
+    let agent = start_alone();
+    let own = serve();
+    let other = serve();
     write(&agent.data_dir().join("secrets/lines"), "a\nX-Other: b\n", 0o600);
-    let (bearer, key) =
-        (json!({"db": "header:Authorization: Bearer"}), json!({"db": "header:X-Key"}));
+    let bearer = json!({"db": "header:Authorization: Bearer"});
+    let key = json!({"db": "header:X-Key"});
     for (path, method, secrets, state, wanted, has_header) in [
         ("200/echo", "GET", &bearer, "succeeded", "\nAuthorization: Bearer ********\n", true),
         ("302/200/echo", "POST", &key, "succeeded", "GET /200/echo", true),

@@ -15,7 +15,8 @@ fn success_codes_decide_about_retries_children_notifications_and_the_exit_code_o
         ("other", json!([0, 24]), 23, false, 23),
         ("unlisted-zero", json!([1]), 0, false, 1),
     ] {
-        let (child, told) = (format!("{name}-child"), agent.home().join(name));
+        let child = format!("{name}-child");
+        let told = agent.home().join(name);
         let notify = json!({"on": ["success", "failure"],
             "command": format!("sh -c 'cat > {0}.new; mv {0}.new {0}'", told.display())});
         let job = json!({"name": name, "schedule": "@manually", "shell": true, "retries": 1,
@@ -36,7 +37,8 @@ fn success_codes_decide_about_retries_children_notifications_and_the_exit_code_o
             serde_json::from_slice::<Value>(&fs::read(&told).ok()?).ok()
         });
         wait_until_alone(&agent);
-        let (runs, children) = (executions(&agent, name), executions(&agent, &child));
+        let runs = executions(&agent, name);
+        let children = executions(&agent, &child);
         let found = (text(&runs[0], "state"), runs.len(), children.len(), text(&event, "event"));
         let wanted = if has_succeeded {
             ("succeeded", 1, 1, "success")

@@ -137,7 +137,8 @@ fn the_spool_belongs_to_root_and_the_agent_reads_it() {
 #[test]
 fn a_file_with_output_is_written_by_the_user_of_the_job() {
     let Some((home, agent)) = start(&[]) else { return };
-    let (open, closed) = (home.path().join("open"), home.path().join("closed"));
+    let open = home.path().join("open");
+    let closed = home.path().join("closed");
     for (folder, mode) in [(&open, 0o777), (&closed, 0o755)] {
         fs::create_dir(folder).expect("a folder");
         fs::set_permissions(folder, Permissions::from_mode(mode)).expect("it is ours");
@@ -164,7 +165,8 @@ fn a_file_with_output_is_written_by_the_user_of_the_job() {
 #[test]
 fn a_policy_can_name_another_folder_for_output() {
     let Some((home, agent)) = start(&[]) else { return };
-    let (folder, of_agent) = (home.path().join("output"), home.path().join("of-agent"));
+    let folder = home.path().join("output");
+    let of_agent = home.path().join("of-agent");
     fs::create_dir(&of_agent).expect("a directory");
     symlink(&of_agent, agent.data_dir().join("spool-dir")).expect("a link");
     let loud = "head -c 100000 /dev/zero | tr '\\0' x";
@@ -258,7 +260,8 @@ fn a_change_of_the_policy_or_of_a_user_counts_from_the_next_start_on() {
 #[test]
 fn an_upgraded_launcher_keeps_to_the_policy() {
     let Some((home, agent)) = start(&[]) else { return };
-    let (program, policy) = (home.path().join("bellwether"), home.path().join("policy"));
+    let program = home.path().join("bellwether");
+    let policy = home.path().join("policy");
     let launcher = agent.launcher_pid();
     fs::write(&policy, "users = alice").expect("written");
     // Root must not execute what another user has written.
@@ -363,7 +366,8 @@ fn a_launcher_refuses_to_start_unless_a_safe_file_names_its_agent() {
         return;
     }
     let home = tempfile::tempdir().expect("a directory");
-    let (file, link) = (home.path().join("policy"), home.path().join("link"));
+    let file = home.path().join("policy");
+    let link = home.path().join("link");
     symlink(&file, &link).expect("it is new");
     let policy = "agent-user = nobody\ndefault-user = daemon\n";
     for (policy, mode, owner, path, wanted) in [

@@ -70,7 +70,8 @@ fn a_change_comes_from_a_tool_or_from_our_own_page() {
     let agent = Agent::start();
     with_job(&agent);
     let Client::Tcp(address) = agent.tcp() else { panic!("it is TCP") };
-    let (own, port) = (address.to_string(), address.port());
+    let own = address.to_string();
+    let port = address.port();
     for (fields, allowed) in [
         (String::new(), true),
         (format!("Origin: http://{own}\r\nSec-Fetch-Site: same-origin"), true),

@@ -22,7 +22,8 @@ fn follow_manual(name: &str, file: &TokenFile) -> String {
 
 #[test]
 fn the_tokens_of_the_manual_keep_their_limits_on_each_server() {
-    let (file, home) = (TokenFile::new(""), tempfile::tempdir().expect("a directory"));
+    let file = TokenFile::new("");
+    let home = tempfile::tempdir().expect("a directory");
     let [ann, ci, shop, auditor] =
         ["ann", "ci", "shop", "auditor"].map(|it| follow_manual(it, &file));
     let path = file.path().display().to_string();
@@ -34,7 +35,8 @@ fn the_tokens_of_the_manual_keep_their_limits_on_each_server() {
     }
     leader.unix().post("/v1/jobs/payroll/run?wait=30s", "").expect(200);
     let job = |name| json!({"name": name, "schedule": "@daily", "command": "true"}).to_string();
-    let (mine, other) = (job("shop-report"), job("report"));
+    let mine = job("shop-report");
+    let other = job("report");
     let list = format!("[{}]", job("shop-list"));
     for server in &servers {
         for (token, method, path, body, status, shown) in [
@@ -69,7 +71,8 @@ fn the_tokens_of_the_manual_keep_their_limits_on_each_server() {
 fn an_agent_warns_of_a_token_that_expires_and_then_refuses_it() {
     let made = crate::tokens::make("ci", "run");
     let line = |time: jiff::Timestamp| format!("{} expires={time:.0}\n", made.line.trim_end());
-    let (now, hour) = (jiff::Timestamp::now(), jiff::SignedDuration::from_hours(1));
+    let now = jiff::Timestamp::now();
+    let hour = jiff::SignedDuration::from_hours(1);
     let file = TokenFile::new(&line(now + hour));
     let mut agent = file.agent().start();
     agent.wait_for_log("the token ci expires at");

@@ -145,7 +145,8 @@ fn the_journal_says_who_has_changed_something_and_from_where() {
 
 #[test]
 fn tokens_are_read_again_and_a_bad_file_adds_none() {
-    let (old, new) = (make("old", "read"), make("new", "read"));
+    let old = make("old", "read");
+    let new = make("new", "read");
     let file = TokenFile::new(&old.line);
     let mut agent = file.agent().start();
     let status =

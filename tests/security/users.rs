@@ -97,7 +97,8 @@ fn anybody_gets_the_role_that_was_opened_and_the_owner_keeps_admin() {
         as_nobody(|| {
             for route in routes.iter().filter(|route| route.path != "/v1/leave" || has < 3) {
                 let needs = route.role.as_deref().unwrap_or("read");
-                let (method, path) = (&route.method, route.path_for("no-such-job"));
+                let method = &route.method;
+                let path = route.path_for("no-such-job");
                 let reply = tcp.request(method, &path, Some(""));
                 assert_eq!(reply.status != 403, may(name, needs), "{name}: {method} {path}");
                 assert_ne!(reply.status, 401, "{name}: {method} {path}");
@@ -155,7 +156,9 @@ fn the_shared_socket_serves_users_and_groups_by_their_role() {
     let home = tempfile::tempdir().expect("a directory");
     open_to_all(home.path());
     let path = home.path().join("api.sock");
-    let (reader, writer, stranger) = (NOBODY - 1, NOBODY - 2, NOBODY - 3);
+    let reader = NOBODY - 1;
+    let writer = NOBODY - 2;
+    let stranger = NOBODY - 3;
     let roles = format!("user:{reader} read, group:{writer} write");
     let flags = ["--socket", path.to_str().expect("a path"), "--socket-role", &roles];
     let agent = Agent::builder().args(flags).start();

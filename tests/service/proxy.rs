@@ -26,7 +26,8 @@ impl Nginx {
         let example = manual.split("```nginx").nth(1).and_then(|rest| rest.split("```").next());
         let example = example.unwrap().replace("127.0.0.1:8080", &address.to_string());
         let example = example.replace("version 1.1", &format!("version {http_version}"));
-        let (home, dir) = (agent.home(), agent.home().display());
+        let home = agent.home();
+        let dir = agent.home().display();
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|name| format!("{name}_temp_path {dir}/nginx-temp;"))
             .concat();
@@ -35,7 +36,8 @@ impl Nginx {
              http {{ access_log off; proxy_read_timeout 1s; {temporary}
              server {{ listen unix:{dir}/nginx.sock; {example} }} }}"
         );
-        let (file, socket) = (home.join("nginx.conf"), home.join("nginx.sock"));
+        let file = home.join("nginx.conf");
+        let socket = home.join("nginx.sock");
         fs::write(&file, settings).unwrap();
         let mut command = Command::new("nginx");
         command.env("PATH", std::env::var("PATH").unwrap() + ":/usr/sbin");
@@ -101,7 +103,8 @@ fn check(http_version: &str) {
     });
     let mut follow = nginx.curl(&format!("/v1/jobs/waits/executions/{id}/output?follow"));
     let mut follow = follow.stdout(Stdio::piped()).spawn().unwrap();
-    let (mut reader, mut output) = (BufReader::new(follow.stdout.take().unwrap()), String::new());
+    let mut reader = BufReader::new(follow.stdout.take().unwrap());
+    let mut output = String::new();
     reader.read_line(&mut output).unwrap();
     assert_eq!(output, "first\n");
 

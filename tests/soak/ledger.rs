@@ -100,7 +100,8 @@ impl Ledger {
             if job.kind == Kind::ByHand {
                 let groups = history.values().filter_map(|run| run["group"].as_u64());
                 let unasked = groups.filter(|group| !seen.groups.contains(group));
-                let (unasked, unknown) = (unasked.collect::<BTreeSet<_>>(), self.unknown());
+                let unasked = unasked.collect::<BTreeSet<_>>();
+                let unknown = self.unknown();
                 if unasked.len() > unknown {
                     wrong
                         .push(format!("{unasked:?} ran for {unknown} requests without an outcome"));
@@ -118,7 +119,8 @@ impl Ledger {
             *states.entry(text(item, "state")).or_default() +=
                 item["skipped_count"].as_u64().unwrap_or(1);
         }
-        let (started, unknown) = (self.started().count(), self.unknown());
+        let started = self.started().count();
+        let unknown = self.unknown();
         let refused = self.answers.len() - started - unknown;
         format!(
             "due times: {states:?}; manual runs: {started} started, {refused} refused, {unknown} \

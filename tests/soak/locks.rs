@@ -36,7 +36,8 @@ impl SharedLock {
     /// Checks that the slots were all in use, and never exceeded. Returns a summary.
     pub(crate) fn check(&self) -> String {
         let witness = fs::read_to_string(&self.witness).expect("the jobs have run");
-        let (name, runs) = (&self.name, witness.lines().count() / 2);
+        let name = &self.name;
+        let runs = witness.lines().count() / 2;
         assert_eq!(most_holders(&witness), Ok(self.slots), "{name}:\n{witness}");
         format!("{name}: {runs} runs, at most {} at once", self.slots)
     }
@@ -44,7 +45,8 @@ impl SharedLock {
 
 /// The largest number of runs between their two lines; an error if a line is missing or repeated.
 fn most_holders(witness: &str) -> Result<usize, String> {
-    let (mut holders, mut most) = (BTreeSet::new(), 0);
+    let mut holders = BTreeSet::new();
+    let mut most = 0;
     for line in witness.lines() {
         match line.split_once(' ') {
             Some(("begin", run)) if holders.insert(run) => most = most.max(holders.len()),

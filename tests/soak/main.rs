@@ -130,7 +130,8 @@ impl<'a> Soak<'a> {
         let kinds = [Fault::Kill, Fault::Pause, Fault::Partition];
         let mut faults = [first, second].map(|at| (at, kinds[rng.below(3) as usize])).to_vec();
         faults.truncate(1 + usize::from(rng.chance(1, 3)));
-        let (servers, is_over) = (self.servers.clone(), AtomicBool::new(false));
+        let servers = self.servers.clone();
+        let is_over = AtomicBool::new(false);
         let answers = std::thread::scope(|scope| {
             let users: Vec<_> =
                 servers.iter().map(|at| scope.spawn(|| run_by_hand(at, &is_over))).collect();
@@ -153,7 +154,8 @@ impl<'a> Soak<'a> {
     }
 
     fn set(&mut self, at: usize, fault: Fault, is_on: bool, has_led: bool) {
-        let (time, role) = (self.began.elapsed(), if has_led { ", the leader" } else { "" });
+        let time = self.began.elapsed();
+        let role = if has_led { ", the leader" } else { "" };
         let what = if is_on { "begins" } else { "ends" };
         say(&format!("{:7.1} s: {fault:?} {what}: n{}{role}", time.as_secs_f64(), at + 1));
         let agent = &mut self.agents[at];

@@ -22,7 +22,8 @@ impl Network {
         let mut nodes = Vec::new();
         for at in 0..count {
             let node = Namespace::new(&format!("{} unshare --net", switch.enter()))?;
-            let (pid, address) = (node.holder.id(), Self::address(at));
+            let pid = node.holder.id();
+            let address = Self::address(at);
             switch.run(&format!(
                 "ip link add node{at} up master side0 type veth peer name eth0 netns {pid}"
             ))?;
@@ -65,7 +66,8 @@ impl Namespace {
         shell.args(["-c", &format!("exec {unshare} sh -c 'echo entered; exec cat'")]);
         let holder = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut namespace = Self { holder: holder.map_err(|error| format!("sh: {error}"))? };
-        let (output, mut line) = (namespace.holder.stdout.take().expect("a pipe"), String::new());
+        let output = namespace.holder.stdout.take().expect("a pipe");
+        let mut line = String::new();
         // Before this line, the process may still be in the namespace of the host.
         let has_entered =
             BufReader::new(output).read_line(&mut line).is_ok() && line == "entered\n";

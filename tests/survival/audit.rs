@@ -214,7 +214,9 @@ impl Audit<'_> {
     }
 
     fn check_counters(&mut self) {
-        let (mut good, mut bad, mut missed) = (0, 0, 0);
+        let mut good = 0;
+        let mut bad = 0;
+        let mut missed = 0;
         for item in self.found.values() {
             match text(item, "state") {
                 "succeeded" => good += 1,
@@ -235,7 +237,8 @@ impl Audit<'_> {
     /// What can be said of a job whose history is short.
     fn check_total(&mut self, lines: &[(i64, String)]) {
         let due = second(text(self.shown, "updated_at")) - second(text(self.shown, "created_at"));
-        let (good, bad) = (self.counter("success_count"), self.counter("error_count"));
+        let good = self.counter("success_count");
+        let bad = self.counter("error_count");
         let missed = self.counter("missed_count");
         if good + bad + missed != due {
             self.say(format!("{good} + {bad} + {missed} ends for {due} due seconds"));

@@ -9,7 +9,8 @@ use std::path::Path;
 pub(crate) const BY_HAND: &str = "by-hand";
 
 pub(crate) fn by_hand(home: &Path) -> Job {
-    let (name, witness) = (BY_HAND.to_owned(), home.join(BY_HAND));
+    let name = BY_HAND.to_owned();
+    let witness = home.join(BY_HAND);
     let definition = json!({
         "name": name, "schedule": "@manually", "shell": true, "keep": 10_000,
         "run_on": "any",

@@ -31,7 +31,8 @@ pub(crate) fn circles(files: &[Source]) -> Vec<Complaint> {
 }
 
 fn reachable_from(from: usize, uses: &Uses) -> BTreeSet<usize> {
-    let (mut found, mut waiting) = (BTreeSet::new(), vec![from]);
+    let mut found = BTreeSet::new();
+    let mut waiting = vec![from];
     while let Some(at) = waiting.pop() {
         waiting.extend(uses[at].iter().copied().filter(|&next| found.insert(next)));
     }

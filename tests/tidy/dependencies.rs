@@ -203,7 +203,8 @@ pub(crate) fn position(module: &str) -> Option<usize> {
 
 /// Everyone may use layer 0. `sys` uses nothing else. Layers 1 and 3 are ordered.
 fn may_use(from: usize, to: usize) -> bool {
-    let (from_layer, to_layer) = (MODULES[from].1, MODULES[to].1);
+    let from_layer = MODULES[from].1;
+    let to_layer = MODULES[to].1;
     match from_layer {
         _ if from == to || to_layer == 0 => true,
         0 | 2 => false,

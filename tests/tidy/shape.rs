@@ -106,7 +106,8 @@ pub(crate) fn sleeps(source: &Source) -> Vec<Complaint> {
     };
     let mut complaints = Vec::new();
     for pair in tokens(&source.code).windows(2) {
-        let (name, line) = (pair[0].text, pair[0].line);
+        let name = pair[0].text;
+        let line = pair[0].line;
         let sleeps = matches!(name, "sleep" | "sleep_ms" | "park_timeout" | "usleep" | "nanosleep");
         if sleeps && pair[1].text == "(" && !allowed(line) {
             complaints.push(complain(source, line, format!("{name} outside {}", SLEEPERS[0].1)));
@@ -135,7 +136,8 @@ mod tests {
 
     #[test]
     fn a_wide_line_is_seen() {
-        let (fits, wide) = ("é".repeat(COLUMNS_MAX), "x".repeat(COLUMNS_MAX + 1));
+        let fits = "é".repeat(COLUMNS_MAX);
+        let wide = "x".repeat(COLUMNS_MAX + 1);
         let address = format!("    // https://example.org/{wide}");
         check(columns, "src/x.rs", &fits, 0);
         check(columns, "src/x.rs", &wide, 1);

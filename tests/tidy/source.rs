@@ -163,13 +163,15 @@ pub(crate) fn functions(code: &str) -> Vec<Function<'_>> {
     let tokens = tokens(code);
     let mut found = Vec::new();
     for (at, pair) in tokens.windows(2).enumerate() {
-        let (keyword, name) = (pair[0], pair[1].text);
+        let keyword = pair[0];
+        let name = pair[1].text;
         if keyword.text != "fn" || !is_name(name) {
             continue;
         }
         let end = item_end(&tokens, at);
         if tokens[end].text == "}" {
-            let (first_line, last_line) = (keyword.line, tokens[end].line);
+            let first_line = keyword.line;
+            let last_line = tokens[end].line;
             found.push(Function { name, first_line, last_line });
         }
     }
@@ -179,7 +181,8 @@ pub(crate) fn functions(code: &str) -> Vec<Function<'_>> {
 /// The token that ends the item which starts at `start`: the brace that closes its body, or its
 /// semicolon.
 fn item_end(tokens: &[Token<'_>], start: usize) -> usize {
-    let (mut braces, mut others) = (0_usize, 0_usize);
+    let mut braces = 0_usize;
+    let mut others = 0_usize;
     for (at, token) in tokens.iter().enumerate().skip(start) {
         match token.text {
             "{" => braces += 1,
@@ -216,7 +219,8 @@ fn blank_tests(code: &str) -> String {
 
 /// How many bytes the item at the start of `code` has.
 fn item_length(code: &str) -> usize {
-    let (mut braces, mut others) = (0_usize, 0_usize);
+    let mut braces = 0_usize;
+    let mut others = 0_usize;
     for (at, byte) in code.bytes().enumerate() {
         match byte {
             b'{' => braces += 1,
@@ -276,7 +280,8 @@ fn literal_length(rest: &str, before: Option<char>) -> usize {
     }
     if let Some(quoted) = rest.strip_prefix('\'') {
         let mut chars = quoted.chars();
-        let (first, second) = (chars.next(), chars.next());
+        let first = chars.next();
+        let second = chars.next();
         if first == Some('\\') || second == Some('\'') {
             return 1 + quoted_length(quoted, '\'');
         }

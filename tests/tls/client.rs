@@ -10,8 +10,10 @@ use crate::{Site, free_address, reload};
 fn each_mistake_gets_a_message_that_says_what_to_do() {
     let site = Site::new();
     Certificate::new(site.path(), "other", LOCAL);
-    let (agent, plain) = (site.agent().start(), Agent::start());
-    let (at, plain_at) = (agent.address(), plain.address());
+    let agent = site.agent().start();
+    let plain = Agent::start();
+    let at = agent.address();
+    let plain_at = plain.address();
     let https = format!("bellwether jobs --addr https://{at}");
     let trusting = format!("{https} --ca-file tls.crt");
     for (script, code, wanted) in [
@@ -73,7 +75,8 @@ fn the_local_dashboard_reaches_an_agent_that_needs_a_certificate() {
         site.shell(&format!("BELLWETHER_CLIENT_CERT=ann.pem exec bellwether ui {options}"));
     let (reader, writer) = std::io::pipe().expect("a pipe");
     ui.stdout(writer).stderr(std::process::Stdio::null());
-    let (_ui, mut url) = (Keeper::start(ui).expect("it starts"), String::new());
+    let _ui = Keeper::start(ui).expect("it starts");
+    let mut url = String::new();
     BufReader::new(reader).read_line(&mut url).expect("an address");
     let (base, secret) = url.trim().split_once("/ui/#t=").expect("a secret");
     let pause = format!("curl -fsS -X POST -H 'Origin: {base}' -u ui:{secret} {base}/v1/pause");
@@ -88,7 +91,9 @@ fn nginx_may_serve_the_api_below_a_path_with_and_without_tls() {
     let manual = include_str!("../../docs/dashboard.md");
     let example = manual.split("```nginx").nth(1).and_then(|rest| rest.split("```").next());
     let example = example.expect("one").replace("127.0.0.1:8080", &agent.address().to_string());
-    let (https, http, dir) = (free_address(), free_address(), site.path().display());
+    let https = free_address();
+    let http = free_address();
+    let dir = site.path().display();
     let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         .map(|name| format!("{name}_temp_path {dir}/temp;"))
         .concat();

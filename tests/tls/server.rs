@@ -18,7 +18,8 @@ const CURL: &str = "curl -sS -m 20 --cacert tls.crt -w ' status %{http_code}'";
 fn get(stream: &mut dyn Stream, path: &str) -> String {
     let head = format!("GET {path} HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer {TOKEN}\r\n\r\n");
     stream.write_all(head.as_bytes()).expect("it is open");
-    let (mut reader, mut head) = (BufReader::new(stream), String::new());
+    let mut reader = BufReader::new(stream);
+    let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         assert_ne!(reader.read_line(&mut head).expect("a response"), 0, "{head}");
     }
@@ -94,7 +95,8 @@ fn each_kind_of_key_and_a_long_chain_work() {
 fn a_client_certificate_is_a_gate_before_the_token() {
     let site = Site::new();
     let dir = site.path();
-    let (ca, other_ca) = (Certificate::new(dir, "ca", ""), Certificate::new(dir, "other", ""));
+    let ca = Certificate::new(dir, "ca", "");
+    let other_ca = Certificate::new(dir, "other", "");
     let ann = Certificate::new(dir, "ann", &ca.issues());
     Certificate::new(dir, "eve", &other_ca.issues());
     Certificate::new(dir, "self", "");
@@ -103,7 +105,8 @@ fn a_client_certificate_is_a_gate_before_the_token() {
     Certificate::made_at(-9 * DAY_S, dir, "old-self", "-days 2");
     site.check("cat ca.crt self.crt old-self.crt > clients.crt", 0, "");
     let agent = site.agent().flag("--trusted-ca-file", &site.file("clients.crt")).start();
-    let (at, token) = (agent.address(), format!("-H 'Authorization: Bearer {TOKEN}'"));
+    let at = agent.address();
+    let token = format!("-H 'Authorization: Bearer {TOKEN}'");
     site.check(&format!("chmod 644 tokens; {}", reload(&agent)), 1, "chmod 600");
     for (own, options, path, wanted) in [
         ("ann", &*token, "/v1/jobs", "[] status 200"),
@@ -148,7 +151,8 @@ fn a_client_certificate_is_a_gate_before_the_token() {
 fn large_bodies_and_followed_output_arrive_whole() {
     let site = Site::new();
     let agent = site.agent().start();
-    let (at, gate) = (agent.address(), site.file("gate"));
+    let at = agent.address();
+    let gate = site.file("gate");
     let waits = format!("echo first; until [ -e {gate} ]; do sleep 0.05; done; seq 900000");
     let job = json!({"name": "waits", "schedule": "@manually", "shell": true, "command": waits});
     site.write("jobs.json", &(" ".repeat(6 << 20) + &json!([job]).to_string()));
@@ -165,8 +169,8 @@ fn large_bodies_and_followed_output_arrive_whole() {
 
     let mut run = site.shell(&format!("{remote} exec bellwether run waits --follow"));
     let mut run = run.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
-    let (mut reader, mut output) =
-        (BufReader::new(run.stdout.take().expect("a pipe")), String::new());
+    let mut reader = BufReader::new(run.stdout.take().expect("a pipe"));
+    let mut output = String::new();
     reader.read_line(&mut output).expect("text");
     assert_eq!(output, "first\n");
     fs::write(gate, "").expect("room");

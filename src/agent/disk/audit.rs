@@ -87,8 +87,10 @@ impl AuditWriter {
         archive: Archive,
         waker: &Arc<Waker>,
     ) -> io::Result<Self> {
-        let ((work, work_in), (news_out, news)) = (unbounded(), unbounded());
-        let ((taken_out, taken), (wake, woken)) = (bounded(1), bounded(1));
+        let (work, work_in) = unbounded();
+        let (news_out, news) = unbounded();
+        let (taken_out, taken) = bounded(1);
+        let (wake, woken) = bounded(1);
         let is_idle = Arc::new(AtomicBool::new(false));
         let mut worker = Worker {
             dir,
@@ -258,7 +260,8 @@ fn open(dir: &Dir, store: StoreId) -> io::Result<FileStorage> {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         made => made.and_then(|()| dir.sync())?,
     }
-    let (audit, id) = (dir.open_dir(AUDIT)?, format!("{:016x}\n", store.0));
+    let audit = dir.open_dir(AUDIT)?;
+    let id = format!("{:016x}\n", store.0);
     let mut owner = Vec::new();
     match audit.file(OWNER, Access::Read) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {

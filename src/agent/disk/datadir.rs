@@ -277,7 +277,8 @@ pub(in crate::agent) fn read(
         Ok(())
     });
     part.wrong.map_or(Ok(()), Err)?;
-    let (mut replay, mut records) = (Replay::new(), Vec::new());
+    let mut replay = Replay::new();
+    let mut records = Vec::new();
     let (journal, report) = Journal::open(storage, settings, &mut |item| {
         records.extend(replay.take(item)?);
         Ok(())
@@ -298,7 +299,9 @@ pub(in crate::agent) fn read(
     }
     hard_file.store(storage, &hard).map_err(BootError::Write)?;
     for torn in report.torn.iter().chain(&runs_torn) {
-        let (bytes, place, kept) = (torn.bytes, &torn.file, &torn.kept_as);
+        let bytes = torn.bytes;
+        let place = &torn.file;
+        let kept = &torn.kept_as;
         let what = format!(
             "the last group of {place}, {bytes} bytes, was truncated by a crash and never \
              acknowledged; it is kept as {kept}"

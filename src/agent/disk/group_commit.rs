@@ -123,8 +123,10 @@ fn next_run(
     cuts: usize,
     records: usize,
 ) -> Option<(Option<Index>, Vec<BorrowedRecord<'_>>)> {
-    let (mut cut, mut run) = (None, Vec::new());
-    let (mut cuts_seen, mut records_seen) = (0, 0);
+    let mut cut = None;
+    let mut run = Vec::new();
+    let mut cuts_seen = 0;
+    let mut records_seen = 0;
     for batch in batches {
         if let Some(keep) = batch.cut {
             cuts_seen += 1;

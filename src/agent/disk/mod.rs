@@ -361,7 +361,8 @@ impl Thread {
         else {
             return Ok(());
         };
-        let (index, keep_before) = (*index, *keep_before);
+        let index = *index;
+        let keep_before = *keep_before;
         match audited.as_ref().map_or(Ok(true), |audited| audited.recv_timeout(AUDIT_PAUSE)) {
             Ok(true) => *audited = None,
             Err(error) if error.is_timeout() => return Ok(()),
@@ -496,7 +497,8 @@ mod tests {
         // More than the queue holds, so that the sender has to wait.
         let count = QUEUE_MAX as u64 + 100;
         for number in 0..count {
-            let (index, payload) = (Index(first + number), Vec::new());
+            let index = Index(first + number);
+            let payload = Vec::new();
             let record = RawRecord { index, epoch: Epoch(0), kind: 1, schema: 1, payload };
             let ticket = Ticket(number);
             disk.push(DiskTask::Commit(Batch {

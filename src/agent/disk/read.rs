@@ -57,7 +57,8 @@ pub(in crate::agent) fn spool(storage: &FileStorage, question: &OutputQuestion) 
     let OutputQuestion { run, offset, looks_around, .. } = *question;
     launcher::read_output(storage.top(), run, offset, looks_around).unwrap_or_else(|error| {
         warn!(run:%, why:% = error; "the output of a run cannot be read");
-        let (wanted, looked_around) = (offset, looks_around);
+        let wanted = offset;
+        let looked_around = looks_around;
         OutputPart { wanted, start: offset, looked_around, ..OutputPart::default() }
     })
 }
@@ -138,7 +139,9 @@ impl SnapshotParts {
         };
         // If the reader is not at the requested part, read the earlier parts again.
         loop {
-            let (mut chunks, mut bytes, mut is_last) = (Vec::new(), 0, false);
+            let mut chunks = Vec::new();
+            let mut bytes = 0;
+            let mut is_last = false;
             while bytes < PART_BYTES {
                 let Some(chunk) = reader.next_chunk(storage)? else {
                     is_last = true;

@@ -27,7 +27,8 @@ pub(in crate::agent) struct Room {
 impl Room {
     /// The free space on `disk`, with the ballast that an earlier start has left there.
     pub(in crate::agent) fn open(disk: &mut dyn Blocks, ballast_bytes: u64) -> Self {
-        let (mut has_ballast, mut may_make) = (false, ballast_bytes > 0);
+        let mut has_ballast = false;
+        let mut may_make = ballast_bytes > 0;
         match disk.reserved_bytes(BALLAST) {
             Ok(bytes) => {
                 has_ballast = bytes == ballast_bytes && may_make;

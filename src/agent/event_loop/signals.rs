@@ -46,7 +46,8 @@ impl Agent<'_> {
 
     fn say_state(&mut self) {
         let state = self.node.state();
-        let (jobs, open_runs) = (state.jobs_by_name().len(), state.open_runs().len());
+        let jobs = state.jobs_by_name().len();
+        let open_runs = state.open_runs().len();
         info!(epoch:% = state.epoch(), index:% = state.applied(), jobs, open_runs; "state");
     }
 }

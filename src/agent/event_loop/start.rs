@@ -162,7 +162,8 @@ fn disk_threads(
 
 /// The link to the launcher that serves `dir`.
 fn launcher_link(settings: &AgentSettings, dir: &Dir) -> io::Result<LauncherLink> {
-    let (path, env) = (settings.values.data_dir.clone(), settings.job_env.clone());
+    let path = settings.values.data_dir.clone();
+    let env = settings.job_env.clone();
     // The ballast is made again when two and a half times its size is free.
     let reserve_bytes = settings.values.ballast_bytes.saturating_mul(3);
     let spool = SpoolLimits { bytes: settings.values.spool_bytes, reserve_bytes };
@@ -195,6 +196,7 @@ fn connections(
     // An expired certificate must not keep the jobs from running.
     let tls = settings.tls.as_ref().map(|files| files.read(Reader::Myself)).transpose();
     let tls = tls.map_err(|why| StartupError { why, is_lasting: true })?.map(Rc::from);
-    let (users, hosts) = (LocalUsers::new(&settings.node_name, waker), settings.hosts.clone());
+    let users = LocalUsers::new(&settings.node_name, waker);
+    let hosts = settings.hosts.clone();
     Ok(Conns::new(http, max, ApiAccess { users, guests, tokens, hosts, tls }))
 }

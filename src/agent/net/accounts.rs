@@ -97,7 +97,8 @@ impl SocketAccounts {
     ) -> io::Result<Self> {
         let mut accounts = Vec::new();
         for (account, role) in roles.iter().cloned() {
-            let ((found, results), (again, requests)) = (bounded(1), bounded(1));
+            let (found, results) = bounded(1);
+            let (again, requests) = bounded(1);
             let latest = Err(format!("socket-role: the lookup of the {account} has not ended"));
             let waker = Arc::clone(waker);
             thread::Builder::new().name("account".into()).stack_size(STACK_BYTES).spawn(

@@ -61,7 +61,8 @@ impl LocalUsers {
     /// The users of the node with the name `node`. Each result of a lookup wakes `waker`.
     pub(in crate::agent) fn new(node: &str, waker: &Arc<Waker>) -> Self {
         let (names, lookups) = Default::default();
-        let ((sender, news), waker) = (bounded(2 * LOOKUPS_MAX), Arc::clone(waker));
+        let (sender, news) = bounded(2 * LOOKUPS_MAX);
+        let waker = Arc::clone(waker);
         Self { node: node.to_owned(), names, lookups, sender, news, waker, find: name_of }
     }
 
@@ -120,7 +121,9 @@ impl LocalUsers {
         if let Some(&is_awaited) = self.lookups.get(&uid) {
             return is_awaited;
         }
-        let (news, waker, find) = (self.sender.clone(), Arc::clone(&self.waker), self.find);
+        let news = self.sender.clone();
+        let waker = Arc::clone(&self.waker);
+        let find = self.find;
         let tell = move |what| {
             // The agent may have stopped.
             let _ = news.send((uid, what));

@@ -454,11 +454,13 @@ mod tests {
     impl Port {
         /// A port that has accepted so many clients.
         fn with<const COUNT: usize>(has_tls: bool) -> (Self, [TcpStream; COUNT]) {
-            let (poll, now) = (mio::Poll::new().unwrap(), crate::sys::clock::now());
+            let poll = mio::Poll::new().unwrap();
+            let now = crate::sys::clock::now();
             let waker = Arc::new(mio::Waker::new(poll.registry(), Token(0)).unwrap());
             let (guests, hosts) = Default::default();
             // With tokens, no connection waits for the name of its user.
-            let (users, tokens) = (LocalUsers::new("n", &waker), Some(api::TokenCheck::default()));
+            let users = LocalUsers::new("n", &waker);
+            let tokens = Some(api::TokenCheck::default());
             let access = ApiAccess { users, guests, tokens, hosts, tls: None };
             let mut conns = Conns::new(ListenerSettings::default(), COUNT, access);
             if has_tls {

@@ -102,7 +102,8 @@ impl LauncherLink {
         job_env: Vec<(String, String)>,
         spool: SpoolLimits,
     ) -> Self {
-        let (connecting, starting) = (Backoff::default(), Backoff::default());
+        let connecting = Backoff::default();
+        let starting = Backoff::default();
         Self {
             dir,
             path,
@@ -411,7 +412,8 @@ mod tests {
         let (mut link, dir, _temp) = link();
         let listener = unix_socket::bind(&dir, "launcher.sock").unwrap();
         let poll = Poll::new().unwrap();
-        let (mut now, mut asked) = (at(0), 0);
+        let mut now = at(0);
+        let mut asked = 0;
         while now < at(10_000) && asked < 1_000 {
             link.tend(poll.registry(), now);
             if link.connection.is_some() {
@@ -489,7 +491,8 @@ mod tests {
     fn launchers_that_end_at_once_are_started_again_after_a_pause() {
         let (mut link, _dir, _temp) = link();
         let poll = Poll::new().unwrap();
-        let (mut now, mut started) = (at(0), 0);
+        let mut now = at(0);
+        let mut started = 0;
         while now < at(10_000) && started < 100 {
             // The program is this test's, which knows no such argument and ends.
             link.tend(poll.registry(), now);

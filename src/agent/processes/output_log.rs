@@ -62,7 +62,8 @@ impl Publisher {
         now: Now,
     ) {
         let lines = self.admit(lines, now.mono);
-        let (job, execution) = (run.job.as_str(), run.execution.as_str());
+        let job = run.job.as_str();
+        let execution = run.execution.as_str();
         for line in lines.iter().filter(|_| run.to_log) {
             info!(target: OUTPUT, job = job, run = execution, line = line.as_str(); "output");
         }
@@ -140,7 +141,8 @@ fn connect(path: &Path) -> io::Result<UnixDatagram> {
 fn syslog_start(local: &str) -> String {
     let part = |range: std::ops::Range<usize>| local.get(range).unwrap_or_default();
     let month = part(5..7).parse().ok().and_then(|month: usize| MONTHS.get(month.checked_sub(1)?));
-    let (day, process) = (part(8..10).trim_start_matches('0'), std::process::id());
+    let day = part(8..10).trim_start_matches('0');
+    let process = std::process::id();
     let month = month.copied().unwrap_or_default();
     format!("<{PRIORITY}>{month} {day:>2} {} bellwether[{process}]: ", part(11..19))
 }
@@ -156,7 +158,8 @@ mod tests {
     use super::*;
 
     fn run() -> LoggedRun {
-        let (job, execution) = ("backup".into(), "17-web1-1".into());
+        let job = "backup".into();
+        let execution = "17-web1-1".into();
         LoggedRun { job, execution, to_log: false, to_syslog: true }
     }
 

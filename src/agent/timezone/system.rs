@@ -174,7 +174,8 @@ mod tests {
     #[track_caller]
     fn check(says: Says<'_>, zones: &FileZones, expected: Result<&str, &str>) {
         let etc = tempfile::tempdir().unwrap();
-        let (localtime, timezone) = (etc.path().join("localtime"), etc.path().join("timezone"));
+        let localtime = etc.path().join("localtime");
+        let timezone = etc.path().join("timezone");
         let files = SystemFiles { zones, localtime, timezone };
         let found = match says {
             Says::Variable(value) => files.of_variable(value),

@@ -125,7 +125,8 @@ impl ApiToken {
     /// in neither.
     pub fn parse_file(text: &str) -> (Vec<Self>, Vec<TokenFileError>) {
         let mut lines = BTreeMap::new();
-        let (mut tokens, mut errors) = (Vec::<Self>::new(), Vec::new());
+        let mut tokens = Vec::<Self>::new();
+        let mut errors = Vec::new();
         for (line, text) in (1..).zip(text.lines()) {
             let text = text.split('#').next().unwrap_or_default();
             if text.trim().is_empty() {

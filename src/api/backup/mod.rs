@@ -124,7 +124,8 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
         return Err(ApiError::new(ErrorCode::UnsupportedMediaType, sentence));
     }
     let plan = RestorePlan::of(call)?;
-    let (replace, partial) = (call.has(&REPLACE), call.has(&PARTIAL));
+    let replace = call.has(&REPLACE);
+    let partial = call.has(&PARTIAL);
     Ok(ApiAction::Restore(Box::new(Restore {
         reader: ObjectReader::new(is("multipart/").then_some(kind)),
         is_begun: false,
@@ -446,7 +447,8 @@ impl Restore {
         id: u64,
         mut object: Map<String, Value>,
     ) -> Result<RestorePart, ApiError> {
-        let (kept, editor) = (Kept::take(&mut object)?, self.plan.editor.clone());
+        let kept = Kept::take(&mut object)?;
+        let editor = self.plan.editor.clone();
         if !editor.is_admin && kept != Kept::default() {
             let detail = "the run counts and times of a backup need the role admin";
             return Err(ApiError::new(ErrorCode::Forbidden, detail));
@@ -483,7 +485,8 @@ impl Restore {
         let more = repaired.into_iter().chain(launcher_warning(view, job.spec()));
         let more = more.chain(super::jobs::recipients::notify_warnings(view, job.spec()));
         self.warn(&put, more.chain(job.warnings).collect());
-        let (created, updated) = (kept.created_at, kept.updated_at);
+        let created = kept.created_at;
+        let updated = kept.updated_at;
         Ok(RestorePart { restore: id, put, counts: kept.counts, created, updated })
     }
 

@@ -87,8 +87,11 @@ pub(super) struct RestorePlan {
 impl RestorePlan {
     /// Reads what the query wants.
     pub(in crate::api) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
-        let (replace, partial, prune) = (call.has(&REPLACE), call.has(&PARTIAL), call.has(&PRUNE));
-        let (set, adopt) = (call.text(&SET), call.has(&ADOPT));
+        let replace = call.has(&REPLACE);
+        let partial = call.has(&PARTIAL);
+        let prune = call.has(&PRUNE);
+        let set = call.text(&SET);
+        let adopt = call.has(&ADOPT);
         let refused = [
             (
                 replace && partial,

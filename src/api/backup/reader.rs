@@ -329,7 +329,8 @@ mod tests {
     /// or the error.
     fn read(kind: Option<&str>, text: &[u8], cuts: &[usize]) -> Vec<String> {
         let mut reader = ObjectReader::new(kind);
-        let (mut found, mut at) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut at = 0;
         loop {
             match reader.next() {
                 Ok(ReadStep::NeedsMore) => {
@@ -561,7 +562,8 @@ mod tests {
         let text = format!("[{{\"a\":\"{}\"}}]", "x".repeat(OBJECT_MAX_BYTES - 100));
         let all: Vec<usize> = (0..text.len()).collect();
         let mut tries = 0;
-        let (mut reader, mut wanted) = (ObjectReader::new(None), 0);
+        let mut reader = ObjectReader::new(None);
+        let mut wanted = 0;
         for at in all {
             reader.feed(&text.as_bytes()[at..=at], at + 1 == text.len());
             let step = reader.next().unwrap();

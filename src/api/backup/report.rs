@@ -59,7 +59,8 @@ impl RestoreResults {
         };
         let Some((name, id, result)) = next else {
             let error = self.left_out.next()?;
-            let (name, error) = (error.job.map(Into::into), Some(error.message.into()));
+            let name = error.job.map(Into::into);
+            let error = Some(error.message.into());
             let result = RestoreResult::LeftOut.into();
             RestoredJob { name, result, error, ..RestoredJob::default() }.write_json(out);
             return Some(());

@@ -80,7 +80,8 @@ impl SetMembers {
     ) -> Result<Pruned, ApiError> {
         let mut jobs: Vec<&Job> =
             self.missing.iter().filter_map(|id| view.state.job(*id)).collect();
-        let (count, all) = (self.missing_count, self.all);
+        let count = self.missing_count;
+        let all = self.all;
         if count > PRUNED_MAX {
             return Err(conflict(&format!(
                 "{count} jobs would be deleted, and one restore deletes at most {PRUNED_MAX}; \

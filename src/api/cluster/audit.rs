@@ -27,7 +27,9 @@ const SHOWN_MAX: usize = 1_000;
 pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
     call.refuse_unknown_keys()?;
     let page = Page::of(call, true)?;
-    let (who, subject, action) = (call.text(&WHO), subject(call)?, call.word(&ACTION)?);
+    let who = call.text(&WHO);
+    let subject = subject(call)?;
+    let action = call.word(&ACTION)?;
     let is_wanted = |entry: &&AuditEntry| {
         let is_by = |actor: Actor<'_>, who| actor.who == who || actor.user == who;
         who.is_none_or(|who| is_by(Actor::of(&entry.actor), who))

@@ -88,7 +88,8 @@ impl ApiView<'_> {
 
     /// Whether `node` responds, as far as this node knows.
     pub(super) fn responds(&self, node: NodeId) -> bool {
-        let (voters, now) = (&self.state.servers().voters, self.now.mono);
+        let voters = &self.state.servers().voters;
+        let now = self.now.mono;
         let asks_voters =
             self.leads.is_some() || self.leader.is_none() && voters.contains(&self.me);
         let is_live = self.live.contains(&node) || self.uptime < HEARD_WITHIN;

@@ -40,7 +40,9 @@ const PROTOCOL_MIN: u16 = 1;
 const NAMESAKES_SHOWN_MAX: usize = 16;
 
 pub(super) fn status(call: &Call<'_>) -> Handled {
-    let (view, role, pretty) = (call.view, call.peer.role, call.wants_pretty());
+    let view = call.view;
+    let role = call.peer.role;
+    let pretty = call.wants_pretty();
     if !view.scope.is_limited() {
         return Ok(ApiAction::Now(call.json(200, node_status(view, role).to_json())));
     }
@@ -111,7 +113,8 @@ fn server_names<'a>(view: &ApiView<'a>) -> Vec<&'a str> {
 
 /// Lists the nodes. With `?cluster`, any server answers like the leader.
 pub(super) fn members(call: &Call<'_>) -> Handled {
-    let (leads, has_leader) = (call.view.leads.is_some(), call.view.leader.is_some());
+    let leads = call.view.leads.is_some();
+    let has_leader = call.view.leader.is_some();
     if call.has(&CLUSTER) && !leads && has_leader {
         return Ok(ApiAction::Forward);
     }
@@ -178,7 +181,8 @@ pub(super) fn health(call: &Call<'_>) -> Handled {
 pub(super) fn ready(call: &Call<'_>) -> Handled {
     // `Host` is not checked here, so without a token the caller may be a foreign web page.
     let role = call.peer.role.filter(|_| call.peer.origin != CallerOrigin::Network);
-    let (view, role) = (call.view, role.filter(|_| !call.peer.scope.is_limited()));
+    let view = call.view;
+    let role = role.filter(|_| !call.peer.scope.is_limited());
     // A server that the leader rejects gets no journal, so waiting does not end its start.
     let is_cause = |code: &&str| *code != STARTING || view.host.rejection().is_none();
     let mut readiness = Readiness {
@@ -266,7 +270,8 @@ fn array(view: &ApiView<'_>, members: Vec<&Member>) -> Vec<u8> {
 
 /// A node as the API shows it.
 pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types::Member<'a> {
-    let ((address, port), status) = (address(view, member), status_of(view, member));
+    let (address, port) = address(view, member);
+    let status = status_of(view, member);
     let leads = view.leader.is_some_and(|(id, _)| id == member.id);
     let role = match (leads, member.server) {
         (true, _) => MemberRole::Leader,

@@ -150,7 +150,8 @@ pub(in crate::api) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
 /// Pauses the cluster: jobs have no due times from this moment on. For a cluster that is already
 /// paused, this changes only the end of the pause, and its note if the request has one.
 pub(in crate::api) fn pause(call: &Call<'_>) -> Handled {
-    let (mut keys, paused) = (optional_object(call)?, call.view.state.paused());
+    let mut keys = optional_object(call)?;
+    let paused = call.view.state.paused();
     let until = expiry::take_end(call, &mut keys)?;
     let note = take_note(&mut keys)?.or(paused.map(|it| it.note.clone())).unwrap_or_default();
     if paused.is_some_and(|paused| paused.note == note && paused.until == until) {
@@ -203,7 +204,9 @@ fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
 /// The execution that the path names, with its job. It is a run that may still be alive, even if
 /// its job is deleted, or an execution in the history of the job.
 fn execution<'a>(call: &Call<'a>) -> Result<(&'a Job, Execution), ApiError> {
-    let (view, name, id) = (call.view, call.segment(0), call.segment(1));
+    let view = call.view;
+    let name = call.segment(0);
+    let id = call.segment(1);
     let is_meant = |&(run, of): &(RunId, JobId)| {
         let job = view.job_or_deleted(of);
         job.is_some_and(|job| &*job.name == name) && execution_id(view.state, run) == id
@@ -251,7 +254,8 @@ fn check_gone(
     if silent >= GONE_AFTER {
         return Ok(());
     }
-    let (silent, least) = (silent.as_secs(), GONE_AFTER.as_secs());
+    let silent = silent.as_secs();
+    let least = GONE_AFTER.as_secs();
     let why = if leads.sessions.age(view.now.mono).as_secs() == silent {
         format!("the leader took over only {silent} s ago, and {name} may still connect to it")
     } else {

@@ -27,7 +27,8 @@ pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
 /// Adds the nodes in `add` to the wanted voters and removes those in `remove`.
 pub(in crate::api) fn change(call: &Call<'_>) -> Handled {
     let mut body = body(call)?;
-    let (add, remove) = (names(&mut body, ADD)?, names(&mut body, REMOVE)?);
+    let add = names(&mut body, ADD)?;
+    let remove = names(&mut body, REMOVE)?;
     if add.is_empty() && remove.is_empty() {
         return Err(malformed("name nodes in \"add\" or \"remove\""));
     }
@@ -42,7 +43,8 @@ pub(in crate::api) fn remove(call: &Call<'_>) -> Handled {
 
 /// Replaces the voter `old` by the server `new`, which may have taken over its name.
 pub(in crate::api) fn replace(call: &Call<'_>) -> Handled {
-    let (view, mut body) = (call.view, body(call)?);
+    let view = call.view;
+    let mut body = body(call)?;
     let (Some(name), Some(new)) = (name(&mut body, OLD)?, name(&mut body, NEW)?) else {
         return Err(malformed(
             "name the voter to replace in \"old\" and its replacement in \"new\"",

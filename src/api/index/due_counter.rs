@@ -77,7 +77,8 @@ impl DueCounter {
     ) -> Result<Option<Counts>, TooMuchWork> {
         budget.spend(1);
         let Some(times) = view.scheduler.due_times(job) else { return Ok(Some(Counts::default())) };
-        let (version, after) = ((job.id, job.version), self.after.max(job.decided_until));
+        let version = (job.id, job.version);
+        let after = self.after.max(job.decided_until);
         if let Some(counts) = self.shared.get(&(Rc::clone(&job.timing), after)) {
             budget.scan_entries(counts.len());
             return Ok(Some(Rc::clone(counts)));

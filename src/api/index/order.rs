@@ -65,7 +65,8 @@ impl Order {
 
     /// The jobs at these positions, as far as they exist.
     pub(in crate::api) fn snapshot(&self, positions: Range<usize>) -> Snapshot {
-        let (mut parts, mut first) = (VecDeque::new(), 0);
+        let mut parts = VecDeque::new();
+        let mut first = 0;
         for chunk in &self.chunks {
             let within = |position: usize| position.saturating_sub(first).min(chunk.len());
             let range = within(positions.start)..within(positions.end);
@@ -125,7 +126,8 @@ impl Order {
         let key = (rank.number, &*rank.text, id);
         let number = self.chunks[1..].partition_point(|chunk| chunk.key(0) <= key);
         let chunk = &self.chunks[number];
-        let (mut low, mut high) = (0, chunk.len());
+        let mut low = 0;
+        let mut high = chunk.len();
         while low < high {
             let middle = low.midpoint(high);
             if chunk.key(middle) < key { low = middle + 1 } else { high = middle }
@@ -212,7 +214,9 @@ mod tests {
 
     #[test]
     fn an_order_agrees_with_a_sorted_set_and_its_snapshots_never_change() {
-        let (mut order, mut model, mut rng) = (Order::default(), BTreeSet::new(), Rng::new(7));
+        let mut order = Order::default();
+        let mut model = BTreeSet::new();
+        let mut rng = Rng::new(7);
         let mut snapshots = Vec::new();
         // Each pass visits all jobs in another order, and adds or removes them.
         let passes = [1, 1_237, 2_999, 7].map(|stride| (0..3_000).map(move |n| n * stride % 3_000));

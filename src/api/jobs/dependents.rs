@@ -59,7 +59,8 @@ impl ParentObject {
         budget.spend(BATCH);
         out.append(&mut self.head);
         if !self.cursor.is_done() {
-            let (parent, cursor) = (&self.parent, &mut self.cursor);
+            let parent = &self.parent;
+            let cursor = &mut self.cursor;
             let next = |_| cursor.next_in(|from| view.state.children_from(parent, from).next());
             let children = (0..BATCH).map_while(next).filter(|job| view.scope.contains(job));
             let mut names: Vec<&str> = children.map(|job| &*job.name).collect();

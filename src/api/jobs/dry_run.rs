@@ -51,7 +51,8 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
                         render::has_node(view, tags)
                     });
                     // The history is cleared.
-                    let (counts, before) = (Counts::default(), RunTotals::default());
+                    let counts = Counts::default();
+                    let before = RunTotals::default();
                     let RunTotals { recent, failures_in_a_row, .. } = before;
                     let hot = RunTotals { counts, recent, failures_in_a_row, ..hot };
                     render::rendered(&job.spec, &hot, style)
@@ -66,7 +67,8 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
 
 /// The job object if `put` were stored. Its version is that of the stored job, and 0 for a new one.
 fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>, style: JobStyle) -> Vec<u8> {
-    let (stored, now) = (view.state.job_named(&put.name), view.now.wall);
+    let stored = view.state.job_named(&put.name);
+    let now = view.now.wall;
     let has_node = |tags: &[u8]| render::has_node(view, tags);
     let definition = (&*put.spec, &*put.timing.timezone);
     let lasting = render::lasting(view, definition, &has_node);
@@ -85,7 +87,8 @@ fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>, style: JobSty
 
 /// The next due time of the job if `put` were stored.
 pub(in crate::api) fn next_of(view: &ApiView<'_>, put: &JobPut) -> Option<Second> {
-    let (stored, now) = (view.state.job_named(&put.name), view.now.wall.second());
+    let stored = view.state.job_named(&put.name);
+    let now = view.now.wall.second();
     let anchor = put.anchor.or(stored.map(|job| job.anchor)).unwrap_or(now);
     let mark = put.mark.or(stored.map(|job| job.decided_until)).unwrap_or(now);
     let spec = Spec::from_bytes(&put.spec).ok().filter(|spec| spec.parent_job.is_empty())?;

@@ -282,7 +282,9 @@ fn same_times(old: &Spec, new: &Spec) -> bool {
 /// Refuses a job whose parent job does not exist, runs after this job or is ephemeral, and an
 /// ephemeral job that is a parent job.
 fn check_parent(call: &Call<'_>, spec: &Spec) -> Result<(), ApiError> {
-    let (view, name, parent) = (call.view, &*spec.name, &*spec.parent_job);
+    let view = call.view;
+    let name = &*spec.name;
+    let parent = &*spec.parent_job;
     if parent.is_empty() && !spec.ephemeral {
         return Ok(());
     }

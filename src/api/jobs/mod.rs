@@ -49,10 +49,13 @@ const NAMES_AT_ONCE: usize = 4_096;
 
 /// Lists the jobs that match the filters of the query.
 pub(super) fn list(call: &Call<'_>) -> Handled {
-    let (page, query) = (Page::of(call, false)?, JobQuery::of(call)?);
+    let page = Page::of(call, false)?;
+    let query = JobQuery::of(call)?;
     let fields = Fields::of(call, known_keys().chain(render::NAMED_KEYS))?;
-    let (style, responder) = (call.job_style(), Responder::of(call));
-    let (mut by_name, mut found) = (PageByName::default(), None);
+    let style = call.job_style();
+    let responder = Responder::of(call);
+    let mut by_name = PageByName::default();
+    let mut found = None;
     Ok(search::start(call.view, move |view, budget| {
         let (jobs, total, print) = once(&mut found, || {
             let (jobs, total) = if query == JobQuery::default() && !view.scope.is_limited() {
@@ -72,7 +75,9 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
 
 /// Shows a job, or only the keys that the query names.
 pub(super) fn show(call: &Call<'_>) -> Handled {
-    let (view, job, style) = (call.view, call.job()?, call.job_style());
+    let view = call.view;
+    let job = call.job()?;
+    let style = call.job_style();
     let fields = Fields::of(call, known_keys().chain(render::NAMED_KEYS).chain([FILE]))?;
     let hot = render::hot_to_read(view, job, &|tags| render::has_node(view, tags));
     let hot = RunTotals { undelivered: render::undelivered_about(view, job), ..hot };

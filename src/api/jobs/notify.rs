@@ -50,6 +50,7 @@ impl NotificationTest {
 
 /// Sends a test to everybody who is told about a job.
 pub(in crate::api) fn test(call: &Call<'_>) -> Handled {
-    let (job, pretty) = (call.job()?.id, call.wants_pretty());
+    let job = call.job()?.id;
+    let pretty = call.wants_pretty();
     Ok(ApiAction::TestNotifications(NotificationTest { job, sends: true, pretty }))
 }

@@ -103,10 +103,13 @@ fn explained(
 ) -> Handled {
     let now = call.view.now.wall.second();
     let Explanation { sentence, warnings, .. } = cron::explain(expression, zone, now);
-    let (first, times) = (times.first().copied(), shown_times(times, zone));
-    let (text, warnings) = (sentence.into(), JsonStr::all(warnings));
+    let first = times.first().copied();
+    let times = shown_times(times, zone);
+    let text = sentence.into();
+    let warnings = JsonStr::all(warnings);
     let mut preview = SchedulePreview { times, text, warnings, same_second: None };
-    let (name, wants_pretty) = (name.to_owned(), call.wants_pretty());
+    let name = name.to_owned();
+    let wants_pretty = call.wants_pretty();
     Ok(search::start(call.view, move |view, _| {
         // The count is that of all jobs.
         if let Some(at) = first.filter(|_| !view.scope.is_limited()) {

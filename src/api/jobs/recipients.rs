@@ -34,7 +34,8 @@ impl DeliveryTools<'_> {
                 }
             };
             (self.is_missing)(&program).then(|| {
-                let (to, program) = (quoted(&recipient.label()), quoted(&program));
+                let to = quoted(&recipient.label());
+                let program = quoted(&program);
                 format!("notify: nothing reaches {to}, because {node} has no {program}{remedy}")
             })
         };
@@ -68,7 +69,8 @@ pub(super) fn undelivered_to(
     to: RecipientId,
     job: Option<JobId>,
 ) -> Option<UndeliveredNotification> {
-    let (state, now) = (view.state, view.now.wall);
+    let state = view.state;
+    let now = view.now.wall;
     let is_visible = |subject| !view.scope.is_limited() || view.job(subject).is_some();
     let is_wanted = |subject| job.is_none_or(|job| job == subject) && is_visible(subject);
     let shown = |subject, since, ends_alert| {

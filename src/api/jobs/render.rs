@@ -84,7 +84,8 @@ pub(in crate::api) fn add_named(
 fn schedule_words(view: &ApiView<'_>, job: &Job) -> Option<String> {
     let [schedule] = peek(&job.spec, ["schedule"]);
     let schedule: String = serde_json::from_slice(schedule).unwrap_or_default();
-    let (zone, expression) = (view.zones.zone(&job.timing.timezone)?, cron::parse(&schedule).ok()?);
+    let zone = view.zones.zone(&job.timing.timezone)?;
+    let expression = cron::parse(&schedule).ok()?;
     let own = expression.zone.as_deref().and_then(|name| view.zones.zone(name));
     Some(cron::in_words(&expression, &own.unwrap_or(zone)))
 }

@@ -14,7 +14,8 @@ use crate::store::{Job, Operation, Silence};
 /// Silences a job. A silence that has not ended gets the new end, and keeps its note unless the
 /// request has one.
 pub(in crate::api) fn begin(call: &Call<'_>) -> Handled {
-    let (job, now) = (call.job()?, call.view.now.wall);
+    let job = call.job()?;
+    let now = call.view.now.wall;
     let id = call.editor().change(call.view, job)?.into_inner();
     check_version(call, Some(job))?;
     let mut keys = known_body(call, &SILENCE_KEYS)?;
@@ -44,13 +45,15 @@ pub(in crate::api) fn end(call: &Call<'_>) -> Handled {
 }
 
 fn change(call: &Call<'_>, job: &Job, operation: Operation, after: Option<&Silence>) -> ApiAction {
-    let (lock, response) = (ChangeLock::Job(job.name.to_string()), shown(call, job, after));
+    let lock = ChangeLock::Job(job.name.to_string());
+    let response = shown(call, job, after);
     call.change(lock, Change::Operation(operation), OnApplied::Fixed(response))
 }
 
 /// The response with `job`, if it had this silence.
 fn shown(call: &Call<'_>, job: &Job, silence: Option<&Silence>) -> Response {
-    let (view, style) = (call.view, call.job_style());
+    let view = call.view;
+    let style = call.job_style();
     let totals = render::hot(view, job, Vec::new(), &|tags| render::has_node(view, tags));
     let totals = RunTotals { silence: silence.map(render::silence), ..totals };
     Response::json(200, render::rendered(&style.definition(job), &totals, style))

@@ -57,7 +57,8 @@ pub(in crate::api) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError>
     if time > WAIT_MAX {
         return Err(bad_query("wait must be at most 1h"));
     }
-    let (job, scope) = (call.segment(0).to_owned(), call.peer.scope.clone());
+    let job = call.segment(0).to_owned();
+    let scope = call.peer.scope.clone();
     Ok(Some(RunWait { job, time, pretty: call.wants_pretty(), scope }))
 }
 
@@ -164,7 +165,8 @@ fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun<'_>>) -> Result<Cla
         };
         return Err(ApiError::new(ErrorCode::Overlap, sentence));
     }
-    let (due, clock_era) = (rerun.map(|rerun| rerun.due), view.state.clock_era());
+    let due = rerun.map(|rerun| rerun.due);
+    let clock_era = view.state.clock_era();
     Ok(Claim { job: job.id, version: job.version, due, clock_era, trigger, targets, parent: None })
 }
 

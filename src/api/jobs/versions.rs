@@ -34,7 +34,8 @@ enum Step<'a> {
 
 /// Lists the versions, newest first.
 pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
-    let (page, steps) = (Page::of(call, true)?, history(call)?);
+    let page = Page::of(call, true)?;
+    let steps = history(call)?;
     let mut order: Vec<usize> = (0..steps.len()).collect();
     if page.descending {
         order.reverse();
@@ -48,8 +49,10 @@ pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
 
 /// Stores an earlier version as a new one. An existing job stays enabled or disabled as it is.
 pub(in crate::api) fn rollback(call: &Call<'_>) -> Handled {
-    let (view, name) = (call.view, call.segment(0));
-    let (wanted, steps) = (wanted_version(call)?, history(call)?);
+    let view = call.view;
+    let name = call.segment(0);
+    let wanted = wanted_version(call)?;
+    let steps = history(call)?;
     let stored = view.job_named(name);
     check_version(call, stored)?;
     let old = stored.and_then(|job| stored_spec(job).ok());
@@ -78,7 +81,8 @@ pub(in crate::api) fn clear(call: &Call<'_>) -> Handled {
         object(&[Step::Stored(version)], current, call.job_style())
     });
     let response = call.json(200, Vec::from_iter(left).to_json());
-    let (lock, change) = (ChangeLock::Job(call.segment(0).into()), Operation::ClearVersions(jobs));
+    let lock = ChangeLock::Job(call.segment(0).into());
+    let change = Operation::ClearVersions(jobs);
     Ok(call.change(lock, Change::Operation(change), OnApplied::Fixed(response)))
 }
 

@@ -156,7 +156,8 @@ impl WhyQuestion<'_> {
     /// Says that a failed node blocks the job, if the question is about the present or about a time
     /// that the blockage explains.
     fn add_blockage(&self, explained: &mut Explained, is_latest: bool) {
-        let (view, job) = (self.view, self.view.state.job(self.job.id));
+        let view = self.view;
+        let job = self.view.state.job(self.job.id);
         let blockage = job.and_then(|job| view.blockage(job, &|id| view.has_failed(id)));
         let Some(Blockage { since, reason, advice, .. }) = blockage else { return };
         let is_effect = matches!(explained.slug, "overlap" | "parent" | "waiting" | "running");
@@ -230,10 +231,12 @@ impl WhyQuestion<'_> {
 
     /// When the job was due at the time of the question; `None` if that is no longer known.
     fn in_force(&self) -> Option<InForce<'_>> {
-        let (job, revisions) = (self.job, self.job.revisions());
+        let job = self.job;
+        let revisions = self.job.revisions();
         let at = revisions.iter().position(|revision| self.from <= revision.until.second());
         let Some(at) = at else {
-            let (timing, disabled) = (&*job.timing, job.facts.disabled);
+            let timing = &*job.timing;
+            let disabled = job.facts.disabled;
             // Changes that are older than the audit trail may have left no revision.
             let trail = self.view.state.audit().next().map(|entry| entry.wall.second());
             let is_known = !revisions.is_empty()
@@ -295,7 +298,8 @@ impl WhyQuestion<'_> {
             self.from > paused.since && paused.until.is_none_or(|until| self.from < until)
         };
         if let Some(paused) = self.view.state.paused().filter(covers) {
-            let (since, note) = (self.show(paused.since), with(&paused.note));
+            let since = self.show(paused.since);
+            let note = with(&paused.note);
             let mut text = format!("The cluster is paused since {since}{note}.");
             if !paused.author.is_empty() {
                 text += &format!(" It was paused by {}.", paused.author);
@@ -309,9 +313,12 @@ impl WhyQuestion<'_> {
         }
         self.view.state.interruptions().rev().find_map(|one| {
             let InterruptionCause::Pause(note) = &one.cause else { return None };
-            let (since, until) = (one.from.second(), one.until.second());
+            let since = one.from.second();
+            let until = one.until.second();
             (since < self.from && self.from <= until).then(|| {
-                let (from, to, note) = (self.show(since), self.show(until), with(note));
+                let from = self.show(since);
+                let to = self.show(until);
+                let note = with(note);
                 let text = format!("The cluster was paused from {from} to {to}{note}.");
                 Explained::new("paused", text)
             })
@@ -363,7 +370,8 @@ impl WhyQuestion<'_> {
         let current = moment::schedule(self.view, &self.job.timing);
         let is_due_now = current.is_some_and(|(now, zone)| self.due_by(&now, &zone).is_some());
         if let Some(change) = valid.ended.filter(|_| is_due_now) {
-            let (old, at) = (&valid.timing.schedule, self.show(change.until.second()));
+            let old = &valid.timing.schedule;
+            let at = self.show(change.until.second());
             let text = format!(
                 "At that time the schedule was \"{old}\"; {} changed it at {at}.",
                 change.actor

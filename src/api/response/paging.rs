@@ -94,7 +94,8 @@ impl Page {
 
 /// The values of `_start` and `_end`.
 fn range(call: &Call<'_>) -> Result<(usize, Option<usize>), ApiError> {
-    let (start, end) = (call.number(&START)?.unwrap_or(0), call.number(&END)?);
+    let start = call.number(&START)?.unwrap_or(0);
+    let end = call.number(&END)?;
     if end.is_some_and(|end| end < start) {
         Err(END.invalid("must not be less than _start"))
     } else {
@@ -199,7 +200,8 @@ impl JobQuery {
         let count = |count| i64::try_from(count).unwrap_or(Rank::LAST - 1);
         // Two texts may differ only in their case.
         let lower = |text: &str| format!("{}\0{}", text.to_lowercase(), job.name).into();
-        let (name, counts) = (|| Rc::clone(&job.name), job.counts());
+        let name = || Rc::clone(&job.name);
+        let counts = job.counts();
         let (number, text) = match self.sort {
             _ if !self.takes(job) => return None,
             None => (0, name()),

@@ -72,7 +72,8 @@ impl Search {
         &mut self,
         view: &ApiView<'_>,
     ) -> Option<(Response, Option<Box<ResponseStream>>)> {
-        let (view, mut budget) = (&view.within(&self.scope), Budget::step());
+        let view = &view.within(&self.scope);
+        let mut budget = Budget::step();
         self.need = loop {
             match (self.task)(view, &mut budget) {
                 Ok(Outcome::Response(response)) => return Some((response, None)),

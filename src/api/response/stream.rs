@@ -181,7 +181,8 @@ impl ResponseStream {
                 self.parent.take_if(|parent| parent.write(view, &mut budget, &mut piece));
                 continue;
             }
-            let (wanted, known_before) = (self.wanted(view), known.borrow().len());
+            let wanted = self.wanted(view);
+            let known_before = known.borrow().len();
             progress = if wanted.is_empty() {
                 self.next(view, &has_node, &mut budget, &mut piece)
             } else {

@@ -253,8 +253,11 @@ impl<'a> Call<'a> {
         change: Change,
         then: OnApplied,
     ) -> ApiAction {
-        let (record, actor) = (change.into(), self.peer.who.clone());
-        let (settle, instead, key) = (None, None, None);
+        let record = change.into();
+        let actor = self.peer.who.clone();
+        let settle = None;
+        let instead = None;
+        let key = None;
         ApiAction::Change(Box::new(ChangeRequest {
             lock,
             settle,

@@ -287,7 +287,8 @@ pub(in crate::api) const ACTIONS: [&str; 22] = [
 
 /// `all`, followed by the names of the states.
 const fn all_and_states() -> [&'static str; ExecutionState::WORDS.len() + 1] {
-    let (mut all, mut at) = (["all"; ExecutionState::WORDS.len() + 1], 0);
+    let mut all = ["all"; ExecutionState::WORDS.len() + 1];
+    let mut at = 0;
     while at < ExecutionState::WORDS.len() {
         all[at + 1] = ExecutionState::WORDS[at].1;
         at += 1;

@@ -84,7 +84,8 @@ impl NewestRuns {
     /// Adds the wanted runs of a job, except those after `newest`, which came during the search.
     fn read_job(&mut self, view: &ApiView<'_>, id: JobId, newest: i64, budget: &mut Budget) {
         let Some(job) = view.job_or_deleted(id) else { return };
-        let (mut follows, is_hidden) = (self.wanted.follows(view), self.wanted.hides(job));
+        let mut follows = self.wanted.follows(view);
+        let is_hidden = self.wanted.hides(job);
         for shown in newest_first(job) {
             budget.scan_entries(1);
             let group = group(&shown);

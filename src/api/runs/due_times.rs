@@ -93,7 +93,8 @@ fn skipped<'a>(
     skip: &'a Skip,
     range: &RangeInclusive<Second>,
 ) -> Box<dyn Iterator<Item = Second> + 'a> {
-    let (from, to) = (skip.first.max(*range.start()), skip.until.min(*range.end()));
+    let from = skip.first.max(*range.start());
+    let to = skip.until.min(*range.end());
     if skip.parent.is_some() || skip.first == skip.until {
         return Box::new(range.contains(&skip.until).then_some(skip.until).into_iter());
     }

@@ -17,7 +17,8 @@ const LOOKED_MAX: usize = 1_000;
 /// All runs and skips in the history of the job, newest first. Of the runs of one fire, the last
 /// attempts come first, in order of node.
 pub(in crate::api) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>> {
-    let (mut runs, mut fire) = (job.newest_executions().peekable(), Vec::<Execution>::new());
+    let mut runs = job.newest_executions().peekable();
+    let mut fire = Vec::<Execution>::new();
     let runs = std::iter::from_fn(move || {
         if fire.is_empty() {
             let group = runs.peek()?.group;
@@ -72,7 +73,8 @@ pub(in crate::api) fn failures_in_a_row(job: &Job) -> u32 {
         let ending = execution.run.outcome().filter(|ending| !ending.is_replaced())?;
         ending.end.may_have_started().then_some((execution.group, ending.end))
     });
-    let (mut failures, mut fire) = (0, None::<(Index, bool)>);
+    let mut failures = 0;
+    let mut fire = None::<(Index, bool)>;
     for (group, end) in ends {
         let has_failed = end != FinalState::Succeeded;
         match &mut fire {
@@ -92,7 +94,8 @@ pub(in crate::api) fn failures_in_a_row(job: &Job) -> u32 {
 /// first.
 fn last_attempts(job: &Job) -> impl FnMut(&Execution) -> bool {
     let open: Vec<Index> = job.open_fires().map(|fire| fire.group).collect();
-    let (mut fire, mut seen) = (None, BTreeSet::new());
+    let mut fire = None;
+    let mut seen = BTreeSet::new();
     move |execution| {
         if fire.replace(execution.group) != Some(execution.group) {
             seen.clear();

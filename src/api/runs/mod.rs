@@ -80,7 +80,8 @@ pub(super) fn find_named<'a>(
     name: &str,
     id: &str,
 ) -> Result<(&'a Job, Shown<'a>), ApiError> {
-    let (view, group) = (call.view, group_in(id));
+    let view = call.view;
+    let group = group_in(id);
     let deleted = view.deleted_named(name);
     // The id of a job is the index of the record that created it, which precedes all its claims.
     let older = |job: &&Job| Some(Index(job.id.0)) < group;
@@ -98,7 +99,8 @@ pub(super) fn existing_job<'a>(call: &Call<'a>, name: &str) -> Result<&'a Job, A
     call.job_named(name).map_err(|error| {
         let deleted = call.view.deleted_named(name).last();
         let Some(deletion) = deleted.and_then(Job::deletion) else { return error };
-        let (at, who) = (format_utc(deletion.until.second().wall()), &deletion.actor);
+        let at = format_utc(deletion.until.second().wall());
+        let who = &deletion.actor;
         let message = format!("{}; it was deleted at {at} by {who}", error.message);
         ApiError::new(error.code, message).of_job(name)
     })
@@ -126,7 +128,8 @@ pub(super) fn single(call: &Call<'_>, job: &Job, found: &Shown<'_>) -> Handled {
 /// lost but are still alive.
 pub(super) fn busy(call: &Call<'_>) -> Handled {
     let page = Page::of(call, false)?;
-    let (view, list) = (call.view, RunList::of(call, true)?);
+    let view = call.view;
+    let list = RunList::of(call, true)?;
     let (runs, total) = open_runs(view);
     let mut positions = page.positions(total);
     if page.descending {
@@ -141,7 +144,8 @@ pub(super) fn busy(call: &Call<'_>) -> Handled {
         return Ok(list.answer(view, items, total));
     }
     let mut unsorted = runs.collect::<Vec<_>>().into_iter();
-    let (mut sorted, mut unread) = (BTreeSet::new(), 0..total);
+    let mut sorted = BTreeSet::new();
+    let mut unread = 0..total;
     Ok(search::start(view, move |view, budget| {
         while let Some((run, job)) = next_within(budget, &mut unsorted)? {
             budget.spend(2);
@@ -164,7 +168,8 @@ pub(super) fn open_runs<'a>(
     view: &ApiView<'a>,
 ) -> (impl Iterator<Item = (RunId, JobId)> + use<'a>, usize) {
     let is_found = |run| view.leads.is_some_and(|leads| leads.dispatch.is_found(run));
-    let (state, scope) = (view.state, view.scope.clone());
+    let state = view.state;
+    let scope = view.scope.clone();
     let is_shown = move |&(_, job): &(RunId, JobId)| {
         !scope.is_limited() || state.job_or_deleted(job).is_some_and(|job| scope.contains(job))
     };
@@ -172,7 +177,8 @@ pub(super) fn open_runs<'a>(
     let mut found = found.collect::<Vec<_>>().into_iter().peekable();
     let all = state.open_runs();
     let count = if view.scope.is_limited() { all.filter(&is_shown).count() } else { all.len() };
-    let (mut open, total) = (state.open_runs().filter(is_shown).peekable(), count + found.len());
+    let mut open = state.open_runs().filter(is_shown).peekable();
+    let total = count + found.len();
     // Run ids increase with the time of the claim.
     let merged = std::iter::from_fn(move || {
         found.next_if(|lost| open.peek().is_none_or(|open| lost < open)).or_else(|| open.next())

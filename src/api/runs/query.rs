@@ -67,7 +67,10 @@ impl RunQuery {
 
     /// The runs since `since` that were missed or lost, and were not rerun.
     pub(in crate::api) fn unstarted(since: Wall) -> Self {
-        let (node, until, before, last) = (None, None, None, None);
+        let node = None;
+        let until = None;
+        let before = None;
+        let last = None;
         let states = [FinalState::Lost, FinalState::Missed].map(ExecutionState::Ended).into();
         Self { states, node, since: Some(since), until, before, last, hides_repeated: true }
     }

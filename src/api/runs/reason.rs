@@ -68,7 +68,8 @@ impl Cause {
     /// empty or says why there is no output. `output` is the end of the output: `None` if that was
     /// dropped, and empty if it was not read.
     pub fn describe(&self, output: Option<&[u8]>) -> String {
-        let (ending, tail) = (&self.ending, output.unwrap_or_default());
+        let ending = &self.ending;
+        let tail = output.unwrap_or_default();
         let known = self.launcher_message(tail).or_else(|| self.request_failure(tail));
         let mut clauses = vec![known.unwrap_or_else(|| clause(ending).into_owned())];
         if ending.reason.is_none() && output.is_none() && ending.output_bytes > 0 {

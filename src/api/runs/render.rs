@@ -209,7 +209,8 @@ pub fn execution_object<'a>(
         ),
     };
     let started_at = Shown::Run(*execution).recorded_start();
-    let (kill_at, contact) = (None, None);
+    let kill_at = None;
+    let contact = None;
     let progress = RunProgress { state: name, started_at, reason, kill_at, contact };
     let style = Style { output_max: Some(output_max), ..Style::default() };
     run_object(state, job, execution, progress, style, output)

@@ -24,7 +24,8 @@ pub(in crate::api) const RERUNS_MAX: usize = 100;
 /// Lists the due times that have failed or were missed, oldest first.
 pub(in crate::api) fn plan(call: &Call<'_>) -> Handled {
     call.refuse_unknown_keys()?;
-    let (view, job) = (call.view, existing_job(call, call.segment(0))?);
+    let view = call.view;
+    let job = existing_job(call, call.segment(0))?;
     let since = call.time(&DUE_SINCE, Direction::Past)?;
     let until = call.end_time(&DUE_BEFORE, Direction::Past, since)?.unwrap_or(view.now.wall);
     let range = since.map_or(FIRST, Wall::second_rounded_up)..=until.second();
@@ -32,7 +33,8 @@ pub(in crate::api) fn plan(call: &Call<'_>) -> Handled {
     let ended = || all.iter().filter(|(_, due)| !due.is_open);
     let mut failed = ended().filter_map(|(at, due)| {
         let (end, shown) = due.failures(job).last()?;
-        let (state, execution_id) = (ExecutionState::Ended(*end).into(), id_of(view, shown).into());
+        let state = ExecutionState::Ended(*end).into();
+        let execution_id = id_of(view, shown).into();
         Some(FailedDueTime { scheduled_for: at.wall(), state, execution_id })
     });
     let is_lost = |due: &DueTime<'_>| due.unsuccessful.iter().any(|it| it.0 == FinalState::Lost);
@@ -75,7 +77,8 @@ pub(in crate::api) fn of_execution(call: &Call<'_>) -> Handled {
     let at = match original {
         Shown::Run(execution) => execution.scheduled_for().second(),
         Shown::Skip(_, _, skip) if skip.count > 1 && skip.parent.is_none() => {
-            let (first, last) = (shown(skip.first), shown(skip.until));
+            let first = shown(skip.first);
+            let last = shown(skip.until);
             let sentence = format!("this stands for the due times from {first} to {last}");
             return Err(conflict(&format!("{sentence}; rerun them by time")).of_job(&*job.name));
         }
@@ -98,7 +101,8 @@ fn start(
     repeated: &[Shown<'_>],
 ) -> Handled {
     check_version(call, Some(job))?;
-    let (view, force) = (call.view, call.has(&FORCE_RERUN));
+    let view = call.view;
+    let force = call.has(&FORCE_RERUN);
     let refused = |sentence: String| ApiError::new(ErrorCode::Overlap, sentence).of_job(&*job.name);
     if due.is_open {
         return Err(refused(format!("a run for the due time {} is still open", shown(at))));

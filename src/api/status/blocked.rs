@@ -45,8 +45,10 @@ impl BlockedJobs {
             let Some(Blockage { node, since, reason, advice, .. }) = blockage else { continue };
             self.count += 1;
             if self.found.len() < max {
-                let (job_name, node_name) = (job.name.to_string().into(), node.into());
-                let (reason, advice) = (reason.into(), advice.into());
+                let job_name = job.name.to_string().into();
+                let node_name = node.into();
+                let reason = reason.into();
+                let advice = advice.into();
                 self.found.push(BlockedJob { job_name, node_name, since, reason, advice });
             }
         }

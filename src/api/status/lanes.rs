@@ -31,10 +31,13 @@ pub(in crate::api) const SPANS_MAX: usize = 100;
 
 /// Shows the runs and due times of each job, the jobs with problems first.
 pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
-    let (period, page) = (Period::of(call)?, Page::limited(call, LANES_DEFAULT, LANES_MAX)?);
+    let period = Period::of(call)?;
+    let page = Page::limited(call, LANES_DEFAULT, LANES_MAX)?;
     let one = call.text(&JOB).map(|name| call.job_named(name)).transpose()?;
     let mut chosen = one.map(|job| (page.cut([job.id]).into_iter(), 1));
-    let (responder, mut troubled, mut lanes) = (Responder::of(call), None, Vec::new());
+    let responder = Responder::of(call);
+    let mut troubled = None;
+    let mut lanes = Vec::new();
     Ok(search::start(call.view, move |view, budget| {
         let (ids, jobs) = once(&mut chosen, || {
             let troubled = once(&mut troubled, || needing_attention(view))?.clone();
@@ -74,7 +77,8 @@ fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> L
         let slot = |run: &Span<'_>| period.slot_end(run.start.second());
         runs.dedup_by(|later, run| (slot(later) == slot(run)).then(|| run.merge(later)).is_some());
     }
-    let (now, is_paused) = (view.now.wall.second(), view.state.paused().is_some());
+    let now = view.now.wall.second();
+    let is_paused = view.state.paused().is_some();
     let alerts = JobAlerts::of(view, job, now, is_paused, budget);
     Lane {
         job_name: job.name.to_string().into(),
@@ -88,7 +92,9 @@ fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> L
 
 /// The time before which the history of `job` may have dropped runs; `None` if it has all.
 fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
-    let (mut runs, mut fires, mut oldest) = (0, 0, None::<Shown<'_>>);
+    let mut runs = 0;
+    let mut fires = 0;
+    let mut oldest = None::<Shown<'_>>;
     for run in job.newest_executions().map(Shown::Run) {
         runs += 1;
         fires += u64::from(oldest.is_none_or(|newer| newer.group() != run.group()));

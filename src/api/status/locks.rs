@@ -18,7 +18,8 @@ const SHOWN_MAX: usize = 1_000;
 
 /// Lists the locks that are held, in order of name. A lock of each node has one item for each.
 pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
-    let (state, page) = (call.view.state, Page::limited(call, SHOWN_MAX, usize::MAX)?);
+    let state = call.view.state;
+    let page = Page::limited(call, SHOWN_MAX, usize::MAX)?;
     let places = || state.used_locks().flat_map(|(name, used)| places_of(name, used));
     let shown = page.cut(places()).into_iter().take(SHOWN_MAX);
     let shown: Vec<HeldLock<'_>> = shown.map(|place| object(state, place)).collect();

@@ -8,7 +8,8 @@ use crate::api::{Call, Handled};
 use crate::json::object::ToJson;
 
 pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
-    let (responder, mut own) = (Responder::of(call), MetadataCounter::new(call.view));
+    let responder = Responder::of(call);
+    let mut own = MetadataCounter::new(call.view);
     Ok(search::start(call.view, move |view, budget| {
         // The node keeps counts only for all jobs together.
         let body = if view.scope.is_limited() {

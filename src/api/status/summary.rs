@@ -32,11 +32,13 @@ const SHOWN_MAX: usize = 20;
 const UNSTARTED_MS: i64 = 24 * 3_600_000;
 
 pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
-    let (page, responder) = (Page::first(SHOWN_MAX), Responder::of(call));
+    let page = Page::first(SHOWN_MAX);
+    let responder = Responder::of(call);
     let since = Wall(call.view.now.wall.0.saturating_sub(UNSTARTED_MS));
     let mut runs = NewestRuns::new(RunQuery::unstarted(since), page);
     let mut troubles = Troubles::new(page);
-    let (mut attention, mut unstarted) = (None, None);
+    let mut attention = None;
+    let mut unstarted = None;
     let mut blocked = BlockedJobs::new();
     // The result of each list is kept, so the lists need not be in the cache at the same time.
     Ok(search::start(call.view, move |view, budget| {

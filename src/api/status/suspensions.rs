@@ -19,9 +19,11 @@ const SHOWN_MAX: usize = 200;
 /// Lists the silenced jobs in the order in which their silences end, then the disabled ones by
 /// name.
 pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
-    let (page, responder) = (Page::limited(call, SHOWN, 2 * JOBS_MAX)?, Responder::of(call));
+    let page = Page::limited(call, SHOWN, 2 * JOBS_MAX)?;
+    let responder = Responder::of(call);
     let all: Vec<JobId> = call.view.state.silenced_jobs(call.view.now.wall).collect();
-    let (mut unread, mut silenced) = (all.into_iter(), Vec::new());
+    let mut unread = all.into_iter();
+    let mut silenced = Vec::new();
     Ok(search::start(call.view, move |view, budget| {
         while let Some(id) = next_within(budget, &mut unread)? {
             let job = view.state.job(id).filter(|job| view.scope.contains_within(job, budget));
@@ -29,7 +31,8 @@ pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
         }
         let disabled = view.overview.list(view, ListQuery::Jobs(JobQuery::disabled()))?;
         let total = silenced.len() + disabled.len();
-        let (wanted, first) = (page.positions(total), silenced.len());
+        let wanted = page.positions(total);
+        let first = silenced.len();
         let of_silenced = silenced[wanted.start.min(first)..wanted.end.min(first)].iter();
         let of_silenced = of_silenced.filter_map(|id| silence(view, view.job(*id)?));
         let rest = wanted.start.saturating_sub(first)..wanted.end.saturating_sub(first);

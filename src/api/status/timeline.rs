@@ -53,8 +53,10 @@ pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
 
 /// The node keeps counts only for all jobs together, so this reads the histories.
 fn of_scope(call: &Call<'_>, steps: Steps, frequent: Option<bool>) -> Handled {
-    let (responder, mut due) = (Responder::of(call), DueCounts::new(call.view, &steps));
-    let (mut ended, mut cursor) = (EndedRuns::default(), JobCursor::START);
+    let responder = Responder::of(call);
+    let mut due = DueCounts::new(call.view, &steps);
+    let mut ended = EndedRuns::default();
+    let mut cursor = JobCursor::START;
     Ok(search::start(call.view, move |view, budget| {
         while !budget.is_spent() {
             let Some(job) = cursor.next_with_runs(view.state) else { break };
@@ -78,10 +80,12 @@ fn of_scope(call: &Call<'_>, steps: Steps, frequent: Option<bool>) -> Handled {
 }
 
 fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {
-    let (id, responder) = (call.job_named(name)?.id, Responder::of(call));
+    let id = call.job_named(name)?.id;
+    let responder = Responder::of(call);
     let mut counter = steps.counter(call.view);
     Ok(search::start(call.view, move |view, budget| {
-        let (mut due, mut ended) = (steps.zeros(), EndedRuns::default());
+        let mut due = steps.zeros();
+        let mut ended = EndedRuns::default();
         if let Some(job) = view.job_or_deleted(id) {
             let Ok(counts) = counter.count(view, job, budget) else { return Ok(too_much_work()) };
             add(&mut due, &counts.ok_or(Pending::Turn)?);
@@ -127,7 +131,9 @@ pub(in crate::api) fn upcoming(call: &Call<'_>) -> Handled {
     let now = call.view.now.wall.second();
     let until =
         call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
-    let (responder, mut progress, mut objects) = (Responder::of(call), None, Vec::new());
+    let responder = Responder::of(call);
+    let mut progress = None;
+    let mut objects = Vec::new();
     Ok(search::start(call.view, move |view, budget| {
         let (jobs, total, counter) = once(&mut progress, || {
             let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
@@ -182,7 +188,8 @@ impl Troubles {
         view: &ApiView<'_>,
         budget: &mut Budget,
     ) -> Result<Window<JobAlerts>, Pending> {
-        let (now, is_paused) = (view.now.wall.second(), view.state.paused().is_some());
+        let now = view.now.wall.second();
+        let is_paused = view.state.paused().is_some();
         let jobs = once(&mut self.jobs, || {
             let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
             Ok(jobs.snapshot(0..jobs.count_before(now.0.saturating_add(1))).reversed())

@@ -58,7 +58,8 @@ fn jobs_that_fail_are_late_or_hang_are_listed_newest_first() {
     let good = r#"{"job_name":"good","failing_since":"2026-06-01T12:00:01Z","execution_id""#;
     world.talk(&[("GET /v1/attention", &format!("200 | ~ {good}"))]);
     world.body("DELETE /v1/jobs/good", 200);
-    let (id, due) = (world.state.job_named("late").unwrap().id, NOON.second().plus(3_600));
+    let id = world.state.job_named("late").unwrap().id;
+    let due = NOON.second().plus(3_600);
     wait(&mut world, 24 * 60);
     world.apply(Record::Skip(Skip {
         job: id,

@@ -123,7 +123,8 @@ fn a_file_with_an_error_can_narrow_a_token_but_not_widen_it() {
 
 #[test]
 fn a_token_is_reported_in_its_last_week_unless_it_has_a_successor() {
-    let (old, day) = ("ci run t expires=2026-06-09T12:00:00Z", 86_400_000);
+    let old = "ci run t expires=2026-06-09T12:00:00Z";
+    let day = 86_400_000;
     let mut check = TokenCheck::default();
     check.accept_only(listed(&[old, "ann read u"]));
     let warning = vec!["the token ci expires at 2026-06-09T12:00:00Z".to_owned()];
@@ -139,8 +140,9 @@ fn a_token_is_reported_in_its_last_week_unless_it_has_a_successor() {
 #[test]
 fn ten_wrong_tokens_a_second_are_looked_at_and_known_clients_are_not_locked_out() {
     let mut check = check(&[("ann", Role::Read, "bw_1"), ("ci", Role::Run, "bw_2")]);
-    let (ann, ci, wrong) =
-        ("Authorization: Bearer bw_1", "Authorization: Bearer bw_2", "Authorization: Bearer x");
+    let ann = "Authorization: Bearer bw_1";
+    let ci = "Authorization: Bearer bw_2";
+    let wrong = "Authorization: Bearer x";
     let mut all = |rows: &[(u64, &str, &str, &str)]| {
         for (at, from, field, wanted) in rows {
             assert_eq!(ask(&mut check, Sent(*at, from, field)), *wanted, "{at} {from} {field}");

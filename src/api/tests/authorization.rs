@@ -57,7 +57,8 @@ fn one_rule_holds_for_every_change_of_a_job() {
             let dry = format!("{line}{}dry-run{body}", if line.contains('?') { '&' } else { '?' });
             for role in [Role::Read, Role::Run, Role::Write] {
                 let what = format!("{text} by {role:?} on a job of {user:?}");
-                let (got, got_dry) = (effect(role, &text), effect(role, &dry));
+                let got = effect(role, &text);
+                let got_dry = effect(role, &dry);
                 assert!(!got_dry.1 && (changes || !got.1), "{what}");
                 if changes {
                     let wanted =
@@ -118,7 +119,8 @@ fn a_backup_and_replace_need_the_role_admin() {
 #[test]
 fn a_restore_fails_if_a_job_was_given_to_another_user_meanwhile() {
     for mut world in [upgraded(), world_with("", false)] {
-        let (request, writer) = (request("POST /v1/restore"), peer(Some(Role::Write)));
+        let request = request("POST /v1/restore");
+        let writer = peer(Some(Role::Write));
         let ApiAction::Restore(mut restore) = handle(world.view(), &request, &writer) else {
             panic!("it is allowed")
         };
@@ -136,7 +138,8 @@ fn a_restore_fails_if_a_job_was_given_to_another_user_meanwhile() {
 #[test]
 fn only_an_admin_replaces_or_deletes_a_job_that_cannot_be_read() {
     for (text, status) in [(put("a", ""), "201"), ("DELETE /v1/jobs/a".to_owned(), "200")] {
-        let (mut world, spec) = (upgraded(), Spec { name: "a".into(), ..Spec::default() });
+        let mut world = upgraded();
+        let spec = Spec { name: "a".into(), ..Spec::default() };
         world.apply(Record::JobPut(store::JobPut {
             name: "a".into(),
             spec: br#"{"name":"a","colour":"red"}"#.into(),

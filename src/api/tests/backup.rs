@@ -68,7 +68,8 @@ fn a_backup_shows_the_state_at_its_beginning() {
         world.read(&mut stream)
     };
     let mut stream = begin(&world);
-    let (mut all, mut pieces) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut pieces = 0;
     loop {
         let before = all.len();
         let done = stream.produce(&world.view(), &mut all) == StreamProgress::Done;

@@ -19,7 +19,8 @@ fn only_voters_that_respond_count_for_the_redundancy() {
         (3, 1, false, 0, &["node_failed"]),
         (3, 3, false, 0, &[]),
     ] {
-        let (mut world, what) = (World::new(), format!("{responding} of {voters}, {has_leader}"));
+        let mut world = World::new();
+        let what = format!("{responding} of {voters}, {has_leader}");
         for number in 2..=voters {
             world.apply(Record::Node(member(number, &format!("n{number}"))));
             // Gossip has not noticed anything yet.
@@ -81,7 +82,10 @@ fn the_absence_of_a_node_counts_from_its_last_message() {
 fn claim(world: &mut World, name: &str, nodes: &[u32]) -> u64 {
     let job = world.state.job_named(name).unwrap();
     let (job, version, targets) = (job.id, job.version, nodes.iter().copied().map(node).collect());
-    let (due, clock_era, trigger, parent) = (None, 0, FireTrigger::Manual, None);
+    let due = None;
+    let clock_era = 0;
+    let trigger = FireTrigger::Manual;
+    let parent = None;
     world.apply(Record::Claim(Claim { job, version, due, clock_era, trigger, targets, parent }));
     world.state.applied().0
 }
@@ -100,7 +104,8 @@ fn blocked(world: &mut World, jobs: &[&str]) -> Vec<String> {
             assert!(!text(&why["text"]).contains("blocked"), "{why}");
             continue;
         };
-        let (reason, advice) = (text(&job["reason"]), text(&job["advice"]));
+        let reason = text(&job["reason"]);
+        let advice = text(&job["advice"]);
         assert!(text(&why["text"]).starts_with(&format!("The job is blocked: {reason}.")), "{why}");
         assert_eq!((&why["advice"], &job["node_name"]), (&job["advice"], &json!("w1")));
         lines.push(format!("{name}: {reason}. {advice}"));

@@ -202,8 +202,13 @@ fn a_client_that_counts_executions_without_success_counts_only_failures() {
     world.body(&put("b", r#""concurrency":"forbid""#), 201);
     world.body("POST /v1/jobs/b", 200);
     let job = world.state.job_named("b").unwrap();
-    let (id, version, targets) = (job.id, job.version, vec![node(1)]);
-    let (due, clock_era, trigger, parent) = (None, 0, FireTrigger::Manual, None);
+    let id = job.id;
+    let version = job.version;
+    let targets = vec![node(1)];
+    let due = None;
+    let clock_era = 0;
+    let trigger = FireTrigger::Manual;
+    let parent = None;
     world.apply(Record::Claim(Claim {
         job: id,
         version,
@@ -267,7 +272,9 @@ fn overlaps_in_a_row_are_shown_as_one_skipped_execution() {
     world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
     world.body(&put("a", r#""concurrency":"forbid""#), 201);
     let job = world.state.job_named("a").unwrap();
-    let (id, version, from) = (job.id, job.version, job.decided_until);
+    let id = job.id;
+    let version = job.version;
+    let from = job.decided_until;
     for due in 1..=3 {
         world.apply(Record::Claim(Claim {
             job: id,

@@ -23,7 +23,8 @@ fn run(world: &mut World, job: &str, end: FinalState) -> String {
 
 /// Records `count` due times as missed, one each hour, of which the last is now.
 fn miss(world: &mut World, name: &str, count: u32) {
-    let (job, until) = (world.state.job_named(name).unwrap(), world.now.wall.second());
+    let job = world.state.job_named(name).unwrap();
+    let until = world.now.wall.second();
     world.apply(Record::Skip(Skip {
         job: job.id,
         clock_era: 0,
@@ -55,7 +56,8 @@ fn a_lane_has_the_runs_the_missed_due_times_and_the_coming_ones() {
     world.body("POST /v1/jobs/a", 200);
     let at = |time: &str| format!("2026-06-01T{time}Z");
     let span = |id, state, start, end, count: u64| {
-        let (start, end) = (at(start), at(end));
+        let start = at(start);
+        let end = at(end);
         json!({ "id": id, "state": state, "start": start, "end": end, "count": count })
     };
     let ended = span("4-n1-1", "succeeded", "12:00:00", "12:00:01.500", 1);
@@ -130,7 +132,8 @@ fn many_runs_and_due_times_are_merged_and_a_failure_stays_visible() {
         }
     }
     let runs = lane(&mut world, "")["runs"].take();
-    let (start, end) = ("2026-06-01T12:00:00Z", "2026-06-01T12:14:51.500Z");
+    let start = "2026-06-01T12:00:00Z";
+    let end = "2026-06-01T12:14:51.500Z";
     let first = json!({ "id": failed, "state": "failed", "start": start, "end": end, "count": 90 });
     assert_eq!((&runs[0], &runs[1]["state"], sum(&runs)), (&first, &json!("succeeded"), 101));
     create(&mut world, "b", "* * * * * *", "");

@@ -12,7 +12,8 @@ fn restore(query: &str, jobs: &[(&str, &str)]) -> String {
 
 #[test]
 fn all_jobs_of_a_lock_must_agree_and_can_change_it_together() {
-    let (one, two) = (r#""lock":"db""#, r#""lock":"db","lock_slots":2"#);
+    let one = r#""lock":"db""#;
+    let two = r#""lock":"db","lock_slots":2"#;
     let differs = "409 | ~ lock_slots: is 2, but the job | ~ has 1 for the lock db";
     world().talk(&[
         (&restore("?set=s", &[("a", one), ("b", one)]), "200"),
@@ -74,7 +75,8 @@ fn the_holder_is_named_for_a_due_time_that_was_skipped_behind_a_waiter() {
     pass(&mut world, 60);
     let job = world.state.job_named("a").unwrap();
     let (job, version, due) = (job.id, job.version, Some(world.now.wall.second()));
-    let (trigger, targets) = (FireTrigger::Schedule, vec![node(1)]);
+    let trigger = FireTrigger::Schedule;
+    let targets = vec![node(1)];
     let claim = Claim { job, version, due, clock_era: 0, trigger, targets, parent: None };
     world.apply(Record::Claim(claim));
     let named = "was open. That run is queued: it waits for the lock db, held by full";

@@ -180,7 +180,8 @@ fn a_job_that_a_released_version_stored_with_an_invalid_note_is_usable() {
         command: "x".into(),
         ..Spec::default()
     };
-    let (command, payload) = ("x".repeat(32_000), "y".repeat(32_000));
+    let command = "x".repeat(32_000);
+    let payload = "y".repeat(32_000);
     for spec in [
         Spec { note: "a\0b".into(), ..base.clone() },
         Spec {

@@ -274,7 +274,8 @@ fn a_run_can_only_be_forgotten_while_its_node_is_unreachable() {
 #[test]
 fn a_node_that_was_silent_for_a_few_beats_is_shown_as_unreachable() {
     let mut world = world();
-    let (began, mono) = (world.now, world.now.mono);
+    let began = world.now;
+    let mono = world.now.mono;
     let body = SessionBody::Greeting(Box::new(member(3, "n3")));
     let greeting = SessionMessage { epoch: Epoch(0), session: 5, number: 0, body };
     world.sessions.receive(node(3), greeting, mono);

@@ -10,7 +10,8 @@ use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 fn fire(world: &mut World, hour: i64, ends: &[FinalState]) {
     let job = world.state.job_named("a").unwrap();
     let (job, version, due) = (job.id, job.version, Some(at(60 * hour).second()));
-    let (trigger, targets) = (FireTrigger::Schedule, (1..=ends.len() as u32).map(node).collect());
+    let trigger = FireTrigger::Schedule;
+    let targets = (1..=ends.len() as u32).map(node).collect();
     pass(world, 60 * hour);
     let claim = Claim { job, version, due, clock_era: 0, trigger, targets, parent: None };
     world.apply(Record::Claim(claim));
@@ -23,7 +24,8 @@ fn miss(world: &mut World, first: i64, last: i64) {
     let job = world.state.job_named("a").unwrap();
     let (job, after, count) = (job.id, job.decided_until, (last - first + 1) as u32);
     let [first, until] = [first, last].map(|hour| at(60 * hour).second());
-    let (reason, more) = (SkipReason::WindowPassed, false);
+    let reason = SkipReason::WindowPassed;
+    let more = false;
     pass(world, 60 * last + 1);
     let skip = Skip { job, clock_era: 0, after, until, first, count, more, reason, parent: None };
     world.apply(Record::Skip(skip));
@@ -143,7 +145,8 @@ fn a_rerun_leaves_out_the_nodes_on_which_the_due_time_has_succeeded() {
     world.talk(&[(&hourly(r#","run_on":"any""#), "201")]);
     let job = world.state.job_named("a").unwrap();
     let (job, version, due) = (job.id, job.version, Some(at(120).second()));
-    let (trigger, targets) = (FireTrigger::Schedule, vec![node(2)]);
+    let trigger = FireTrigger::Schedule;
+    let targets = vec![node(2)];
     pass(&mut world, 120);
     world.apply(Record::Claim(Claim {
         job,

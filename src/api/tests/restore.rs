@@ -128,7 +128,8 @@ fn a_backup_restores_jobs_and_their_counts_in_an_empty_cluster() {
             }
             list
         };
-        let (wanted, got) = (shown(&mut world), shown(&mut other));
+        let wanted = shown(&mut world);
+        let got = shown(&mut other);
         jobs += got.as_array().unwrap().len();
         assert_eq!(got, wanted, "seed {seed}");
         let again = body_text(&other.ask("GET /v1/backup"));
@@ -144,7 +145,8 @@ fn a_backup_restores_jobs_and_their_counts_in_an_empty_cluster() {
 
 #[test]
 fn an_invalid_backup_is_refused_with_a_position_and_changes_nothing() {
-    let (a, b) = (job("a"), job("b"));
+    let a = job("a");
+    let b = job("b");
     let long = format!("{{\"name\":\"{}\"}}", "x".repeat(600 * 1024));
     for (body, part) in [
         (String::new(), "incomplete"),
@@ -308,7 +310,8 @@ fn restore_bytes(body: Vec<u8>) -> (u16, String) {
 
 #[test]
 fn jobs_are_restored_however_their_file_was_saved() {
-    let (a, b) = (job("a"), job("b"));
+    let a = job("a");
+    let b = job("b");
     let array = format!("[{a},\n{b}]\n");
     let pretty = crate::job::pretty(a.as_bytes());
     let pretty = String::from_utf8(pretty).unwrap();

@@ -18,7 +18,9 @@ fn is_told_to_the_node(world: &World, text: &str) -> bool {
 fn only_a_caller_with_the_role_of_a_route_has_an_effect() {
     let target = |text: &str| text.split([' ', '\n']).nth(1).unwrap().to_owned();
     let targets: BTreeSet<String> = ROUTES.iter().map(|row| target(row.0)).collect();
-    let (mut refused, mut changed, mut idle) = (0, 0, BTreeSet::new());
+    let mut refused = 0;
+    let mut changed = 0;
+    let mut idle = BTreeSet::new();
     for target_of_row in targets {
         for method in METHODS {
             let row = ROUTES.iter().find(|(text, ..)| {

@@ -121,7 +121,8 @@ fn every_route_responds_and_requires_its_role() {
 #[test]
 #[should_panic(expected = "the route does not name")]
 fn a_handler_cannot_read_a_parameter_that_its_route_does_not_name() {
-    let (world, request) = (World::new(), request("GET /v1/jobs?kill"));
+    let world = World::new();
+    let request = request("GET /v1/jobs?kill");
     Call::new(&world.view(), &world.peer, &request, (&[params::FORCE], &[])).has(&params::KILL);
 }
 
@@ -129,7 +130,8 @@ fn a_handler_cannot_read_a_parameter_that_its_route_does_not_name() {
 fn every_route_says_what_it_does_and_which_parameters_it_has() {
     let mut seen = BTreeSet::new();
     for route in table::ROUTES.iter() {
-        let (method, path) = (route.method.name(), route.path);
+        let method = route.method.name();
+        let path = route.path;
         assert!(seen.insert((method, path)), "{method} {path} appears twice");
         assert!(!route.summary.is_empty() && !route.summary.ends_with('.'), "{method} {path}");
         let keys: BTreeSet<&str> = route.query.iter().map(|param| param.key).collect();

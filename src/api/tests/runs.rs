@@ -184,7 +184,8 @@ fn all_runs_are_found_page_by_page() {
         let all = ids(&world.body(&format!("GET /v1/executions?fields=id{filter}"), 200));
         assert_eq!(all.len(), if filter.is_empty() { 9 } else { 6 });
         for size in 1..5 {
-            let (mut found, mut before) = (Vec::new(), String::new());
+            let mut found = Vec::new();
+            let mut before = String::new();
             loop {
                 let query = format!("_end={size}&before={before}{filter}");
                 let page = ids(&world.body(&format!("GET /v1/executions?{query}"), 200));

@@ -84,7 +84,8 @@ fn planted() -> World {
 
 /// Worlds with and without the hidden jobs, whose journals have the same length.
 fn pair() -> [World; 2] {
-    let (planted, mut plain) = (planted(), plain());
+    let planted = planted();
+    let mut plain = plain();
     while plain.state.applied() < planted.state.applied() {
         plain.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
     }
@@ -132,7 +133,8 @@ fn variants(text: &str) -> BTreeSet<String> {
 #[test]
 fn no_response_depends_on_a_job_outside_the_scope() {
     let mut worlds = pair();
-    let (mut told, mut exceptions) = (BTreeSet::new(), BTreeSet::new());
+    let mut told = BTreeSet::new();
+    let mut exceptions = BTreeSet::new();
     for text in ROUTES.iter().map(|row| row.0).chain(MORE).flat_map(variants) {
         let route = table::find(&request(&text)).ok().unwrap().route;
         let [of_admin, without] = ask_both(&mut worlds, &peer(Some(Role::Admin)), &text);
@@ -200,7 +202,8 @@ fn a_user_stores_only_jobs_that_run_as_that_user_on_this_node() {
     world.host.any_writer = vec!["www-data".into()];
     let mut world = as_scoped(world, Role::Write, own());
     let is_mine = r#"201 | ~ "run_as_user":"ann" | ~ "node":"n1""#;
-    let (user, node) = ("403 | ~ \"field\":\"run_as_user\"", "403 | ~ \"field\":\"tags.node\"");
+    let user = "403 | ~ \"field\":\"run_as_user\"";
+    let node = "403 | ~ \"field\":\"tags.node\"";
     for (keys, wanted) in [
         ("", is_mine),
         (r#""run_as_user":"","tags":null"#, is_mine),
@@ -285,7 +288,9 @@ fn a_stream_leaves_out_what_is_outside_the_scope_when_it_is_written() {
         let times = change::Times { mark: None, anchor: None };
         let put = change::Editor::of(&world.peer).put(&world.view(), &job.unwrap(), times);
         let index = Index(world.state.applied().0 + 1);
-        let (epoch, wall, actor) = (Epoch(1), NOON, String::new());
+        let epoch = Epoch(1);
+        let wall = NOON;
+        let actor = String::new();
         let record = Record::JobPut(put.unwrap().into_inner());
         world.state.apply(Entry { index, epoch, wall, actor, record });
     }
@@ -313,10 +318,19 @@ fn the_summary_has_no_blocked_job_and_no_notification_from_outside_the_scope() {
     world.talk(&[(&put("hidden", keys), "201"), (&put("c", r#""parent_job":"hidden""#), "201")]);
     let job = world.state.job_named("hidden").unwrap();
     let (job, version, targets) = (job.id, job.version, vec![node(2)]);
-    let (due, clock_era, trigger, parent) = (None, 0, FireTrigger::Manual, None);
+    let due = None;
+    let clock_era = 0;
+    let trigger = FireTrigger::Manual;
+    let parent = None;
     world.apply(Record::Claim(Claim { job, version, due, clock_era, trigger, targets, parent }));
-    let (recipient, kind) = (Recipient::Mail("hidden".into()).id(), NotificationKind::Failure);
-    let (at, since, count, run, report, first) = (NOON, NOON, 1, None, None, None);
+    let recipient = Recipient::Mail("hidden".into()).id();
+    let kind = NotificationKind::Failure;
+    let at = NOON;
+    let since = NOON;
+    let count = 1;
+    let run = None;
+    let report = None;
+    let first = None;
     let decided =
         vec![store::Notification { job, recipient, kind, at, since, count, run, report, first }];
     let changes = store::NotificationChanges { decided, ..Default::default() };

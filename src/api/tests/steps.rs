@@ -17,13 +17,15 @@ fn name(number: usize) -> String {
 }
 
 fn scheduled(schedule: &str) -> Spec {
-    let (schedule, timezone) = (schedule.into(), "Europe/Paris".into());
+    let schedule = schedule.into();
+    let timezone = "Europe/Paris".into();
     Spec { schedule, timezone, command: "true".into(), ..Spec::default() }
 }
 
 /// Applies a record without the checks of [`World::apply`], which read the whole state.
 fn apply_fast(world: &mut World, record: Record) -> Index {
-    let (index, wall) = (Index(world.state.applied().0 + 1), world.now.wall);
+    let index = Index(world.state.applied().0 + 1);
+    let wall = world.now.wall;
     let entry = Entry { index, epoch: Epoch(1), wall, actor: String::new(), record };
     let change = world.state.apply(entry);
     world.overview.note(&world.state, &change);
@@ -35,8 +37,8 @@ fn world_of(jobs: usize, spec: impl Fn(usize) -> Spec) -> World {
     world.zones.insert("Europe/Paris".into(), Zone::paris());
     for number in 0..jobs {
         let spec = Spec { name: name(number), ..spec(number) };
-        let (timing, facts) =
-            (crate::schedule::timing(&spec), Facts { keep: 10_000, ..Facts::default() });
+        let timing = crate::schedule::timing(&spec);
+        let facts = Facts { keep: 10_000, ..Facts::default() };
         let put = JobPut {
             spec: spec.to_bytes(),
             name: spec.name,
@@ -54,7 +56,8 @@ fn world_of(jobs: usize, spec: impl Fn(usize) -> Spec) -> World {
 /// Gives each job a run, which stays open without `end`.
 fn run_all(world: &mut World, end: Option<FinalState>) {
     for job in world.state.jobs().map(|job| job.id).collect::<Vec<_>>() {
-        let (trigger, targets) = (FireTrigger::Manual, vec![node(1)]);
+        let trigger = FireTrigger::Manual;
+        let targets = vec![node(1)];
         let claim =
             Claim { job, version: job.0, due: None, clock_era: 0, trigger, targets, parent: None };
         let group = apply_fast(world, Record::Claim(claim));

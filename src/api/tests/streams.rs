@@ -24,7 +24,8 @@ fn the_pieces_are_small_and_form_one_array() {
     }
     for query in ["", "?pretty"] {
         let mut stream = stream(&mut world, &format!("GET /v1/jobs{query}"));
-        let (mut all, mut pieces) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut pieces = 0;
         loop {
             let before = all.len();
             let done = stream.produce(&world.view(), &mut all) == StreamProgress::Done;
@@ -129,7 +130,8 @@ fn outputs_are_requested_in_steps_and_shown_with_their_runs() {
     let gone = *world.outputs.keys().nth(7).unwrap();
     world.outputs.remove(&gone);
     let mut list = stream(&mut world, "GET /v1/jobs/a/executions");
-    let (mut all, mut asked) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut asked = Vec::new();
     loop {
         match list.produce(&world.view(), &mut all) {
             StreamProgress::More => {}

@@ -77,7 +77,8 @@ fn ending(minutes: i64, end: FinalState, code: i32) -> Ending {
 
 fn skip(world: &mut World, minutes: (i64, i64), reason: SkipReason) {
     let job = world.state.job_named("a").expect("it is there");
-    let (first, until) = (at(minutes.0).second(), at(minutes.1).second());
+    let first = at(minutes.0).second();
+    let until = at(minutes.1).second();
     let skip = Skip {
         job: job.id,
         clock_era: world.state.clock_era(),

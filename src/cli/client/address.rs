@@ -60,7 +60,8 @@ impl Address {
             }
             None => host,
         };
-        let (authority, prefix) = (authority.into(), path.trim_end_matches('/').into());
+        let authority = authority.into();
+        let prefix = path.trim_end_matches('/').into();
         Ok(Self::Url(Url { is_https, authority, host: host.into(), port, prefix }))
     }
 }

@@ -203,7 +203,8 @@ impl ClientResponse {
             found.map(|(_, value)| escape_control(value))
         };
         let is_json = field("Content-Type").is_some_and(|kind| kind.contains("json"));
-        let (is_agent, location) = (field("X-Whom").is_some() || is_json, field("Location"));
+        let is_agent = field("X-Whom").is_some() || is_json;
+        let location = field("Location");
         Some(match (self.status, is_agent) {
             (400, true) if !url.is_https && self.has_code(HTTPS_REQUIRED) => {
                 format!("the port uses TLS; write https://{}{}", url.authority, url.prefix)

@@ -242,7 +242,8 @@ impl<'a> ApiClient<'a> {
     }
 
     fn accepted(&self, response: ClientResponse) -> Result<ClientResponse, Failure> {
-        let (status, code) = (response.status, response.exit_code());
+        let status = response.status;
+        let code = response.exit_code();
         if code == 0 {
             return Ok(response);
         }

@@ -70,7 +70,8 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// # Errors
 /// A line for each error in any of the files, or that there is no job.
 fn load(path: &str) -> Result<Jobs, String> {
-    let (mut jobs, mut errors) = (Jobs::new(), Vec::new());
+    let mut jobs = Jobs::new();
+    let mut errors = Vec::new();
     for file in files(Path::new(path))? {
         let shown = escape_control(&file.to_string_lossy());
         let bytes = read(&file).map_err(|error| format!("{shown}: {error}"))?;

@@ -32,7 +32,8 @@ pub(in crate::cli) fn backup(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         None => return copy(cx, response).map(|()| ExitCode::SUCCESS),
     };
     let count = count.map_err(refuse)?;
-    let (jobs, are) = (count_of_jobs(count), if count == 1 { "is" } else { "are" });
+    let jobs = count_of_jobs(count);
+    let are = if count == 1 { "is" } else { "are" };
     let done = format!("{jobs} {are} in {shown}; keep it secret");
     cx.report(&done, &format!("write {jobs} to {shown}"))?;
     Ok(ExitCode::SUCCESS)
@@ -68,7 +69,8 @@ fn save(response: ClientResponse, place: &Path) -> io::Result<usize> {
 
 /// Copies a backup to `file`. Returns the number of its jobs.
 fn write_jobs(mut response: ClientResponse, file: &mut impl Write) -> io::Result<usize> {
-    let (mut buffer, mut lines) = (vec![0; 64 * 1024], 0);
+    let mut buffer = vec![0; 64 * 1024];
+    let mut lines = 0;
     loop {
         match response.read_some(&mut buffer).map_err(io::Error::other)? {
             [] => break,

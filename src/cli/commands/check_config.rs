@@ -39,7 +39,9 @@ pub(in crate::cli) fn run(
         Some(path) => vec![(path, kind_of(path, &peek(path, world)))],
         None => installed(world),
     };
-    let (mut valid, mut errors, mut see) = (String::new(), Vec::new(), None);
+    let mut valid = String::new();
+    let mut errors = Vec::new();
+    let mut see = None;
     for (path, kind) in files {
         let name = escape_control(&path.to_string_lossy());
         let reader = reader_of(path);

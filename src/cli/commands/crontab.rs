@@ -236,7 +236,8 @@ impl Imported {
             [Some(arguments)] => format!("{advice}{arguments}"),
             _ => format!("{advice} --help"),
         };
-        let (jobs, remarks) = (counted(self.jobs, "job"), counted(self.remarks.len(), "remark"));
+        let jobs = counted(self.jobs, "job");
+        let remarks = counted(self.remarks.len(), "remark");
         format!("{jobs}, {left_out} left out, {remarks}{advice}")
     }
 }

@@ -72,7 +72,8 @@ pub(super) fn conclude_start(
     (name, due): (&str, &str),
     response: ClientResponse,
 ) -> Result<u8, Failure> {
-    let (path, group) = (job_path(name), response.group);
+    let path = job_path(name);
+    let group = response.group;
     let job: Job = read_json(response)?;
     if cx.line.has("follow") && !cx.line.is_dry_run() {
         return follow_group(cx, &path, &job, group.unwrap_or(0));
@@ -302,7 +303,9 @@ fn is_open(run: &Execution) -> bool {
 
 /// What became of a run, as a sentence.
 fn outcome(run: &Execution) -> String {
-    let (state, reason, took) = (&run.state, &run.reason, took(run));
+    let state = &run.state;
+    let reason = &run.reason;
+    let took = took(run);
     let reason = if reason.is_empty() { String::new() } else { format!(": {reason}") };
     let attempt = match run.attempt {
         number @ 2.. => format!(" at attempt {number}"),
@@ -361,7 +364,9 @@ pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Where the last `lines` lines of `output` begin. Only offsets are kept, as a line can be huge.
 fn tail_offset(output: impl Read, lines: u64) -> io::Result<u64> {
-    let (mut output, mut starts, mut offset) = (BufReader::new(output), VecDeque::new(), 0);
+    let mut output = BufReader::new(output);
+    let mut starts = VecDeque::new();
+    let mut offset = 0;
     while let length @ 1.. = output.skip_until(b'\n')? {
         if starts.len() as u64 == lines {
             starts.pop_front();
@@ -385,7 +390,8 @@ fn incomplete(error: io::Error) -> Failure {
 pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let action = if cx.line.has("forget") { "forget" } else { "kill" };
     let busy: Vec<Execution> = cx.client.get("/v1/busy?output_size_limit=0")?;
-    let (mut runs, mut idle) = (Vec::new(), Vec::new());
+    let mut runs = Vec::new();
+    let mut idle = Vec::new();
     for word in &cx.line.args {
         let before = runs.len();
         let is_meant = |run: &&Execution| run.job_name == word.as_str() || run.id == word.as_str();
@@ -399,7 +405,8 @@ pub(in crate::cli) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let mut seen = BTreeSet::new();
     for run in runs.iter().filter(|run| seen.insert(&run.id)) {
-        let (job, id) = (run.job_name.to_string(), run.id.to_string());
+        let job = run.job_name.to_string();
+        let id = run.id.to_string();
         let request =
             Request::post(&format!("{}/executions/{}/{action}", job_path(&job), in_path(&id)));
         let after: Execution = cx.client.fetch(request).map_err(|failure| failure.about(&id))?;

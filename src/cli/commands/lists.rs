@@ -102,7 +102,8 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
         "there is no such job"
     };
     let mut rows = Rows::new(cx, &head, empty);
-    let (mut all, mut failing) = (0, 0);
+    let mut all = 0;
+    let mut failing = 0;
     each(response, &mut |job: Job| {
         let is_failing = has_failed(&job) && !job.disabled;
         all += 1;
@@ -295,7 +296,8 @@ pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Says why a job did or did not run.
 pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let (subject, time) = (cx.line.arg(0), cx.line.args[1..].join(" "));
+    let subject = cx.line.arg(0);
+    let time = cx.line.args[1..].join(" ");
     let (name, at) = match run_with_id(cx, subject)? {
         Some(_) if !time.is_empty() => return Err(Failure::usage("TIME cannot be used with RUN")),
         Some(run) => (run.job_name.to_string(), subject.to_owned()),

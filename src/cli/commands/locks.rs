@@ -13,8 +13,8 @@ pub(in crate::cli) fn locks(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return copy(cx, response).map(|()| ExitCode::SUCCESS);
     }
     let head = ["LOCK", "SCOPE", "HELD", "WAITING", "HOLDERS"];
-    let (mut rows, mut left) =
-        (Rows::new(cx, &head, "no lock is held"), response.total.unwrap_or(0));
+    let mut rows = Rows::new(cx, &head, "no lock is held");
+    let mut left = response.total.unwrap_or(0);
     each(response, &mut |lock: HeldLock<'_>| {
         left = left.saturating_sub(1);
         let holders = lock.holders.iter().map(|holder| format!("{} ({})", holder.job, holder.run));

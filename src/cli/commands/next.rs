@@ -67,7 +67,8 @@ impl QuestionError {
                 let span = diagnostic.span;
                 let before = shown(0, span.start).chars().count();
                 let marked = shown(span.start, span.end).chars().count().max(1);
-                let (all, tail) = (escape_control(text), "~".repeat(marked - 1));
+                let all = escape_control(text);
+                let tail = "~".repeat(marked - 1);
                 format!("{diagnostic}\n{all}\n{:before$}^{tail}\n", "")
             }
         }

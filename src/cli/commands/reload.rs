@@ -120,7 +120,8 @@ mod tests {
         assert_eq!(missing.unwrap_err().kind(), io::ErrorKind::TimedOut);
         drop(unix_socket::connect(&dir, "report").unwrap());
         assert!(receive(&listener, TIMEOUT).is_err());
-        let (errors, warnings) = (vec!["e".to_owned(); 40], vec!["w".to_owned()]);
+        let errors = vec!["e".to_owned(); 40];
+        let warnings = vec!["w".to_owned()];
         ReloadReport { errors, warnings }.send(&dir, "report");
         let report = receive(&listener, TIMEOUT).unwrap();
         assert_eq!(report.errors[31..], ["e", "and 8 more"]);

@@ -14,12 +14,14 @@ use crate::text::escape_control;
 use crate::time::Wall;
 
 pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let (word, has_time) = (cx.line.arg(0), cx.line.has("since") || cx.line.has("at"));
+    let word = cx.line.arg(0);
+    let has_time = cx.line.has("since") || cx.line.has("at");
     cx.client.require_upgrade("rerun")?;
     let code = match (run_with_id(cx, word)?, has_time) {
         (Some(_), true) => return Err(Failure::usage("--since and --at need a JOB, not a RUN")),
         (Some(run), false) => {
-            let (name, due) = (run.job_name.raw(), shown(cx, run.scheduled_for));
+            let name = run.job_name.raw();
+            let due = shown(cx, run.scheduled_for);
             let target = format!("{}/executions/{}/rerun?", job_path(name), in_path(word));
             conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)?
         }
@@ -57,7 +59,8 @@ fn since(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
         let nothing = format!("{} has no failed or missed due time to rerun", escape_control(name));
         cx.report(&nothing, &format!("start nothing: {nothing}"))?;
     }
-    let (mut code, mut started) = (0, Vec::new());
+    let mut code = 0;
+    let mut started = Vec::new();
     for FailedDueTime { scheduled_for, state, .. } in due_times {
         let target = format!("{path}?at={}&", in_path(&civil::format_utc(scheduled_for)));
         let due = format!(" for {} ({state})", shown(cx, scheduled_for));

@@ -97,7 +97,8 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// The messages for some of the `codes` in the response of `/ready`. A pause and the other nodes
 /// have their own lines.
 fn problems(ready: &Readiness<'_>, codes: &[JsonStr<'_>]) -> Vec<String> {
-    let (mut messages, own_lines) = (Vec::new(), ["paused", NODE_FAILED, REDUNDANCY_LOST]);
+    let mut messages = Vec::new();
+    let own_lines = ["paused", NODE_FAILED, REDUNDANCY_LOST];
     for code in codes.iter().map(JsonStr::raw).filter(|code| !own_lines.contains(code)) {
         let before = messages.len();
         let sent = ready.problems.iter().filter(|problem| problem.code == code);
@@ -335,7 +336,8 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
         return Ok("Next:    nothing in the next 24 hours\n".into());
     };
     let more = if count == 1 { "1 job".into() } else { format!("{count} jobs") };
-    let (name, at) = (&job.job_name, cx.time(job.next));
+    let name = &job.job_name;
+    let at = cx.time(job.next);
     let at = if cx.is_terminal { at } else { format!("at {at}") };
     Ok(cx.cut(format!("Next:    {name} {at}; {more} in the next 24 hours")) + "\n")
 }
@@ -363,7 +365,8 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
             (all, format!("{alive} of {all} {kind}{plural}"))
         }
     };
-    let ((servers, server_text), (workers, worker_text)) = (count(false), count(true));
+    let (servers, server_text) = count(false);
+    let (workers, worker_text) = count(true);
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
     let mut notes = Vec::new();
     let failed = members.iter().filter(|node| node.status.is(MemberStatus::Failed));

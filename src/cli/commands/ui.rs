@@ -87,7 +87,8 @@ impl<'a> Gate<'a> {
         let listed = token_line("ui", Role::Admin, secret)?;
         tokens.accept_only(read_tokens(&listed).map_err(|error| error.to_string())?);
         let settings = ListenerSettings { whom: "ui".to_owned(), ..ListenerSettings::default() };
-        let (tokens, connections) = (Mutex::new(tokens), AtomicUsize::new(0));
+        let tokens = Mutex::new(tokens);
+        let connections = AtomicUsize::new(0);
         Ok(Self { line, world, settings: Arc::new(settings), tokens, connections })
     }
 

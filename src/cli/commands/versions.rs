@@ -17,7 +17,8 @@ use crate::text::{escape_control, quoted};
 
 /// Lists the versions of a job with their differences, or shows one as a job file.
 pub(in crate::cli) fn history(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let (name, wanted) = (cx.line.arg(0), version(cx)?);
+    let name = cx.line.arg(0);
+    let wanted = version(cx)?;
     let response = cx.client.open(&format!("{}/versions", job_path(name)));
     let response = response.map_err(|failure| cx.client.or_unknown(name, failure))?;
     let is_json = Format::of(cx) == Format::Json;
@@ -57,7 +58,8 @@ fn entry(cx: &Context<'_>, version: &JobVersion) -> String {
 
 /// Stores an earlier version as a new one, and shows what that changes.
 pub(in crate::cli) fn rollback(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let (name, wanted) = (cx.line.arg(0), version(cx)?);
+    let name = cx.line.arg(0);
+    let wanted = version(cx)?;
     cx.client.require_upgrade("job rollback")?;
     let before = match cx.client.get::<Value>(&job_path(name)) {
         Err(failure) if failure.is(ErrorCode::NotFound) => None,
@@ -90,7 +92,8 @@ pub(in crate::cli) fn rollback(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     let result = if before.is_some() { RestoreResult::Replaced } else { RestoreResult::Created };
-    let (warnings, next) = (job.totals.warnings, Some(job.totals.next));
+    let warnings = job.totals.warnings;
+    let next = Some(job.totals.next);
     let shown = RestoredJob { warnings, next, changes, ..RestoredJob::new(name, result) };
     Report::new(cx).add(&shown, None)?;
     let done =

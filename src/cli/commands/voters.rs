@@ -234,7 +234,8 @@ mod tests {
             let server = |number| {
                 let status =
                     if number == failed { MemberStatus::Failed } else { MemberStatus::Alive };
-                let (role, status) = (MemberRole::Server.into(), status.into());
+                let role = MemberRole::Server.into();
+                let status = status.into();
                 Member { name: name(number), role, status, ..Member::default() }
             };
             let list = VoterList { wanted: (1..=voters).map(name).collect(), ..Default::default() };

@@ -67,7 +67,8 @@ struct Printer<'o> {
 
 impl<'o> Printer<'o> {
     fn new(choice: DumpOptions, out: &'o mut dyn Write) -> Self {
-        let (out, left) = (BufWriter::new(out), choice.count.unwrap_or(u64::MAX));
+        let out = BufWriter::new(out);
+        let left = choice.count.unwrap_or(u64::MAX);
         Printer { out, next: choice.from, left, secrets: choice.secrets, failed: None }
     }
 
@@ -76,7 +77,8 @@ impl<'o> Printer<'o> {
         let owner = owner(storage)?;
         let begun = Inspection::begin(storage, owner);
         let mut inspection = begun.map_err(|error| error.to_string())?;
-        let (mut replay, secrets) = (Replay::new(), self.secrets);
+        let mut replay = Replay::new();
+        let secrets = self.secrets;
         let mut visit = |item: JournalItem<'_>| {
             if let JournalItem::Record(_) = item
                 && let Some(entry) = replay.take(item)?

@@ -229,7 +229,8 @@ pub(super) fn log_verdict(path: &Path, found: &Survey) -> ExitCode {
         }
     }
     if found.is_sound() {
-        let (files, last) = (found.parts.len(), found.kept.index);
+        let files = found.parts.len();
+        let last = found.kept.index;
         info!("{dir} is intact: {files} files, records up to {last}");
         return ExitCode::SUCCESS;
     }
@@ -275,7 +276,8 @@ mod tests {
             // The agent ended during the third look, and might have written last in it.
             (u32::MAX, 3, 4),
         ] {
-            let (asked, looked) = (Cell::new(0), Cell::new(0));
+            let asked = Cell::new(0);
+            let looked = Cell::new(0);
             let is_in_use = || {
                 asked.set(asked.get() + 1);
                 asked.get() <= in_use_for

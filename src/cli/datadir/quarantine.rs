@@ -76,7 +76,8 @@ impl Drop for AsOwner {
 /// When an agent uses it, or when it belongs to another user and this process is not root.
 pub(in crate::cli) fn open_to_change(path: &Path) -> Result<(Dir, AsOwner), String> {
     let found = std::fs::metadata(path).map_err(|error| format!("cannot open it: {error}"))?;
-    let (uid, is_other_user) = (found.uid(), found.uid() != user::uid());
+    let uid = found.uid();
+    let is_other_user = found.uid() != user::uid();
     let owner = is_other_user.then(|| user::look_up(uid).ok().flatten()).flatten();
     if is_other_user && user::uid() != 0 {
         let name = owner.map_or(uid.to_string(), |owner| owner.name.to_string_lossy().into());
@@ -114,7 +115,8 @@ const IN_USE: &str = "an agent is using it; stop that first";
 /// When the directory cannot be listed.
 pub(in crate::cli) fn ours(dir: &Dir) -> io::Result<Vec<String>> {
     let names = dir.list()?.into_iter().filter_map(|name| name.into_string().ok());
-    let (mut torn, mut rest) = (Vec::new(), Vec::new());
+    let mut torn = Vec::new();
+    let mut rest = Vec::new();
     for name in names {
         if name.starts_with("torn-") {
             torn.push(name);

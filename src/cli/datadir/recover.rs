@@ -56,8 +56,9 @@ pub(in crate::cli) fn run(path: &Path, consent: Consent) -> Result<ExitCode, Str
     // meantime.
     let found = survey(&dir)?;
     check_possible(&found)?;
-    let (hard, kept, loses_records) =
-        (rebuild::identity(&found)?, found.kept, loses_records(&found));
+    let hard = rebuild::identity(&found)?;
+    let kept = found.kept;
+    let loses_records = loses_records(&found);
     let mut recovery = Recovery::new(found.replay.into_state(), clock::now());
     if loses_records {
         recovery.give_up(Reason::StoreReplaced, &[], &FileZones::system());
@@ -110,7 +111,8 @@ fn loses_records(found: &Survey) -> bool {
 fn losses(found: &Survey) -> Vec<String> {
     let damaged = found.parts.iter().filter_map(|part| Some(clause(part, part.wrong.as_ref()?)));
     let mut sentences: Vec<String> = damaged.collect();
-    let (state, kept) = (found.replay.state(), found.kept.index);
+    let state = found.replay.state();
+    let kept = found.kept.index;
     if loses_records(found) {
         let lasts = found.parts.iter().filter_map(|part| part.indexes.map(|(_, last)| last));
         let known = lasts.max().filter(|&last| last > kept);

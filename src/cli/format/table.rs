@@ -185,7 +185,8 @@ impl<'a, 'b> Rows<'a, 'b> {
 
     /// One row. If a terminal is too narrow for a result, its cause follows on lines of its own.
     fn line(&self, row: &[String], widths: &[usize]) -> String {
-        let (mut above, mut line) = (String::new(), String::new());
+        let mut above = String::new();
+        let mut line = String::new();
         let cells = row.iter().zip(widths).enumerate().filter(|(_, (_, width))| **width > 0);
         for (column, (text, width)) in cells {
             line.push_str(text);
@@ -216,7 +217,8 @@ fn offset_after(widths: &[usize]) -> usize {
 
 /// `line` broken at spaces into lines of at most `columns` characters, as far as its words allow.
 fn wrap(line: &str, columns: usize) -> String {
-    let (mut lines, mut width) = (String::new(), 0);
+    let mut lines = String::new();
+    let mut width = 0;
     for word in line.split_inclusive(' ') {
         if width > INDENT.len() && width + word.trim_end().chars().count() > columns {
             lines.truncate(lines.trim_end().len());

@@ -219,7 +219,9 @@ fn fish(scope: &Scope) -> String {
     for option in &scope.options {
         let short = option.short.map_or(String::new(), |letter| format!(" -s {letter}"));
         let value = option.value.map(|_| format!(" -r {}", values(candidates(option.kind))));
-        let (name, value, about) = (option.name, value.unwrap_or_default(), quoted(about(option)));
+        let name = option.name;
+        let value = value.unwrap_or_default();
+        let about = quoted(about(option));
         let _ = writeln!(text, "{start}{short} -l {name}{value} -d {about}");
     }
     text

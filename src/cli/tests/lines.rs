@@ -249,7 +249,8 @@ fn a_new_token_is_shown_once_and_its_line_can_be_added_to_a_file() {
     }
     // Without the token, the line would be useless.
     let command = parse(&["keygen", "token"]).unwrap();
-    let (mut out, mut err) = (Vec::new(), Broken(io::ErrorKind::StorageFull));
+    let mut out = Vec::new();
+    let mut err = Broken(io::ErrorKind::StorageFull);
     let (code, _) = logged(|| run(command, &world(&[]), &mut out, &mut err));
     assert_eq!((format!("{code:?}"), out), (format!("{:?}", ExitCode::FAILURE), Vec::new()));
 }

@@ -114,7 +114,8 @@ impl Checks {
         let below_base = known.place.index < journal.base.place.index;
         let holds = below_base || journal.chain(known.place.index) == Some(known.chain);
         self.require(holds, || {
-            let (place, epoch) = (show(known.place), epoch.0);
+            let place = show(known.place);
+            let epoch = epoch.0;
             format!("I4, I9: {at} leads epoch {epoch} without {place}, which is committed")
         });
     }
@@ -149,7 +150,8 @@ impl Checks {
             match self.truth.get_mut(at_index as usize - 1) {
                 Some(known) if known.chain == *chain => known.by = known.by.min(by),
                 Some(known) => {
-                    let (old, new) = (show(known.place), show(new.place));
+                    let old = show(known.place);
+                    let new = show(new.place);
                     return self.fail(format!("I5: {at} commits {new}, where {old} is committed"));
                 }
                 None => self.first_committed(at, new, leads, servers),
@@ -201,7 +203,8 @@ impl Checks {
         let rises = promise.epoch > before.epoch
             || (promise.epoch == before.epoch && (before.to.is_none() || promise.to == before.to));
         self.require(rises, || {
-            let (now, before) = (promise.epoch.0, before.epoch.0);
+            let now = promise.epoch.0;
+            let before = before.epoch.0;
             format!("I7: {at} has promised epoch {before}, and now {now} to {:?}", promise.to)
         });
     }
@@ -209,7 +212,8 @@ impl Checks {
     /// Checks I8 when a server sends a message.
     pub(super) fn sent(&mut self, from: NodeId, to: NodeId, envelope: &Envelope, all: &Servers) {
         let Some(server) = all.get(&from) else { return };
-        let (kept, durable) = (&server.disk.kept, &server.disk.durable);
+        let kept = &server.disk.kept;
+        let durable = &server.disk.durable;
         let epoch = envelope.epoch;
         match &envelope.message {
             Message::Vote { granted: true, .. } => {

@@ -161,7 +161,8 @@ fn each_fault_is_found_within_a_few_seeds() {
             first = first.or(caught);
         }
         took.sort_unstable();
-        let (median, missed) = (took[took.len() / 2], took.iter().filter(|&&n| n == SEEDS_MAX));
+        let median = took[took.len() / 2];
+        let missed = took.iter().filter(|&&n| n == SEEDS_MAX);
         println!("{fault:?}: median {median} seeds, {} of {times} without", missed.count());
         if let Some((plan, broken, _)) = first {
             println!("    seed {}: {broken}", plan.seed);

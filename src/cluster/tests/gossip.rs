@@ -45,7 +45,8 @@ impl Hints {
     ) {
         let updates = updates.iter().map(|&(of, boot, state)| update(of, boot, state));
         let updates: Vec<Update> = updates.collect();
-        let (header, body) = (header(9, leader), GossipBody::Updates);
+        let header = header(9, leader);
+        let body = GossipBody::Updates;
         let bytes = Datagram { header, body, updates: updates.clone() }.encode();
         for (id, gossip) in &mut self.0 {
             if world.servers[&*id].up.is_none() {

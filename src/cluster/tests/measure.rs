@@ -27,7 +27,8 @@ fn failovers(voters: u32, count: u64, seed: u64, is_refused: bool) -> Vec<u64> {
         world.run_until(jitter);
         let leaders = world.leaders();
         let [leader] = leaders[..] else { continue };
-        let (died, before) = (world.now, world.established.len());
+        let died = world.now;
+        let before = world.established.len();
         world.crash(leader);
         if is_refused {
             world.refuses(leader);

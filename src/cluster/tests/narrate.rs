@@ -48,7 +48,8 @@ fn in_words(envelope: &Envelope) -> (u8, String) {
     let epoch = envelope.epoch.0;
     match &envelope.message {
         Message::Append(append) => {
-            let (prev, commit) = (show(append.prev), append.commit.0);
+            let prev = show(append.prev);
+            let commit = append.commit.0;
             let ends = (append.records.first(), append.records.last());
             let records = match ends {
                 (Some(first), Some(last)) if first.index < last.index => {
@@ -83,7 +84,8 @@ fn in_words(envelope: &Envelope) -> (u8, String) {
             (5, format!("vote for {epoch}: no, promised {}", promised.0))
         }
         Message::Conflict { prev, found, first } => {
-            let (found, first) = (show(*found), first.0);
+            let found = show(*found);
+            let first = first.0;
             (6, format!("conflict at {} in {epoch}: {found} here, from {first} on", prev.0))
         }
         Message::Stale { promised } => {

@@ -146,7 +146,8 @@ impl Plan {
         let at = rng.below(self.ms);
         let all = u64::from(self.voters + self.spares);
         let mut some = || 1 + rng.below(all) as u32;
-        let (a, b) = (some(), some());
+        let a = some();
+        let b = some();
         let lasts = [300, 2_000, 6_000][rng.below(3) as usize];
         let lasts = 1 + rng.below(lasts);
         let much = rng.below(1 << 32);
@@ -212,7 +213,8 @@ impl Plan {
         }
         let mut counts = world.checks.counts;
         (counts.worlds, counts.seconds) = (1, world.now / SECOND);
-        let (trace, steps) = (world.trace, world.steps);
+        let trace = world.trace;
+        let steps = world.steps;
         Outcome { broken: world.checks.broken, trace, steps, counts }
     }
 
@@ -220,7 +222,8 @@ impl Plan {
     pub(super) fn shrunk(&self, broken: &str) -> Self {
         let kind = |text: &str| text.split([':', ' ']).next().unwrap_or_default().to_owned();
         let wanted = kind(broken);
-        let (mut plan, mut tried) = (self.clone(), 0);
+        let mut plan = self.clone();
+        let mut tried = 0;
         let mut width = plan.items.len().div_ceil(2);
         while width > 0 && tried < SHRINKS_MAX {
             let mut at = 0;
@@ -408,7 +411,8 @@ fn at_rest(world: &mut World) {
     };
     let end = world.checks.end();
     let up = world.up(leader).expect("leads");
-    let (config, last) = (up.journal.config().expect("a leader has one"), up.journal.last());
+    let config = up.journal.config().expect("a leader has one");
+    let last = up.journal.last();
     world.checks.require(last.index == end, || "I17: not all is committed".into());
     let chain = world.checks.chain_of(end);
     for node in config.nodes() {

@@ -129,7 +129,9 @@ impl World {
         for id in 1..=voters + spares {
             let config = (id <= voters).then(|| config.clone());
             let disk = Disk::new(config);
-            let (found, boot, cluster) = (Lineage::default(), Boot(0), ClusterId(1));
+            let found = Lineage::default();
+            let boot = Boot(0);
+            let cluster = ClusterId(1);
             let server = Server {
                 me: NodeIdentity { node: node(id), store: disk.store, found, boot, cluster },
                 starts: Starts::default(),
@@ -284,8 +286,8 @@ impl World {
         server.paused = false;
         let held = std::mem::take(&mut server.held);
         server.disk.crash(&mut self.rng, self.any_subset);
-        let (epoch, last) =
-            (server.disk.durable.promise.epoch.0, { show(server.disk.durable.journal.last()) });
+        let epoch = server.disk.durable.promise.epoch.0;
+        let last = { show(server.disk.durable.journal.last()) };
         self.checks.counts.crashes += 1;
         note!(self, "{id} crashes; its disk keeps: promised {epoch}, journal to {last}");
         // The content of its queues is lost, like any message that was sent to it.
@@ -532,7 +534,8 @@ impl World {
                     }
                 }
                 ConsensusAction::Read(from) => {
-                    let (life, takes) = (self.servers[&id].life, 1 + self.rng.below(20));
+                    let life = self.servers[&id].life;
+                    let takes = 1 + self.rng.below(20);
                     self.later(self.now + takes * MS, Event::WasRead(id, life, from));
                 }
                 ConsensusAction::Snapshot(follower) => self.ship(id, follower),
@@ -659,7 +662,8 @@ impl World {
     fn ship(&mut self, id: NodeId, follower: NodeId) {
         let cut = self.net.cuts.contains(&(id, follower));
         let Some(up) = self.up(id) else { return };
-        let (snapshot, epoch) = (up.journal.base.clone(), up.promise.epoch);
+        let snapshot = up.journal.base.clone();
+        let epoch = up.promise.epoch;
         if snapshot.place.index == Index(0) || cut || !self.shipping.insert(follower) {
             return;
         }
@@ -735,7 +739,9 @@ impl World {
 
     pub(super) fn read(&mut self, id: NodeId) {
         self.next_id += 1;
-        let (read, floor, now) = (self.next_id, self.checks.answered, self.clock(id));
+        let read = self.next_id;
+        let floor = self.checks.answered;
+        let now = self.clock(id);
         note!(self, "{id} is asked for read {read}");
         let Some(up) = self.up(id) else { return };
         up.reads.insert(read, floor);

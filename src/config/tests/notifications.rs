@@ -64,7 +64,8 @@ fn a_mail_server_has_an_address_a_port_and_perhaps_a_password() {
         (&["--mail-host=127.0.0.1", "--mail-port=2525"], "127.0.0.1", 2_525),
         (&["--mail-host=::1"], "[::1]", 25),
     ] {
-        let (host, client_name) = (host.to_owned(), "alpha.example".to_owned());
+        let host = host.to_owned();
+        let client_name = "alpha.example".to_owned();
         let server = MailServer { host, port, client_name, ..MailServer::default() };
         let notifications = notifications(flags);
         assert_eq!(notifications.mail_server, Some(server), "{flags:?}");

@@ -78,7 +78,8 @@ fn keys_come_from_files_or_the_one_setting() {
         (&encrypt, given, None, None),
     ] {
         let keys = peers(flags).unwrap().0.unwrap().keys;
-        let (server, worker) = (server.map(Into::into), worker.map(Into::into));
+        let server = server.map(Into::into);
+        let worker = worker.map(Into::into);
         assert_eq!(keys, KeyFiles { gossip, server, worker }, "{flags}");
     }
 }

@@ -78,7 +78,8 @@ fn minutes_text(calendar: &Calendar) -> String {
 /// Explains schedules that are due at seconds other than 0.
 fn seconds_text(calendar: &Calendar) -> String {
     let seconds = Pattern::of(Field::Second, calendar.plain(Field::Second));
-    let (minutes, hours) = (calendar.plain(Field::Minute), calendar.plain(Field::Hour));
+    let minutes = calendar.plain(Field::Minute);
+    let hours = calendar.plain(Field::Hour);
     let every_hour = calendar.is_full(Field::Hour);
     let whole = seconds.is_even && seconds.first == 0;
     if !calendar.is_full(Field::Minute) {

@@ -90,7 +90,8 @@ fn never(expression: &Expression, zone: &Zone, from: Second) -> Option<String> {
 
 /// Warns about due times that a clock change skips or repeats.
 fn clock_changes(calendar: &Calendar, zone: &Zone, from: Second) -> Vec<String> {
-    let (mut gaps, mut overlaps) = (Vec::new(), Vec::new());
+    let mut gaps = Vec::new();
+    let mut overlaps = Vec::new();
     let end = from.plus(AHEAD).0;
     let mut span = zone.span_at(from.0);
     for _ in 0..SPANS_MAX {
@@ -98,7 +99,8 @@ fn clock_changes(calendar: &Calendar, zone: &Zone, from: Second) -> Vec<String> 
             break;
         }
         let at = span.end;
-        let (before, after) = (at + span.offset, at + zone.span_at(at).offset);
+        let before = at + span.offset;
+        let after = at + zone.span_at(at).offset;
         let change = ClockChange { before, after };
         if let Some(first) = change.first_match(calendar) {
             let found = if before < after { &mut gaps } else { &mut overlaps };
@@ -123,7 +125,8 @@ impl ClockChange {
         if calendar.wild_hours && self.keeps_beat(calendar) {
             return None;
         }
-        let (start, end) = (self.before.min(self.after), self.before.max(self.after));
+        let start = self.before.min(self.after);
+        let end = self.before.max(self.after);
         calendar.first_local(start).filter(|first| *first < end)
     }
 
@@ -140,7 +143,9 @@ impl ClockChange {
 /// Describes all clock changes of one kind in one sentence.
 fn tell(calendar: &Calendar, changes: &[(ClockChange, i64)]) -> Option<String> {
     let (ClockChange { before, after }, first) = changes.first()?;
-    let (from, to, local) = (time(*before), time(*after), time(*first));
+    let from = time(*before);
+    let to = time(*after);
+    let local = time(*first);
     let what = match (before < after, calendar.wild_hours) {
         (true, false) => format!("skips {local}: what is due in the gap fires once, at {to}"),
         (true, true) => {

@@ -55,7 +55,8 @@ pub(super) fn list(bits: u64, name: impl Fn(u8) -> String) -> Vec<String> {
 /// First value, last value and step, if there are at least two values with equal distances.
 pub(super) fn progression(bits: u64) -> Option<(u8, u8, u8)> {
     let all: Vec<u8> = values(bits).collect();
-    let (first, last) = (*all.first()?, *all.last()?);
+    let first = *all.first()?;
+    let last = *all.last()?;
     let step = all.get(1)? - first;
     all.windows(2).all(|pair| pair[1] - pair[0] == step).then_some((first, last, step))
 }

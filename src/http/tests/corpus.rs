@@ -397,12 +397,14 @@ fn each_size_limit_holds_to_the_byte() {
     let known = |bytes: usize| post(&[&format!("Content-Length: {bytes}")], &"b".repeat(bytes));
     let chunks = |bytes: usize| {
         let half = bytes / 2;
-        let (a, b) = ("b".repeat(half), "b".repeat(bytes - half));
+        let a = "b".repeat(half);
+        let b = "b".repeat(bytes - half);
         chunked(&format!("{half:x}\r\n{a}\r\n{:x}\r\n{b}\r\n0\r\n\r\n", bytes - half))
     };
     let extensions = |bytes: usize| {
         let half = bytes / 2;
-        let (a, b) = ("e".repeat(half), "e".repeat(bytes - half));
+        let a = "e".repeat(half);
+        let b = "e".repeat(bytes - half);
         chunked(&format!("1;{a}\r\nx\r\n0;{b}\r\n\r\n"))
     };
     let spaces = |bytes: usize| chunked(&format!("1{};\r\nx\r\n0\r\n\r\n", " ".repeat(bytes)));
@@ -455,7 +457,8 @@ fn the_end_of_a_line_is_searched_once() {
     // Each byte is replaced by one that is refused, before the next byte arrives.
     let mut lines = head::LineScanner::default();
     let text = b"GET / HTTP/1.1\r\nHost: n\r\n\r\n";
-    let (mut arrived, mut found) = (Vec::new(), Vec::new());
+    let mut arrived = Vec::new();
+    let mut found = Vec::new();
     for &byte in text {
         arrived.push(byte);
         found.extend(lines.next(&arrived, text.len(), || HttpError::LENGTH).unwrap());

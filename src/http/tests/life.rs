@@ -209,7 +209,8 @@ fn an_aborted_stream_is_cut_and_never_ended() {
 fn timeouts_expire_at_their_deadline() {
     // What arrives, the timeout in seconds after it, and the status of the answer.
     let body = post(&["Content-Length: 5000"], "");
-    let (slow, more) = (body.clone(), [body, vec![b'x'; 2048 + 1023]].concat());
+    let slow = body.clone();
+    let more = [body, vec![b'x'; 2048 + 1023]].concat();
     for (name, input, wait, status) in [
         ("idle", &b""[..], 60, None),
         ("an empty line alone", b"\r\n", 60, None),

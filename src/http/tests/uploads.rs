@@ -6,7 +6,8 @@ use super::*;
 const HELD_MAX_BYTES: usize = 64 * 1024;
 
 fn streaming(max: usize) -> Limits {
-    let (method, path) = ("POST", "/v1/jobs");
+    let method = "POST";
+    let path = "/v1/jobs";
     let streamed = Some(Streamed { method, path, body_max_bytes: max });
     Limits { body_max_bytes: 10, streamed, ..Limits::default() }
 }

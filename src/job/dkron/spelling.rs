@@ -150,7 +150,8 @@ fn sent_config(
     if request.is_none() && stored.is_none() {
         return None;
     }
-    let (mut sent, mut is_canonical) = (Vec::new(), true);
+    let mut sent = Vec::new();
+    let mut is_canonical = true;
     for (at, field) in FIELDS.iter().enumerate() {
         let Some(key) = field.dkron else { continue };
         let stored_value = |stored: &Spec| match stored.sent.config() {

@@ -61,7 +61,9 @@ fn build(text: &str, max_bytes: usize) -> Result<Regex, Error> {
 /// and with ranges for Unicode classes.
 fn translated(text: &str) -> Result<String, String> {
     let mut classes = 0;
-    let (mut out, mut rest, mut is_in_class) = (String::new(), text, false);
+    let mut out = String::new();
+    let mut rest = text;
+    let mut is_in_class = false;
     while let Some(c) = rest.chars().next() {
         let through = |end: &str| rest.find(end).map_or(rest.len(), |at| at + end.len());
         let second = rest.chars().nth(1);
@@ -119,7 +121,8 @@ fn unicode_class(text: &str) -> Result<(usize, &'static str), String> {
     let is_negated = text.starts_with("\\P") != name.starts_with('^');
     let ranges = unicode::ranges(name.strip_prefix('^').unwrap_or(name), is_negated);
     ranges.map(|ranges| (length, ranges)).ok_or_else(|| {
-        let (name, known) = (quoted(name), unicode::NAMES.join(", "));
+        let name = quoted(name);
+        let known = unicode::NAMES.join(", ");
         format!("the Unicode class {name} is not supported; use {known}, or a range")
     })
 }

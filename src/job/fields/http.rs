@@ -255,7 +255,8 @@ fn response(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
 }
 
 fn is_on(spec: &Spec, key: &str) -> Result<bool, DefinitionError> {
-    let (mut flag, text) = (false, get(spec, key));
+    let mut flag = false;
+    let text = get(spec, key);
     if !text.is_empty() {
         value::read(&mut flag, &format!("executor_config.{key}"), &text.into(), &())?;
     }
@@ -391,7 +392,8 @@ mod tests {
 
     fn spec(config: &[(&str, &str)]) -> Spec {
         let config = config.iter().map(|(key, value)| ((*key).into(), (*value).into()));
-        let (executor, executor_config) = (Executor::Http, config.collect());
+        let executor = Executor::Http;
+        let executor_config = config.collect();
         Spec { name: "a".into(), executor, executor_config, ..Spec::default() }
     }
 
@@ -477,7 +479,8 @@ mod tests {
 
     #[test]
     fn only_what_older_nodes_cannot_do_needs_newer_ones() {
-        let (longest, long) = ("x".repeat(VALUE_MAX_BYTES), "x".repeat(VALUE_MAX_BYTES + 1));
+        let longest = "x".repeat(VALUE_MAX_BYTES);
+        let long = "x".repeat(VALUE_MAX_BYTES + 1);
         for (config, needed, is_more, works) in [
             (("body", &*longest), 3, true, true),
             (("body", &long), REQUEST_SCHEMA, true, true),
@@ -512,7 +515,8 @@ mod tests {
 
     #[test]
     fn values_that_curl_cannot_use_are_refused() {
-        let (header, long) = ("executor_config.headers: each string must be ", "x".repeat(9_000));
+        let header = "executor_config.headers: each string must be ";
+        let long = "x".repeat(9_000);
         for (key, value, sentence) in [
             ("url", "", "executor_config.url: is missing; give one such as "),
             ("method", "GET /x", "executor_config.method: \"GET /X\" is not an HTTP method"),
@@ -552,11 +556,13 @@ mod tests {
 
     #[test]
     fn a_run_succeeds_if_the_response_is_as_expected() {
-        let (good, bad) = ("ok\nHTTP status 200\n", "no\n\nHTTP status 500\n");
+        let good = "ok\nHTTP status 200\n";
+        let bad = "no\n\nHTTP status 500\n";
         let not = |status: u16, wanted: &str| {
             format!("the response has the status {status}, not {wanted}")
         };
-        let (other_body, long) = (OTHER_BODY.to_owned(), "x".repeat(8_000) + good);
+        let other_body = OTHER_BODY.to_owned();
+        let long = "x".repeat(8_000) + good;
         for (config, code, output, shown, wanted) in [
             (&[][..], 0, good, "ok", Ok(())),
             (&[], 0, bad, bad, Err(not(500, "200-299"))),

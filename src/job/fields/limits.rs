@@ -89,7 +89,8 @@ impl FieldType for Limits {
             let mut number = 0;
             let size = value.as_str().and_then(parse_size).filter(|_| is_size(key));
             number.read(&size.map_or_else(|| value.clone(), Value::from), range).map_err(|_| {
-                let (value, bounds) = (shown(value), u64::describe(range));
+                let value = shown(value);
+                let bounds = u64::describe(range);
                 if is_size(key) {
                     refused(format!(
                         "must be a size of 1MiB to 1PiB, such as \"512MiB\", not {value}"
@@ -104,7 +105,8 @@ impl FieldType for Limits {
     }
 
     fn write(&self, out: &mut Vec<u8>) {
-        let (mut limits, mut object) = (*self, Object::begin(out));
+        let mut limits = *self;
+        let mut object = Object::begin(out);
         for (key, place, _) in &LIMITS {
             match *place(&mut limits) {
                 Some(bytes) if is_size(key) => object.text(key, &show_size(bytes)),

@@ -14,7 +14,8 @@ pub struct Mailbox<'a> {
 /// Each mailbox in `text`, or a clause that says why an item is none. Commas or semicolons separate
 /// the items.
 pub fn mailboxes(text: &str) -> impl Iterator<Item = Result<Mailbox<'_>, String>> {
-    let (mut closer, mut is_escaped) = (None, false);
+    let mut closer = None;
+    let mut is_escaped = false;
     let is_separator = move |c: char| {
         match (std::mem::take(&mut is_escaped), closer, c) {
             (true, ..) => {}
@@ -40,7 +41,8 @@ impl<'a> Mailbox<'a> {
         let rest = rest.trim();
         let named = rest.strip_suffix('>').and_then(|rest| rest.rsplit_once('<'));
         let (name, address) = named.unwrap_or((comment, rest));
-        let (name, address) = (name.trim(), address.trim());
+        let name = name.trim();
+        let address = address.trim();
         let is_strange = |c: char| c.is_whitespace() || "<>()[]:;,\"\\|".contains(c);
         // A separator is missing before such a name.
         let hides_address = name.contains('@') && !name.starts_with('"') && name != address;

@@ -205,8 +205,10 @@ mod tests {
     #[test]
     fn names_and_uses_are_stored_or_refused_without_quoting_a_value() {
         let many = |count: usize| json!((0..count).map(|n| format!("s{n}")).collect::<Vec<_>>());
-        let (long, header) = ("x".repeat(NAME_MAX_BYTES + 1), "x".repeat(HEADER_MAX_BYTES + 1));
-        let (shell, http) = (Executor::Shell, Executor::Http);
+        let long = "x".repeat(NAME_MAX_BYTES + 1);
+        let header = "x".repeat(HEADER_MAX_BYTES + 1);
+        let shell = Executor::Shell;
+        let http = Executor::Http;
         for (executor, json, wanted) in [
             (shell, json!({"a": "env: A"}), r#"{"a":"env:A","old":"env:OLD"}"#),
             (shell, json!({"old": null, "a.b": "file"}), r#"{"a.b":"file"}"#),
@@ -233,7 +235,8 @@ mod tests {
             (http, json!({"a": format!("header:{header}")}), "secrets.a: must be like"),
         ] {
             let mut secrets = Secrets([("old".into(), SecretUse::Variable("OLD".into()))].into());
-            let (env, mut out) = (Texts::from([("SET".into(), String::new())]), Vec::new());
+            let env = Texts::from([("SET".into(), String::new())]);
+            let mut out = Vec::new();
             let read = value::read(&mut secrets, "secrets", &json, &());
             let found = match read.and_then(|()| secrets.check(executor, &env)) {
                 Ok(()) => {

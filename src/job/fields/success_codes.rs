@@ -99,7 +99,8 @@ mod tests {
             (json!("0-3"), None),
             (json!(true), None),
         ] {
-            let (mut codes, mut out) = (SuccessCodes::default(), Vec::new());
+            let mut codes = SuccessCodes::default();
+            let mut out = Vec::new();
             let stored = codes.read(&json, &()).ok().map(|()| codes.write(&mut out));
             assert_eq!(
                 stored.map(|()| String::from_utf8(out).unwrap()).as_deref(),

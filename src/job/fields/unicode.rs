@@ -34,7 +34,8 @@ fn has(name: &str, c: char) -> bool {
 }
 
 fn written(has: impl Fn(char) -> bool) -> String {
-    let (mut text, mut chars) = (String::new(), ('\0'..=LAST).chain([char::MAX]).peekable());
+    let mut text = String::new();
+    let mut chars = ('\0'..=LAST).chain([char::MAX]).peekable();
     while let Some(first) = chars.find(|c| has(*c)) {
         let last = std::iter::from_fn(|| chars.next_if(|c| has(*c))).last().unwrap_or(first);
         text += &format!("\\x{{{:x}}}-\\x{{{:x}}}", u32::from(first), u32::from(last));

@@ -202,7 +202,8 @@ impl FieldType for Duration {
     }
 
     fn describe(range: &Self::Bounds) -> String {
-        let (low, high) = (duration::format(*range.start()), duration::format(*range.end()));
+        let low = duration::format(*range.start());
+        let high = duration::format(*range.end());
         format!("a duration of {low} to {high}, such as \"90s\"")
     }
 
@@ -316,7 +317,8 @@ impl FieldType for Texts {
             }
         }
         if self.len() > limits.count_max {
-            let (len, max) = (self.len(), limits.count_max);
+            let len = self.len();
+            let max = limits.count_max;
             return Err(Invalid::because(format!("has {len} keys, at most {max} are allowed")));
         }
         Ok(())

@@ -96,7 +96,8 @@ mod tests {
     fn the_line_of_a_backup_restores_the_same_job() {
         for seed in 0..2_000 {
             let rng = &mut Rng::new(seed);
-            let (spec, hot) = (random_spec(rng), random_hot(rng));
+            let spec = random_spec(rng);
+            let hot = random_hot(rng);
             let at = |rng: &mut Rng| Wall(rng.below(TIME_MAX.0 as u64) as i64).second();
             let kept = Kept {
                 counts: hot.counts,

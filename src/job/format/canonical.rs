@@ -163,7 +163,8 @@ pub(in crate::job) fn show(stored: &[u8], out: &mut Vec<u8>) {
 /// `,"key":value` for the default value of each field in turn, and where each of them begins. The
 /// last number is the length of the text.
 static SHOWN_DEFAULTS: LazyLock<(Vec<u8>, [usize; FIELDS_COUNT + 1])> = LazyLock::new(|| {
-    let (mut text, mut starts) = (Vec::new(), [0; FIELDS_COUNT + 1]);
+    let mut text = Vec::new();
+    let mut starts = [0; FIELDS_COUNT + 1];
     for (at, field) in FIELDS.iter().enumerate() {
         text.push(b',');
         text.extend_from_slice(field.label.as_bytes());
@@ -193,7 +194,8 @@ impl<'s> StoredObject<'s> {
         let mut at = 1;
         std::iter::from_fn(move || {
             self.0.get(at).filter(|&&byte| byte == b'"')?;
-            let (start, end) = (at + 1, text_end(self.0, at));
+            let start = at + 1;
+            let end = text_end(self.0, at);
             let value = self.0.get(end + 2..)?;
             let value = &value[..any_value_len(value)];
             at = end + 2 + value.len() + 1;
@@ -268,7 +270,8 @@ fn values(stored: &[u8]) -> ([Option<&[u8]>; FIELDS_COUNT], &[u8]) {
 /// canonical form.
 pub fn peek<'s, const N: usize>(stored: &'s [u8], keys: [&str; N]) -> [&'s [u8]; N] {
     let mut rest = stored.strip_prefix(b"{").unwrap_or_default();
-    let (mut found, mut at) = ([&b""[..]; N], 0);
+    let mut found = [&b""[..]; N];
+    let mut at = 0;
     for field in &FIELDS {
         let value = next_value(field, &mut rest);
         if Some(&field.key) == keys.get(at) {
@@ -313,7 +316,8 @@ fn value_len(json: &[u8]) -> usize {
 
 /// Length of the value at the start of `json`, which may hold others.
 fn any_value_len(json: &[u8]) -> usize {
-    let (mut at, mut depth) = (0, 0_usize);
+    let mut at = 0;
+    let mut depth = 0_usize;
     while let Some(byte) = json.get(at) {
         match byte {
             b'"' => at = text_end(json, at),
@@ -425,7 +429,8 @@ mod tests {
     fn every_definition_survives_storing_and_reading() {
         for seed in 0..2_000 {
             let mut rng = Rng::new(seed);
-            let (spec, other) = (random_spec(&mut rng), random_spec(&mut rng));
+            let spec = random_spec(&mut rng);
+            let other = random_spec(&mut rng);
             let bytes = spec.to_bytes();
             assert_eq!(Spec::from_bytes(&bytes).as_ref(), Ok(&spec), "seed {seed}");
             assert_eq!(spec == other, bytes == other.to_bytes(), "seed {seed}");

@@ -169,7 +169,8 @@ enum EntryValue<'a> {
 fn split(line: &str) -> Result<(&str, EntryValue<'_>), String> {
     let equals = line.find('=').unwrap_or(line.len());
     if let Some((key, end)) = line.split_once("<<").filter(|(key, _)| key.len() < equals) {
-        let (key, end) = (key.trim(), end.trim());
+        let key = key.trim();
+        let end = end.trim();
         return if end.is_empty() || end.contains(char::is_whitespace) {
             let key = shown_name(key);
             Err(format!("{key}: after << comes one word, which ends the value"))
@@ -469,8 +470,8 @@ mod tests {
                 let draft = Draft::of(parse_one(text).expect("valid").keys);
                 draft.finish(None, Mode::Replace, None, context).expect("valid").canonical
             };
-            let (stored, mut shown) =
-                (store(&format!("[a]\ncommand = x\n{keys}"), &paris), Vec::new());
+            let stored = store(&format!("[a]\ncommand = x\n{keys}"), &paris);
+            let mut shown = Vec::new();
             render(&stored, &RunTotals::default(), &mut shown);
             let file = write(&serde_json::from_slice(&shown).expect("JSON"), &utc);
             assert_eq!(file.contains("\nzone = Europe/Paris\n"), has_zone, "{file}");

@@ -160,7 +160,8 @@ pub fn differences(old: &[u8], new: &[u8]) -> Vec<(String, Value, Value)> {
         out.push(b'}');
         serde_json::from_slice::<Map<String, Value>>(&out).unwrap_or_default()
     };
-    let (mut old, new) = (shown(old), shown(new));
+    let mut old = shown(old);
+    let new = shown(new);
     let mut all: Vec<_> = new
         .into_iter()
         .map(|(key, new)| {
@@ -315,7 +316,8 @@ mod tests {
     fn random_jobs_are_valid_json_with_and_without_indentation() {
         for seed in 0..2_000 {
             let mut rng = Rng::new(seed);
-            let (spec, hot) = (random_spec(&mut rng), random_hot(&mut rng));
+            let spec = random_spec(&mut rng);
+            let hot = random_hot(&mut rng);
             let mut out = Vec::new();
             render(&spec.to_bytes(), &hot, &mut out);
             let object = json::read_object(&out).unwrap_or_else(|e| panic!("seed {seed}: {e}"));
@@ -334,7 +336,8 @@ mod tests {
             assert_eq!(indented, Ok(object), "seed {seed}");
 
             // The same input in pieces, as in a long list.
-            let (mut pieces, mut state) = (Vec::new(), Pretty::default());
+            let mut pieces = Vec::new();
+            let mut state = Pretty::default();
             for piece in out.chunks(1 + rng.below(7) as usize) {
                 state.feed(piece, &mut pieces);
             }

@@ -151,7 +151,8 @@ impl Draft {
         if let (Some(body), Some(path)) = (body_name, path_name)
             && body != path
         {
-            let (body, path) = (quoted(body), quoted(path));
+            let body = quoted(body);
+            let path = quoted(path);
             return Err(invalid(format!("{body} differs from {path} in the path")));
         }
         let Some(name) = body_name.or(path_name) else {
@@ -326,7 +327,8 @@ fn read_field(
     let is_set = |value: &&Value| {
         !is_unset(value) && !is_old_nothing(field, value) || field.key == "cwd" && value.is_string()
     };
-    let (mut given, in_config) = (given.filter(is_set), in_config.filter(is_set));
+    let mut given = given.filter(is_set);
+    let in_config = in_config.filter(is_set);
     let env;
     if let Some(value @ Value::String(_)) = given.filter(|_| field.key == "env") {
         env = variables(field.key, value, [&base.env, &spec.env], warnings)?;
@@ -354,7 +356,9 @@ fn read_field(
         _ => Cow::Borrowed(value),
     };
     // Only this field of these definitions is used.
-    let (mut base, mut default, own_limits) = (base, Cow::Borrowed(&*NEW_JOB), spec.limits);
+    let mut base = base;
+    let mut default = Cow::Borrowed(&*NEW_JOB);
+    let own_limits = spec.limits;
     let base_limits;
     if field.key == "limits" {
         // The others don't matter here.
@@ -459,7 +463,8 @@ fn check_schedule(
     if let Some(zone) = expression.zone.clone() {
         let is_given = !spec.timezone.is_empty() && spec.timezone != zone;
         if is_given && stored.is_none_or(|stored| stored.timezone != spec.timezone) {
-            let (given, zone) = (quoted(&spec.timezone), quoted(&zone));
+            let given = quoted(&spec.timezone);
+            let zone = quoted(&zone);
             let why = format!("differs from {zone}, with which schedule begins; give one of them");
             return Err(DefinitionError::new("timezone", format!("{given} {why}")));
         }

@@ -52,11 +52,13 @@ impl LocalTimes {
                 Ok(moment) => Ok(moment.at),
                 Err(error) => Err(DefinitionError::new(field.key, error.to_string())),
             };
-            let (utc, local) = (Zone::utc(), at(zone)?);
+            let utc = Zone::utc();
+            let local = at(zone)?;
             if !is_read {
                 (field.read)(spec, field.key, &civil::format_utc(local).into())?;
             } else if at(&utc)? != local {
-                let (key, text) = (field.key, quoted(&text));
+                let key = field.key;
+                let text = quoted(&text);
                 warnings.push(format!(
                     "{key}: {text} means UTC, as in Dkron; for the time zone of the job, write a \
                      space instead of the T"

@@ -72,7 +72,8 @@ fn requests() -> Vec<u8> {
 }
 
 fn read_requests(chunks: &[&[u8]]) -> Result<Vec<LauncherRequest>, ProtocolError> {
-    let (mut reader, mut found) = (RequestReader::default(), Vec::new());
+    let mut reader = RequestReader::default();
+    let mut found = Vec::new();
     for chunk in chunks {
         reader.push(chunk);
         while let Some(request) = reader.next()? {
@@ -83,7 +84,8 @@ fn read_requests(chunks: &[&[u8]]) -> Result<Vec<LauncherRequest>, ProtocolError
 }
 
 fn read_events(bytes: &[u8]) -> Result<Vec<LauncherEvent>, ProtocolError> {
-    let (mut reader, mut found) = (EventReader::default(), Vec::new());
+    let mut reader = EventReader::default();
+    let mut found = Vec::new();
     reader.push(bytes);
     while let Some(event) = reader.next()? {
         found.push(event);
@@ -129,7 +131,8 @@ fn a_welcome_is_put_together_and_news_follow() {
 #[test]
 fn answers_out_of_order_or_of_another_version_end_the_connection() {
     let welcome = LauncherReply::Welcome(Instance(1));
-    let (run_7, entry) = (run(7), entries().remove(0).1);
+    let run_7 = run(7);
+    let entry = entries().remove(0).1;
     let version = |agent, launcher| ProtocolError::Version { agent, launcher };
     for (list, wanted) in [
         (vec![LauncherReply::ListedAll], ProtocolError::Order(LISTED_ALL)),

@@ -15,7 +15,8 @@ use crate::sys::clock;
 impl Service {
     /// Passes a command to the table, unless it is an order that must wait.
     pub(super) fn command(&mut self, command: LauncherCommand) {
-        let (policy, now) = (&mut self.surroundings.policy, clock::now());
+        let policy = &mut self.surroundings.policy;
+        let now = clock::now();
         match command {
             LauncherCommand::Spawn(order) if !self.table.has(order.run) => {
                 policy.refresh();
@@ -38,7 +39,8 @@ impl Service {
 
     /// Passes the orders to the table that need not wait any longer.
     pub(super) fn admit_waiting(&mut self) {
-        let (policy, now) = (&mut self.surroundings.policy, clock::now());
+        let policy = &mut self.surroundings.policy;
+        let now = clock::now();
         let is_stopping = self.stop_by.is_some();
         let mut ready = Vec::new();
         for (run, order) in &self.waiting {
@@ -55,7 +57,8 @@ impl Service {
 
     /// Checks the policy, and reports changes to the log, the agent and `bellwether reload`.
     pub(super) fn step_policy(&mut self) {
-        let (policy, now) = (&mut self.surroundings.policy, clock::mono());
+        let policy = &mut self.surroundings.policy;
+        let now = clock::mono();
         if policy.step(now) {
             let report = report_of(&policy.status());
             log_changes(&self.logged, &report);

@@ -30,7 +30,8 @@ impl Service {
     }
 
     fn start(&mut self, order: &SpawnOrder) -> Result<Child, SpawnError> {
-        let (run, limits) = (order.run, order.extras.run_limits);
+        let run = order.run;
+        let limits = order.extras.run_limits;
         let cgroup =
             self.cgroups.create(run, limits).map_err(|why| (StartStage::Limits, 0, why))?;
         if let Some(nice) = order.extras.limits.nice.filter(|_| cgroup.is_some()) {

@@ -91,7 +91,8 @@ impl Service {
     /// Signals the runs that must end, and ends those without a process if the sweep `may_end`
     /// runs. Returns whether one of them has a process left.
     fn sweep(&mut self, list: Option<&ProcessList>, may_end: bool) -> bool {
-        let (children, cgroups) = (&self.children, &self.cgroups);
+        let children = &self.children;
+        let cgroups = &self.cgroups;
         let ending = self.tracker.iter_mut().filter(|(_, tracked)| tracked.is_ending());
         let swept = ending.map(|(run, tracked)| {
             let has_child = children.pid_of(run).is_some_and(|(_, is_child)| is_child);

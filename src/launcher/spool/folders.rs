@@ -209,7 +209,8 @@ mod tests {
     #[test]
     fn files_are_found_in_both_folders_and_new_ones_belong_in_the_chosen_one() {
         let temp = tempfile::tempdir().unwrap();
-        let (place, other) = (temp.path().join("data"), temp.path().join("a/b"));
+        let place = temp.path().join("data");
+        let other = temp.path().join("a/b");
         let data = Dir::create(&place).unwrap();
         data.make_dir(DIRECTORY).unwrap();
         let write = |folder: &Path, number, text: &str| {

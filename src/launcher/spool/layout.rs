@@ -248,7 +248,9 @@ mod tests {
         piece: u64,
         limit: u64,
     ) -> u64 {
-        let (mut next, end, mut dropped) = (at, at + length, 0);
+        let mut next = at;
+        let end = at + length;
+        let mut dropped = 0;
         while next < end {
             let count = piece.min(end - next);
             let place = layout.place(run(number), next, count as usize, limit);
@@ -339,7 +341,8 @@ mod tests {
 
     #[test]
     fn files_go_with_their_age_and_small_ones_with_their_number() {
-        let (mut layout, day) = (with_room(u64::MAX), 86_400);
+        let mut layout = with_room(u64::MAX);
+        let day = 86_400;
         for (number, ended_s) in [(1, 0), (2, day), (3, 31 * day)] {
             print(&mut layout, number, 0, 2 * MIB, MIB, 100 * MIB);
             layout.end(run(number), false, ended_s);

@@ -24,7 +24,8 @@ pub fn read_output(
     offset: u64,
     looks_around: bool,
 ) -> io::Result<OutputPart> {
-    let (wanted, looked_around) = (offset, looks_around);
+    let wanted = offset;
+    let looked_around = looks_around;
     let mut part = OutputPart { wanted, start: offset, looked_around, ..OutputPart::default() };
     let folders = SpoolFolders::find(data)?;
     let mut file = offset - offset % FILE_BYTES;
@@ -52,7 +53,9 @@ pub fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
     let Some(first) = folders.file(&file_name(run, 0), Access::Read)? else {
         return Ok((0, Vec::new()));
     };
-    let (mut start, mut length, mut last) = (0, first.metadata()?.len(), first);
+    let mut start = 0;
+    let mut length = first.metadata()?.len();
+    let mut last = first;
     if length >= FILE_BYTES {
         // Only now list the directory, which takes long.
         let offset = files_of(&folders, run)?.last().map_or(0, |(offset, _)| *offset);

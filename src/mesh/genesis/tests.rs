@@ -45,14 +45,16 @@ impl World {
             stands: None,
         };
         let machines = expects.iter().map(machine).collect();
-        let (rng, disk) = (Rng::new(seed), SECOND / 10);
+        let rng = Rng::new(seed);
+        let disk = SECOND / 10;
         Self { rng, t: 0, machines, messages: Vec::new(), draws: 0, loss: 0, disk }
     }
 
     fn start(&mut self, at: usize) {
         self.draws += 1;
         let machine = &mut self.machines[at];
-        let (me, draw) = (node(at as u32 + 1), ClusterId(self.draws));
+        let me = node(at as u32 + 1);
+        let draw = ClusterId(self.draws);
         let founding = Founding::new(me, machine.expect, machine.disk.clone(), draw, Mono(self.t));
         machine.founding = Some(founding);
     }

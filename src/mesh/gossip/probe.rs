@@ -77,7 +77,8 @@ impl Gossip {
     /// case only the direct path is broken.
     pub(super) fn ping(&mut self, now: Mono) {
         self.pings += 1;
-        let (seq, origin) = (self.seq, self.me.node);
+        let seq = self.seq;
+        let origin = self.me.node;
         for at in 0..self.probes.len() {
             let target = self.probes[at].target;
             self.send_to(target, GossipBody::Ping { seq, target, origin });

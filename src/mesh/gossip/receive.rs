@@ -104,7 +104,8 @@ impl Gossip {
     }
 
     fn send_update(&mut self, update: Update, to: SocketAddr) {
-        let (header, body) = (self.header(), GossipBody::Updates);
+        let header = self.header();
+        let body = GossipBody::Updates;
         let bytes = Datagram { header, body, updates: vec![update] }.encode();
         self.actions.push_back(GossipAction::Send { to, bytes });
     }

@@ -81,9 +81,11 @@ impl Codec for Update {
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
-        let (node, boot) = (input.get()?, short_boot::decode(input)?);
+        let node = input.get()?;
+        let boot = short_boot::decode(input)?;
         let (word, version): (u32, u16) = input.get()?;
-        let (incarnation, state) = (word >> 2, STATES[(word & 3) as usize]);
+        let incarnation = word >> 2;
+        let state = STATES[(word & 3) as usize];
         Ok(Self { node, boot, incarnation, state, version })
     }
 }

@@ -228,7 +228,8 @@ mod tests {
     #[test]
     fn no_secret_is_printed() {
         let shown = |secret: [u8; KEY_BYTES]| {
-            let (cipher, marker) = (Cipher::new(&secret), Marker::new(&secret));
+            let cipher = Cipher::new(&secret);
+            let marker = Marker::new(&secret);
             format!("{:?} {cipher:?} {marker:?}", Root::extract(b"salt", &secret))
         };
         assert_eq!(

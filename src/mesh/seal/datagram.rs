@@ -128,7 +128,8 @@ impl Sealer {
     /// The sealer of the node `me` in this start, which is on its disk already. `salt` is random.
     pub fn new(me: NodeId, boot: Boot, salt: u64, cluster: ClusterId, keys: Option<&Keys>) -> Self {
         let origin = SenderBoot { sender: me, boot, salt };
-        let (key, cipher) = (KeyId::default(), Cipher::Clear);
+        let key = KeyId::default();
+        let cipher = Cipher::Clear;
         let mut sealer = Self { origin, cluster, key, cipher, next: Some(1) };
         sealer.set_keys(keys);
         sealer

@@ -100,8 +100,8 @@ impl Transcript {
 
     /// The session with `peer` after the last message.
     fn session(self, peer: NodeIdentity, is_initiator: bool) -> SealedSession {
-        let (initiator, acceptor) =
-            (self.cipher("frames of the initiator"), self.cipher("frames of the acceptor"));
+        let initiator = self.cipher("frames of the initiator");
+        let acceptor = self.cipher("frames of the acceptor");
         let (sends, receives) =
             if is_initiator { (initiator, acceptor) } else { (acceptor, initiator) };
         SealedSession::new(peer, self.proof, self.key.map(|key| key.id), sends, receives)

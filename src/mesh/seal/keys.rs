@@ -107,7 +107,8 @@ impl Keys {
                 Err(at) if at < written.len() => return error(at, NO_SYMBOL.to_owned()),
                 Err(at) => return error(at, CUT_OFF.to_owned()),
             };
-            let (key, bytes) = (SealKey::new(&secret, purpose), secret.len());
+            let key = SealKey::new(&secret, purpose);
+            let bytes = secret.len();
             if !KEY_LENGTHS.contains(&bytes) {
                 return error(0, format!("a key has 16, 24 or 32 bytes, but this one has {bytes}"));
             }
@@ -220,7 +221,8 @@ mod tests {
 
     #[test]
     fn the_first_key_seals_and_all_open() {
-        let (old, new) = (line(1, 32), line(2, 16));
+        let old = line(1, 32);
+        let new = line(2, 16);
         let text = format!("# ours\n\n  {new}\t# since June\r\n{old}\n#{}", line(3, 24));
         let keys = parsed(&text);
         let ids: Vec<KeyId> = keys.ids().collect();
@@ -283,7 +285,8 @@ mod tests {
 
     #[test]
     fn a_server_knows_the_key_of_each_worker_by_its_name() {
-        let (old, new) = (generate([1; 32]), generate([2; 32]));
+        let old = generate([1; 32]);
+        let new = generate([2; 32]);
         let servers = |text: &str| Keys::parse(text, KeyPurpose::Server).unwrap();
         let of_worker = |line: &str| Keys::parse(line, KeyPurpose::Worker).unwrap().first().clone();
         let before = servers(&old);

@@ -56,7 +56,8 @@ impl SealedSession {
         sends: Cipher,
         receives: Cipher,
     ) -> Self {
-        let (sends, receives) = (SessionDirection::new(sends), SessionDirection::new(receives));
+        let sends = SessionDirection::new(sends);
+        let receives = SessionDirection::new(receives);
         Self { peer, proof, key, sends, receives, partial: Partial::default(), is_broken: false }
     }
 

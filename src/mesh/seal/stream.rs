@@ -116,7 +116,8 @@ impl Keyring {
 
     /// The key with which a peer has begun a stream.
     pub(super) fn theirs(&self, proof: &Proof, id: KeyId) -> Result<Option<SealKey>, SealError> {
-        let (gossip, server) = (self.gossip.as_ref(), self.server.as_ref());
+        let gossip = self.gossip.as_ref();
+        let server = self.server.as_ref();
         let key = match proof {
             Proof::Clear if self.is_empty() => return Ok(None),
             Proof::Clear => return Err(SealError::Clear),

@@ -14,8 +14,11 @@ struct Server {
 }
 
 fn server(id: u32, keys: &[u8]) -> Server {
-    let (found, boot, cluster) = (Lineage::of(Boot(1)), Boot(2), ClusterId(1));
-    let (node, store) = (NodeId::new(id).unwrap(), StoreId(id.into()));
+    let found = Lineage::of(Boot(1));
+    let boot = Boot(2);
+    let cluster = ClusterId(1);
+    let node = NodeId::new(id).unwrap();
+    let store = StoreId(id.into());
     let me = NodeIdentity { node, store, found, boot, cluster };
     let lines: Vec<String> = keys.iter().map(|&key| generate([key; 32])).collect();
     let keys = Keys::parse(&lines.join("\n"), KeyPurpose::Server).ok();
@@ -24,7 +27,8 @@ fn server(id: u32, keys: &[u8]) -> Server {
 
 /// Opens a stream from one server to another. Returns who closes it, and why.
 fn streams(from: &Server, to: &Server, nth: u8) -> Result<(), (NodeIdentity, SealError)> {
-    let (mut sent, mut answer) = (Vec::new(), Vec::new());
+    let mut sent = Vec::new();
+    let mut answer = Vec::new();
     let proof = if from.ring.server.is_some() { Proof::Server } else { Proof::Clear };
     let random = |of: &Server| [nth.wrapping_mul(16) + of.me.node.get() as u8; RANDOM_BYTES];
     let expected = Some(to.me.node);

@@ -32,7 +32,8 @@ fn the_servers_are_asked_in_turn_until_none_can_have_the_entries() {
     ] {
         let gap =
             |number: &u32| (node(*number), Gap { last: 9 - u64::from(*number), is_expired: true });
-        let (asked, lacking) = (NodeId::new(asked), lacking.iter().map(gap).collect());
+        let asked = NodeId::new(asked);
+        let lacking = lacking.iter().map(gap).collect();
         let hole = Hole { asked, lacking, ..Hole::new(5..=9, at(0).mono) };
         assert_eq!(hole.next(&others, has_leader, at(seconds).mono), NodeId::new(next));
         assert_eq!(hole.gap().last, [9, 7, 6][hole.lacking.len()]);

@@ -100,7 +100,8 @@ impl Core {
 
     /// Settles the requests whose leader is replaced, lost or late, and resumes those that wait.
     pub(in crate::node) fn settle_forwarded(&mut self, leader: Option<&mut Leader>) {
-        let (now, epoch) = (self.now.mono, self.state.epoch());
+        let now = self.now.mono;
+        let epoch = self.state.epoch();
         let known = self.known_leader(leader.as_deref());
         let failover = &mut self.forwards.failover;
         let before = failover.leadership;

@@ -117,7 +117,8 @@ impl Core {
     /// Forwards a client's restore to the leader, or refuses it if there is none.
     pub(in crate::node) fn forward_streamed(&mut self, asked: ClientRequest) {
         // The body of a request with an unusual spelling of the path is complete.
-        let (request, is_whole) = (asked.id, !asked.request.body.is_empty());
+        let request = asked.id;
+        let is_whole = !asked.request.body.is_empty();
         if let Some((number, leader)) = self.send_to_leader(&asked) {
             let late_at = self.now.mono + PIECE_WAIT;
             let sent = SentRestore { number, request, leader, pieces: 0, is_whole, late_at };
@@ -159,7 +160,9 @@ impl Core {
     pub(in crate::node) fn pass_body(&mut self, id: RequestId, piece: Option<BodyPiece>) {
         let mut all = self.forwards.bodies.sent.iter_mut();
         let Some(sent) = all.find(|sent| sent.request == id) else { return };
-        let ((to, _), number, at) = (sent.leader, sent.number, sent.pieces);
+        let (to, _) = sent.leader;
+        let number = sent.number;
+        let at = sent.pieces;
         sent.pieces += 1;
         sent.is_whole = piece.as_ref().is_some_and(|piece| piece.is_last);
         sent.late_at = self.now.mono + PIECE_WAIT;
@@ -196,7 +199,8 @@ impl Core {
     /// The body for results that are still with the leader.
     fn pass_results_of(&mut self, from: (NodeId, u64), is_read: bool) -> Body {
         self.next_stream += 1;
-        let (stream, next) = (StreamId(self.next_stream), NextPiece::NotWanted);
+        let stream = StreamId(self.next_stream);
+        let next = NextPiece::NotWanted;
         self.forwards.bodies.passed.push(PassedResults { stream, from, is_read, pieces: 0, next });
         Body::Stream(stream)
     }
@@ -314,7 +318,8 @@ impl Core {
 
     /// Answers the restores whose leader is gone or silent, and forgets results that nobody wants.
     pub(super) fn give_up_bodies(&mut self) {
-        let (now, leader) = (self.now.mono, self.known_leader(None));
+        let now = self.now.mono;
+        let leader = self.known_leader(None);
         let bodies = &mut self.forwards.bodies;
         let kept = bodies.kept.extract_if(.., |kept| kept.late_at <= now);
         for stream in kept.filter_map(|kept| kept.stream) {
@@ -374,7 +379,8 @@ impl Node {
 
     /// Sends the next piece if it is ready, and keeps the rest.
     fn send_piece(&mut self, mut kept: KeptResults) {
-        let (to, at) = (kept.to, kept.pieces);
+        let to = kept.to;
+        let at = kept.pieces;
         let produced = match kept.stream {
             Some(_) if kept.is_read && !self.leads() => Produced::Cut,
             Some(stream) if kept.bytes.is_empty() => self.produce(stream, &mut kept.bytes),

@@ -57,10 +57,13 @@ fn follower_of(schema: u16) -> Node {
 
 /// Lets the other node commit records in `epoch`. Operations are those of the client [`peer`].
 fn replicate(node: &mut Node, epoch: u64, records: Vec<Record>) {
-    let (prev, epoch, now) = (node.core.consensus.log().last(), Epoch(epoch), node.core.now);
+    let prev = node.core.consensus.log().last();
+    let epoch = Epoch(epoch);
+    let now = node.core.now;
     let raw = |(index, record): (u64, Record)| {
         let actor = if matches!(record, Record::Operation(_)) { peer().who } else { "node".into() };
-        let (kind, payload) = (record.kind(), record.encode(now.wall, &actor));
+        let kind = record.kind();
+        let payload = record.encode(now.wall, &actor);
         RawRecord { index: Index(index), epoch, kind, schema: record.schema(), payload }
     };
     let records: Vec<RawRecord> = (prev.index.0 + 1..).zip(records).map(raw).collect();
@@ -102,7 +105,8 @@ fn peer() -> Caller {
 /// The message that a follower sends to its leader for an authorised request, or its own answer.
 fn forwarded(node: &mut Node, request: Request) -> Result<PeerMessage, Response> {
     let peer = Caller { origin: api::CallerOrigin::Forwarded, ..peer() };
-    let (now, request) = (node.core.now, Box::new(request));
+    let now = node.core.now;
+    let request = Box::new(request);
     node.handle(Input::Request { id: RequestId(1), peer, request }, now);
     while let Some(effect) = node.poll_effect() {
         match effect {
@@ -312,7 +316,8 @@ fn a_follower_fetches_the_results_of_a_restore_and_cuts_the_answer_if_they_do_no
             Effect::Reply(_, Response { body: Body::Stream(stream), .. }) => Some(*stream),
             _ => None,
         });
-        let (stream, mut bytes) = (stream.expect("it is answered"), Vec::new());
+        let stream = stream.expect("it is answered");
+        let mut bytes = Vec::new();
         assert_eq!(node.produce(stream, &mut bytes), Produced::Waiting);
         assert_eq!(messages(&mut node), [PeerMessage::ResponseWanted(number, 0)]);
         node.handle(Input::Peer(from, PeerMessage::ResponsePiece(number, at_piece, piece)), at(1));
@@ -391,7 +396,8 @@ fn a_leader_refuses_a_request_that_was_meant_for_another_epoch() {
 
 #[test]
 fn a_change_is_repeated_only_if_it_has_certainly_had_no_effect() {
-    let (new, old) = (api::FORWARD_SCHEMA, api::FORWARD_SCHEMA - 1);
+    let new = api::FORWARD_SCHEMA;
+    let old = api::FORWARD_SCHEMA - 1;
     let unpause = || vec![Record::Operation(crate::store::Operation::Unpause)];
     // The schema of the leader, the request, and the records of the same client after it.
     for (schema, path, records, is_repeated) in [
@@ -436,7 +442,8 @@ fn the_key_that_a_node_adds_makes_no_new_version_of_an_unchanged_job() {
 /// The message that a follower sends to a leader with `schema` for a request of `peer`.
 fn forwarded_for(peer: Caller, schema: u16, request: Request) -> Result<PeerMessage, Vec<u16>> {
     let mut node = follower_of(schema);
-    let (now, request) = (node.core.now, Box::new(request));
+    let now = node.core.now;
+    let request = Box::new(request);
     node.handle(Input::Request { id: RequestId(1), peer, request }, now);
     let sent = node.core.effects.iter().find_map(|effect| match effect {
         Effect::Send(_, message @ PeerMessage::Forward(..)) => Some(message.clone()),
@@ -447,7 +454,8 @@ fn forwarded_for(peer: Caller, schema: u16, request: Request) -> Result<PeerMess
 
 #[test]
 fn a_scope_reaches_the_leader_or_the_request_does_not() {
-    let (old, new) = (api::FORWARD_SCHEMA - 1, api::FORWARD_SCHEMA);
+    let old = api::FORWARD_SCHEMA - 1;
+    let new = api::FORWARD_SCHEMA;
     let scope = api::Scope::default().with_jobs("b*").unwrap();
     let scoped =
         Caller { scope, ..Caller::new(Some(Role::Write), "ci", api::CallerOrigin::WithToken) };

@@ -69,7 +69,8 @@ impl Leader {
         let record = api::keyed(change.record, change.key.clone().filter(|_| last));
         let ChangeRequest { lock, actor, scope, key, then, .. } = change;
         self.locked.insert(lock.clone());
-        let (request, late_at) = (Some(asked.id), core.now.mono + OUTCOME_WAIT);
+        let request = Some(asked.id);
+        let late_at = core.now.mono + OUTCOME_WAIT;
         let pending = PendingChange { request, late_at, lock, actor, scope, key, then };
         self.append_change(core, record, pending);
     }

@@ -144,7 +144,8 @@ mod tests {
         }));
         let manual = Spec { schedule: "@manually".into(), ..spec };
         records.extend((0..ENABLED_AT_ONCE).map(|number| {
-            let (name, timing) = (format!("j{number}"), crate::schedule::timing(&manual));
+            let name = format!("j{number}");
+            let timing = crate::schedule::timing(&manual);
             Record::JobPut(JobPut { name, spec: manual.to_bytes(), timing, ..first.clone() })
         }));
         records.push(Record::JobPut(first));

@@ -184,7 +184,10 @@ mod tests {
 
     fn claim(node: &Node, targets: Vec<NodeId>) -> Record {
         let version = node.state().job(JOB).expect("it is kept").version;
-        let (due, clock_era, trigger, parent) = (None, 0, FireTrigger::Manual, None);
+        let due = None;
+        let clock_era = 0;
+        let trigger = FireTrigger::Manual;
+        let parent = None;
         Record::Claim(Claim { job: JOB, version, due, clock_era, trigger, targets, parent })
     }
 
@@ -268,7 +271,8 @@ mod tests {
             let trigger = FireTrigger::Schedule;
             let scheduled = Claim { due: Some(due), trigger, ..manual };
             let (index, claimed) = lines(&mut node, Record::Claim(scheduled));
-            let (first, due) = (*skipped.get_or_insert(index), format_utc(due.wall()));
+            let first = *skipped.get_or_insert(index);
+            let due = format_utc(due.wall());
             let of = format!("job=a, run={first}-skip, count={count}, due={due}");
             assert_eq!(claimed, [format!("INFO run skipped: {of}, {reason}")]);
         }

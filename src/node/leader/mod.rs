@@ -72,7 +72,8 @@ impl Leader {
     /// Begins to lead in `epoch`, because its first record is committed.
     pub(super) fn new(core: &mut Core, epoch: Epoch) -> Self {
         let now = core.now;
-        let (index, jobs) = (core.state.applied(), core.state.jobs().len() as u64);
+        let index = core.state.applied();
+        let jobs = core.state.jobs().len() as u64;
         let fields = [("epoch", epoch.0), ("index", index.0), ("jobs", jobs)];
         let fields = fields.map(|(name, value)| (name, value.to_string()));
         core.log(Level::Info, "leading", fields.into());
@@ -214,7 +215,8 @@ impl Leader {
     /// network. The loop ends, because a run can't return to an earlier phase without the disk or
     /// the launcher.
     pub(super) fn carry_out_tasks(&mut self, core: &mut Core) {
-        let (me, now) = (core.identity.node, core.now);
+        let me = core.identity.node;
+        let now = core.now;
         loop {
             let decides = core.handover.is_none();
             match decides.then(|| self.dispatch.poll()).flatten() {
@@ -257,7 +259,8 @@ fn report_unplanned(core: &mut Core) {
     let jobs = core.scheduler.take_unplanned();
     for &id in jobs.iter().take(UNPLANNED_MAX) {
         let Some(job) = core.state.job(id) else { continue };
-        let (name, zone) = (job.name.to_string(), job.timing.timezone.clone());
+        let name = job.name.to_string();
+        let zone = job.timing.timezone.clone();
         if core.zones.zone(&zone).is_none() {
             let message = "a job is never due: the system does not have its time zone";
             core.log(Level::Error, message, vec![("job", name), ("zone", zone)]);

@@ -156,7 +156,8 @@ impl Leader {
 
     /// When the nodes must be examined; `None` if nobody can be told about them now.
     fn nodes_timeout(&self, core: &Core) -> Option<Mono> {
-        let (state, me) = (&core.state, core.identity.node);
+        let state = &core.state;
+        let me = core.identity.node;
         let has_recipients = !core.settings.notifications.rules.is_empty();
         let is_wanted = has_recipients && state.members().any(|member| member.id != me)
             || state.notifications().node_alerts().next().is_some();
@@ -202,7 +203,9 @@ impl Leader {
         if self.notifier.pending.is_some() {
             return;
         }
-        let (state, rules, now) = (&core.state, &core.settings.notifications.rules, core.now);
+        let state = &core.state;
+        let rules = &core.settings.notifications.rules;
+        let now = core.now;
         if self.notifier.watch.has_news(now.wall.second()) {
             let of_jobs = self.notifier.watch.decide(state, &core.scheduler, rules, now.wall);
             // The next records may have the same time as the last applied one.
@@ -243,7 +246,9 @@ impl Leader {
             let begin = |id| self.notifier.outbox.begin(&context, id, &listed, now.mono);
             ended.extend(ready.into_iter().filter_map(begin));
         }
-        let (mut size, mut repeated, mut deferred) = (0, Vec::new(), Vec::new());
+        let mut size = 0;
+        let mut repeated = Vec::new();
+        let mut deferred = Vec::new();
         for message in ended {
             size += 1 + message.notifications.len();
             // The next record has the others.
@@ -264,7 +269,8 @@ impl Leader {
 
     /// Handles the processes that have ended.
     fn take_results(&mut self, core: &mut Core) {
-        let (node, now) = (core.identity.node, core.now.mono);
+        let node = core.identity.node;
+        let now = core.now.mono;
         for (_, message) in self.notifier.outbox.messages() {
             let DeliveryStep::Runs(instance, late_at) = message.step() else { continue };
             let run = message.run(node);
@@ -305,7 +311,8 @@ impl Leader {
 
     /// Begins the attempts that are due.
     fn begin_deliveries(&mut self, core: &mut Core) {
-        let (node, now) = (core.identity.node, core.now.mono);
+        let node = core.identity.node;
+        let now = core.now.mono;
         let Some(launcher) = core.worker.launcher_instance() else { return };
         if self.notifier.outbox.next_due(now).is_none() {
             return;
@@ -395,10 +402,12 @@ impl Leader {
 
 /// Logs the alerts that nobody can end any more, and returns their number.
 fn log_abandoned(core: &mut Core, changes: &NotificationChanges) -> u64 {
-    let (rules, mut all) = (&core.settings.notifications.rules, 0);
+    let rules = &core.settings.notifications.rules;
+    let mut all = 0;
     for (to, names) in notification::abandoned_alerts(&core.state, rules, &changes.forgotten) {
         all += names.len() as u64;
-        let (count, about) = (names.len().to_string(), abridged(&names, NAMED_MAX));
+        let count = names.len().to_string();
+        let about = abridged(&names, NAMED_MAX);
         let text = "alerts stay open in a recipient that has left the settings; end them there";
         core.log(Level::Warn, text, vec![("to", to), ("count", count), ("about", about)]);
     }

@@ -478,7 +478,9 @@ mod tests {
         sync(&mut node);
         let jobs: Vec<String> = (0..9).map(|number| job(&format!("job{number}"))).collect();
         restore(&mut node, &format!("[{}]", jobs.join(",")));
-        let (mut answers, mut asked, mut second) = (Vec::new(), 0, 0);
+        let mut answers = Vec::new();
+        let mut asked = 0;
+        let mut second = 0;
         while is_restoring(&node) {
             node.handle(Input::Tick, at(second));
             if node.state().is_half_restored() {
@@ -564,7 +566,8 @@ mod tests {
         ask(&mut node, Method::Post, "/v1/jobs", &job("other"));
         let mut turns = 0;
         while can_read(&node) {
-            let (now, before) = (node.core.now, node.core.log.len());
+            let now = node.core.now;
+            let before = node.core.log.len();
             node.handle(Input::Tick, now);
             assert!(node.core.log.len() - before <= a_turn);
             turns += 1;
@@ -621,7 +624,8 @@ mod tests {
 
     /// Begins a restore whose body arrives in pieces.
     fn upload(node: &mut Node) {
-        let (now, request) = (node.core.now, Box::new(request()));
+        let now = node.core.now;
+        let request = Box::new(request());
         node.handle(Input::Request { id: UPLOAD, peer: admin(), request }, now);
     }
 
@@ -709,7 +713,8 @@ mod tests {
         for cut in 0..=body.len() {
             let mut node = leading(&every_second(), 0);
             sync(&mut node);
-            let (mut answers, before) = (Vec::new(), snapshot_bytes(&node));
+            let mut answers = Vec::new();
+            let before = snapshot_bytes(&node);
             upload(&mut node);
             assert!(read_on(&mut node, &mut answers));
             piece(&mut node, &body[..cut], false);

@@ -126,7 +126,8 @@ impl Leader {
         let node = old.id.to_string();
         core.log(Level::Warn, "a new data directory takes over a name", vec![("of", node)]);
         self.end_session(core, old.id, None);
-        let (store, state) = (member.store, MemberState::Left);
+        let store = member.store;
+        let state = MemberState::Left;
         core.append(Record::Node(Member { store, state, ..old }), BY_NODE);
     }
 
@@ -140,7 +141,8 @@ impl Leader {
         }
         let schema = core.state.schema();
         if member.server && member.schema < schema {
-            let (reads, version) = (member.schema, env!("CARGO_PKG_VERSION"));
+            let reads = member.schema;
+            let version = env!("CARGO_PKG_VERSION");
             return Some(format!(
                 "it reads records up to schema {reads}, and those here have {schema}; install \
                  version {version}"
@@ -256,8 +258,10 @@ mod tests {
     }
 
     fn greet_as(leader: &mut Node, member: Member) -> Vec<SessionBody> {
-        let (now, epoch) = (leader.core.now, leader.leader.as_ref().expect("it leads").epoch);
-        let (id, body) = (member.id, SessionBody::Greeting(Box::new(member)));
+        let now = leader.core.now;
+        let epoch = leader.leader.as_ref().expect("it leads").epoch;
+        let id = member.id;
+        let body = SessionBody::Greeting(Box::new(member));
         let message = SessionMessage { epoch, session: 5, number: 0, body };
         leader.handle(Input::Peer(id, PeerMessage::Session(message)), now);
         let mut answers = Vec::new();
@@ -278,8 +282,13 @@ mod tests {
         let mut records = records_of(&every_second());
         let away = Member { state: MemberState::Registered, ..member(100) };
         records.push(Record::Node(away.clone()));
-        let (job, version, targets) = (JobId(4), 4, vec![away.id]);
-        let (due, clock_era, trigger, parent) = (None, 0, FireTrigger::Manual, None);
+        let job = JobId(4);
+        let version = 4;
+        let targets = vec![away.id];
+        let due = None;
+        let clock_era = 0;
+        let trigger = FireTrigger::Manual;
+        let parent = None;
         records.push(Record::Claim(Claim {
             job,
             version,
@@ -324,8 +333,11 @@ mod tests {
         records.push(Record::Node(Member { boot: Boot(20), ..member(100) }));
         let mut node = node_after(records, 0);
         for (found, boot, is_let_in) in [(20, 30, true), (10, 40, false), (40, 50, false)] {
-            let (node_id, store, cluster) = (member(100).id, StoreId(1), ClusterId(1));
-            let (found, boot) = (Lineage::of(Boot(found)), Boot(boot));
+            let node_id = member(100).id;
+            let store = StoreId(1);
+            let cluster = ClusterId(1);
+            let found = Lineage::of(Boot(found));
+            let boot = Boot(boot);
             let peer = seal::NodeIdentity { node: node_id, store, found, boot, cluster };
             assert_eq!(node.meet(&peer).is_ok(), is_let_in, "{peer:?}");
         }
@@ -339,9 +351,12 @@ mod tests {
         records.push(Record::Node(Member { boot: Boot(20), ..member(100) }));
         let mut node = node_after(records, 0);
         sync(&mut node);
-        let (node_id, store, cluster) = (member(100).id, StoreId(1), ClusterId(1));
+        let node_id = member(100).id;
+        let store = StoreId(1);
+        let cluster = ClusterId(1);
         for (found, boot, refused) in [(10, 30, 30), (10, 30, 30), (30, 40, 40), (10, 15, 40)] {
-            let (found, boot) = (Lineage::of(Boot(found)), Boot(boot));
+            let found = Lineage::of(Boot(found));
+            let boot = Boot(boot);
             let peer = seal::NodeIdentity { node: node_id, store, found, boot, cluster };
             assert!(node.meet(&peer).is_err());
             let appended = node.core.log.len();

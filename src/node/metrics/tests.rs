@@ -36,14 +36,17 @@ fn begin(node: &mut Node) -> Result<StreamId, Response> {
 
 /// Scrapes the node. Checks that each metric is described once, before all of its samples.
 fn scrape(node: &mut Node) -> Samples {
-    let (stream, mut text) = (begin(node).expect("a stream"), Vec::new());
+    let stream = begin(node).expect("a stream");
+    let mut text = Vec::new();
     while node.produce(stream, &mut text) == Produced::More {}
     assert_eq!(node.core.scrapes.len(), 0);
     samples(&String::from_utf8(text).expect("it is text"))
 }
 
 fn samples(text: &str) -> Samples {
-    let (mut samples, mut described, mut last) = (Samples::new(), Vec::new(), "");
+    let mut samples = Samples::new();
+    let mut described = Vec::new();
+    let mut last = "";
     for line in text.lines() {
         if let Some(name) = line.strip_prefix("# HELP ") {
             last = name.split(' ').next().expect("a name");
@@ -142,9 +145,11 @@ fn every_outcome_exists_from_the_start_and_is_counted() {
             let group = add(&mut node, claim(due));
             add(&mut node, finished(group.0, end, due.unwrap_or(0) + 2, 7));
         }
-        let (found, outcome) = (scrape(&mut node), end.map_or("", |end| end.name()));
+        let found = scrape(&mut node);
+        let outcome = end.map_or("", |end| end.name());
         for name in outcomes {
-            let (total, last) = (of_runs("total", name), of_runs("last", name));
+            let total = of_runs("total", name);
+            let last = of_runs("last", name);
             assert_eq!(found[&total], f64::from(u8::from(name == outcome)), "{name}, {outcome}");
             assert_eq!(found[&last] > 0.0, name == outcome, "{name}, {outcome}");
         }
@@ -286,7 +291,8 @@ fn a_caller_with_a_scope_gets_only_the_metrics_of_its_jobs() {
         node.core.settings.values.metrics_jobs = max;
         let scope = crate::api::Scope::default().with_jobs(patterns).unwrap();
         node.core.begin_scoped_scrape(true, crate::ident::RequestId(1), scope);
-        let (stream, mut text) = (StreamId(node.core.next_stream), Vec::new());
+        let stream = StreamId(node.core.next_stream);
+        let mut text = Vec::new();
         while node.produce(stream, &mut text) == Produced::More {}
         let mut found = samples(&String::from_utf8(text).unwrap());
         let failures = found.get("bellwether_job_failures_in_a_row{job_name=\"a\"}");

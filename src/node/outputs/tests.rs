@@ -50,7 +50,8 @@ fn leader(of: NodeId, schema: u16) -> Node {
     let spec = Spec { schedule: "@manually".into(), ..every_second() };
     let mut records = records_of(&spec);
     let Some(Record::Node(me)) = records.get(2).cloned() else { panic!("its registration") };
-    let (id, name) = (other(), "other".into());
+    let id = other();
+    let name = "other".into();
     records.push(Record::Node(Member { id, name, schema, store: StoreId(3), boot: Boot(3), ..me }));
     records.push(Record::Claim(Claim {
         job: crate::ident::JobId(4),
@@ -112,7 +113,8 @@ impl Client {
             host: None,
             version_10: false,
         });
-        let (role, origin) = (Some(Role::Read), CallerOrigin::UnixSocket);
+        let role = Some(Role::Read);
+        let origin = CallerOrigin::UnixSocket;
         let peer = Caller::new(role, "test", origin);
         let now = node.core.now;
         node.handle(Input::Request { id: RequestId(1), peer, request }, now);
@@ -203,7 +205,8 @@ fn an_output_is_joined_from_all_places_that_have_a_part_of_it() {
             (&[(0, 4), (6, 8)], 2, "4-5", "416 bytes */12 0-3, 6-7, 10-11".into(), true),
             (&[], 12, "12-", "416 bytes */12 0-11".into(), false),
         ] {
-            let (mut node, mut client) = (leader(of, SCHEMA), Client::default());
+            let mut node = leader(of, SCHEMA);
+            let mut client = Client::default();
             end(&mut node, of, WHOLE.len());
             client.ask(&mut node, of, "", range, Left { spool, tail });
             let found = match client.range {
@@ -224,7 +227,8 @@ fn an_output_is_joined_from_all_places_that_have_a_part_of_it() {
 #[test]
 fn a_client_that_follows_a_run_gets_its_output_until_it_ends() {
     for (of, lost) in [(node_id(), 0), (other(), 0), (other(), 1)] {
-        let (mut node, mut client) = (leader(of, SCHEMA), Client { lost, ..Client::default() });
+        let mut node = leader(of, SCHEMA);
+        let mut client = Client { lost, ..Client::default() };
         let nothing = Left { spool: &[], tail: 0 };
         client.ask(&mut node, of, "follow", "", nothing);
         for (spool, wanted) in [
@@ -255,7 +259,8 @@ fn a_client_that_does_not_follow_gets_what_there_is() {
     for (spool, range, status, wanted) in
         [(&[(0, 5)][..], "", 200, "ab\ncd"), (&[], "", 200, ""), (&[], "-5", 200, "")]
     {
-        let (mut node, mut client) = (leader(node_id(), SCHEMA), Client::default());
+        let mut node = leader(node_id(), SCHEMA);
+        let mut client = Client::default();
         client.ask(&mut node, node_id(), "", range, Left { spool, tail: 0 });
         let found = (client.status, client.text.as_str(), client.end);
         assert_eq!(found, (status, wanted, Some(Produced::Done)), "{spool:?} {range}");

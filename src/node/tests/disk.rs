@@ -118,7 +118,8 @@ impl Disk {
     pub(super) fn recovered(hard: &Hard, state: &State) -> Self {
         let mut disk = Self::new(hard.node, hard.store, None);
         disk.identity.promise = Promise { epoch: hard.promised_epoch, to: hard.promised_to };
-        let (index, epoch) = (state.applied(), state.epoch());
+        let index = state.applied();
+        let epoch = state.epoch();
         let position = Some(LogPosition { index, epoch, chain: 5 });
         disk.install(Snapshot { index, position, chunks: state.snapshot(), whole: true });
         disk
@@ -221,7 +222,8 @@ impl Disk {
         self.tell_space();
         let whole = self.writing.take_if(|writing| writing.whole && rng.chance(1, 4));
         if let Some(snapshot) = whole {
-            let (index, digest) = (snapshot.index, snapshot.digest());
+            let index = snapshot.index;
+            let digest = snapshot.digest();
             self.install(snapshot);
             self.told_later.push_back(Input::Snapshot(index, SnapshotNews::InForce(digest)));
             return;

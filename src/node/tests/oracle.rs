@@ -143,7 +143,9 @@ impl Oracle {
 
     /// Checks and applies the next durable record.
     pub(super) fn take(&mut self, entry: Entry, launchers: &dyn Launchers) -> StateChange {
-        let (index, wall, actor) = (entry.index, entry.wall, entry.actor.clone());
+        let index = entry.index;
+        let wall = entry.wall;
+        let actor = entry.actor.clone();
         let record = match entry.record.clone() {
             Record::Keyed(keyed) => keyed.record,
             record => record,
@@ -275,9 +277,11 @@ impl Oracle {
             let job = self.state.job(*id);
             job.is_some_and(|job| !job.facts.disabled && !job.timing.parent.is_empty())
         });
-        let (owed, told) = (self.chained.keys().copied(), self.state.chained());
+        let owed = self.chained.keys().copied();
+        let told = self.state.chained();
         assert!(owed.eq(told), "each success of a job gives each that runs after it a fire");
-        let (owed, told) = (self.owed.keys(), self.state.owed_retries().map(|(run, _)| run));
+        let owed = self.owed.keys();
+        let told = self.state.owed_retries().map(|(run, _)| run);
         assert!(owed.copied().eq(told), "a failed run is retried if its job allows that");
         self.effects.entry(actor).or_default().push(index);
         change
@@ -576,9 +580,10 @@ impl Oracle {
         let first = spec.retry_backoff.as_millis() as u64;
         let whole = (first * doublings).min(RETRY_WAIT_MAX.as_millis() as u64) as i64;
         // A leader may record a retry late because of a handover.
-        let (least, most) =
-            (whole * 9 / 10 - 2, (whole * 11 / 10).min(RETRY_WAIT_MAX.as_millis() as i64));
-        let (wait, waited) = (not_before.ms_since(wall), not_before.ms_since(since));
+        let least = whole * 9 / 10 - 2;
+        let most = (whole * 11 / 10).min(RETRY_WAIT_MAX.as_millis() as i64);
+        let wait = not_before.ms_since(wall);
+        let waited = not_before.ms_since(since);
         let in_time = wait <= most && wait.max(waited) >= least;
         assert!(in_time, "{run} is tried again after {wait} ms of {whole}");
     }
@@ -595,7 +600,8 @@ impl Oracle {
         let spec = Spec::from_bytes(&job.spec).unwrap();
         let first = self.next(job, &spec, job.decided_until);
         assert_eq!(Some(skip.first), first, "{}: a skip begins where the mark is", job.name);
-        let (mut at, mut count) = (skip.first, 1);
+        let mut at = skip.first;
+        let mut count = 1;
         while at < skip.until && count < COUNT_MAX {
             at = self.next(job, &spec, at).expect("a skip ends with a due time");
             count += 1;

@@ -57,7 +57,8 @@ fn server(me: u32, now: Now) -> Server {
     let actor = "test".into();
     let entry = Entry { index: Index(1), epoch: Epoch(0), wall: RELEASE, actor, record };
     let promise = Promise::default();
-    let (store, boot) = (StoreId(u64::from(me)), Boot(1));
+    let store = StoreId(u64::from(me));
+    let boot = Boot(1);
     let found = RecoveredData {
         identity: DirectoryIdentity {
             node: id(me),
@@ -100,7 +101,9 @@ fn server(me: u32, now: Now) -> Server {
     };
     let zones = BTreeMap::from([("UTC".to_owned(), Zone::utc())]);
     let node = Node::new(settings, Box::new(zones), found, now);
-    let (inbox, chunks, journal) = (VecDeque::new(), Vec::new(), vec![first]);
+    let inbox = VecDeque::new();
+    let chunks = Vec::new();
+    let journal = vec![first];
     Server { node, inbox, chunks, position: LogPosition::default(), journal }
 }
 
@@ -141,7 +144,8 @@ impl Group {
                 Effect::Commit(batch) => {
                     server.journal.retain(|raw| batch.cut.is_none_or(|keep| raw.index <= keep));
                     server.journal.extend(batch.records);
-                    let (ticket, journal_bytes) = (batch.ticket, 2);
+                    let ticket = batch.ticket;
+                    let journal_bytes = 2;
                     let durable = Durable { ticket, journal_bytes, ..Durable::default() };
                     server.inbox.push_back(Input::Durable(durable));
                 }
@@ -194,9 +198,12 @@ impl Group {
     }
 
     fn ask(&mut self, of: u32, method: Method, path: &str, body: &str) {
-        let (path, body) = (path.to_owned(), body.into());
-        let (query, headers) = (Vec::new(), Headers::default());
-        let (host, version_10) = (None, false);
+        let path = path.to_owned();
+        let body = body.into();
+        let query = Vec::new();
+        let headers = Headers::default();
+        let host = None;
+        let version_10 = false;
         let request = Box::new(Request { method, path, query, headers, body, host, version_10 });
         let peer = Caller::new(Some(Role::Admin), "test", crate::api::CallerOrigin::UnixSocket);
         let input = Input::Request { id: RequestId(1), peer, request };
@@ -265,7 +272,8 @@ fn a_follower_uses_the_snapshot_and_continues_after_it() {
         assert!(group.get(leader).position.index > lacking, "it can only be caught up so");
         group.away = None;
         group.pass(10_000);
-        let (leader, follower) = (group.get(leader).node.state(), group.get(away).node.state());
+        let leader = group.get(leader).node.state();
+        let follower = group.get(away).node.state();
         assert_eq!(follower.jobs().len(), JOBS as usize + 1, "lost: {lose:?}");
         assert!(*leader == *follower, "lost: {lose:?}");
     }

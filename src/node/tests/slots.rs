@@ -61,7 +61,8 @@ impl Slots {
 
     /// The lock of `other`, if that run competes with `run`.
     fn rival(&self, run: RunId, other: RunId) -> Option<&Lock> {
-        let (own, theirs) = (self.lock(run)?, self.lock(other)?);
+        let own = self.lock(run)?;
+        let theirs = self.lock(other)?;
         let is_local = [own.scope, theirs.scope] == [LockScope::Node; 2];
         (own.name == theirs.name && (!is_local || run.node == other.node)).then_some(theirs)
     }

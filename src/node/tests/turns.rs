@@ -48,8 +48,10 @@ impl Turns {
         owes: &dyn Fn(RunId) -> bool,
         waits: &dyn Fn(RunId) -> bool,
     ) -> Admission {
-        let (targets, nodes) = (self.jobs.entry(claim.job).or_default(), &claim.targets);
-        let (mut new, mut admission) = (Vec::new(), Admission::default());
+        let targets = self.jobs.entry(claim.job).or_default();
+        let nodes = &claim.targets;
+        let mut new = Vec::new();
+        let mut admission = Admission::default();
         let is_rerun = claim.trigger == FireTrigger::Rerun;
         for other in targets.clone() {
             let meets =

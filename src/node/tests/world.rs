@@ -589,7 +589,8 @@ impl World {
         };
         let peer =
             Caller::new(Some(Role::Admin), format!("r{id}"), crate::api::CallerOrigin::UnixSocket);
-        let (id, request) = (RequestId(id), Box::new(request));
+        let id = RequestId(id);
+        let request = Box::new(request);
         self.input(Input::Request { id, peer, request });
     }
 
@@ -704,7 +705,8 @@ impl World {
 
     fn check(&mut self) {
         if let Some(node) = &self.node {
-            let (applied, durable) = (node.state().applied(), self.oracle.state.applied());
+            let applied = node.state().applied();
+            let durable = self.oracle.state.applied();
             assert!(applied <= durable, "applied before it is durable");
             if applied == durable && self.step.is_multiple_of(16) {
                 assert_eq!(*node.state(), self.oracle.state);

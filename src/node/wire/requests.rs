@@ -119,7 +119,9 @@ pub(super) mod sent_request {
             headers.push(name, input.str()?);
             Ok(())
         })?;
-        let (body, host, version_10) = (input.get()?, None, false);
+        let body = input.get()?;
+        let host = None;
+        let version_10 = false;
         Ok(Box::new(Request { method, path, query, headers, body, host, version_10 }))
     }
 }

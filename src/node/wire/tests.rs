@@ -704,12 +704,14 @@ fn the_largest_job_fits_in_all_messages() {
     let event = LauncherEvent::Welcome { instance: Instance(5), table: Vec::new() };
     hear(&mut leader, Input::Launcher(event));
     let mut tell = |method: Method, path: &str, body: String| {
-        let (path, query) = (path.to_owned(), vec![("pretty".to_owned(), String::new())]);
+        let path = path.to_owned();
+        let query = vec![("pretty".to_owned(), String::new())];
         let headers = Headers::default();
         let request = Request { method, path, query, headers, body: body.into(), ..request() };
         hear(&mut leader, Input::Peer(node(2), forward(peer(), request)))
     };
-    let (mut fits, mut too_large) = (0_usize, 1_usize << 20);
+    let mut fits = 0_usize;
+    let mut too_large = 1_usize << 20;
     while too_large - fits > 8 {
         let bytes = fits.midpoint(too_large);
         let messages = tell(Method::Post, "/v1/jobs", job(bytes));

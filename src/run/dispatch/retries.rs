@@ -132,8 +132,10 @@ impl Dispatch {
         } else {
             launch::retry_time_left(state, job, run, now.wall)
         };
-        let (contact, not_before) = (RunContact::Unsent, not_before(state, job, run, now));
-        let (manual, deadline) = (is_manual(state, job, run), now.mono + left);
+        let contact = RunContact::Unsent;
+        let not_before = not_before(state, job, run, now);
+        let manual = is_manual(state, job, run);
+        let deadline = now.mono + left;
         let is_ordered = false;
         self.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
         self.order_when_possible(state, run, now);

@@ -81,9 +81,10 @@ impl Dispatch {
             if has_waited_for_lock {
                 left = left.saturating_sub(self.silent_for(run.node, now));
             }
-            let (not_before, deadline) =
-                (now.mono + launch::wait_left(kept, now.wall), now.mono + left);
-            let (contact, is_ordered) = (RunContact::Unsent, false);
+            let not_before = now.mono + launch::wait_left(kept, now.wall);
+            let deadline = now.mono + left;
+            let contact = RunContact::Unsent;
+            let is_ordered = false;
             self.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
             if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
                 self.checks.arm(not_before, run);

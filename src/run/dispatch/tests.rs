@@ -33,7 +33,9 @@ fn at(second: i64) -> Now {
 
 fn apply(state: &mut State, record: Record, now: Now) -> StateChange {
     let index = Index(state.applied().0 + 1);
-    let (epoch, wall, actor) = (Epoch(1), now.wall, String::new());
+    let epoch = Epoch(1);
+    let wall = now.wall;
+    let actor = String::new();
     state.apply(Entry { index, epoch, wall, actor, record })
 }
 
@@ -242,7 +244,9 @@ fn the_number_of_runs_that_wait_for_their_nodes_is_limited() {
         let nodes: Vec<NodeId> = (1..=3).filter_map(NodeId::new).collect();
         nodes.iter().for_each(|&node| dispatch.session_began(&State::new(), node, at(0)));
         let due = (trigger != FireTrigger::Manual).then_some(Second(BEGIN + 20));
-        let (version, clock_era, parent) = (job.0, 0, None);
+        let version = job.0;
+        let clock_era = 0;
+        let parent = None;
         let targets = nodes.clone();
         let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
         apply(&mut state, Record::Claim(claim), at(20));
@@ -503,8 +507,10 @@ fn a_node_gets_no_order_that_its_version_cannot_read() {
         let fire = state.fire(job, run.group).unwrap();
         let limit = launch::spawn_order(&state, job, run, &spec).unwrap().extras.output_limit;
         assert_eq!(limit.is_some(), spec.output_limit == 1 << 20 && schema == 2, "{schema}");
-        let (contact, manual) = (RunContact::Unsent, false);
-        let (not_before, deadline) = (at(10).mono, at(70).mono);
+        let contact = RunContact::Unsent;
+        let manual = false;
+        let not_before = at(10).mono;
+        let deadline = at(70).mono;
         let is_ordered = false;
         dispatch.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
         dispatch.order(&state, job, run, launch::claimed_spec(fire).as_ref(), at(10));

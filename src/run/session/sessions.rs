@@ -117,7 +117,8 @@ impl Sessions {
             if member.id != from || !is_room || count != 0 {
                 return None;
             }
-            let (wants, beat_at) = (Some(member.clone()), now + self.beat());
+            let wants = Some(member.clone());
+            let beat_at = now + self.beat();
             let session = WorkerSession {
                 number,
                 wants,
@@ -173,9 +174,11 @@ impl Sessions {
 
     /// Returns the beats that are due, and the nodes that were silent for too long.
     pub fn tick(&mut self, now: Mono) -> (Vec<(NodeId, SessionMessage)>, Vec<NodeId>) {
-        let (epoch, beat) = (self.epoch, self.beat());
+        let epoch = self.epoch;
+        let beat = self.beat();
         let is_patient = self.age(now) < GRACE_AFTER_FAILOVER;
-        let (mut beats, mut silent) = (Vec::new(), Vec::new());
+        let mut beats = Vec::new();
+        let mut silent = Vec::new();
         let soon = now + beat / BEAT_SLACK_DIVISOR;
         let due = self.by_node.iter_mut().filter(|(_, session)| session.beat_at <= soon);
         for (&node, session) in due {

@@ -87,7 +87,8 @@ fn event(name: &str) -> RunEvent {
         }))
     };
     let gone = |status| {
-        let (output_bytes, tail) = (3, b"out".to_vec());
+        let output_bytes = 3;
+        let tail = b"out".to_vec();
         RunEvent::ProcessGone(Some(OrphanEnd { status, output_bytes, tail }))
     };
     match name {

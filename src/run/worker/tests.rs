@@ -175,7 +175,8 @@ fn a_process_is_requested_once_and_only_after_the_acceptance_is_durable() {
 fn the_output_of_an_ended_run_is_published_until_its_end_is_settled() {
     let mut node = Told::ready(100);
     let publish = |node: &mut Told| {
-        let (job, execution) = (String::new(), "7-a-1".into());
+        let job = String::new();
+        let execution = "7-a-1".into();
         let logged = LoggedRun { job, execution, to_log: true, to_syslog: false };
         node.worker.receive(SessionBody::Publish(run(7), Box::new(logged)), node.now);
         node.said()
@@ -622,6 +623,7 @@ fn the_work_for_a_run_does_not_depend_on_the_number_of_others() {
         });
         count / 100
     };
-    let (few, many) = (work(1_000), work(8_000));
+    let few = work(1_000);
+    let many = work(8_000);
     assert!(many < 2 * few, "{few} comparisons beside 1,000 runs, {many} beside 8,000");
 }

@@ -86,6 +86,7 @@ fn the_work_for_a_claim_does_not_depend_on_the_number_of_due_jobs() {
         leader.fire(1);
         counted(|| (2..52).for_each(|now| drop(leader.fire(now)))).1 / 500
     };
-    let (few, many) = (work(100), work(3_200));
+    let few = work(100);
+    let many = work(3_200);
     assert!(many < 2 * few, "{few} comparisons for each of 100 jobs, {many} of 3,200");
 }

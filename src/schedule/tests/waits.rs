@@ -186,7 +186,8 @@ fn the_work_of_a_poll_does_not_depend_on_the_number_of_waiting_children() {
         let parent = Spec { name: "parent".into(), ..spec("@manually") };
         let (mut leader, parent) = leadership(1, &parent);
         for number in 0..children {
-            let (name, parent_job) = (format!("child{number}"), "parent".into());
+            let name = format!("child{number}");
+            let parent_job = "parent".into();
             leader.put(&Spec { name, parent_job, ..on(RunOn::Any, "") }, 0);
         }
         succeed(&mut leader, parent, 100);
@@ -195,7 +196,8 @@ fn the_work_of_a_poll_does_not_depend_on_the_number_of_waiting_children() {
         (0..children).step_by(JOBS_PER_POLL).for_each(|_| assert_eq!(poll(), []));
         counted(poll).1
     };
-    let (few, many) = (work(300), work(2_400));
+    let few = work(300);
+    let many = work(2_400);
     assert!(many < 2 * few + 10, "{few} comparisons beside 300 fires, {many} beside 2,400");
 }
 

@@ -102,8 +102,8 @@ fn details_of(record: &Record) -> AuditDetails {
 impl State {
     /// The audit trail, oldest entry first; at most twice [`AUDIT_MAX`] entries.
     pub fn audit(&self) -> impl ExactSizeIterator<Item = &AuditEntry> {
-        let (mut changes, mut runs) =
-            (self.audit.changes.iter().peekable(), self.audit.runs.iter().peekable());
+        let mut changes = self.audit.changes.iter().peekable();
+        let mut runs = self.audit.runs.iter().peekable();
         (0..self.audit.len()).map(move |_| {
             let is_run = is_first(runs.peek().copied(), changes.peek().copied());
             let Some(entry) = (if is_run { runs.next() } else { changes.next() }) else {
@@ -257,7 +257,8 @@ impl State {
             let AuditCounts { changes, runs } = &mut self.audit.counts;
             let count = if action.is_about_run() { runs } else { changes };
             *count = count.saturating_add(1);
-            let (number, entry) = (*count, Rc::clone(&entry));
+            let number = *count;
+            let entry = Rc::clone(&entry);
             self.news.audit_events.push(AuditEvent { number, entry, before, after, details });
         } else if !has_log && self.audit.len() >= AUDIT_MAX {
             self.audit.pop();

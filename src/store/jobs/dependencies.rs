@@ -41,7 +41,8 @@ pub fn check_chain<'a>(
     sound: &mut BTreeSet<String>,
 ) -> Result<(), ChainError> {
     let mut path = BTreeSet::new();
-    let (mut child, mut at) = ("", job);
+    let mut child = "";
+    let mut at = job;
     while !sound.contains(at) {
         match parent_of(at) {
             None => return Err(ChainError::Missing(child.to_owned(), at.to_owned())),
@@ -224,8 +225,12 @@ impl State {
     /// Counts `count` fires of a child as missed, and adds a skip to its history.
     fn miss(&mut self, id: JobId, count: u32, reason: SkipReason, index: Index, wall: Wall) {
         self.save_before(id);
-        let (now, clock_era) = (wall.second(), self.clock_era);
-        let (after, until, first, parent) = (now, now, now, Some(index));
+        let now = wall.second();
+        let clock_era = self.clock_era;
+        let after = now;
+        let until = now;
+        let first = now;
+        let parent = Some(index);
         let skip =
             Skip { job: id, clock_era, after, until, first, count, more: false, reason, parent };
         let Some(job) = self.jobs.get_mut(&id) else { return };

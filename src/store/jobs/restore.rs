@@ -233,8 +233,10 @@ impl State {
         if !staged.parts.is_empty() {
             self.void_snapshot();
         }
-        let (replace, sound) = (commit.replace, BTreeSet::new());
-        let (restored, key) = (Vec::new(), None);
+        let replace = commit.replace;
+        let sound = BTreeSet::new();
+        let restored = Vec::new();
+        let key = None;
         let joining = Joining { staged, index, wall, replace, next, sound, restored, key };
         self.joining = Some(Box::new(joining));
     }

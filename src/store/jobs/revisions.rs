@@ -51,7 +51,9 @@ impl State {
         deleted: bool,
         until: Wall,
     ) -> Revision {
-        let (index, actor, note) = (self.applying(), self.news.actor(), note_of(disabled, spec));
+        let index = self.applying();
+        let actor = self.news.actor();
+        let note = note_of(disabled, spec);
         Revision { index, until, actor, deleted, disabled, timing, note }
     }
 

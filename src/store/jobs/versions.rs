@@ -76,7 +76,8 @@ impl Versions {
 
     /// Adds the newest former version of its job. Returns whether all others are still kept.
     fn push(&mut self, former: FormerVersion) -> bool {
-        let (id, count) = (former.job, self.by_age.len());
+        let id = former.job;
+        let count = self.by_age.len();
         self.bytes += former.bytes();
         self.by_age.insert((former.replaced, id));
         self.of_jobs.entry(id).or_default().push_back(Rc::new(former));
@@ -133,7 +134,9 @@ impl State {
     }
 
     fn current_version(&self, job: &Job) -> Version {
-        let (number, stored, spec) = (job.version, job.updated, Rc::clone(&job.spec));
+        let number = job.version;
+        let stored = job.updated;
+        let spec = Rc::clone(&job.spec);
         Version { number, stored, author: self.author_of(job), spec }
     }
 
@@ -166,7 +169,8 @@ impl State {
                 None => self.versions.bytes < VERSIONS_MAX_BYTES / 2,
             };
         if is_needed && self.schema() >= CONTROLS_SCHEMA {
-            let (version, replaced) = (self.current_version(job), self.applying());
+            let version = self.current_version(job);
+            let replaced = self.applying();
             let replaced_by = self.news.actor();
             self.versions.push(FormerVersion { job: id, version, replaced, replaced_by });
         }

@@ -178,7 +178,9 @@ impl Notifications {
         self.given_up.remove(&to);
         let oldest = settled.notifications.first().and_then(|id| self.get(to, *id));
         let Some(oldest) = oldest.filter(|_| !settled.delivered) else { return };
-        let (job, since, until) = (oldest.job, oldest.at, wall + GIVEN_UP_KEPT);
+        let job = oldest.job;
+        let since = oldest.at;
+        let until = wall + GIVEN_UP_KEPT;
         if self.given_up.len() >= GIVEN_UP_MAX {
             let first = self.given_up.iter().min_by_key(|(_, one)| one.until);
             first.map(|(to, _)| *to).map(|to| self.given_up.remove(&to));

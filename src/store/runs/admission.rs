@@ -88,7 +88,9 @@ impl Job {
         if !per_node && overlap != Overlap::Allow && is_held() {
             return Vec::new();
         }
-        let (mut taken, mut queued, mut follows_rerun) = (BTreeSet::new(), Vec::new(), false);
+        let mut taken = BTreeSet::new();
+        let mut queued = Vec::new();
+        let mut follows_rerun = false;
         for fire in self.open_fires() {
             let may_start =
                 if fire.is_rerun() { !follows_rerun } else { overlap != Overlap::Forbid };
@@ -146,7 +148,8 @@ impl State {
         (trigger, targets): (FireTrigger, &[NodeId]),
         wall: Wall,
     ) -> Vec<RunState> {
-        let (taken, is_full) = (TakenPlaces::of(job), self.is_lock_full(job));
+        let taken = TakenPlaces::of(job);
+        let is_full = self.is_lock_full(job);
         let follows_rerun = trigger == FireTrigger::Rerun && job.open_reruns().next().is_some();
         let admit = |&node: &NodeId| match taken.admit(node, trigger, wall) {
             RunState::Open if follows_rerun => RunState::Queued(Queue::Job),

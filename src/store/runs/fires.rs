@@ -102,7 +102,10 @@ pub enum Queue {
 impl Run {
     /// A new run without a record, a retry or a request to end it.
     pub(in crate::store) fn new(node: NodeId, attempt: u32, state: RunState) -> Self {
-        let (record, retried, not_before, killed) = (Index(0), false, None, Killed::No);
+        let record = Index(0);
+        let retried = false;
+        let not_before = None;
+        let killed = Killed::No;
         Self { node, attempt, state, record, retried, not_before, killed }
     }
 

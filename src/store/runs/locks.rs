@@ -68,7 +68,8 @@ impl LockUse {
 
     /// Whether a run at `place` whose definition has `slots` can hold the lock now.
     fn has_room(&self, place: Place, slots: u16) -> bool {
-        let (mut taken, mut slots) = (0, slots);
+        let mut taken = 0;
+        let mut slots = slots;
         for (other, _, allowed) in self.rivals(place) {
             if other != place {
                 return false;
@@ -144,7 +145,8 @@ impl Locks {
     }
 
     fn add(&mut self, run: RunId, lock: &Lock, holds: bool) {
-        let (place, entry) = (place_of(lock, run), self.used.entry(Rc::clone(&lock.name)));
+        let place = place_of(lock, run);
+        let entry = self.used.entry(Rc::clone(&lock.name));
         self.runs.insert(run, (Rc::clone(entry.key()), place));
         let LockUse { holders, waiters } = entry.or_default();
         if holds { holders } else { waiters }.insert((place, run), lock.slots);
@@ -212,7 +214,8 @@ impl State {
     /// The jobs that have the lock `name`.
     pub fn jobs_with_lock(&self, name: &Rc<str>) -> impl Iterator<Item = &Job> {
         let first = Lock { name: Rc::clone(name), slots: 0, scope: LockScope::Cluster };
-        let (name, from) = (Rc::clone(name), self.locks.jobs.range((first, JobId(0))..));
+        let name = Rc::clone(name);
+        let from = self.locks.jobs.range((first, JobId(0))..);
         from.take_while(move |(lock, _)| lock.name == name).filter_map(|(_, id)| self.job(*id))
     }
 

@@ -45,7 +45,9 @@ impl State {
             (None, Some(due)) => job.note_rerun(due),
             (None, None) => {}
         }
-        let (due, trigger, spec) = (claim.due, claim.trigger, Rc::clone(&job.spec));
+        let due = claim.due;
+        let trigger = claim.trigger;
+        let spec = Rc::clone(&job.spec);
         let Facts { retries, per_node, ends, .. } = job.facts;
         let idempotent = ends.is_idempotent();
         let claimed = wall;
@@ -149,8 +151,10 @@ impl State {
     /// was its last unfinished target. An ephemeral job is deleted if the whole fire has succeeded.
     pub(super) fn end_target(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) {
         let (fire, at) = self.fire_of(id, run);
-        let (outcome, trigger) = (fire.runs[at].outcome(), fire.trigger);
-        let (shares_skips, clock_era) = (self.shares_skips(), self.clock_era);
+        let outcome = fire.runs[at].outcome();
+        let trigger = fire.trigger;
+        let shares_skips = self.shares_skips();
+        let clock_era = self.clock_era;
         let deleted = !self.jobs.contains_key(&id);
         let jobs = if deleted { &mut self.deleted } else { &mut self.jobs };
         let Some(job) = jobs.get_mut(&id) else { unreachable!("an open run belongs to a job") };
@@ -227,7 +231,8 @@ impl State {
         let (fire, at) = self.fire_of(id, run);
         let Err(place) = fire.position(next) else { unreachable!("the retry applies") };
         fire.runs[at].retried = true;
-        let (trigger, not_before) = (fire.trigger, Some(not_before));
+        let trigger = fire.trigger;
+        let not_before = Some(not_before);
         fire.runs.insert(place, Run { not_before, ..Run::new(node, next.attempt, state) });
         self.owed.remove(&run);
         self.open.insert(next, id);

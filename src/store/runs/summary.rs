@@ -86,7 +86,8 @@ impl Summary {
     /// The id of the run, by which summaries are sorted. Decodes nothing else.
     pub(in crate::store) fn id(&self) -> RunId {
         let mut input = Reader { bytes: &self.0, at: NODE_AT };
-        let (node, attempt) = (input.take(4) as u32, input.take(3) as u32);
+        let node = input.take(4) as u32;
+        let attempt = input.take(3) as u32;
         let Some(node) = NodeId::new(node) else { unreachable!("a summary has a node id") };
         RunId { group: self.group(), node, attempt }
     }

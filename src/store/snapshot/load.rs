@@ -330,7 +330,8 @@ impl SnapshotLoader {
     }
 
     fn add_audit_counts(&mut self, counts: AuditCounts) -> Result<(), SnapshotError> {
-        let (before, none) = (self.state.audit.counts, AuditCounts::default());
+        let before = self.state.audit.counts;
+        let none = AuditCounts::default();
         self.state.audit.counts = counts;
         let is_first = self.place == LoadPosition::Header && self.state.former.is_empty();
         if is_first && before == none && counts != none {

@@ -13,7 +13,9 @@ fn job_data(job: &Job) -> (JobId, String, Vec<u8>, Counts, [u64; 5]) {
 
 #[test]
 fn concurrent_backups_and_snapshots_each_show_the_state_at_their_start() {
-    let (mut completed, mut voided, mut snapshots) = (0, 0, 0);
+    let mut completed = 0;
+    let mut voided = 0;
+    let mut snapshots = 0;
     for seed in 0..60 {
         let rng = &mut Rng::new(7_000 + seed);
         let mut state = State::new();
@@ -82,7 +84,9 @@ fn too_many_changes_or_a_clock_correction_cancel_a_backup() {
     let jobs = walk::BEFORE_MAX_BYTES / spec.len() + 1;
     let put = |name: usize| {
         let facts = Facts { disabled: false, per_node: false, keep: 1, ..Facts::default() };
-        let (name, spec, timing) = (format!("job{name}"), spec.clone(), timing("day"));
+        let name = format!("job{name}");
+        let spec = spec.clone();
+        let timing = timing("day");
         Record::JobPut(JobPut { name, spec, timing, facts, mark: None, anchor: None })
     };
     let mut world = World::default();

@@ -17,10 +17,15 @@ fn comparisons(facts: Facts, ended: usize, open: usize, oldest_first: bool) -> u
         assert!(!matches!(state.apply(entry), StateChange::Void(_)), "{index} has no effect");
         index
     };
-    let (name, spec, timing) = ("a".to_owned(), vec![0; 100], timing("day"));
+    let name = "a".to_owned();
+    let spec = vec![0; 100];
+    let timing = timing("day");
     apply(Record::JobPut(JobPut { name, spec, timing, facts, mark: None, anchor: None }));
     let claim = |target: NodeId| {
-        let (job, due, trigger, targets) = (JobId(1), None, FireTrigger::Manual, vec![target]);
+        let job = JobId(1);
+        let due = None;
+        let trigger = FireTrigger::Manual;
+        let targets = vec![target];
         Record::Claim(Claim { job, version: 1, due, clock_era: 0, trigger, targets, parent: None })
     };
     let mut groups: VecDeque<Index> = (0..open).map(|_| apply(claim(node(1)))).collect();

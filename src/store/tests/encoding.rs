@@ -82,7 +82,8 @@ fn targets_must_be_sorted_unique_and_within_the_limit() {
         (vec![0], false),
     ] {
         let none = vec![];
-        let (job, trigger) = (JobId(1), FireTrigger::Manual);
+        let job = JobId(1);
+        let trigger = FireTrigger::Manual;
         let claim = Claim {
             job,
             version: 1,
@@ -103,7 +104,9 @@ fn targets_must_be_sorted_unique_and_within_the_limit() {
 #[test]
 #[should_panic(expected = "list of targets")]
 fn encoding_an_invalid_claim_panics() {
-    let (job, trigger, targets) = (JobId(1), FireTrigger::Manual, vec![node(2), node(1)]);
+    let job = JobId(1);
+    let trigger = FireTrigger::Manual;
+    let targets = vec![node(2), node(1)];
     let claim = Claim { job, version: 1, due: None, clock_era: 0, trigger, targets, parent: None };
     Record::Claim(claim).encode(Wall(0), "");
 }

@@ -183,13 +183,15 @@ fn reruns_run_one_after_another_and_are_neither_skipped_nor_replaced() {
 /// Applies `line` without the check of the whole state.
 fn apply_quickly(world: &mut World, line: &str) -> StateChange {
     let record = world.record(&line.split_whitespace().collect::<Vec<_>>());
-    let (index, actor) = (world.state.applying(), String::new());
+    let index = world.state.applying();
+    let actor = String::new();
     world.state.apply(Entry { index, epoch: Epoch(1), wall: Wall(0), actor, record })
 }
 
 #[test]
 fn beyond_the_limits_on_waiters_a_claim_is_missed() {
-    let (mut world, locks) = (World::default(), ALL_LOCK_WAITERS_MAX / LOCK_WAITERS_MAX);
+    let mut world = World::default();
+    let locks = ALL_LOCK_WAITERS_MAX / LOCK_WAITERS_MAX;
     let targets: Vec<String> = (1..=TARGETS_MAX).map(|node| node.to_string()).collect();
     (1..=locks + 1).for_each(|job| drop(world.line(&format!("put j{job} lock=l{job}"))));
     world.line("vote 1");
@@ -225,6 +227,7 @@ fn the_work_of_a_handover_does_not_depend_on_the_number_of_waiters() {
         assert_eq!(world.line("locks"), format!("db: 7.1 +{}", waiters - 5));
         comparisons
     };
-    let (few, many) = (work(100), work(10_000));
+    let few = work(100);
+    let many = work(10_000);
     assert!(many < 3 * few, "{few} comparisons with 100 waiters, {many} with 10,000");
 }

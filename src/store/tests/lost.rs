@@ -28,8 +28,8 @@ fn a_late_report_is_added_to_a_run_that_stays_lost() {
         if other_ends {
             world.line("end 4.1 succeeded");
         }
-        let (counts, before) =
-            (world.state.job(JobId(3)).unwrap().counts(), ending_of(&world, "4.2"));
+        let counts = world.state.job(JobId(3)).unwrap().counts();
+        let before = ending_of(&world, "4.2");
         assert!(load(&chunks(&world.state)).unwrap() == world.state, "{put}");
         assert_eq!(world.line("end 4.2 succeeded tail=4"), "ended 3 4.2");
         let job = world.state.job(JobId(3)).unwrap();
@@ -52,7 +52,8 @@ fn a_late_report_is_added_to_a_run_that_stays_lost() {
 fn only_a_report_from_the_node_settles_a_lost_run() {
     let mut world = world("put a");
     let before = ending_of(&world, "4.2");
-    let (run, tail) = (run_id("4.2"), Vec::new());
+    let run = run_id("4.2");
+    let tail = Vec::new();
     let again = Ending::decided(FinalState::Lost, Reason::Unreachable, Wall(5));
     let change = world.apply(Record::Finished(Finished { run, ending: again, tail }));
     assert_eq!((change, world.line("lost")), (StateChange::Void(None), "3:4.2".into()));

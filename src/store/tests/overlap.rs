@@ -305,13 +305,20 @@ fn the_work_for_a_run_does_not_depend_on_the_number_of_other_nodes() {
         let work = |count: u32| {
             let mut state = State::new();
             let facts = Facts { overlap, per_node, keep: 1, ..Facts::default() };
-            let (name, spec, timing) = ("a".to_owned(), Vec::new(), timing("day"));
+            let name = "a".to_owned();
+            let spec = Vec::new();
+            let timing = timing("day");
             let put = JobPut { name, spec, timing, facts, mark: None, anchor: None };
             apply(&mut state, Record::JobPut(put));
-            let (job, targets) = (JobId(1), (1..=count).map(node).collect::<Vec<_>>());
+            let job = JobId(1);
+            let targets = (1..=count).map(node).collect::<Vec<_>>();
             for _ in 0..20 {
-                let (version, due, clock_era, parent) = (1, None, 0, None);
-                let (trigger, targets) = (FireTrigger::Manual, targets.clone());
+                let version = 1;
+                let due = None;
+                let clock_era = 0;
+                let parent = None;
+                let trigger = FireTrigger::Manual;
+                let targets = targets.clone();
                 let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
                 apply(&mut state, Record::Claim(claim));
             }
@@ -328,7 +335,8 @@ fn the_work_for_a_run_does_not_depend_on_the_number_of_other_nodes() {
             });
             [ends / 40, looks / u64::from(count)]
         };
-        let (few, many) = (work(50), work(400));
+        let few = work(50);
+        let many = work(400);
         if many[0] > 2 * few[0] || many[1] > 2 * few[1] {
             slow.push(format!("{what}: {few:?} comparisons beside 50 nodes, {many:?} beside 400"));
         }

@@ -191,7 +191,8 @@ fn runs_do_not_displace_changes_unless_an_older_server_would_disagree() {
             let group = world.state.applied().0 + 1;
             for line in ["claim 4 hand", &format!("end {group}.1 succeeded")] {
                 let record = world.record(&line.split(' ').collect::<Vec<_>>());
-                let (index, actor) = (world.state.applying(), "test".into());
+                let index = world.state.applying();
+                let actor = "test".into();
                 world.state.apply(Entry { index, epoch: Epoch(1), wall: Wall(0), actor, record });
             }
         }
@@ -211,7 +212,8 @@ fn a_restore_has_an_entry_for_each_job_that_it_changes() {
         run(&mut world, &[&["put a", "put b", "put c"], &parts[..]].concat());
         let shown = world.state.take_audit_events().into_iter().map(|event| {
             let AuditEvent { number, entry, before, after, .. } = event;
-            let (before, after) = (before.map_or("", |_| "<"), after.map_or("", |_| ">"));
+            let before = before.map_or("", |_| "<");
+            let after = after.map_or("", |_| ">");
             format!("{number} {} {} {before}{after}", entry.action.name(), entry.subject)
         });
         assert_eq!(shown.collect::<Vec<_>>().join(", "), wanted);

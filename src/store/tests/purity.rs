@@ -75,13 +75,15 @@ fn states(journal: &[u8]) -> Vec<String> {
     let entries = || {
         let mut input = Decoder::new(journal);
         let entry = |input: &mut Decoder<'_>| {
-            let (index, epoch) = (Index(input.u64()?), Epoch(input.u64()?));
+            let index = Index(input.u64()?);
+            let epoch = Epoch(input.u64()?);
             let kind = input.u8()?;
             Entry::decode(index, epoch, kind, SCHEMA, input.bytes()?)
         };
         input.list(entry).unwrap()
     };
-    let (mut straight, mut beside) = (State::new(), State::new());
+    let mut straight = State::new();
+    let mut beside = State::new();
     let mut rng = Rng::new(journal.len() as u64);
     let mut junk: Vec<Vec<u8>> = Vec::new();
     for entry in entries() {

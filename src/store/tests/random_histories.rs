@@ -51,7 +51,8 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
             Record::Operation(any_operation(rng, run))
         }
         15 => {
-            let (job, until) = (job.map_or(JobId(77), |job| job.id), rng.below(2_000) as i64);
+            let job = job.map_or(JobId(77), |job| job.id);
+            let until = rng.below(2_000) as i64;
             let deleted = state.deleted_jobs().map(|job| job.id).take(2);
             Record::Operation(match rng.below(4) {
                 0 => Operation::ClearVersions(deleted.chain([job]).collect()),
@@ -81,8 +82,8 @@ fn put_of(rng: &mut Rng, job: Option<&Job>) -> JobPut {
         spec: match rng.below(3) {
             0 => any_bytes(rng, 40),
             _ => {
-                let (lock, kind) =
-                    (["lock=a", "lock=b", "lock=c"], ["", "", "slots=2", "scope=node"]);
+                let lock = ["lock=a", "lock=b", "lock=c"];
+                let kind = ["", "", "slots=2", "scope=node"];
                 line_bytes(&[any(rng, &lock), any(rng, &kind)])
             }
         },

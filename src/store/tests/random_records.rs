@@ -185,7 +185,8 @@ pub(super) fn any_record(rng: &mut Rng, kind: u8) -> Record {
             not_before: Wall(any_number(rng) as i64),
         }),
         15 => {
-            let (group, attempt) = (Index(any_number(rng)), any_number(rng) as u32);
+            let group = Index(any_number(rng));
+            let attempt = any_number(rng) as u32;
             let run = RunId { group, node: any_node(rng), attempt };
             Record::Operation(any_operation(rng, run))
         }
@@ -207,7 +208,8 @@ pub(super) fn any_record(rng: &mut Rng, kind: u8) -> Record {
                 2 => InterruptionCause::DiskFull,
                 _ => InterruptionCause::ClockJump,
             };
-            let (from, until) = (times[0].min(times[1]), times[0].max(times[1]));
+            let from = times[0].min(times[1]);
+            let until = times[0].max(times[1]);
             Record::Interruption(Interruption { from, until, cause })
         }
         19 => Record::Notifications(Box::new(any_notifications(rng))),

@@ -71,15 +71,19 @@ fn a_long_restore_is_applied_in_steps() {
         ("restore none", false),
         ("lead 1", false),
     ] {
-        let (mut world, mut whole) = (World::default(), World::default());
+        let mut world = World::default();
+        let mut whole = World::default();
         for world in [&mut world, &mut whole] {
             world.line("put old");
             (0..9).for_each(|job| assert_eq!(world.line(&format!("part put job{job}")), "staged"));
         }
         let record = world.record(&end.split(' ').collect::<Vec<_>>());
-        let (index, wall, actor) = (Index(11), Second(111).wall(), "test".to_owned());
+        let index = Index(11);
+        let wall = Second(111).wall();
+        let actor = "test".to_owned();
         let entry = Entry { index, epoch: Epoch(1), wall, actor, record: record.clone() };
-        let (mut steps, mut is_half) = (1, false);
+        let mut steps = 1;
+        let mut is_half = false;
         let mut change = world.state.begin(entry, 2);
         while change.is_none() {
             assert!(world.state.is_applying() && world.state.applied() == Index(10), "{end}");
@@ -154,7 +158,8 @@ fn the_size_of_staged_jobs_is_limited() {
     let mut world = World::default();
     let part = |restore| {
         let facts = Facts { disabled: false, per_node: false, keep: 1, ..Facts::default() };
-        let (spec, timing) = (vec![0; 32 << 20], timing("day"));
+        let spec = vec![0; 32 << 20];
+        let timing = timing("day");
         let put = JobPut { name: "a".into(), spec, timing, facts, mark: None, anchor: None };
         let counts = Counts::default();
         RestorePart { restore, put, counts, created: None, updated: None }

@@ -198,11 +198,14 @@ fn the_only_fire_is_kept_even_if_it_exceeds_the_run_limit() {
     let mut world = World::default();
     world.line("put a retries=10 keep=1");
     let targets = (1..=TARGETS_MAX as u32).map(node).collect();
-    let (job, trigger) = (JobId(1), FireTrigger::Manual);
+    let job = JobId(1);
+    let trigger = FireTrigger::Manual;
     let claim = Claim { job, version: 1, due: None, clock_era: 0, trigger, targets, parent: None };
     let put = |state: &mut State, record| {
         let index = Index(state.applied().0 + 1);
-        let (epoch, wall, actor) = (Epoch(1), Wall(0), String::new());
+        let epoch = Epoch(1);
+        let wall = Wall(0);
+        let actor = String::new();
         state.apply(Entry { index, epoch, wall, actor, record })
     };
     put(&mut world.state, Record::Claim(claim));

@@ -12,7 +12,9 @@ fn equal_histories_give_equal_snapshots() {
         for entry in entries {
             // Apply a record that was decoded from the journal, as a follower does.
             let payload = entry.record.encode(entry.wall, &entry.actor);
-            let (index, epoch, kind) = (entry.index, entry.epoch, entry.record.kind());
+            let index = entry.index;
+            let epoch = entry.epoch;
+            let kind = entry.record.kind();
             second.apply(Entry::decode(index, epoch, kind, SCHEMA, &payload).unwrap());
         }
         assert!(first == second, "seed {seed}");
@@ -44,7 +46,8 @@ fn a_loaded_snapshot_equals_the_state_and_accepts_further_records() {
 /// was started, in the same chunks.
 #[test]
 fn a_snapshot_shows_the_state_at_its_start_despite_later_changes() {
-    let (mut completed, mut voided) = (0, 0);
+    let mut completed = 0;
+    let mut voided = 0;
     for seed in 0..12 {
         let rng = &mut Rng::new(4_000 + seed);
         let mut state = State::new();
@@ -97,14 +100,16 @@ fn a_clock_correction_or_too_many_changes_cancel_a_snapshot() {
     let spec = vec![b'x'; 60 << 10];
     let put = |name: String| {
         let facts = Facts { disabled: false, per_node: false, keep: 1, ..Facts::default() };
-        let (spec, timing) = (spec.clone(), timing("day"));
+        let spec = spec.clone();
+        let timing = timing("day");
         Record::JobPut(JobPut { name, spec, timing, facts, mark: None, anchor: None })
     };
     let jobs = walk::BEFORE_MAX_BYTES / spec.len() + 1;
     let mut state = State::new();
     let apply = |state: &mut State, record| {
         let index = Index(state.applied().0 + 1);
-        let (wall, actor) = (Wall(0), String::new());
+        let wall = Wall(0);
+        let actor = String::new();
         state.apply(Entry { index, epoch: Epoch(1), wall, actor, record });
     };
     (0..jobs).for_each(|number| apply(&mut state, put(format!("job{number}"))));

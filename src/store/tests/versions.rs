@@ -21,7 +21,8 @@ fn a_job_keeps_the_first_version_with_each_definition_if_all_servers_can() {
         (CONTROLS_SCHEMA - 1, &[9], [None, None, Some(9)]),
     ] {
         let mut world = world(schema);
-        let (run, same) = ("claim 3 hand", "put a x");
+        let run = "claim 3 hand";
+        let same = "put a x";
         for line in ["put a", run, same, same, same, run, "put a y"] {
             world.line(line);
         }

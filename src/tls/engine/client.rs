@@ -31,7 +31,8 @@ pub fn client(trusted: &Trusted, identity: Option<&Identity>) -> Result<Box<dyn 
     config.alpn_protocols = vec![b"http/1.1".into()];
     config.resumption = Resumption::disabled();
     let (Trusted::Authorities(file) | Trusted::Exactly(file)) = trusted;
-    let (trusted_file, is_pinned) = (file.name.clone(), matches!(trusted, Trusted::Exactly(_)));
+    let trusted_file = file.name.clone();
+    let is_pinned = matches!(trusted, Trusted::Exactly(_));
     Ok(Box::new(RustlsClient { config: Arc::new(config), trusted_file, is_pinned }))
 }
 

@@ -23,7 +23,8 @@ pub(super) fn certificates(file: &Pem) -> Result<Vec<CertificateDer<'static>>, S
 
 /// A chain with the key that belongs to it, and the time in which the whole chain is valid.
 pub(super) fn identity(files: &Identity) -> Result<(Arc<SingleCertAndKey>, Validity), String> {
-    let (chain_name, key_name) = (&files.chain.name, &files.key.name);
+    let chain_name = &files.chain.name;
+    let key_name = &files.key.name;
     let chain = certificates(&files.chain)?;
     let periods: Option<Vec<_>> = chain.iter().map(|der| x509::validity(der)).collect();
     let both = |a: Validity, b: Validity| Validity {

@@ -60,7 +60,8 @@ impl TrustedServers {
 
 impl TrustedClients {
     pub(super) fn new(file: &Pem) -> Result<Self, String> {
-        let (listed, name) = (pem::certificates(file)?, &file.name);
+        let listed = pem::certificates(file)?;
+        let name = &file.name;
         let mut roots = RootCertStore::empty();
         for der in &listed {
             roots.add(der.clone()).map_err(|_| format!("{name}: has a malformed certificate"))?;
@@ -76,7 +77,8 @@ impl TrustedClients {
 
     /// Checks the certificate of a client, with those of the CAs between it and a trusted one.
     pub(super) fn check(&self, own: &[u8], between: &[&[u8]], now: Wall) -> Result<(), Error> {
-        let (own, now) = (CertificateDer::from(own), unix_time(now));
+        let own = CertificateDer::from(own);
+        let now = unix_time(now);
         if self.listed.contains(&own) {
             return check_dates(&own, now);
         }
@@ -116,7 +118,8 @@ fn or_unknown_issuer(error: Error, own: &CertificateDer<'_>) -> Error {
 
 fn check_dates(der: &CertificateDer<'_>, time: UnixTime) -> Result<(), Error> {
     let validity = x509::validity(der).ok_or(CertificateError::BadEncoding)?;
-    let (not_before, not_after) = (unix_time(validity.from), unix_time(validity.until));
+    let not_before = unix_time(validity.from);
+    let not_after = unix_time(validity.until);
     if time > not_after {
         Err(CertificateError::ExpiredContext { time, not_after }.into())
     } else if time < not_before {

@@ -25,7 +25,8 @@ fn issuer_validity_subject(mut der: &[u8]) -> Option<[&[u8]; 3]> {
     if fields.first() == Some(&VERSION) {
         element(&mut fields)?;
     }
-    let (_serial_number, _algorithm) = (element(&mut fields)?, element(&mut fields)?);
+    let _serial_number = element(&mut fields)?;
+    let _algorithm = element(&mut fields)?;
     Some([sequence(&mut fields)?, sequence(&mut fields)?, sequence(&mut fields)?])
 }
 
@@ -80,7 +81,8 @@ mod tests {
 
     fn certificate(version: &[u8], tag: u8, until: &str) -> Vec<u8> {
         let times = [wrapped(UTC_TIME, b"700101000001Z"), wrapped(tag, until.as_bytes())].concat();
-        let (issuer, times) = (wrapped(SEQUENCE, &[0; 300]), wrapped(SEQUENCE, &times));
+        let issuer = wrapped(SEQUENCE, &[0; 300]);
+        let times = wrapped(SEQUENCE, &times);
         let fields = [version, &[2, 1, 7], &[SEQUENCE, 0], &issuer, &times, &issuer].concat();
         wrapped(SEQUENCE, &wrapped(SEQUENCE, &fields))
     }

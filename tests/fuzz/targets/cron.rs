@@ -169,7 +169,8 @@ impl Shown {
     /// 0 for Sunday: Zeller's congruence.
     fn weekday(&self, day: i64) -> i64 {
         let early = i64::from(self.month < 3);
-        let (year, month) = (self.year - early, self.month + 12 * early);
+        let year = self.year - early;
+        let month = self.month + 12 * early;
         let days = day + (13 * (month + 1)) / 5 + year + year / 4 - year / 100 + year / 400;
         (days + 6).rem_euclid(7)
     }

@@ -144,7 +144,9 @@ fn good_pieces() -> Vec<(Piece, Vec<u8>)> {
         let payload = record.encode(Wall(1_000), "fuzz");
         pieces.push((Piece::Old(record.kind()), payload));
         let index = Index(state.applied().0 + 1);
-        let (epoch, wall, actor) = (Epoch(0), Wall(1_000), "fuzz".to_owned());
+        let epoch = Epoch(0);
+        let wall = Wall(1_000);
+        let actor = "fuzz".to_owned();
         state.apply(store::Entry { index, epoch, wall, actor, record });
     }
     pieces.extend(state.snapshot().into_iter().map(|chunk| (Piece::Chunk, chunk)));
@@ -177,7 +179,8 @@ fn records(node: NodeId, run: RunId) -> Vec<store::Record> {
     };
     let put = |name: &str| {
         let spec = Spec { name: name.into(), command: "true".into(), ..Spec::default() };
-        let (spec, timing) = (spec.to_bytes(), JobTiming::default());
+        let spec = spec.to_bytes();
+        let timing = JobTiming::default();
         JobPut { name: name.into(), spec, timing, facts, mark: None, anchor: None }
     };
     let claim = |due: i64| Claim {

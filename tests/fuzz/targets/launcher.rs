@@ -18,7 +18,8 @@ const HEADER_BYTES: usize = 5;
 /// one encoding.
 pub(crate) fn launcher_request(bytes: &[u8]) {
     let (requests, error) = in_pieces(bytes, |size| {
-        let (mut reader, mut requests) = (RequestReader::default(), Vec::new());
+        let mut reader = RequestReader::default();
+        let mut requests = Vec::new();
         let error = bytes.chunks(size).find_map(|piece| {
             reader.push(piece);
             drain(|| reader.next(), &mut requests)
@@ -47,7 +48,8 @@ pub(crate) fn launcher_request(bytes: &[u8]) {
 /// reply has one encoding. The file with the results of unacknowledged runs has the same format.
 pub(crate) fn launcher_reply(bytes: &[u8]) {
     let (events, error, ..) = in_pieces(bytes, |size| {
-        let (mut reader, mut events) = (EventReader::default(), Vec::new());
+        let mut reader = EventReader::default();
+        let mut events = Vec::new();
         let error = bytes.chunks(size).find_map(|piece| {
             reader.push(piece);
             drain(|| reader.next(), &mut events)

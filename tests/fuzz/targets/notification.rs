@@ -17,7 +17,8 @@ const SECRET: &str = "s3cr3t-t0k3n";
 /// the structure of JSON, XML or a form, and puts no terminal command into a mail.
 pub(crate) fn template_fill(bytes: &[u8]) {
     let (text, value) = split_once(bytes, 0);
-    let (text, value) = (String::from_utf8_lossy(text), String::from_utf8_lossy(value));
+    let text = String::from_utf8_lossy(text);
+    let value = String::from_utf8_lossy(value);
     let template = match Template::read(&text) {
         Ok(template) => template,
         Err(error) => return check_message(&error),
@@ -26,7 +27,8 @@ pub(crate) fn template_fill(bytes: &[u8]) {
         template.fill(body_type, |_| TemplateValue { text: text.into(), json: None })
     };
     let body_type = template.body_type(&[]);
-    let (plain, filled) = (fill(body_type, "x"), fill(body_type, &value));
+    let plain = fill(body_type, "x");
+    let filled = fill(body_type, &value);
     assert!(text.len() <= TEMPLATE_MAX_BYTES);
     assert!(filled.len() <= text.len() + TEMPLATE_NAMES_MAX * ESCAPED_MAX_BYTES * value.len());
     assert!(text.contains("{{") || filled == text);

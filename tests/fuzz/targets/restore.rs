@@ -36,7 +36,8 @@ fn read(
     bytes: &[u8],
     size: usize,
 ) -> (Vec<(String, Object)>, Option<ApiError>) {
-    let (mut reader, mut objects) = (ObjectReader::new(form), Vec::new());
+    let mut reader = ObjectReader::new(form);
+    let mut objects = Vec::new();
     let mut pieces = bytes.chunks(size).peekable();
     let mut is_fed = false;
     loop {

@@ -178,7 +178,8 @@ fn edited(good: &[u8], edits: &[u8]) -> Vec<u8> {
 
 fn sealed_ring() -> Keyring {
     let keys = |byte, purpose| Keys::parse(&generate([byte; 32]), purpose).ok();
-    let (gossip, server) = (keys(1, KeyPurpose::Gossip), keys(2, KeyPurpose::Server));
+    let gossip = keys(1, KeyPurpose::Gossip);
+    let server = keys(2, KeyPurpose::Server);
     Keyring { gossip, server, worker: None }
 }
 

@@ -16,7 +16,8 @@ const TOKENS: [(&str, Option<Role>); 3] =
 /// secret, a file with an error never grants more, and a header without a token gets no role.
 pub(crate) fn tokens_read(bytes: &[u8]) {
     let (file, header) = split_once(bytes, 0);
-    let (file, header) = (String::from_utf8_lossy(file), String::from_utf8_lossy(header));
+    let file = String::from_utf8_lossy(file);
+    let header = String::from_utf8_lossy(header);
     let (tokens, errors) = ApiToken::parse_file(&file);
     assert!(tokens.len() <= 1_000 && errors.len() <= 10);
     assert_eq!(read_tokens(&file).err().as_ref(), errors.first());

@@ -166,7 +166,8 @@ impl DirectoryPlan {
     }
 
     fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let (node, store) = (NodeId::decode(input)?, StoreId(input.u64()?));
+        let node = NodeId::decode(input)?;
+        let store = StoreId(input.u64()?);
         let starts = Lineage::decode(input)?;
         let begin = match input.u8()? {
             0 => None,

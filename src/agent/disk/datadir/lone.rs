@@ -16,7 +16,8 @@ pub(in crate::agent) enum Past {
 
 /// The past of the node with this data.
 pub(in crate::agent) fn past(found: &RecoveredData) -> Past {
-    let (me, state) = (found.identity.node, &found.state);
+    let me = found.identity.node;
+    let state = &found.state;
     let mut nodes: Vec<_> = state.members().map(|member| member.id).collect();
     nodes.extend(&state.servers().voters);
     let mut has_had_jobs = state.has_had_jobs();

@@ -63,7 +63,8 @@ fn born() -> SimStorage {
     let mut journal = Journal::create(&mut disk, settings).unwrap();
     let config = crate::store::Record::Config(crate::store::Servers::of(hard.cluster, vec![me()]));
     let payload = config.encode(crate::time::Wall(1), "genesis");
-    let (kind, schema) = (config.kind(), crate::store::SCHEMA);
+    let kind = config.kind();
+    let schema = crate::store::SCHEMA;
     let first = RawRecord { index: Index(1), epoch: Epoch(0), kind, schema, payload };
     journal.append_group(&mut disk, &[first.borrowed()]).unwrap();
     RunsLog::create(&mut disk, hard.store).unwrap();
@@ -180,7 +181,8 @@ impl Life {
             contents.found.records.iter().skip(1).all(|entry| entry.epoch.0 == entry.index.0);
         assert!(epochs, "{what}: records are those that were given");
         let range = |least: u64, most: u64, got: u64| (least..=most).contains(&got);
-        let (acked, given) = (self.acked, self.given);
+        let acked = self.acked;
+        let given = self.given;
         assert!(range(acked.index, given.index, last), "{what}: {last} of {acked:?}, {given:?}");
         let promised = contents.files.hard.promised_epoch.0;
         assert!(range(acked.epoch, given.epoch, promised), "{what}: promise {promised}, {acked:?}");
@@ -212,7 +214,8 @@ fn a_crash_at_any_step_of_a_full_disk_loses_nothing_that_was_acknowledged() {
     assert!(whole.was_full && whole.acked.index > 10, "{:?}", whole.acked);
     let steps = disk.steps()..whole.disk.steps();
     println!("{} steps, {} groups", steps.end - steps.start, whole.acked.index);
-    let (none, all) = (Survival::Nothing, Survival::Everything);
+    let none = Survival::Nothing;
+    let all = Survival::Everything;
     for step in steps {
         let some = [Survival::Writes, Survival::Names, Survival::Some(step), Survival::Some(!step)];
         for fault in [

@@ -28,7 +28,8 @@ fn what_is_free_is_judged_with_some_slack_on_the_way_back() {
 fn a_ballast_never_makes_the_disk_full_by_itself() {
     for ballast in [1, 1_000, MIB, 16 * MIB, 1 << 40] {
         // The least that is enough, by halving.
-        let (mut no, mut yes) = (0, ballast * 8);
+        let mut no = 0;
+        let mut yes = ballast * 8;
         assert!(!leaves_enough(no, ballast) && leaves_enough(yes, ballast));
         while yes - no > 1 {
             let middle = no + (yes - no) / 2;

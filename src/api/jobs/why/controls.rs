@@ -26,7 +26,8 @@ impl WhyQuestion<'_> {
 
     /// Says that the job is silenced now, or was at the time of the question.
     pub(super) fn add_silence(&self, explained: &mut Explained, is_latest: bool) {
-        let (job, now) = (self.job, self.view.now.wall);
+        let job = self.job;
+        let now = self.view.now.wall;
         let current = job.silence_at(now).filter(|_| is_latest);
         let Some(silence) = current.or_else(|| job.silence_at(self.from.wall())) else { return };
         let [since, until] = [silence.since, silence.until].map(|at| self.show(at.second()));

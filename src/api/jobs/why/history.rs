@@ -48,7 +48,8 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
     });
     let last = ended.by_ref().max_by_key(|(ending, execution)| (ending.finished, execution.id()));
     let (ending, last) = last?;
-    let (state, at) = (state_text(ending.end), question.show(ending.finished.second()));
+    let state = state_text(ending.end);
+    let at = question.show(ending.finished.second());
     // A success on one node is none of the parent, which must succeed on all of its nodes.
     let fire = parent.executions().filter(|one| one.group == last.group && !one.run.retried);
     let mut others = fire.filter(|one| one.id() != last.id());
@@ -231,7 +232,8 @@ impl WhyQuestion<'_> {
             let at = self.show(decided.second());
             return ("too_late", format!("It was decided only at {at}, too late to be caught up."));
         };
-        let (from, until) = (self.show(found.from.second()), self.show(found.until.second()));
+        let from = self.show(found.from.second());
+        let until = self.show(found.until.second());
         match &found.cause {
             InterruptionCause::NoLeader(node) => {
                 let node = self.view.state.member(*node).map_or("a server", |node| &node.name);

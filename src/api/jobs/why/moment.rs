@@ -30,7 +30,8 @@ pub(super) enum Subject<'a> {
 /// # Errors
 /// 404 for an unknown job or execution, 400 if `at` is neither a time nor an id.
 pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), ApiError> {
-    let (name, view) = (call.segment(0), call.view);
+    let name = call.segment(0);
+    let view = call.view;
     let deleted = || view.deleted_named(name);
     let newest = call.job().or_else(|error| deleted().last().ok_or(error))?;
     let Some(text) = call.text(&AT) else { return Ok((newest, Subject::Latest)) };
@@ -81,7 +82,8 @@ pub(super) fn last_before(
     at: Second,
 ) -> Option<Second> {
     let due_after = |after: Second| schedule.next_after(after, traits).filter(|&due| due < at);
-    let (mut early, mut late) = (at.plus(-BACK_MAX), at);
+    let mut early = at.plus(-BACK_MAX);
+    let mut late = at;
     due_after(early)?;
     while late - early > 1 {
         let middle = early.plus((late - early) / 2);

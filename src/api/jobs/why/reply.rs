@@ -26,7 +26,9 @@ pub(super) struct Explained {
 
 impl Explained {
     pub(super) fn new(slug: &'static str, text: impl Into<String>) -> Self {
-        let (decided, advice, executions) = (None, String::new(), Vec::new());
+        let decided = None;
+        let advice = String::new();
+        let executions = Vec::new();
         Self { slug, text: text.into(), decided, advice, executions, pending: None }
     }
 }

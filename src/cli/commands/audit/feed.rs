@@ -70,7 +70,8 @@ pub(super) fn page(
         (Bound::Before(before), Some(next)) if next < before => Some(Bound::Before(next)),
         (_, Some(_)) => return Err(invalid(format!("{NEXT_FIELD} does not advance"))),
     };
-    let (pending, node) = (number(PENDING_FIELD).unwrap_or(0), field("X-Whom").unwrap_or_default());
+    let pending = number(PENDING_FIELD).unwrap_or(0);
+    let node = field("X-Whom").unwrap_or_default();
     let mut body = Vec::new();
     let read = response.body.take(RESPONSE_MAX_BYTES).read_to_end(&mut body);
     if read.map_err(|error| invalid(error.to_string()))? as u64 == RESPONSE_MAX_BYTES {

@@ -197,7 +197,8 @@ fn bound_of(cursor: &Positions, log: LogName) -> Bound {
 /// Each node numbers its own refusals, so a cursor belongs to one node.
 fn check_node(cursor: &mut Positions, page: &Page) -> Result<(), Failure> {
     if cursor.node != page.node && cursor.logs.contains_key(&LogName::Refusals) {
-        let (ours, theirs) = (quoted(&cursor.node), quoted(&page.node));
+        let ours = quoted(&cursor.node);
+        let theirs = quoted(&page.node);
         return Err(Failure::refused(format!(
             "the cursor is for the refusals of the node {ours}, but this is {theirs}; use one \
              file for each node"
@@ -279,6 +280,9 @@ fn key_change(KeyChange { key, old, new }: &KeyChange) -> String {
 }
 
 fn gap(entry: &LogEntry) -> String {
-    let (log, first, last, reason) = (&entry.log, entry.first(), entry.number, &entry.reason);
+    let log = &entry.log;
+    let first = entry.first();
+    let last = entry.number;
+    let reason = &entry.reason;
     format!("{log}: the entries {first} to {last} are missing: {reason}")
 }

@@ -12,7 +12,8 @@ use crate::cron::civil;
 use crate::text::{escape_control, quoted};
 
 pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let (logs, has_files) = (feed::selected(cx), !cx.line.args.is_empty());
+    let logs = feed::selected(cx);
+    let has_files = !cx.line.args.is_empty();
     if has_files && cx.line.has("log") {
         return Err(Failure::usage("--log cannot be combined with FILE"));
     }
@@ -41,7 +42,9 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let seen: Vec<_> = logs.iter().filter_map(|log| Some((log, verifier.seen(*log)?))).collect();
     for (log, (numbers, begun)) in &seen {
         let since = begun.map(|time| format!(", since {}", civil::format_utc(time)));
-        let (log, first, last) = (log.name(), numbers.start(), numbers.end());
+        let log = log.name();
+        let first = numbers.start();
+        let last = numbers.end();
         log::info!("{log}: read the entries {first} to {last}{}", since.unwrap_or_default());
     }
     if has_files && seen.is_empty() {
@@ -95,7 +98,8 @@ fn check_log(
 }
 
 fn check_file(path: &str, verifier: &mut Verifier) -> std::io::Result<()> {
-    let (mut file, mut line) = (BufReader::new(File::open(path)?), Vec::new());
+    let mut file = BufReader::new(File::open(path)?);
+    let mut line = Vec::new();
     // The parts of a line that is too long are no entries.
     while (&mut file).take(PAGE_BYTES as u64).read_until(b'\n', &mut line)? > 0 {
         verifier.line(line.trim_ascii_end());

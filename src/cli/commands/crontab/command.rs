@@ -20,7 +20,8 @@ impl CronCommand {
     /// Splits `text` at its first bare `%`. `\%` is a percent sign. Backslashes are read in pairs,
     /// of which Debian's cron keeps one.
     pub(super) fn split(text: &str, dialect: Dialect) -> Self {
-        let (mut script, mut chars) = (String::new(), text.chars());
+        let mut script = String::new();
+        let mut chars = text.chars();
         let mut input = None;
         while let Some(c) = chars.next() {
             match c {
@@ -68,7 +69,8 @@ impl CronCommand {
 
     /// What the job does as cron did, though it is probably not meant.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let (script, mut warnings) = (&self.script, Vec::new());
+        let script = &self.script;
+        let mut warnings = Vec::new();
         let words = command_words(script);
         if let Some(input) = &self.input {
             let count = |signs: [char; 2]| script.matches(signs).count();
@@ -82,7 +84,8 @@ impl CronCommand {
             }
         }
         if let Some((c, word)) = words.as_ref().ok().and_then(|words| words.deceptive()) {
-            let (c, word) = (character(c), quoted(word));
+            let c = character(c);
+            let word = quoted(word);
             warnings.push(format!("the command has {c} in {word}; it is kept as it is"));
         }
         warnings

@@ -101,7 +101,8 @@ struct FileStatus {
 
 impl FileStatus {
     fn of(path: &Path) -> io::Result<Self> {
-        let (link, file) = (fs::symlink_metadata(path)?, fs::metadata(path)?);
+        let link = fs::symlink_metadata(path)?;
+        let file = fs::metadata(path)?;
         Ok(Self {
             link_uid: link.is_symlink().then(|| link.uid()),
             is_regular: file.is_file(),
@@ -114,7 +115,8 @@ impl FileStatus {
     /// Why cron ignores the file. It may belong to root or to `owner`.
     fn fault(self, kind: CrontabKind, dialect: Dialect, owner: u32) -> Option<String> {
         let Self { link_uid, is_regular, uid, mode, links } = self;
-        let (is_debian, is_spool) = (dialect == Dialect::Debian, kind == CrontabKind::Spool);
+        let is_debian = dialect == Dialect::Debian;
+        let is_spool = kind == CrontabKind::Spool;
         let is_safe = match dialect {
             Dialect::Debian if is_spool => mode == 0o600,
             Dialect::Debian => mode & 0o022 == 0,

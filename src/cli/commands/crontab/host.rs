@@ -29,7 +29,8 @@ pub(in crate::cli) fn check_on_host(
     let session = Session::read(root, rules.dialect);
     let today = clock::now().wall.second().0 / 86_400;
     let mut host = Host { root, rules, session, is_installed, today, accounts: BTreeMap::new() };
-    let (mut users, mut zones) = (BTreeSet::new(), BTreeMap::new());
+    let mut users = BTreeSet::new();
+    let mut zones = BTreeMap::new();
     let knows_zone = World::real().knows_zone;
     for job in std::mem::take(&mut crontab.jobs) {
         let unknown_zone = job

@@ -129,7 +129,8 @@ fn entry<'a>(line: &'a str, rules: &ImportRules) -> Result<Entry<'a>, String> {
 
 /// The keyword or the five fields, and the rest of the line.
 fn split(line: &str, is_blank: impl Fn(char) -> bool + Copy) -> Option<(Vec<&str>, &str)> {
-    let (mut words, mut rest) = (Vec::new(), line);
+    let mut words = Vec::new();
+    let mut rest = line;
     for _ in 0..if line.starts_with('@') { 1 } else { 5 } {
         let (word, more) = rest.split_once(is_blank).unwrap_or((rest, ""));
         words.push(Some(word).filter(|word| !word.is_empty())?);

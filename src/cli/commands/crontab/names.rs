@@ -83,7 +83,8 @@ fn name_of_command(words: &[String], may_nest: bool) -> Option<String> {
     let is_in = |list: &str, word: &str| list.split(' ').any(|known| known == word);
     let mut words = words.iter().map(String::as_str);
     // flock names a file, and su a user, before the command.
-    let (mut has_operand, mut is_script) = (false, false);
+    let mut has_operand = false;
+    let mut is_script = false;
     let program = loop {
         let word = words.next()?;
         let program = word.rsplit('/').next().unwrap_or(word);
@@ -139,8 +140,11 @@ fn slug(text: &str, max_chars: usize) -> String {
 /// The words of each command of `script`, without quotes, redirections and substitutions. This is
 /// not the whole grammar of a shell, but enough for a name.
 fn simple_commands(script: &str) -> Vec<Vec<String>> {
-    let (mut commands, mut words, mut word) = (Vec::new(), Vec::new(), String::new());
-    let (mut quote, mut is_redirected) = (None, false);
+    let mut commands = Vec::new();
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut quote = None;
+    let mut is_redirected = false;
     let mut chars = script.chars().chain([' ']).peekable();
     while let Some(c) = chars.next() {
         match c {

@@ -41,7 +41,8 @@ impl RandomTimes {
         let delay = delay.unwrap_or_default().trim_start().trim_start_matches('+');
         let digits = delay.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
         let delay_minutes = digits.parse().ok().filter(|it| *it <= DELAY_MAX_MINUTES).unwrap_or(0);
-        let (schedule, zone) = (schedule.to_owned(), zone.map(str::to_owned));
+        let schedule = schedule.to_owned();
+        let zone = zone.map(str::to_owned);
         let times = Self { line, zone, schedule, delay_minutes };
         (times.is_drawn_at_load() || delay_minutes > 0).then_some(times)
     }
@@ -63,16 +64,19 @@ impl RandomTimes {
             Some(1) => ("0 0 * * *", DAY),
             Some(_) => return Some(now..Second(i64::MAX)),
         };
-        let (possible, period) = (cron::parse(&widened(&fields)), cron::parse(period));
+        let possible = cron::parse(&widened(&fields));
+        let period = cron::parse(period);
         let (Ok(possible), Ok(period)) = (possible, period) else {
             return (fields.len() > 1).then_some(now..Second(i64::MAX));
         };
-        let (possible, period) = (possible.schedule, period.schedule);
+        let possible = possible.schedule;
+        let period = period.schedule;
         let traits = JobTraits { zone, name: "", anchor: now };
         let delay = i64::from(self.delay_minutes) * MINUTE;
         let next = |after| possible.next_after(after, &traits);
         // The clocks may have changed.
-        let (mut at, mut found) = (now.plus(-delay - length - 2 * HOUR), None::<Range<Second>>);
+        let mut at = now.plus(-delay - length - 2 * HOUR);
+        let mut found = None::<Range<Second>>;
         while let Some(first) = next(at) {
             let end = period.next_after(first, &traits)?;
             at =
@@ -111,7 +115,8 @@ mod tests {
     #[test]
     fn a_range_reaches_from_the_first_to_the_last_time_that_may_be_drawn() {
         let minutes = |hour: i64, minute: i64| Second(10 * DAY + hour * HOUR + minute * MINUTE);
-        let (never, noon) = (Second(i64::MAX), minutes(12, 0));
+        let never = Second(i64::MAX);
+        let noon = minutes(12, 0);
         for (schedule, delay, wanted) in [
             ("5~30 3 * * *", "", Some(minutes(27, 5)..minutes(27, 30))),
             ("0~30 12 * * *", "", Some(noon..minutes(12, 30))),

@@ -357,7 +357,8 @@ impl Zones for AnyZone {
 fn check(job: &ImportedJob) -> Result<(), String> {
     let mut keys = Map::from_iter([("name".to_owned(), job.name.as_str().into())]);
     job.keys.iter().try_for_each(|(key, value)| file::add(&mut keys, key, value.clone()))?;
-    let (default_zone, default_run_on) = ("UTC", RunOn::All);
+    let default_zone = "UTC";
+    let default_run_on = RunOn::All;
     let context =
         Context { zones: &AnyZone, default_zone, default_run_on, now: Second(0), nodes: 1 };
     let checked = Draft::of(keys).finish(None, Mode::Replace, None, &context);

@@ -115,7 +115,8 @@ impl Field {
     /// `None` if cron refuses `word`.
     fn read(&self, word: &str, dialect: Dialect) -> Option<Values> {
         let needs_rewrite = word.split(',').count() > cron::FIELD_MAX_ITEMS;
-        let (mut values, mut rest) = (Values { needs_rewrite, ..Values::default() }, word);
+        let mut values = Values { needs_rewrite, ..Values::default() };
+        let mut rest = word;
         let mut is_first = true;
         loop {
             self.item(&mut rest, is_first, dialect, &mut values)?;
@@ -123,7 +124,8 @@ impl Field {
             (rest, is_first) = (more, false);
         }
         if !rest.is_empty() {
-            let (rest, word) = (quoted(rest), quoted(word));
+            let rest = quoted(rest);
+            let word = quoted(word);
             values.oddity.get_or_insert(format!("cron ignores {rest} in {word}"));
         }
         (rest.is_empty() || dialect == Dialect::Debian).then_some(values)
@@ -137,7 +139,8 @@ impl Field {
         dialect: Dialect,
         to: &mut Values,
     ) -> Option<()> {
-        let (item, is_cronie) = (*rest, dialect == Dialect::Cronie);
+        let item = *rest;
+        let is_cronie = dialect == Dialect::Cronie;
         let is_star = take(rest, '*');
         let first = if is_star || is_cronie && rest.starts_with('~') {
             self.low

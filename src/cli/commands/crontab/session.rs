@@ -91,7 +91,9 @@ impl Session {
     pub(super) fn refusal(&self, user: &str, today: i64) -> Option<&'static str> {
         let fields = self.shadow.get(user)?;
         let day = |at| fields.split(':').nth(at)?.parse::<i64>().ok().filter(|day| *day >= 0);
-        let (changed, max_age, expires) = (day(0), day(2), day(5));
+        let changed = day(0);
+        let max_age = day(2);
+        let expires = day(5);
         let is_old = changed.zip(max_age).is_some_and(|(changed, max)| today - changed > max);
         if expires.is_some_and(|expires| today >= expires) {
             Some("account")
@@ -126,7 +128,8 @@ impl Session {
 
     /// `text` with the values of its `${NAME}`; `None` if that is too long.
     fn expanded(&self, text: &str) -> Option<String> {
-        let (mut out, mut chars) = (String::new(), text.chars().peekable());
+        let mut out = String::new();
+        let mut chars = text.chars().peekable();
         while let Some(c) = chars.next() {
             match c {
                 '\\' => out.extend(chars.next_if(|next| "$@".contains(*next))),
@@ -152,7 +155,8 @@ fn modules(root: &Path, dialect: Dialect) -> Vec<String> {
         Dialect::Cronie => ("crond", None),
     };
     let mut waiting = vec![format!("@include {service}")];
-    let (mut modules, mut included) = (Vec::new(), BTreeSet::new());
+    let mut modules = Vec::new();
+    let mut included = BTreeSet::new();
     while let Some(line) = waiting.pop() {
         let words: Vec<&str> = line.split_whitespace().collect();
         if let ["@include", file] | [_, "include" | "substack", file] = words[..] {
@@ -209,7 +213,8 @@ fn limits(root: &Path, only_file: Option<&str>) -> Vec<(String, String)> {
 
 /// The lines without comments and leading blanks. A backslash at the end continues a line.
 fn logical_lines(text: &str) -> Vec<String> {
-    let (mut lines, mut joined) = (Vec::new(), String::new());
+    let mut lines = Vec::new();
+    let mut joined = String::new();
     for line in text.split('\n') {
         let code = line.split('#').next().unwrap_or(line);
         match code.trim_end_matches([' ', '\t']).strip_suffix('\\') {

@@ -409,7 +409,8 @@ fn the_variables_of_pam_are_those_that_cron_gets() {
 
 #[test]
 fn accounts_and_limits_of_the_host_are_considered() {
-    let (limits, shadow) = ("etc/security/limits.d/a.conf", "etc/shadow");
+    let limits = "etc/security/limits.d/a.conf";
+    let shadow = "etc/shadow";
     for (file, text, is_kept, remarks) in [
         (limits, "root soft nofile 4321\n", true, &["limits.conf sets nofile for \"root\""][..]),
         (limits, "# root soft nofile 1\nann - nproc 1\n* - core 0\n", true, &[]),

@@ -49,7 +49,8 @@ pub(super) fn stranded<'j>(jobs: &'j [MovedJob], crontab: &[u8]) -> Vec<(&'j str
 
 /// Enables the [`stranded`] jobs.
 fn resume(site: &mut dyn Site) -> Result<(), Failure> {
-    let (jobs, crontab) = (site.jobs()?, site.read()?);
+    let jobs = site.jobs()?;
+    let crontab = site.read()?;
     stranded(&jobs, &crontab).iter().try_for_each(|(job, since)| site.enable(job, *since))
 }
 

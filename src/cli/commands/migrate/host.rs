@@ -129,7 +129,8 @@ impl Host {
         let runs = cx.client.fetch::<Vec<Execution<'static>>>(run);
         cx.client.send(Request::change("DELETE", &(job_path(&name) + "?kill")))?;
         let run = runs?.pop().unwrap_or_default();
-        let (reason, output) = (run.reason.to_string(), run.output.raw().trim());
+        let reason = run.reason.to_string();
+        let output = run.output.raw().trim();
         let why = match run.success {
             true if output == cx.world.hostname => return Ok(()),
             true => format!(

@@ -99,7 +99,8 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Tries a run as `user`. A dry run makes the checks that need no run.
 fn try_user(cx: &Context<'_>, host: &Host, user: &str) -> Result<(), Failure> {
-    let (name, node) = (escape_control(user), escape_control(&host.node));
+    let name = escape_control(user);
+    let node = escape_control(&host.node);
     let (result, fails) = if cx.line.is_dry_run() {
         (host.check_user(cx, user), "would fail")
     } else {
@@ -186,7 +187,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         &mut self,
         sources: Vec<Source>,
     ) -> Result<Vec<(RealSite<'a, 'b>, Plan)>, Failure> {
-        let (mut work, mut selected) = (Vec::new(), BTreeSet::new());
+        let mut work = Vec::new();
+        let mut selected = BTreeSet::new();
         for source in sources {
             let mut site = RealSite::new(self.cx, self.host, source);
             selected.insert(site.origin());
@@ -215,7 +217,8 @@ impl<'a, 'b> Planner<'a, 'b> {
 
     /// The plan for `site`; `None` if there is nothing to do.
     fn prepare(&mut self, site: &mut RealSite<'_, '_>) -> Result<Option<Plan>, Failure> {
-        let (cx, label) = (self.cx, site.source.label());
+        let cx = self.cx;
+        let label = site.source.label();
         if let Some(why) = site.source.why_ignored(self.rules.dialect) {
             log::warn!("{label}: left out: {why}");
             return Ok(None);
@@ -286,7 +289,8 @@ impl<'a, 'b> Planner<'a, 'b> {
     fn deadline(&self, plan: &Plan, now: Second) -> Result<Option<Second>, String> {
         let in_cron = marker::restore(&plan.crontab, |number| plan.lines.contains_key(&number));
         let all = read_crontab(&marker::blanked(&in_cron), &self.rules).random_times;
-        let (zones, mut deadline) = (FileZones::system(), None);
+        let zones = FileZones::system();
+        let mut deadline = None;
         for times in
             all.iter().filter(|it| it.is_drawn_at_load() || plan.lines.contains_key(&it.line))
         {
@@ -314,7 +318,8 @@ impl<'a, 'b> Planner<'a, 'b> {
     fn import(&mut self, crontab: Vec<u8>, moved: &[MovedJob]) -> Plan {
         let mut found = read_crontab(&marker::blanked(&crontab), &self.rules);
         check_on_host(&mut found, Path::new("/"), &self.rules, true);
-        let (hostname, mut remarks) = (&self.cx.world.hostname, Vec::new());
+        let hostname = &self.cx.world.hostname;
+        let mut remarks = Vec::new();
         found.jobs.retain(|job| {
             let name = Some(job.full_name(hostname)).filter(|name| self.stored.contains(name));
             let text =
@@ -370,7 +375,8 @@ fn show(cx: &Context<'_>, label: &str, plan: &Plan) -> Result<(), Failure> {
 /// Prints what has happened to one crontab.
 fn report(cx: &Context<'_>, site: &RealSite<'_, '_>, plan: &Plan) -> Result<(), Failure> {
     if !plan.lines.is_empty() {
-        let (lines, label) = (counted(plan.lines.len(), "line"), site.source.label());
+        let lines = counted(plan.lines.len(), "line");
+        let label = site.source.label();
         let what = match plan.direction {
             Direction::FromCron => format!("{lines} from {label} to the set {}", site.set),
             Direction::ToCron => format!("{lines} back to {label}"),

@@ -188,8 +188,8 @@ mod tests {
             (MARKER, Some(("@daily a", Staged)), ""),
             (&format!("{MARKER}@daily a\n"), Some(("@daily a", Enabled)), "2=n2 +n2"),
         ] {
-            let (found, name) =
-                (imported(crontab.as_bytes()), &mut |job: &ImportedJob| format!("n{}", job.line));
+            let found = imported(crontab.as_bytes());
+            let name = &mut |job: &ImportedJob| format!("n{}", job.line);
             let plan = Plan::from_cron(crontab.into(), found, &stored(job), name);
             assert_eq!(shown(&plan), wanted, "{crontab} {job:?}");
         }

@@ -18,7 +18,8 @@ const CRON_DELAY: i64 = 8;
 /// A job for each line that is no comment.
 pub(super) fn imported(crontab: &[u8]) -> Vec<ImportedJob> {
     let active = marker::lines(crontab).filter(|(_, line)| !line.starts_with(b"#"));
-    let (name, user) = (String::new(), String::new());
+    let name = String::new();
+    let user = String::new();
     let job = ImportedJob { line: 0, name, user, keys: Vec::new(), is_disabled: false };
     active.map(|(line, _)| ImportedJob { line, ..job.clone() }).collect()
 }
@@ -97,7 +98,8 @@ impl World {
     }
 
     fn migrate(&mut self, direction: Direction) -> Result<(), Failure> {
-        let (crontab, moved) = (self.read()?, self.jobs()?);
+        let crontab = self.read()?;
+        let moved = self.jobs()?;
         stranded(&moved, &crontab).iter().try_for_each(|(job, since)| self.enable(job, *since))?;
         let plan = match direction {
             Direction::FromCron => {
@@ -161,7 +163,8 @@ impl Site for World {
 /// Returns whether the command has reached the faulty step.
 fn check(second: i64, [first, repeated]: [Direction; 2], fault: (usize, Fault)) -> bool {
     let what = format!("{first:?} at second {second} with {fault:?}, then {repeated:?}");
-    let (jobs, runs) = (BTreeMap::new(), BTreeMap::new());
+    let jobs = BTreeMap::new();
+    let runs = BTreeMap::new();
     let mut world = World { second: 0, crontab: CRONTAB.into(), jobs, runs, steps: 0, fault: None };
     if first == Direction::ToCron {
         world.migrate(Direction::FromCron).unwrap();
@@ -209,7 +212,9 @@ fn each_due_time_runs_once_whatever_happens_to_a_step() {
 #[test]
 fn no_line_changes_hands_after_the_deadline_of_its_plan() {
     for (deadline, is_moved) in [(60, false), (120, true)] {
-        let (jobs, runs, crontab) = (BTreeMap::new(), BTreeMap::new(), CRONTAB.to_vec());
+        let jobs = BTreeMap::new();
+        let runs = BTreeMap::new();
+        let crontab = CRONTAB.to_vec();
         let mut world = World { second: 50, crontab, jobs, runs, steps: 0, fault: None };
         let name = &mut |job: &ImportedJob| job.line.to_string();
         let plan = Plan::from_cron(CRONTAB.into(), imported(CRONTAB), &[], name);

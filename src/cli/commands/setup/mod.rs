@@ -67,7 +67,8 @@ pub(in crate::cli) fn init(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// Makes this node a member of the cluster at the addresses in the arguments.
 pub(in crate::cli) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut installation = Installation::read(cx)?;
-    let (is_worker, resets) = (cx.line.has("worker"), cx.line.has("reset"));
+    let is_worker = cx.line.has("worker");
+    let resets = cx.line.has("reset");
     let servers = resolve(&cx.line.args)?;
     // An agent with a damaged directory does not run, and a worker does not list the members.
     let node = LocalNode::ask(cx).ok().filter(|_| !resets);

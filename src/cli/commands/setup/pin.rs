@@ -37,7 +37,8 @@ struct Placement {
 /// # Errors
 /// If a job would run on every node, and there is neither an option nor a person to decide.
 pub(super) fn offer(cx: &Context<'_>, node: &str) -> Result<(), Failure> {
-    let (mut everywhere, mut anywhere) = (Vec::new(), Vec::new());
+    let mut everywhere = Vec::new();
+    let mut anywhere = Vec::new();
     each(cx.client.open("/v1/jobs?fields=name,tags,run_on")?, &mut |job: Placement| {
         match job.spread() {
             Spread::Chosen => {}

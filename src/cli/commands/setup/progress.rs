@@ -133,7 +133,9 @@ fn readiness(cx: &Context<'_>) -> Result<Readiness<'static>, Failure> {
 /// limited, too, because two states may alternate.
 fn wait<T>(step: &mut dyn FnMut() -> Result<Step<T>, Failure>) -> Result<T, Failure> {
     let began = clock::mono();
-    let (mut state, mut since, mut is_shown) = (String::new(), began, false);
+    let mut state = String::new();
+    let mut since = began;
+    let mut is_shown = false;
     loop {
         let (what, now) = match step()? {
             Step::Done(value) => return Ok(value),

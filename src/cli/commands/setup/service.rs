@@ -163,7 +163,8 @@ impl Installation {
         key: Option<String>,
         is_stale: bool,
     ) -> Result<(), Failure> {
-        let (is_real, has_changed) = (!cx.line.is_dry_run(), self.settings != self.stored);
+        let is_real = !cx.line.is_dry_run();
+        let has_changed = self.settings != self.stored;
         let file = fs::metadata(&self.path).map_err(|error| failure(&self.path, &error))?;
         if let Some(key) = &key {
             let path = self.key_path();

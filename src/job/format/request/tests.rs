@@ -1135,7 +1135,8 @@ fn the_size_of_the_whole_definition_is_limited() {
     let body = |length: usize| {
         let env: Vec<String> =
             ["A", "B", "C"].map(|key| format!("\"{key}\":\"{}\"", "x".repeat(16_000))).into();
-        let (env, command) = (env.join(","), "x".repeat(length));
+        let env = env.join(",");
+        let command = "x".repeat(length);
         let zone = r#""timezone":"UTC","schedule":"@hourly""#;
         format!(r#"{{"name":"a",{zone},"command":"{command}","env":{{{env}}}}}"#)
     };
@@ -1149,7 +1150,8 @@ fn the_size_of_the_whole_definition_is_limited() {
 
     // The job object of the longest definition has a limited size, and a client can send it back.
     let longest = parsed(&body(most), None, Mode::Replace).spec;
-    let (least, mut out) = (Spec { name: "a".into(), ..Spec::default() }, Vec::new());
+    let least = Spec { name: "a".into(), ..Spec::default() };
+    let mut out = Vec::new();
     render(&least.to_bytes(), &RunTotals::default(), &mut out);
     let bound = 2 * SPEC_MAX_BYTES + out.len();
     out.clear();
@@ -1164,7 +1166,8 @@ fn the_size_of_the_whole_definition_is_limited() {
 fn sending_back_a_received_job_changes_nothing() {
     for seed in 0..3_000 {
         let mut rng = Rng::new(seed);
-        let (spec, hot) = (random_spec(&mut rng), random_hot(&mut rng));
+        let spec = random_spec(&mut rng);
+        let hot = random_hot(&mut rng);
         let shown = if rng.chance(1, 2) { spec.clone() } else { spec.masked() };
         let mut body = Vec::new();
         render(&shown.to_bytes(), &hot, &mut body);

@@ -39,7 +39,10 @@ fn samples() -> Vec<Vec<u8>> {
     let mut v6 = description(6, 2, 9);
     v6.meta.address = "[2001:db8::1]:9".parse().unwrap();
     v6.meta.tags.clear();
-    let (seq, target, origin, subject) = (9, id(1), id(2), id(4));
+    let seq = 9;
+    let target = id(1);
+    let origin = id(2);
+    let subject = id(4);
     let bodies = [
         GossipBody::Ping { seq, target, origin },
         GossipBody::PingRequest { seq, target },

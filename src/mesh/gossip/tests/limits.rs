@@ -20,7 +20,9 @@ fn the_longest_datagram_is_accepted_and_a_longer_one_is_not() {
 fn the_longest_description_is_accepted_and_a_longer_one_is_not() {
     let mut me = LocalMember { node: id(1), boot: Boot(1), meta: meta(1) };
     let size = |meta: &Meta| {
-        let (node, boot, meta) = (id(1), Boot(1), meta.clone());
+        let node = id(1);
+        let boot = Boot(1);
+        let meta = meta.clone();
         Description { node, boot, version: 1, meta }.to_bytes().len()
     };
     let rest = DESCRIPTION_MAX_BYTES - size(&me.meta);

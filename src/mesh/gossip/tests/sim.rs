@@ -267,7 +267,8 @@ impl World {
                     self.stream(at, with, Incident::ListRequested(address(at as u32 + 1), bytes));
                 }
                 GossipAction::Report(MembershipEvent::Member { node, state, .. }) => {
-                    let (victim, witness) = (node.get(), at as u32 + 1);
+                    let victim = node.get();
+                    let witness = at as u32 + 1;
                     let is_down = self.nodes[victim as usize - 1].gossip.is_none();
                     if state == MemberStatus::Dead {
                         self.deaths.insert((victim, witness), self.now);

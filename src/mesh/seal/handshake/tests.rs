@@ -127,7 +127,8 @@ fn both_ends_learn_the_identity_and_the_proof_of_the_other() {
         let from_initiator = done.messages[0].len() + done.messages[2].len();
         assert!(from_initiator <= UNPROVED_MAX_BYTES && done.messages[1].len() <= 256, "{proof:?}");
         for n in 0..3 {
-            let (there, back) = (sealed(&mut done.first, &[n]), sealed(&mut done.second, b"back"));
+            let there = sealed(&mut done.first, &[n]);
+            let back = sealed(&mut done.second, b"back");
             assert_eq!(opened(&mut done.second, &there), Ok(Some(vec![n])));
             assert_eq!(opened(&mut done.first, &back), Ok(Some(b"back".to_vec())));
         }
@@ -270,7 +271,8 @@ fn an_end_without_the_key_learns_and_proves_nothing() {
     let mut b = End::accept(2, &ring, 0);
     let (reply, _) = b.feed(&named(&hello)).unwrap();
     assert_eq!(a.error(&reply), SealError::Forged);
-    let (store, cluster) = (id(2).store.0.to_le_bytes(), id(2).cluster.0.to_le_bytes());
+    let store = id(2).store.0.to_le_bytes();
+    let cluster = id(2).cluster.0.to_le_bytes();
     for secret in [store, cluster] {
         assert!(!reply.windows(8).any(|part| part == secret), "sent in the clear");
     }
@@ -310,7 +312,8 @@ fn a_worker_proves_its_own_name_and_is_no_server() {
 
 #[test]
 fn an_end_without_keys_and_one_with_keys_refuse_each_other() {
-    let (keyed, bare) = (gossip(&[1]), Keyring::default());
+    let keyed = gossip(&[1]);
+    let bare = Keyring::default();
     let (mut a, clear) = End::initiate(1, &bare, Proof::Clear, 0);
     let (mut b, sealed) = End::initiate(1, &keyed, Proof::Gossip, 0);
     assert_eq!(End::accept(2, &keyed, 0).error(&clear), SealError::Clear);
@@ -358,7 +361,10 @@ fn another_cluster_or_node_is_refused_by_the_end_that_sees_it() {
 #[test]
 fn keys_are_changed_while_a_node_is_away() {
     let works = |one: &Keyring, two: &Keyring, proof: Proof| shake(one, two, proof, 0).is_ok();
-    let (old, both, moved, new) = (server(&[2]), server(&[2, 3]), server(&[3, 2]), server(&[3]));
+    let old = server(&[2]);
+    let both = server(&[2, 3]);
+    let moved = server(&[3, 2]);
+    let new = server(&[3]);
     for (one, two, fits) in [
         (&old, &both, true),
         (&both, &moved, true),
@@ -463,7 +469,8 @@ fn a_repeated_missing_or_reflected_frame_is_refused() {
         assert_eq!(result, wanted, "attack {nth}");
     }
     // Nor does a frame of another session with the same key pass, in either direction.
-    let (mut one, mut other) = (shaken(0), shaken(1));
+    let mut one = shaken(0);
+    let mut other = shaken(1);
     let frame = sealed(&mut one.first, b"a");
     assert_eq!(opened(&mut other.second, &frame), Err(SealError::Forged));
     assert_eq!(opened(&mut other.first, &frame), Err(SealError::Forged));
@@ -493,7 +500,8 @@ fn random_pieces_give_the_same_frames() {
         let mut bytes = Vec::new();
         let frames: Vec<Vec<u8>> = (0..30).map(|n| vec![n; rng.below(300) as usize]).collect();
         frames.iter().for_each(|frame| first.seal(frame, &mut bytes).unwrap());
-        let (mut got, mut rest) = (Vec::new(), bytes.as_slice());
+        let mut got = Vec::new();
+        let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             let (mut piece, after) = rest.split_at(rng.below(rest.len() as u64 + 1) as usize);
             while let Some(frame) = second.open(&mut piece).unwrap() {

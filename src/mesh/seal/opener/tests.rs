@@ -81,7 +81,8 @@ fn meet(a: &mut End, b: &mut End, now: Mono) -> Vec<Vec<u8>> {
 }
 
 fn pair(keys_of_both: &[u8]) -> (End, End) {
-    let (mut a, mut b) = (End::new(1, 5, keys(keys_of_both)), End::new(2, 6, keys(keys_of_both)));
+    let mut a = End::new(1, 5, keys(keys_of_both));
+    let mut b = End::new(2, 6, keys(keys_of_both));
     meet(&mut a, &mut b, at(0));
     (a, b)
 }
@@ -101,7 +102,8 @@ fn a_sealed_datagram_is_opened() {
 #[test]
 fn two_nodes_know_each_other_after_one_exchange_of_cookies() {
     for keys in [keys(&[1]), None] {
-        let (mut a, mut b) = (End::new(1, 5, keys.clone()), End::new(2, 6, keys));
+        let mut a = End::new(1, 5, keys.clone());
+        let mut b = End::new(2, 6, keys);
         assert_eq!(meet(&mut a, &mut b, at(0)).len(), 4);
         for _ in 0..3 {
             assert_eq!(b.open(&a.seal(2, b"x"), at(1)), Ok(true));
@@ -165,7 +167,8 @@ fn each_datagram_is_opened_once_in_any_order() {
         let (mut a, mut b) = pair(&[1]);
         let mut rng = Rng::new(seed);
         let sent: Vec<Vec<u8>> = (0..3_000u32).map(|n| a.seal(2, &n.to_le_bytes())).collect();
-        let (mut seen, mut newest) = (HashSet::new(), 0);
+        let mut seen = HashSet::new();
+        let mut newest = 0;
         for step in 0..6_000u64 {
             let near = (step / 2).saturating_sub(1_200) + rng.below(1_400);
             let n = near.min(sent.len() as u64 - 1);
@@ -193,7 +196,8 @@ fn only_the_window_prevents_replays() {
 
 #[test]
 fn a_recording_is_never_verified() {
-    let (mut a, mut b) = (End::new(1, 5, keys(&[1])), End::new(2, 6, keys(&[1])));
+    let mut a = End::new(1, 5, keys(&[1]));
+    let mut b = End::new(2, 6, keys(&[1]));
     let mut recorded = meet(&mut a, &mut b, at(0));
     recorded.extend((0..20).map(|n| a.seal(2, &[n])));
     // The receiver starts again, twice, and has forgotten everything.
@@ -220,7 +224,8 @@ fn a_recording_is_never_verified() {
 
 #[test]
 fn a_cookie_is_valid_for_one_start_of_one_sender_and_a_short_time() {
-    let (mut a, mut b) = (End::new(1, 5, keys(&[1])), End::new(2, 6, keys(&[1])));
+    let mut a = End::new(1, 5, keys(&[1]));
+    let mut b = End::new(2, 6, keys(&[1]));
     let start = at(0);
     let half = COOKIE_LIFE / 2;
     let challenge = b.answer(&a.seal(2, b""), start).challenge;
@@ -245,7 +250,8 @@ fn a_cookie_is_valid_for_one_start_of_one_sender_and_a_short_time() {
 
 #[test]
 fn a_recorded_cookie_is_stale_when_its_sender_is_forgotten() {
-    let (mut a, mut b) = (End::new(1, 5, keys(&[1])), End::new(2, 6, keys(&[1])));
+    let mut a = End::new(1, 5, keys(&[1]));
+    let mut b = End::new(2, 6, keys(&[1]));
     let recorded = meet(&mut a, &mut b, at(0));
     let later = at(0) + COOKIE_LIFE;
     b.opener.peers.clear();
@@ -335,7 +341,8 @@ fn keys_are_changed_while_a_node_is_away() {
         end.opener.set_keys(keys(bytes));
     };
     let both_ways = |a: &mut End, b: &mut End, now: Mono| {
-        let (there, back) = (a.seal(b.id.get(), b""), b.seal(a.id.get(), b""));
+        let there = a.seal(b.id.get(), b"");
+        let back = b.seal(a.id.get(), b"");
         (b.open(&there, now), a.open(&back, now))
     };
     for (step, lists) in
@@ -360,7 +367,8 @@ fn keys_are_changed_while_a_node_is_away() {
 
 #[test]
 fn a_key_that_is_used_again_gets_new_counters() {
-    let (one, two) = (keys(&[1]), keys(&[2]));
+    let one = keys(&[1]);
+    let two = keys(&[2]);
     let mut sealer = Sealer::new(node(1), Boot(1), 7, CLUSTER, one.as_ref());
     let mut out = Vec::new();
     let mut headers = HashSet::new();

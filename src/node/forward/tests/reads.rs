@@ -162,7 +162,8 @@ fn a_server_that_starts_without_a_majority_gives_a_backup_of_its_whole_journal()
             continue;
         };
         assert_eq!(fate(&mut node, "/v1/backup"), "200 no_leader");
-        let (stream, mut bytes) = (StreamId(node.core.next_stream), Vec::new());
+        let stream = StreamId(node.core.next_stream);
+        let mut bytes = Vec::new();
         while node.produce(stream, &mut bytes) == Produced::More {}
         let text = String::from_utf8(bytes).unwrap();
         assert!(text.ends_with(&format!("\"jobs\":{jobs}}}\n")), "{text}");

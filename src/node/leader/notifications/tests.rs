@@ -83,16 +83,23 @@ impl Office {
         records.push(Record::Node(Member { schema: SCHEMA, ..member }));
         records.extend(jobs.iter().map(|spec| {
             let timing = crate::schedule::timing(spec);
-            let (keep, retries) = (spec.keep as u16, spec.retries as u8);
+            let keep = spec.keep as u16;
+            let retries = spec.retries as u8;
             let facts = Facts { keep, retries, ..put.facts };
-            let (name, spec) = (spec.name.clone(), spec.to_bytes());
+            let name = spec.name.clone();
+            let spec = spec.to_bytes();
             Record::JobPut(JobPut { name, spec, timing, facts, ..put.clone() })
         }));
         let journal = records.clone();
         let node = node_after(records, 0);
-        let (sent, table) = (Vec::new(), BTreeMap::new());
-        let (accepts, status, warnings) = (|_| true, |_: &Sent| 200, Vec::new());
-        let (second, dialogue, hangs) = (0, |_: &Sent| None, |_: &Sent| false);
+        let sent = Vec::new();
+        let table = BTreeMap::new();
+        let accepts = |_| true;
+        let status = |_: &Sent| 200;
+        let warnings = Vec::new();
+        let second = 0;
+        let dialogue = |_: &Sent| None;
+        let hangs = |_: &Sent| false;
         let mut office =
             Self { node, journal, second, sent, accepts, table, status, dialogue, hangs, warnings };
         office.connect();
@@ -128,7 +135,9 @@ impl Office {
                 Effect::Launcher(LauncherCommand::Spawn(order)) => {
                     assert!(is_delivery(order.run), "no run is ordered here");
                     let Program::Words(words) = order.program else { panic!("no shell is needed") };
-                    let (second, run, text) = (self.second, order.run, order.extras.input);
+                    let second = self.second;
+                    let run = order.run;
+                    let text = order.extras.input;
                     self.sent.push(Sent { second, run, to: words.join(" "), text });
                     let code = i32::from(!(self.accepts)(self.sent.len()));
                     let mut end = exit(code);
@@ -482,7 +491,8 @@ impl Office {
         office.node.core.settings.notifications.rules = vec![rule];
         let me = office.node.state().member(node_id()).expect("it is registered").clone();
         for number in 0..count {
-            let (id, name) = (worker(number), format!("w{number}"));
+            let id = worker(number);
+            let name = format!("w{number}");
             let member = Member { id, name, server: false, ..me.clone() };
             office.node.core.append(Record::Node(member), "test");
         }
@@ -594,7 +604,10 @@ fn a_job_on_all_nodes_that_misses_a_dead_one_is_told_once_with_its_blocked_child
         office.wait(100);
         let job = office.node.state().job_named("a").expect("it exists");
         let (job, version, targets) = (job.id, job.version, vec![worker(0), worker(1)]);
-        let (due, clock_era, trigger, parent) = (None, 0, FireTrigger::Manual, None);
+        let due = None;
+        let clock_era = 0;
+        let trigger = FireTrigger::Manual;
+        let parent = None;
         let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
         let group = office.node.core.append(Record::Claim(claim), "test");
         office.turn();

@@ -120,7 +120,9 @@ impl Clients {
 impl World {
     /// Lets the operator send a request about a run, a node or the cluster.
     fn operator(&mut self) {
-        let (t, count, state) = (self.t, self.machines.len() as u64, &self.watch.oracle.state);
+        let t = self.t;
+        let count = self.machines.len() as u64;
+        let state = &self.watch.oracle.state;
         let rng = &mut self.clients.operator;
         self.clients.operator_at = t + 1 + rng.below(6 * SECOND);
         let asked = rng.below(count) as usize;
@@ -211,7 +213,8 @@ impl World {
         // Requests for voters that already vote, or for another leader, write no record.
         let writes = !path.starts_with("/v1/voters") && path != "/v1/leave";
         let changes = !matches!(method, Method::Get | Method::Head) && writes;
-        let (path, body) = (path.to_owned(), body.to_owned());
+        let path = path.to_owned();
+        let body = body.to_owned();
         let wish = Wish { who: who.clone(), method, path, body, keyed: false, changes, tries: 0 };
         self.ask(machine, wish);
         who
@@ -227,11 +230,13 @@ impl World {
         let id = self.clients.next;
         if self.told {
             let n = machine + 1;
-            let (name, path) = (wish.method.name(), &wish.path);
+            let name = wish.method.name();
+            let path = &wish.path;
             println!("  {:.3}: n{n} is asked {name} {path} by {}", t as f64 / 1e9, wish.who);
         }
         if wish.changes {
-            let (id, name) = (self.machines[machine].id, wish.method.name());
+            let id = self.machines[machine].id;
+            let name = wish.method.name();
             self.say(&format!("somebody asks {id}: {name} {}", wish.path));
         }
         let mut headers = Headers::default();

@@ -28,7 +28,8 @@ pub(super) fn job_with_lock(rng: &mut Rng, name: &str, wall: i64) -> String {
 pub(super) fn request(rng: &mut Rng, name: &str, state: &State) -> (String, String) {
     let runs = state.jobs().flat_map(|job| job.executions().map(move |run| (job, run)));
     let ended: Vec<_> = runs.filter(|(job, run)| state.fire(job.id, run.group).is_none()).collect();
-    let (job, span) = (format!("/v1/jobs/{name}"), format!(r#"{{"for":"{}s"}}"#, 1 + rng.below(8)));
+    let job = format!("/v1/jobs/{name}");
+    let span = format!(r#"{{"for":"{}s"}}"#, 1 + rng.below(8));
     match rng.below(16) {
         0..=9 if !ended.is_empty() => {
             let (job, run) = &ended[rng.below(ended.len() as u64) as usize];

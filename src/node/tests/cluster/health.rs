@@ -52,7 +52,8 @@ fn the_voters_that_respond_are_counted_with_and_without_a_leader() {
 fn no_run_is_ordered_on_a_node_whose_connection_has_closed() {
     for run_on in ["any", "all"] {
         let mut world = with_a_worker(2);
-        let (leader, dead) = (world.leader().expect("a leader"), world.machines[WORKER].id);
+        let leader = world.leader().expect("a leader");
+        let dead = world.machines[WORKER].id;
         world.fault(Fault::Machine(WORKER, 100 * SECOND));
         world.input(leader, Input::PeerDisconnected(dead));
         for number in 0..8 {
@@ -79,7 +80,8 @@ fn no_run_is_ordered_on_a_node_whose_connection_has_closed() {
 #[test]
 fn a_node_that_lives_on_after_a_closed_connection_soon_gets_runs_again() {
     let mut world = with_a_worker(3);
-    let (leader, id) = (world.leader().expect("a leader"), world.machines[WORKER].id);
+    let leader = world.leader().expect("a leader");
+    let id = world.machines[WORKER].id;
     let has_session = |world: &World| {
         let node = world.machines[leader].node.as_ref().expect("it runs");
         node.leader.as_ref().expect("it leads").dispatch.is_reachable(id)

@@ -120,7 +120,8 @@ impl Plan {
     pub(super) fn with_disks(mut self, rng: &mut Rng, count: usize, may_lose: bool) -> Self {
         let kinds = [rng.chance(1, 4), rng.chance(1, 4), may_lose && rng.chance(1, 4)];
         for _ in 0..1 + rng.below(4) {
-            let (at, one) = (rng.below(self.span), rng.below(count as u64) as usize);
+            let at = rng.below(self.span);
+            let one = rng.below(count as u64) as usize;
             let until = at + rng.below(20 * SECOND);
             if kinds[0] {
                 let space = if rng.chance(1, 4) { DiskSpace::Low } else { DiskSpace::Full };
@@ -132,7 +133,8 @@ impl Plan {
             }
         }
         if kinds[2] {
-            let (at, one) = (rng.below(self.span), rng.below(count as u64) as usize);
+            let at = rng.below(self.span);
+            let one = rng.below(count as u64) as usize;
             if rng.chance(1, 3) {
                 self.items.push((at, Fault::Replace(one)));
             } else {
@@ -155,7 +157,8 @@ const STEP: u64 = 7;
 fn fault(kind: u64, rng: &mut Rng, count: usize) -> Fault {
     let one = rng.below(count as u64) as usize;
     let other = rng.below(count as u64) as usize;
-    let (short, long) = (rng.below(4 * SECOND), rng.below(30 * SECOND));
+    let short = rng.below(4 * SECOND);
+    let long = rng.below(30 * SECOND);
     let span = if rng.chance(2, 3) { short } else { long };
     let fault = match kind {
         0 => Fault::Agent(one, span),

@@ -38,7 +38,8 @@ enum Cause {
 #[test]
 fn no_due_time_starts_twice_across_a_recovery() {
     let seeds = std::env::var("CLUSTER_SEEDS").ok().and_then(|text| text.parse().ok());
-    let (mut lost_runs, mut lost_records) = (0, 0);
+    let mut lost_runs = 0;
+    let mut lost_records = 0;
     for seed in 0..seeds.unwrap_or(SEEDS) {
         println!("seed {seed}");
         let (runs, records) = lose_and_recover(seed);
@@ -174,6 +175,8 @@ fn causes(world: &World) -> BTreeSet<Cause> {
 }
 
 fn encode(Entry { index, epoch, wall, actor, record }: &Entry) -> RawRecord {
-    let (kind, schema, payload) = (record.kind(), record.schema(), record.encode(*wall, actor));
+    let kind = record.kind();
+    let schema = record.schema();
+    let payload = record.encode(*wall, actor);
     RawRecord { index: *index, epoch: *epoch, kind, schema, payload }
 }

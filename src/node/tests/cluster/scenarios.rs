@@ -83,7 +83,8 @@ fn a_server_that_reaches_no_other_is_not_ready() {
 #[test]
 fn a_server_says_that_it_waits_for_its_name_and_then_replaces_its_namesake() {
     let mut world = calm(3, 1);
-    let (leader, old) = (world.leader().unwrap(), follower(&world));
+    let leader = world.leader().unwrap();
+    let old = follower(&world);
     let replace = || (Method::Post, "/v1/voters/replace");
     let body = format!(r#"{{"old":"n{0}","new":"n{0}"}}"#, old + 1);
     world.fault(Fault::Replace(old));
@@ -152,7 +153,8 @@ fn a_run_survives_the_death_of_the_leader_at_any_step() {
                 world.tale = transcript.take();
                 world.remark(&format!("the leader dies after: {what}"));
             }
-            let (leader, other) = (world.leader().unwrap(), follower(&world));
+            let leader = world.leader().unwrap();
+            let other = follower(&world);
             let run = run_manually(&mut world, other);
             world.run_to(what, |world| reached(world, run, other));
             world.fault(Fault::Machine(leader, 20 * SECOND));
@@ -204,7 +206,9 @@ fn cut_off_for_hours(transcript: Transcript) -> Transcript {
     let mut world = calm_with(Crew { voters: 1, spares: 0, workers: 2 }, 3);
     world.pass(120 * SECOND);
     with_job(&mut world, r#""all""#, Duration::from_millis(100));
-    let (away, gone, hour) = (1, 2, 3_600 * SECOND);
+    let away = 1;
+    let gone = 2;
+    let hour = 3_600 * SECOND;
     for at in [away, gone] {
         world.machines[at].launcher.lasts = Some(Duration::from_secs(7 * 3_600 + 600));
     }
@@ -274,7 +278,8 @@ fn a_leader_dies_between_attempts() {
             Duration::from_millis(500),
         );
         world.machines.iter_mut().for_each(|machine| machine.launcher.fails = Some(true));
-        let (leader, other) = (world.leader().unwrap(), follower(&world));
+        let leader = world.leader().unwrap();
+        let other = follower(&world);
         let run = run_manually(&mut world, other);
         world.run_to(what, |world| reached(world, leader, run));
         world.fault(Fault::Machine(leader, 15 * SECOND));
@@ -365,7 +370,8 @@ fn a_kill_that_is_lost_with_its_leader_is_detected() {
 fn a_run_that_is_killed_before_it_has_a_process_never_starts() {
     let mut world = calm(3, 5);
     with_job(&mut world, r#""all""#, Duration::from_secs(2));
-    let (leader, other) = (world.leader().unwrap(), follower(&world));
+    let leader = world.leader().unwrap();
+    let other = follower(&world);
     world.fault(Fault::Launcher(other, 20 * SECOND));
     world.pass(SECOND);
     let run = run_manually(&mut world, other);
@@ -384,7 +390,8 @@ fn a_run_that_is_killed_before_it_has_a_process_never_starts() {
 #[test]
 fn a_leaving_node_leads_again_if_no_other_can() {
     let mut world = calm(2, 3);
-    let (leader, other) = (world.leader().unwrap(), follower(&world));
+    let leader = world.leader().unwrap();
+    let other = follower(&world);
     world.fault(Fault::Machine(other, 4 * SECOND));
     let job = r#"{"name":"a","schedule":"@manually","command":"true"}"#;
     world.wish(leader, (Method::Post, "/v1/jobs"), job);
@@ -544,7 +551,8 @@ fn a_leader_dies_between_parent_and_child() {
     ];
     for (what, reached) in steps {
         let mut world = calm(3, 7);
-        let (leader, other) = (world.leader().unwrap(), follower(&world));
+        let leader = world.leader().unwrap();
+        let other = follower(&world);
         with_job(&mut world, "1", Duration::from_millis(500));
         world.machines.iter_mut().for_each(|machine| machine.launcher.fails = Some(false));
         let child = r#"{"name":"b","parent_job":"a","command":"true","run_on":"all"}"#;
@@ -619,7 +627,8 @@ fn a_leader_that_wakes_after_a_minute_orders_nothing() {
 fn ordered_twice() {
     let mut world = calm(3, 5);
     with_job(&mut world, r#""all""#, Duration::from_secs(2));
-    let (leader, other) = (world.leader().unwrap(), follower(&world));
+    let leader = world.leader().unwrap();
+    let other = follower(&world);
     world.fault(Fault::Launcher(other, 40 * SECOND));
     world.pass(SECOND);
     let run = run_manually(&mut world, other);
@@ -764,7 +773,8 @@ fn a_leaving_or_stopping_leader_hands_over_first() {
 /// The old leader gets a read when it continues and still considers itself leader.
 fn read_of_a_leader_that_was() {
     let mut world = calm(3, 2);
-    let (leader, other) = (world.leader().unwrap(), follower(&world));
+    let leader = world.leader().unwrap();
+    let other = follower(&world);
     world.fault(Fault::Part(BTreeSet::from([leader]), 20 * SECOND));
     world.fault(Fault::Pause(leader, 8 * SECOND));
     world.pass(6 * SECOND);
@@ -859,7 +869,8 @@ fn tell_fires(world: &mut World, transcript: &mut Transcript) {
         world.pass(5 * SECOND);
         let now = world.watch.oracle.counts;
         let leader = world.leader().map_or("nobody".into(), |at| world.machines[at].id.to_string());
-        let (claims, skips) = (now.claims - counts.claims, now.skips - counts.skips);
+        let claims = now.claims - counts.claims;
+        let skips = now.skips - counts.skips;
         let corrected =
             if now.corrections > counts.corrections { ", marks are lowered" } else { "" };
         let line = format!("{leader} leads; {claims} fires, {skips} skips{corrected}");
@@ -877,7 +888,8 @@ fn a_thousand_jobs_are_due_when_a_new_leader_has_no_session_yet() {
         })
         .collect();
     let mut world = World::of(Crew::of(3), Plan::calm(0), Rng::new(6)).without_clients();
-    let (dies, midnight) = (20 * SECOND, 20_930 * MS);
+    let dies = 20 * SECOND;
+    let midnight = 20_930 * MS;
     for machine in &mut world.machines {
         machine.clock.offset = 24 * 3_600_000 - (midnight / MS) as i64;
         (machine.launcher.lasts, machine.running_max) = (Some(Duration::from_millis(100)), 1_000);
@@ -1018,7 +1030,8 @@ fn another_node_gets_the_name_of_one_that_was_silent_for_a_minute() {
 fn a_name_is_given_away_in_a_leadership_of(age: u64) {
     let mut world = calm_with(Crew { voters: 3, spares: 0, workers: 2 }, 9);
     with_job(&mut world, r#""all""#, Duration::from_secs(1_000));
-    let (old, new) = (3, 4);
+    let old = 3;
+    let new = 4;
     world.fault(Fault::Agent(new, NEVER - world.t));
     world.machines[new].name = world.machines[old].name.clone();
     world.pass(age);

@@ -96,7 +96,8 @@ impl Watch {
     /// Checks the records that machine `at` has applied.
     pub(super) fn observe(&mut self, machines: &mut Vec<Machine>, at: usize, t: u64) {
         let Some(node) = &machines[at].node else { return };
-        let (applied, leads) = (node.state().applied().0, node.leads());
+        let applied = node.state().applied().0;
+        let leads = node.leads();
         while (self.committed.len() as u64) < applied {
             self.commit(machines, at, t);
         }
@@ -254,8 +255,8 @@ impl Watch {
                 assert!(waited >= least - SKEW_MS, "{run} has waited for {waited} ms only");
             }
             (FinalState::Missed, Some(Reason::Lock(_))) if !self.steps => {
-                let (waited, least) =
-                    (entry.wall.ms_since(since), claimed.lock_timeout.as_millis());
+                let waited = entry.wall.ms_since(since);
+                let least = claimed.lock_timeout.as_millis();
                 assert!(waited >= least as i64 - SKEW_MS, "{run} has waited for {waited} ms only");
             }
             // The time for which the node was unreachable before counts towards the deadline.
@@ -275,7 +276,8 @@ impl Watch {
     /// Checks that a new leader has all records that were committed in lower epochs.
     fn established(&mut self, machines: &mut [Machine], at: usize) {
         let node = machines[at].node.as_ref().unwrap();
-        let (epoch, applied) = (node.state().epoch(), node.state().applied());
+        let epoch = node.state().epoch();
+        let applied = node.state().applied();
         let before = self.leaders.insert(epoch, at);
         assert!(before.is_none_or(|other| other == at), "two lead in epoch {epoch}");
         let below = self.committed.iter().rev().find(|raw| raw.epoch < epoch);
@@ -295,7 +297,9 @@ impl Watch {
         let Some(node) = &machine.node else { return };
         let is_whole = !node.state().is_applying();
         if is_whole && node.state().applied() == self.oracle.state.applied() {
-            let (id, own, all) = (machine.id, node.state(), &self.oracle.state);
+            let id = machine.id;
+            let own = node.state();
+            let all = &self.oracle.state;
             assert!(
                 own == all,
                 "{id} has made another state of the same: {}",

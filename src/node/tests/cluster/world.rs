@@ -424,7 +424,8 @@ impl World {
     }
 
     fn crash(&mut self, at: usize) {
-        let (t, now) = (self.t, self.now(at));
+        let t = self.t;
+        let now = self.now(at);
         let machine = &mut self.machines[at];
         machine.paused_until = 0;
         if machine.node.take().is_none() {
@@ -451,7 +452,8 @@ impl World {
     }
 
     fn start(&mut self, at: usize) {
-        let (t, now) = (self.t, self.now(at));
+        let t = self.t;
+        let now = self.now(at);
         let machine = &mut self.machines[at];
         if machine.launcher.instance().is_none() && machine.launcher_at <= t {
             machine.launcher.start(&mut machine.rng);
@@ -498,7 +500,8 @@ impl World {
         machine.audit.restart();
         let found = machine.disk.open();
         if self.told {
-            let (snapshot, last) = (found.state.applied(), found.records.last());
+            let snapshot = found.state.applied();
+            let last = found.records.last();
             let last = last.map_or(snapshot, |entry| entry.index);
             let count = found.records.len();
             println!("  {:.3}: n{} finds {snapshot} to {last} ({count})", t as f64 / 1e9, at + 1);
@@ -599,7 +602,8 @@ impl World {
     }
 
     fn effects(&mut self, at: usize) {
-        let (before, led) = (self.watch.committed.len(), self.machines[at].leads);
+        let before = self.watch.committed.len();
+        let led = self.machines[at].leads;
         self.watch.observe(&mut self.machines, at, self.t);
         if self.tale.is_some() {
             self.tell_news(at, before, led);

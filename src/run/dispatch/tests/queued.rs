@@ -67,7 +67,8 @@ fn whatever_ends_the_wait_of_a_queued_run_causes_one_order() {
     let put = |leader: &Leader, overlap| {
         let job = leader.state.job(leader.job).unwrap();
         let facts = Facts { overlap, ..job.facts };
-        let (spec, timing) = (job.spec.to_vec(), (*job.timing).clone());
+        let spec = job.spec.to_vec();
+        let timing = (*job.timing).clone();
         let name = job.name.to_string();
         Record::JobPut(JobPut { name, spec, timing, facts, mark: None, anchor: None })
     };
@@ -168,7 +169,8 @@ fn a_retry_that_gets_its_lock_early_still_waits_for_its_time() {
     let mut leader = leader(&locked());
     leader.dispatch.claimed(&leader.state, &Scheduler::default(), leader.job, at(10));
     polled(&mut leader.dispatch);
-    let (first, second) = (leader.run, leader.claim(20, ""));
+    let first = leader.run;
+    let second = leader.claim(20, "");
     let says = leader.take(end(first, FinalState::Failed, 30), 30);
     assert_eq!(says, "settle retry on 00000001 order");
     let retry = crate::store::Retry { run: first, node: first.node, not_before: at(50).wall };

@@ -256,8 +256,10 @@ impl Leader {
 
     fn delete_another_job(&mut self) {
         let job = self.state.job(self.job).unwrap();
-        let (name, spec) = ("other".to_owned(), job.spec.to_vec());
-        let (timing, facts) = ((*job.timing).clone(), job.facts);
+        let name = "other".to_owned();
+        let spec = job.spec.to_vec();
+        let timing = (*job.timing).clone();
+        let facts = job.facts;
         let put = JobPut { name, spec, timing, facts, mark: None, anchor: None };
         self.follow(Record::JobPut(put));
         self.follow(Record::JobDelete { job: JobId(self.state.applied().0), kill: false });
@@ -300,7 +302,8 @@ fn the_work_for_a_run_does_not_depend_on_the_number_of_others() {
             }
             counted(|| (0..50).for_each(|_| step(&mut leader))).1 / 50
         };
-        let (few, many) = (work(500), work(4_000));
+        let few = work(500);
+        let many = work(4_000);
         if many >= 2 * few {
             slow.push(format!("{what}: {few} comparisons beside 500 runs, {many} beside 4,000"));
         }

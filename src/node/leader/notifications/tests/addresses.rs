@@ -189,9 +189,13 @@ fn more_notifications_than_one_message_settles_are_two_mails() {
     let mut office = mailing_to("ok");
     office.run("a", Failed);
     let job = office.node.state().job_named("a").expect("it exists").id;
-    let (recipient, kind, at) =
-        (Recipient::Mail("ok".into()).id(), NotificationKind::Start, Wall(0));
-    let (count, run, report, first) = (1, None, None, None);
+    let recipient = Recipient::Mail("ok".into()).id();
+    let kind = NotificationKind::Start;
+    let at = Wall(0);
+    let count = 1;
+    let run = None;
+    let report = None;
+    let first = None;
     let start = Notification { job, recipient, kind, at, since: at, count, run, report, first };
     let changes =
         NotificationChanges { decided: vec![start; MESSAGE_MAX + 1], ..Default::default() };

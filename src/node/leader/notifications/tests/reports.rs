@@ -57,7 +57,8 @@ impl Office {
     pub(super) fn add_old_server(&mut self) {
         let me = self.node.state().member(node_id()).expect("it is registered").clone();
         for schema in [SCHEMA, REPORTS_SCHEMA - 1] {
-            let (id, name) = (NodeId::new(2).expect("not 0"), "other".into());
+            let id = NodeId::new(2).expect("not 0");
+            let name = "other".into();
             self.append(Record::Node(Member { id, name, schema, ..me.clone() }));
         }
         assert_eq!(self.node.state().schema(), REPORTS_SCHEMA - 1);
@@ -231,7 +232,8 @@ fn a_new_leader_reports_the_runs_that_its_predecessor_has_left_and_no_others() {
     office.use_webhooks(&[Success]);
     let both = ["output b", "start b", "success b"];
     for (name, wanted) in [("a", &["start a", "success a"][..]), ("b", &both)].repeat(2) {
-        let (before, run) = (office.journal.len(), office.claim(name));
+        let before = office.journal.len();
+        let run = office.claim(name);
         office.finish_printing(run, Succeeded);
         office.turn();
         assert_eq!(sorted(office.told()), wanted);

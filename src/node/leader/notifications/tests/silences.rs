@@ -14,7 +14,8 @@ impl Office {
 
 #[test]
 fn a_silence_holds_back_trouble_and_what_outlasts_it_is_told_once() {
-    let (failures, both) = (&[Failure][..], &[Failure, Recovery][..]);
+    let failures = &[Failure][..];
+    let both = &[Failure, Recovery][..];
     for (on, each_run, before, during, wanted) in [
         (failures, false, Succeeded, &[Failed, Failed][..], ["", "", "failure"]),
         (both, false, Succeeded, &[Failed, Succeeded], ["", "", ""]),
