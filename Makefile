@@ -30,8 +30,8 @@ compat:
 
 # What can be said without running anything. The style of the house is a test: tests/tidy.
 check: lint
-	$(CARGO) fmt --check
-	$(CARGO) clippy --all-targets --locked -- -D warnings
+	$(CARGO) fmt --all --check
+	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 
 SCRIPTS = .ci/run $(wildcard fuzz/*.sh tests/*.sh tests/*/*.sh packaging/*.sh packaging/*/*.sh \
           packaging/deb/post* packaging/deb/pre* packaging/notify/*) tests/screenshot/work
@@ -50,7 +50,8 @@ run: build
 	BELLWETHER="$(CARGO_TARGET_DIR)/debug/bellwether" sh packaging/examples/run.sh
 
 bench:
-	$(CARGO) bench --locked --bench '*'
+	$(CARGO) bench --locked -p bellwether --bench agent
+	$(CARGO) bench --locked -p bellwether-bench-cron
 
 # The dashboard with 100,000 jobs: the time until its first rows, and what ten tabs cost.
 bench-dashboard: setup

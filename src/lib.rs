@@ -37,72 +37,17 @@
 //!   parse the command line of its process, and read nothing else.
 //!
 //! # The modules, lowest layer first
-#![warn(missing_docs)]
-
-#[cfg(not(all(target_os = "linux", target_pointer_width = "64")))]
-compile_error!("bellwether needs Linux on a 64-bit processor");
-
-// Unit tests and integration tests share files, which call this crate by its name.
-#[cfg(test)]
-extern crate self as bellwether;
-
-// Vocabulary: these use only the standard library.
-pub mod buffer;
-pub mod codec;
-pub mod fault;
-pub mod ident;
-pub mod key_value;
-pub mod rng;
-pub mod text;
-pub mod time;
-pub mod timer;
+#![forbid(unsafe_code)]
 
 // Pure decisions: no clock, file, socket, thread, environment or random source.
-// What an agent and its launcher share.
-pub mod exec;
+pub use bellwether_base::{buffer, codec, exec, fault, ident, key_value, rng, text, time, timer};
+pub use bellwether_consensus::{cluster, journal, mesh};
+pub use bellwether_core::{audit, cron, job, json, metrics, run, schedule, settings, store};
+pub use {bellwether_api as api, bellwether_http as http};
+pub use {bellwether_node as node, bellwether_notification as notification};
 
-// When a job is due.
-pub mod cron;
-
-// Reads and writes JSON.
-pub mod json;
-
-// What a job is, how bytes survive a crash, and the replicated state.
-pub mod job;
-pub mod journal;
-pub mod store;
-// The audit log.
-pub mod audit;
-// Which due times are claimed, and what happens to the runs.
-pub mod schedule;
-
-pub mod run;
-// What a monitoring system learns.
-pub mod metrics;
-// Who leads and what is committed; how nodes connect; HTTP.
-pub mod cluster;
-pub mod http;
-pub mod mesh;
-
-// The table of settings, and their values.
-pub mod settings;
-
-// The routes of the API.
-pub mod api;
-// Notifications.
-pub mod notification;
-// The state machine that contains all of them.
-pub mod node;
-
-// The operating system: the only `libc`, the only `unsafe`.
-pub mod sys;
-
-// The programs: the only event loops.
-// The log of the launcher and the agent.
-mod logger;
-
-// Starts and watches the processes of jobs.
-pub mod launcher;
+// What may run as root.
+pub use {bellwether_launcher as launcher, bellwether_sys as sys};
 
 // TLS for the API and the command line.
 pub mod tls;

@@ -1,4 +1,5 @@
 //! The program: the command line becomes an action, the action runs, and its end is the exit code.
+#![forbid(unsafe_code)]
 
 use std::io::{stderr, stdout};
 use std::process::ExitCode;

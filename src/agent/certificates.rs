@@ -6,10 +6,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bellwether_base::text::escape_control;
+use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_core::cron::civil::format_utc;
+
 use super::secrets::{self, Reader};
-use crate::cron::civil::format_utc;
-use crate::text::escape_control;
-use crate::time::{Mono, Now, Wall};
 use crate::tls::{self, Identity, Pem, Server, Validity};
 
 /// Maximum size of a file with certificates, in bytes. The trust store of a system fits.

@@ -22,6 +22,18 @@ use log::{error, warn};
 use mio::event::Event;
 use mio::{Events, Poll, Token};
 
+use bellwether_base::exec::order::LauncherEvent;
+use bellwether_base::ident::{RunId, StreamId};
+use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_consensus::mesh::Beginning;
+use bellwether_core::metrics::SystemMeasures;
+use bellwether_node::{Effect, Input, LogRecord, Node, Produced};
+use bellwether_sys::clock::{self, Alarm, WallTimer};
+use bellwether_sys::file::Dir;
+use bellwether_sys::logger::{RUN_END, tell_left_out};
+use bellwether_sys::process::ProcessEnd;
+use bellwether_sys::signal::SignalPipe;
+
 use super::ChangedSettings;
 use super::certificates::{ExpiryTimer, TlsFiles};
 use super::disk::audit::AuditWriter;
@@ -41,17 +53,6 @@ use super::processes::output_log::Publisher;
 use super::startup::FIRST_LISTENER;
 use super::systemd::ServiceManager;
 use super::timezone::FileZones;
-use crate::exec::order::LauncherEvent;
-use crate::ident::{RunId, StreamId};
-use crate::logger::{RUN_END, tell_left_out};
-use crate::mesh::Beginning;
-use crate::metrics::SystemMeasures;
-use crate::node::{Effect, Input, LogRecord, Node, Produced};
-use crate::sys::clock::{self, Alarm, WallTimer};
-use crate::sys::file::Dir;
-use crate::sys::process::ProcessEnd;
-use crate::sys::signal::SignalPipe;
-use crate::time::{Mono, Now, Wall};
 
 const SIGNALS: Token = Token(0);
 const ALARM: Token = Token(1);

@@ -11,12 +11,12 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use mio::Waker;
 
-use crate::ident::RequestId;
-use crate::launcher::spool_bytes;
-use crate::metrics::SystemMeasures;
-use crate::sys::file::Dir;
-use crate::sys::{clock, limits, process};
-use crate::time::{Mono, Wall};
+use bellwether_base::ident::RequestId;
+use bellwether_base::time::{Mono, Wall};
+use bellwether_core::metrics::SystemMeasures;
+use bellwether_launcher::spool_bytes;
+use bellwether_sys::file::Dir;
+use bellwether_sys::{clock, limits, process};
 
 /// How long a request waits for new values.
 const WAIT_MAX: Duration = Duration::from_secs(1);

@@ -37,12 +37,12 @@ use std::time::Duration;
 
 use log::{error, info, warn};
 
-use crate::api::HostRule;
-use crate::logger;
-use crate::mesh::Beginning;
-use crate::notification::NotificationSettings;
-use crate::settings::Settings;
-use crate::sys::{process, service};
+use bellwether_api::HostRule;
+use bellwether_consensus::mesh::Beginning;
+use bellwether_core::settings::Settings;
+use bellwether_notification::NotificationSettings;
+use bellwether_sys::logger;
+use bellwether_sys::{process, service};
 use disk::datadir;
 use event_loop::AgentExit;
 

@@ -6,8 +6,8 @@ use std::io::ErrorKind;
 use std::path::{Component, Path};
 use std::time::Duration;
 
-use crate::sys::clock;
-use crate::time::Mono;
+use bellwether_base::time::Mono;
+use bellwether_sys::clock;
 
 /// How long a result is remembered, and how many programs are looked for in that time. A restore
 /// asks for each of its jobs, on the event loop.

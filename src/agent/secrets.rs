@@ -10,10 +10,10 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::api::ApiToken;
-use crate::mesh::seal::{KeyPurpose, Keyring, Keys};
-use crate::sys::{self, user};
-use crate::text::escape_control;
+use bellwether_api::ApiToken;
+use bellwether_base::text::escape_control;
+use bellwether_consensus::mesh::seal::{KeyPurpose, Keyring, Keys};
+use bellwether_sys::{self as sys, user};
 
 /// Maximum size of a file, in bytes. The largest one has tokens.
 const FILE_MAX_BYTES: u64 = 256 << 10;
@@ -213,7 +213,7 @@ fn access_error(name: &str, owner: (u32, u32), mode: u32, reader: Reader) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mesh::seal::generate;
+    use bellwether_consensus::mesh::seal::generate;
     use std::os::unix::fs::PermissionsExt;
 
     fn file(text: &str, mode: u32) -> tempfile::NamedTempFile {

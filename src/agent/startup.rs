@@ -8,6 +8,17 @@ use std::{io, thread};
 use mio::net::{TcpListener, UnixListener};
 use mio::{Interest, Poll, Registry, Token};
 
+use bellwether_base::ident::ClusterId;
+use bellwether_base::time::Now;
+use bellwether_consensus::mesh::gossip::Meta;
+use bellwether_consensus::mesh::seal::NodeIdentity;
+use bellwether_consensus::mesh::{LocalNode, Mesh, Randoms};
+use bellwether_launcher as launcher;
+use bellwether_node::{self as node, Level, LogRecord};
+use bellwether_notification::NotificationSettings;
+use bellwether_sys::file::Dir;
+use bellwether_sys::{random, tcp, unix_socket, user};
+
 use super::disk::datadir;
 use super::disk::datadir::lone::{self, Past};
 use super::disk::datadir::{BootError, OpenDirectory};
@@ -17,16 +28,6 @@ use super::net::peers::{PeerSockets, Port};
 use super::timezone::FileZones;
 use super::timezone::system::system_zone;
 use super::{AgentSettings, KeyFiles, NodeAddress, StartupError, secrets};
-use crate::ident::ClusterId;
-use crate::launcher;
-use crate::mesh::gossip::Meta;
-use crate::mesh::seal::NodeIdentity;
-use crate::mesh::{LocalNode, Mesh, Randoms};
-use crate::node::{self, Level, LogRecord};
-use crate::notification::NotificationSettings;
-use crate::sys::file::Dir;
-use crate::sys::{random, tcp, unix_socket, user};
-use crate::time::Now;
 
 /// The API's Unix socket, in the data directory.
 pub(crate) const API_SOCKET: &str = "api.sock";
@@ -64,11 +65,11 @@ pub(super) fn node_settings(
         encrypted: peers.is_some_and(|peers| peers.keys != KeyFiles::default()),
         default_zone,
         hosts: settings.hosts.clone(),
-        waiting_per_node: crate::run::dispatch::WAITING_PER_NODE,
+        waiting_per_node: bellwether_core::run::dispatch::WAITING_PER_NODE,
         stops_jobs: settings.stops_jobs.then_some(settings.leave_timeout),
-        schema: crate::store::SCHEMA,
-        read_at_once: crate::schedule::READ_AT_ONCE,
-        restored_at_once: crate::store::RESTORED_AT_ONCE,
+        schema: bellwether_core::store::SCHEMA,
+        read_at_once: bellwether_core::schedule::READ_AT_ONCE,
+        restored_at_once: bellwether_core::store::RESTORED_AT_ONCE,
         seed,
         warnings,
         notifications: notifications(settings)?,

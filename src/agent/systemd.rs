@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use log::warn;
 
-use crate::sys::service::{self, notify};
-use crate::time::Mono;
+use bellwether_base::time::Mono;
+use bellwether_sys::service::{self, notify};
 
 /// How long to wait before another message to a service manager whose queue is full.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -1,22 +1,23 @@
 //! The one path of every change of a job: parse, validate, authorize, commit.
 //!
 //! Each step takes the result of the previous one, which nothing else can make: a
-//! [`Draft`](crate::job::Draft), a [`ValidJob`], an [`Authorized`] value, a [`Change`].
+//! [`Draft`](bellwether_core::job::Draft), a [`ValidJob`], an [`Authorized`] value, a [`Change`].
 
 use std::ops::Deref;
+
+use bellwether_base::ident::JobId;
+use bellwether_base::time::Second;
+use bellwether_core::job::fields::recipient::{Recipient, recipients};
+use bellwether_core::job::{Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob};
+use bellwether_core::schedule::{NODE_TAG, timing};
+use bellwether_core::store::{
+    Claim, EndRules, Facts, Finished, Job, JobPut, Operation, Overlap, Record, Rollback, Servers,
+};
 
 use super::ApiView;
 use super::error::{ApiError, ErrorCode};
 use super::jobs::locks;
 use super::{Caller, Role, Scope};
-use crate::ident::JobId;
-use crate::job::fields::recipient::{Recipient, recipients};
-use crate::job::{Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob};
-use crate::schedule::{NODE_TAG, timing};
-use crate::store::{
-    Claim, EndRules, Facts, Finished, Job, JobPut, Operation, Overlap, Record, Rollback, Servers,
-};
-use crate::time::Second;
 
 /// How a message names a child job outside the scope.
 pub(super) const HIDDEN_CHILD: &str = "a job that is not yours";

@@ -3,10 +3,11 @@
 //! The pages are the files in `ui/`. They hold no data, so that nobody needs a token to load them.
 //! A page asks the API for its data, with the token of its user.
 
+use bellwether_base::rng::stable_hash;
+use bellwether_http::{Body, Method, Request, Response};
+
 use super::response::etag::is_known;
 use super::router::table::not_taken;
-use crate::http::{Body, Method, Request, Response};
-use crate::rng::stable_hash;
 
 macro_rules! files {
     ($($name:literal,)*) => { &[$(($name, include_str!(concat!("../../ui/", $name))),)*] };

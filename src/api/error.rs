@@ -3,10 +3,11 @@
 
 use std::fmt;
 
+use bellwether_core::job::DefinitionError;
+use bellwether_core::json::object::ToJson;
+use bellwether_http::Response;
+
 use super::types::{ErrorBody, JsonStr, NestedErrors};
-use crate::http::Response;
-use crate::job::DefinitionError;
-use crate::json::object::ToJson;
 
 /// Why a request failed.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::exec::policy::PolicyStatus;
+use bellwether_base::exec::policy::PolicyStatus;
 
 /// The code in `/ready` of a node that cannot read the stored definition of a job.
 pub const DEFINITION_UNREADABLE: &str = "definition_unreadable";
@@ -148,8 +148,9 @@ impl ProblemKind {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::exec::policy::UserState;
+
     use super::*;
-    use crate::exec::policy::UserState;
 
     #[test]
     fn a_job_gets_a_warning_only_if_the_launcher_is_known_to_refuse_its_user() {

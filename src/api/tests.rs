@@ -42,15 +42,16 @@ mod why;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::*;
-use crate::cron::Zone;
-use crate::http::{BodyPiece, Connection, ListenerSettings};
-use crate::ident::{Boot, ClusterId, RunId, StoreId};
-use crate::store::{
+use bellwether_base::ident::{Boot, ClusterId, RunId, StoreId};
+use bellwether_base::time::{Mono, Second, Wall};
+use bellwether_core::cron::Zone;
+use bellwether_core::store::{
     self, Claim, Ending, Entry, FinalState, Finished, FireTrigger, Member, MemberState, Servers,
     Skip, SkipReason,
 };
-use crate::time::{Mono, Second, Wall};
+use bellwether_http::{BodyPiece, Connection, ListenerSettings};
+
+use super::*;
 
 /// 2026-06-01T12:00:00Z.
 const NOON: Wall = Wall(1_780_315_200_000);
@@ -224,7 +225,9 @@ impl World {
                 head
             }
             ApiAction::Output(wanted) => return self.output(&wanted),
-            ApiAction::Audit(_) => return audit_page(Ok(crate::audit::AuditPage::default())),
+            ApiAction::Audit(_) => {
+                return audit_page(Ok(bellwether_core::audit::AuditPage::default()));
+            }
             ApiAction::Metrics => {
                 Response::new(200, Body::Bytes(b"0".into())).header("Content-Type", "text/plain")
             }

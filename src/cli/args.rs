@@ -2,10 +2,11 @@
 
 use getopts::{Fail, HasArg, Occur, Options};
 
+use bellwether_base::text::quoted;
+use bellwether_core::settings;
+use bellwether_core::settings::types::{Setting, ValueKind};
+
 use crate::config::given::{GivenSetting, SettingSource};
-use crate::settings;
-use crate::settings::types::{Setting, ValueKind};
-use crate::text::quoted;
 
 /// The parsed arguments after a command.
 #[derive(PartialEq, Eq, Debug)]

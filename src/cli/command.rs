@@ -3,8 +3,8 @@
 
 use std::sync::LazyLock;
 
-use crate::job::{FIELDS, JobField};
-use crate::text::quoted;
+use bellwether_base::text::quoted;
+use bellwether_core::job::{FIELDS, JobField};
 
 /// One command, such as `jobs` or `job delete`.
 #[derive(PartialEq, Eq, Debug)]

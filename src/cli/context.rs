@@ -3,14 +3,15 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
+use bellwether_base::text::{abridged, percent_encoded};
+use bellwether_base::time::Wall;
+use bellwether_core::cron::{Zone, Zones};
+
 use super::client::ApiClient;
 use super::client::failure::Failure;
 use super::command::CommandLine;
 use crate::agent::{FileZones, system_zone};
 use crate::config::World;
-use crate::cron::{Zone, Zones};
-use crate::text::{abridged, percent_encoded};
-use crate::time::Wall;
 
 /// Most names in a message or a question.
 const NAMED_MAX: usize = 10;

@@ -33,10 +33,14 @@ use std::process::ExitCode;
 
 use log::{Level, LevelFilter, Log, Metadata, Record, error, warn};
 
+use bellwether_base::exec;
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::settings;
+use bellwether_launcher as launcher;
+use bellwether_sys::logger;
+
 use crate::config::given::GivenSetting;
 use crate::config::{World, load};
-use crate::text::{escape_control, quoted};
-use crate::{exec, launcher, logger, settings};
 pub use client::http::ClientResponse;
 use command::{Command, CommandLine};
 use commands::{check_config, crontab, keygen, next, reload};

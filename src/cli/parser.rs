@@ -3,10 +3,11 @@
 //! Options may stand anywhere after the first word, also before the action of a family. `--` ends
 //! them. Long options are never abbreviated, so that a new option cannot change an old script.
 
+use bellwether_base::text::{escape_control, nearest, quoted};
+
 use super::command::{Command, CommandLine, FORMATS, HELP, Kind, Opt};
 use super::table::Row;
 use super::{UsageError, commands, table};
-use crate::text::{escape_control, nearest, quoted};
 
 /// What the words of a command line name.
 pub(super) enum Named {

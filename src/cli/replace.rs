@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::Path;
 
-use crate::sys::file::copy_security_context;
+use bellwether_sys::file::copy_security_context;
 
 /// Replaces or creates the file atomically and durably. A symbolic link stays one. The temporary
 /// file has a hidden name, which cron ignores.

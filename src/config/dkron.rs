@@ -7,10 +7,12 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use bellwether_base::key_value;
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::settings;
+use bellwether_core::settings::types::{Setting, Support};
+
 use super::{World, value};
-use crate::settings::types::{Setting, Support};
-use crate::text::{escape_control, quoted};
-use crate::{key_value, settings};
 
 /// Most lines of a translation.
 const LINES_MAX: usize = 100;

@@ -1,10 +1,12 @@
 //! The configuration file: `key = value` lines, where keys are the names of the flags.
 
+use bellwether_base::text::quoted;
+use bellwether_base::{key_value, text};
+use bellwether_core::settings;
+use bellwether_core::settings::types::Setting;
+
 use super::dkron;
 use super::given::{GivenSetting, SettingError, SettingSource};
-use crate::settings::types::Setting;
-use crate::text::quoted;
-use crate::{key_value, settings, text};
 
 /// The settings in the file `name`, which contains `bytes`, and all errors in it.
 pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {

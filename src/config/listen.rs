@@ -3,10 +3,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use bellwether_api::Role;
+
 use super::given::{Findings, GivenSetting};
 use super::value::{Address, Value, Values};
 use crate::agent::{Account, Guests, TlsFiles};
-use crate::api::Role;
 
 /// The default: loopback, and the port of Dkron.
 const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);

@@ -8,17 +8,23 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use bellwether_api::{HostRule, Role};
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_base::{ident, key_value};
+use bellwether_core::settings;
+use bellwether_core::settings::Settings;
+use bellwether_core::settings::types::{
+    NotificationValue, Setting, Support, VARIABLE_PREFIX, ValueKind,
+};
+use bellwether_launcher as launcher;
+use bellwether_notification::NotificationSettings;
+
 use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::notify_value::split_headers;
 use super::value::{Value, Values};
 use super::{World, dkron, file, listen, pass_env, value};
+use crate::agent;
 use crate::agent::AgentSettings;
-use crate::api::{HostRule, Role};
-use crate::notification::NotificationSettings;
-use crate::settings::Settings;
-use crate::settings::types::{NotificationValue, Setting, Support, VARIABLE_PREFIX, ValueKind};
-use crate::text::{escape_control, quoted};
-use crate::{agent, ident, key_value, launcher, settings};
 
 /// Environment variables that have the prefix but are not settings: those that a run gets, the one
 /// that tests use to find their processes, and those of clients.
@@ -269,7 +275,7 @@ impl Sum {
         }
         let node_name = values.text("node-name").unwrap_or_else(|| clean_name(&world.hostname));
         Ok(AgentSettings {
-            values: Settings::read(values),
+            values: Settings::read(|name| values.given(name).map(|given| given.text.as_str())),
             http_addrs,
             hosts: HostRule {
                 names: sorted(values.texts("http-host")),

@@ -1,19 +1,17 @@
 //! Makes the settings of an agent or a launcher from flags, environment variables and the
 //! configuration file.
 //!
-//! [`load`] combines the sources, `value` parses each value as its row in [`crate::settings`] says,
-//! and `fields` puts it into the struct of settings. `listen`, `tls`, `peers`, `notify` and
-//! `pass_env` check and combine the settings that depend on each other. `dkron` translates those of
-//! Dkron.
+//! [`load`] combines the sources, and `value` parses each value as its row in the table of settings
+//! says. `listen`, `tls`, `peers`, `notify` and `pass_env` check and combine the settings that
+//! depend on each other. `dkron` translates those of Dkron.
 
 mod dkron;
-mod fields;
 pub(crate) mod file;
 pub mod given;
 mod listen;
 pub mod load;
 mod notify;
-mod notify_value;
+pub(crate) mod notify_value;
 pub(crate) mod pass_env;
 mod peers;
 mod tls;

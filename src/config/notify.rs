@@ -3,16 +3,17 @@
 //!
 //! Dkron's settings for notifications are among them. Its webhooks get a request for each run.
 
+use bellwether_core::job::fields::notify::kinds;
+use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::settings::dkron::SMTP_PORT;
+use bellwether_notification::{
+    Heartbeat, MailServer, NotificationSettings, OWNER, Template, TemplateFlaw, WebhookFormat,
+};
+
 use super::World;
 use super::given::{Findings, SettingSource};
 use super::notify_value::is_url;
 use super::value::{Address, Value, Values};
-use crate::job::fields::notify::kinds;
-use crate::job::{NotificationKind, NotificationRule};
-use crate::notification::{
-    Heartbeat, MailServer, NotificationSettings, OWNER, Template, TemplateFlaw, WebhookFormat,
-};
-use crate::settings::dkron::SMTP_PORT;
 
 /// The variables from which curl takes a proxy.
 const PROXY_VARIABLES: [&str; 5] =

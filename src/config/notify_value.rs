@@ -1,47 +1,47 @@
 //! The strings that settings about notifications accept.
 
-use crate::job::fields::http;
-use crate::job::fields::notify::{addresses, kinds, program, url};
-use crate::notification::Template;
-use crate::settings::types::NotificationValue;
-use crate::text::quoted;
+use bellwether_base::text::quoted;
+use bellwether_core::job::fields::http;
+use bellwether_core::job::fields::notify::{addresses, kinds, program, url};
+use bellwether_core::settings::types::NotificationValue;
+use bellwether_notification::Template;
 
-impl NotificationValue {
-    /// Checks a value, and returns it in its usual form.
-    ///
-    /// # Errors
-    /// A clause that can follow the name of the setting.
-    pub(crate) fn read(self, text: &str) -> Result<String, String> {
-        let text = text.trim();
-        let read = match self {
-            Self::Addresses => addresses(text),
-            Self::Sender => {
-                addresses(text).map(|all| if all.is_empty() { all } else { text.into() })
-            }
-            Self::Command => program(text),
-            Self::Url | Self::UrlOrCommand if is_url(text) => url(text),
-            Self::Url => Err(format!("{} is not an HTTP URL", quoted(text))),
-            Self::UrlOrCommand => program(text),
-            Self::Events => kinds(&text.into()).map(|_| text.to_owned()),
-            Self::Template => Template::read(text).map(|_| text.to_owned()),
-            // The value may be a secret.
-            Self::Header => http::header(text).ok_or("must be like \"Name: value\"".into()),
-        }?;
-        if read.is_empty() { Err("must not be empty".into()) } else { Ok(read) }
-    }
-
-    /// A value for the example of a configuration file.
-    pub(crate) fn example(self) -> &'static str {
-        match self {
-            Self::Addresses => "ops@example.com",
-            Self::Sender => "Cron <cron@example.com>",
-            Self::Command => "/usr/share/bellwether/notify/slack",
-            Self::Url => "https://cron.example.com",
-            Self::UrlOrCommand => "https://watch.example.com/ping/bellwether",
-            Self::Events => "failure, recovery",
-            Self::Template => r#"{"text": "{{ .JobName }}: {{ .Success }}"}"#,
-            Self::Header => "Authorization: Bearer SECRET",
+/// Checks a value, and returns it in its usual form.
+///
+/// # Errors
+/// A clause that can follow the name of the setting.
+pub(crate) fn read(kind: NotificationValue, text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let read = match kind {
+        NotificationValue::Addresses => addresses(text),
+        NotificationValue::Sender => {
+            addresses(text).map(|all| if all.is_empty() { all } else { text.into() })
         }
+        NotificationValue::Command => program(text),
+        NotificationValue::Url | NotificationValue::UrlOrCommand if is_url(text) => url(text),
+        NotificationValue::Url => Err(format!("{} is not an HTTP URL", quoted(text))),
+        NotificationValue::UrlOrCommand => program(text),
+        NotificationValue::Events => kinds(&text.into()).map(|_| text.to_owned()),
+        NotificationValue::Template => Template::read(text).map(|_| text.to_owned()),
+        // The value may be a secret.
+        NotificationValue::Header => {
+            http::header(text).ok_or("must be like \"Name: value\"".into())
+        }
+    }?;
+    if read.is_empty() { Err("must not be empty".into()) } else { Ok(read) }
+}
+
+/// A value for the example of a configuration file.
+pub(crate) fn example(kind: NotificationValue) -> &'static str {
+    match kind {
+        NotificationValue::Addresses => "ops@example.com",
+        NotificationValue::Sender => "Cron <cron@example.com>",
+        NotificationValue::Command => "/usr/share/bellwether/notify/slack",
+        NotificationValue::Url => "https://cron.example.com",
+        NotificationValue::UrlOrCommand => "https://watch.example.com/ping/bellwether",
+        NotificationValue::Events => "failure, recovery",
+        NotificationValue::Template => r#"{"text": "{{ .JobName }}: {{ .Success }}"}"#,
+        NotificationValue::Header => "Authorization: Bearer SECRET",
     }
 }
 

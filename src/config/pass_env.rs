@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use bellwether_base::text::quoted;
+use bellwether_core::settings::types::VARIABLE_PREFIX;
+
 use super::given::Findings;
 use super::value::Values;
-use crate::settings::types::VARIABLE_PREFIX;
-use crate::text::quoted;
 
 /// Most variables that jobs get from the agent. Together with the variables of a job, they stay
 /// below the limit of an order to the launcher.

@@ -4,12 +4,13 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use bellwether_consensus::mesh::seal::{KeyPurpose, Keys};
+use bellwether_core::settings::PEERS_PORT;
+
 use super::given::{Findings, GivenSetting, SettingSource};
 use super::listen::is_loopback;
 use super::value::{Address, Value, Values};
 use crate::agent::{KeyFiles, KeySource, NodeAddress, Peers, Secret};
-use crate::mesh::seal::{KeyPurpose, Keys};
-use crate::settings::PEERS_PORT;
 
 /// The settings that enable communication with other nodes, whatever their value is.
 const ASKING: [&str; 8] = [

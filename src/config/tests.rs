@@ -11,10 +11,11 @@ use std::ffi::OsString;
 use std::io;
 use std::path::Path;
 
+use bellwether_core::settings;
+
 use super::{World, load};
 use crate::agent::{Account, AgentSettings};
 use crate::cli::{Invocation, try_parse_from};
-use crate::settings;
 
 /// A world without variables and without the default file, but with the files that a test makes.
 pub(crate) fn world(variables: &[(&str, &str)]) -> World {

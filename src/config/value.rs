@@ -2,20 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::ops::RangeInclusive;
 use std::time::Duration;
+
+use bellwether_api::SocketRole;
+use bellwether_base::ident;
+use bellwether_base::text::{character, escape_control, is_invisible, quoted};
+use bellwether_core::cron::duration;
+use bellwether_core::job::spec;
+use bellwether_core::settings::parse::{count, flag, path, size, time, word};
+use bellwether_core::settings::types::{Fallback, ValueKind};
+use bellwether_core::{cron, settings};
 
 use super::given::{GivenSetting, SettingSource};
 use crate::agent::Account;
-use crate::api::SocketRole;
-use crate::cron::duration;
-use crate::job::spec;
-use crate::settings::types::{Fallback, ValueKind};
-use crate::text::{character, escape_control, is_invisible, quoted};
-use crate::{cron, ident, settings};
 
-/// Longest path, in bytes: the system's own limit.
-const PATH_MAX_BYTES: usize = 4_095;
 /// Longest name of a host, in bytes, from RFC 1035.
 const HOST_MAX_BYTES: usize = 253;
 
@@ -175,7 +175,7 @@ pub(crate) fn read(kind: &ValueKind, text: &str) -> Result<Value, String> {
             Ok(time) => Ok(Value::Duration(Some(time))),
             Err(error) => Err(format!("{} {error}, or never", quoted(text))),
         },
-        ValueKind::Notification(kind) => kind.read(text).map(Value::Text),
+        ValueKind::Notification(kind) => super::notify_value::read(*kind, text).map(Value::Text),
         ValueKind::Word(words, synonyms) => word(text, words, synonyms).map(Value::Text),
     }
 }
@@ -227,24 +227,6 @@ fn checked(check: fn(&str) -> Result<(), String>, text: &str) -> Result<Value, S
     match check(text) {
         Ok(()) => Ok(Value::Text(text.into())),
         Err(why) => Err(format!("{} {why}", quoted(text))),
-    }
-}
-
-/// Go's `strconv.ParseBool`.
-fn flag(text: &str) -> Result<bool, String> {
-    match text {
-        "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
-        "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(false),
-        _ => Err(format!("{} is neither true nor false", quoted(text))),
-    }
-}
-
-fn path(text: &str) -> Result<String, String> {
-    match text.len() {
-        0 => Err("must not be empty".into()),
-        1..=PATH_MAX_BYTES if text.contains('\0') => Err(format!("{} has a NUL", quoted(text))),
-        1..=PATH_MAX_BYTES => Ok(text.into()),
-        bytes => Err(format!("is {bytes} bytes long, at most {PATH_MAX_BYTES} are allowed")),
     }
 }
 
@@ -400,65 +382,5 @@ fn socket_role(text: &str) -> Result<(Account, SocketRole), String> {
     match SocketRole::from_name(role) {
         Some(role) => Ok((account, role)),
         None => Err(format!("{} is none of own, read, audit, run, write, admin", quoted(role))),
-    }
-}
-
-fn count(text: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
-    let bounds = || format!("({}-{})", range.start(), range.end());
-    match whole(text) {
-        Some(number) if range.contains(&number) => Ok(number),
-        Some(_) => Err(format!("{} is out of range {}", quoted(text), bounds())),
-        None => Err(format!("{} is not an integer {}", quoted(text), bounds())),
-    }
-}
-
-fn size(text: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
-    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(end);
-    let factor = UNITS.iter().find(|(name, _)| *name == unit).map(|(_, factor)| *factor);
-    let factor = if unit.is_empty() { Some(1) } else { factor };
-    let bounds = format!("({}-{})", show_size(*range.start()), show_size(*range.end()));
-    let (Some(number), Some(factor)) = (whole(number), factor) else {
-        let units = "an integer with the unit B, KiB, MiB, GiB or TiB";
-        return Err(format!("{} is not {units} {bounds}", quoted(text)));
-    };
-    match number.checked_mul(factor).filter(|bytes| range.contains(bytes)) {
-        Some(bytes) => Ok(bytes),
-        None => Err(format!("{} is out of range {bounds}", quoted(text))),
-    }
-}
-
-const UNITS: [(&str, u64); 5] =
-    [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
-
-fn show_size(bytes: u64) -> String {
-    let unit = UNITS.iter().find(|(_, factor)| bytes.is_multiple_of(*factor) && bytes >= *factor);
-    unit.map_or("0B".into(), |(name, factor)| format!("{}{name}", bytes / factor))
-}
-
-/// Parses a number that consists of digits only. A number that does not fit in 64 bits becomes the
-/// largest possible value, which is above every limit.
-fn whole(text: &str) -> Option<u64> {
-    let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    digits.then(|| text.parse().unwrap_or(u64::MAX))
-}
-
-fn time(text: &str, range: &RangeInclusive<Duration>) -> Result<Duration, String> {
-    match duration::parse(text).or_else(|error| duration::parse_with_days(text).ok_or(error)) {
-        Ok(time) if range.contains(&time) => Ok(time),
-        Ok(_) => {
-            let [from, to] = [range.start(), range.end()].map(|bound| duration::format(*bound));
-            Err(format!("{} is out of range ({from}-{to})", quoted(text)))
-        }
-        Err(error) => Err(format!("{} {error}", quoted(text))),
-    }
-}
-
-fn word(text: &str, words: &[&str], synonyms: &[(&str, &str)]) -> Result<String, String> {
-    let lower = text.to_ascii_lowercase();
-    let synonym = synonyms.iter().find(|(old, _)| *old == lower).map(|(_, word)| *word);
-    match synonym.unwrap_or(&lower) {
-        word if words.contains(&word) => Ok(word.to_owned()),
-        _ => Err(format!("{} is none of {}", quoted(text), words.join(", "))),
     }
 }

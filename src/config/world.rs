@@ -5,8 +5,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use bellwether_core::cron::Zones;
+
 use crate::agent::{Account, FileZones};
-use crate::cron::Zones;
 
 /// Everything that determines the settings, apart from the flags.
 pub struct World {
@@ -29,7 +30,7 @@ impl World {
     pub fn real() -> Self {
         Self {
             variables: std::env::vars_os().collect(),
-            hostname: crate::sys::hostname(),
+            hostname: bellwether_sys::hostname(),
             is_first_process: std::process::id() == 1,
             read_file: |path, max_bytes| {
                 let mut bytes = Vec::new();

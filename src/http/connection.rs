@@ -13,15 +13,16 @@ mod sending;
 
 use std::sync::Arc;
 
+use bellwether_base::buffer::Buffer;
+use bellwether_base::ident::StreamId;
+use bellwether_base::time::{Mono, Now};
+
 use super::error::HttpError;
 use super::head::HeadScanner;
 use super::limits::ListenerSettings;
 use super::request::Request;
 use super::response::{Body, Framing, Response};
 use super::upload::{BodyPiece, IncomingBody};
-use crate::buffer::Buffer;
-use crate::ident::StreamId;
-use crate::time::{Mono, Now};
 
 /// The next piece of a stream and the next pipelined request wait until at most this many bytes are
 /// left to send.

@@ -5,8 +5,8 @@
 
 use std::io::Write as _;
 
-use crate::ident::StreamId;
-use crate::time::{UtcTime, Wall};
+use bellwether_base::ident::StreamId;
+use bellwether_base::time::{UtcTime, Wall};
 
 /// The fields that only the connection writes.
 const OWN_FIELDS: [&str; 5] =

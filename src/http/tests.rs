@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_base::ident::StreamId;
+use bellwether_base::rng::Rng;
+use bellwether_base::time::{Mono, Now, Wall};
+
 use super::*;
-use crate::ident::StreamId;
-use crate::rng::Rng;
-use crate::time::{Mono, Now, Wall};
 
 mod corpus;
 mod life;

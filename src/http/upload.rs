@@ -6,11 +6,13 @@
 
 use std::time::Duration;
 
+use bellwether_base::codec::fields;
+use bellwether_base::time::Mono;
+
 use super::body::BodyReader;
 use super::error::HttpError;
 use super::limits::Limits;
 use super::request::BodyLength;
-use crate::time::Mono;
 
 /// The connection stops reading a streamed body when the caller has not taken this many bytes.
 const PIECE_ENOUGH_BYTES: usize = 16 * 1024;
@@ -23,6 +25,8 @@ pub struct BodyPiece {
     /// Whether the body ends here.
     pub is_last: bool,
 }
+
+fields!(BodyPiece { bytes, is_last });
 
 /// A body that is arriving.
 #[derive(Debug)]

@@ -15,15 +15,16 @@ use std::fs::File;
 use std::io;
 use std::time::Duration;
 
+use bellwether_base::codec::Codec;
+use bellwether_base::exec::{RunLimits, Tracking};
+use bellwether_base::ident::RunId;
+use bellwether_base::time::Mono;
+use bellwether_sys::cgroup::{Cgroup, DEPTH_MAX};
+use bellwether_sys::process::{self, Pid};
+use bellwether_sys::{procfs, spawn};
+
 use super::rights::FileRights;
 use super::tree::Tie;
-use crate::codec::Codec;
-use crate::exec::{RunLimits, Tracking};
-use crate::ident::RunId;
-use crate::sys::cgroup::{Cgroup, DEPTH_MAX};
-use crate::sys::process::{self, Pid};
-use crate::sys::{procfs, spawn};
-use crate::time::Mono;
 
 /// The cgroup of the launcher itself.
 const LEAF: &str = "launcher";

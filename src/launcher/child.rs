@@ -10,18 +10,21 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
+use bellwether_base::codec::fields;
+use bellwether_base::exec::order::{Process, Program, SpawnOrder, StartStage};
+use bellwether_base::exec::{NICE_MAX, OUTPUT_FILE, ProcessLimits};
+use bellwether_base::ident::{BootId, RunId};
+use bellwether_sys::limits::Resource;
+use bellwether_sys::process::{self, Pid};
+use bellwether_sys::spawn::{
+    self, Containment, Image, SpawnReport, SpawnStep, Spawned, StartError,
+};
+use bellwether_sys::{file, limits, signal};
+
 use super::policy::Policy;
 use super::rights::FileRights;
 use super::secrets::RunSecrets;
 use super::users::JobUser;
-use crate::codec::fields;
-use crate::exec::order::{Process, Program, SpawnOrder, StartStage};
-use crate::exec::{NICE_MAX, OUTPUT_FILE, ProcessLimits};
-use crate::ident::{BootId, RunId};
-use crate::sys::limits::Resource;
-use crate::sys::process::{self, Pid};
-use crate::sys::spawn::{self, Containment, Image, SpawnReport, SpawnStep, Spawned, StartError};
-use crate::sys::{file, limits, signal};
 
 /// Maximum number of pipes that processes hold after the end of their runs, and never more than a
 /// quarter of all descriptors. A further pipe is closed when its run ends.
@@ -412,7 +415,7 @@ impl Children {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::launcher::testing::run;
+    use crate::testing::run;
 
     #[test]
     fn pipes_that_are_held_after_the_end_of_their_runs_stay_open_up_to_a_limit() {

@@ -8,11 +8,12 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 
+use bellwether_base::exec::order::{LauncherEvent, ListedRun};
+use bellwether_base::ident::RunId;
+use bellwether_sys::file::{Access, Dir};
+
 use super::protocol::{self, EventReader};
 use super::table::Table;
-use crate::exec::order::{LauncherEvent, ListedRun};
-use crate::ident::RunId;
-use crate::sys::file::{Access, Dir};
 
 /// The name of the file.
 pub(super) const FILE: &str = "launcher.ends";

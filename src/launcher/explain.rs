@@ -10,10 +10,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::exec::SHELL_COMMANDS;
-use crate::sys::limits::Resource;
-use crate::sys::spawn::{Image, SHELL, SpawnStep, StartError};
-use crate::sys::{EAGAIN, user};
+use bellwether_base::exec::SHELL_COMMANDS;
+use bellwether_sys::limits::Resource;
+use bellwether_sys::spawn::{Image, SHELL, SpawnStep, StartError};
+use bellwether_sys::{EAGAIN, user};
 
 /// Most characters of a name that a sentence quotes. With two names, a sentence has less than 512
 /// bytes, which each run may keep.

@@ -8,9 +8,10 @@
 use std::collections::BTreeSet;
 use std::io::Read;
 
+use bellwether_base::codec::{Codec, fields};
+use bellwether_sys::file::{Access, Dir};
+
 use super::secret_source::SecretGrant;
-use crate::codec::{Codec, fields};
-use crate::sys::file::{Access, Dir};
 
 /// The file with the last valid grants.
 const FILE: &str = "launcher.grants";

@@ -8,10 +8,11 @@ use std::io::{self, Read, Write};
 
 use mio::net::UnixStream;
 
+use bellwether_base::buffer::Buffer;
+use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::time::Mono;
+
 use super::protocol::{self, LauncherReply, LauncherRequest, RequestReader};
-use crate::buffer::Buffer;
-use crate::exec::policy::PolicyStatus;
-use crate::time::Mono;
 
 /// While at least this many bytes wait to be written, the launcher creates no further answers.
 pub(super) const BACKLOG_MAX_BYTES: usize = 256 * 1024;

@@ -3,7 +3,7 @@
 //! Output arrives in pieces, so the end of a piece is held back while it may be the beginning of a
 //! secret. The search is that of Knuth, Morris and Pratt: no output makes it slower than linear.
 
-use crate::codec::fields;
+use bellwether_base::codec::fields;
 
 /// What stands for a copy.
 const MASK: &[u8] = b"********";
@@ -105,9 +105,10 @@ impl Needle {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::codec::Codec;
+    use bellwether_base::rng::Rng;
+
     use super::*;
-    use crate::codec::Codec;
-    use crate::rng::Rng;
 
     fn mask_of(values: &[&str]) -> OutputMask {
         let mut mask = OutputMask::default();

@@ -7,18 +7,19 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bellwether_base::exec::is_delivery;
+use bellwether_base::exec::order::SpawnOrder;
+use bellwether_base::exec::policy::{PolicyStatus, UserState};
+use bellwether_base::time::Mono;
+use bellwether_sys::file::{Dir, FileVersion};
+use bellwether_sys::process::Pid;
+use bellwether_sys::user::{self, Identity};
+
 use super::grants::Grants;
 use super::policy_file::{ParsedPolicy, PolicyFile, invalid};
 use super::rights::FileRights;
 use super::spool::folders::prepare_of_root;
 use super::users::{JobUser, Lookup, Users};
-use crate::exec::is_delivery;
-use crate::exec::order::SpawnOrder;
-use crate::exec::policy::{PolicyStatus, UserState};
-use crate::sys::file::{Dir, FileVersion};
-use crate::sys::process::Pid;
-use crate::sys::user::{self, Identity};
-use crate::time::Mono;
 
 /// After a change of these files, all users are looked up before their next run.
 const USER_FILES: [&str; 2] = ["/etc/passwd", "/etc/group"];

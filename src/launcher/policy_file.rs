@@ -5,12 +5,13 @@ use std::ffi::CString;
 use std::io;
 use std::path::PathBuf;
 
+use bellwether_base::key_value::{self, Entry, Key};
+use bellwether_base::text::{escape_control, nearest, quoted};
+use bellwether_sys::file::read_of_root;
+use bellwether_sys::user;
+
 use super::grants::Grants;
 use super::secret_source::SecretGrant;
-use crate::key_value::{self, Entry, Key};
-use crate::sys::file::read_of_root;
-use crate::sys::user;
-use crate::text::{escape_control, nearest, quoted};
 
 /// Longest name of a user, in bytes: `LOGIN_NAME_MAX` of Linux.
 const NAME_MAX_BYTES: usize = 256;

@@ -8,13 +8,16 @@
 
 use std::fmt;
 
+use bellwether_base::buffer::Buffer;
+use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
+use bellwether_base::exec::Tracking;
+use bellwether_base::exec::order::{
+    LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder,
+};
+use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::ident::{Instance, RunId};
+
 use super::spool::SpoolLimits;
-use crate::buffer::Buffer;
-use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
-use crate::exec::Tracking;
-use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder};
-use crate::exec::policy::PolicyStatus;
-use crate::ident::{Instance, RunId};
 
 /// The newest version of this protocol. An agent may connect to a launcher of an older program
 /// version, because the launcher keeps running after the agent that started it has ended. The agent
@@ -248,7 +251,7 @@ pub fn encode_command(
         LauncherCommand::Spawn(order)
             if version < TRACKING_VERSION && order.program.wraps_curl() =>
         {
-            let program = Program::of(&crate::exec::CURL);
+            let program = Program::of(&bellwether_base::exec::CURL);
             LauncherCommand::Spawn(SpawnOrder { program, ..order.clone() }).to_bytes()
         }
         _ => command.to_bytes(),

@@ -5,8 +5,8 @@
 
 use std::io::Write;
 
-use crate::codec::{Codec, fields};
-use crate::sys::file::Dir;
+use bellwether_base::codec::{Codec, fields};
+use bellwether_sys::file::Dir;
 
 /// Maximum number of errors, and of warnings, that are sent: a report must fit into the buffer of a
 /// socket.

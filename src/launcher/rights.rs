@@ -2,8 +2,8 @@
 
 use std::io;
 
-use crate::sys::file::Dir;
-use crate::sys::user::{self, Identity};
+use bellwether_sys::file::Dir;
+use bellwether_sys::user::{self, Identity};
 
 /// With whose rights this process accesses files. By default, these are the rights of the agent's
 /// user, so that nothing in the data directory can make the launcher touch a file that the agent

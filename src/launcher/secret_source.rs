@@ -7,9 +7,9 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::codec::fields;
-use crate::exec::secret::{DIRECTORY_VARIABLE, is_name};
-use crate::sys::user;
+use bellwether_base::codec::fields;
+use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, is_name};
+use bellwether_sys::user;
 
 /// Largest value of a secret, in bytes.
 const VALUE_MAX_BYTES: usize = 64 * 1024;

@@ -11,18 +11,19 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, fchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bellwether_base::codec::{Codec, fields};
+use bellwether_base::exec::order::{Process, SpawnOrder};
+use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, SecretRequest};
+use bellwether_base::ident::RunId;
+use bellwether_base::time::Mono;
+use bellwether_sys::file::{self, Access, Dir};
+use bellwether_sys::{process, random, user};
+
 use super::mask::OutputMask;
 use super::policy::Policy;
 use super::rights::FileRights;
 use super::secret_source::read_value;
 use super::users::JobUser;
-use crate::codec::{Codec, fields};
-use crate::exec::order::{Process, SpawnOrder};
-use crate::exec::secret::{DIRECTORY_VARIABLE, SecretRequest};
-use crate::ident::RunId;
-use crate::sys::file::{self, Access, Dir};
-use crate::sys::{process, random, user};
-use crate::time::Mono;
 
 /// The directory with the secrets of a launcher without a policy, in the data directory.
 const OWN_SECRETS: &str = "secrets";
@@ -83,7 +84,7 @@ impl RunSecrets {
 
     /// A file in memory for the next program in this process; `None` if no run has secrets.
     pub(super) fn save(&self) -> io::Result<Option<File>> {
-        let mut out = crate::codec::Encoder::new();
+        let mut out = bellwether_base::codec::Encoder::new();
         out.list(self.runs.iter(), |out, (run, held)| _ = out.put(run).put(held));
         (!self.runs.is_empty()).then(|| file::in_memory(&out.into_bytes())).transpose()
     }
@@ -240,7 +241,7 @@ fn remove(directory: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::launcher::testing::run;
+    use crate::testing::run;
 
     #[test]
     fn open_runs_hold_a_limited_amount_of_secrets() {

@@ -22,6 +22,14 @@ use mio::net::{UnixListener, UnixStream};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
+use bellwether_base::exec::order::SpawnOrder;
+use bellwether_base::ident::{BootId, Instance, RunId};
+use bellwether_base::time::{Mono, Now};
+use bellwether_sys::file::{Access, Dir};
+use bellwether_sys::process;
+use bellwether_sys::signal::{self, Signal, SignalPipe};
+use bellwether_sys::{clock, limits, random, unix_socket};
+
 use super::cgroups::Cgroups;
 use super::child::{Children, Surroundings};
 use super::link::AgentLink;
@@ -36,13 +44,6 @@ use super::table::{LauncherEffect, Table};
 use super::tracker::Tracker;
 use super::upgrade_state::UpgradeState;
 use super::{IDLE_EXIT, LauncherSettings, PID, SOCKET, ends, take_lock};
-use crate::exec::order::SpawnOrder;
-use crate::ident::{BootId, Instance, RunId};
-use crate::sys::file::{Access, Dir};
-use crate::sys::process;
-use crate::sys::signal::{self, Signal, SignalPipe};
-use crate::sys::{clock, limits, random, unix_socket};
-use crate::time::{Mono, Now};
 
 /// Maximum number of commands in one turn. Each of them may fork a process.
 const COMMANDS_PER_TURN: usize = 256;
@@ -506,12 +507,13 @@ fn occupy(dir: &Dir) -> io::Result<Option<(File, net::UnixListener)>> {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::exec::order::{Exit, LauncherCommand, LauncherEvent, ListedRun, Program};
+    use bellwether_sys::process::PidFd;
+    use bellwether_sys::spawn::in_fork;
+
     use super::*;
-    use crate::exec::order::{Exit, LauncherCommand, LauncherEvent, ListedRun, Program};
-    use crate::launcher::protocol::EventReader;
-    use crate::launcher::testing::{order, run};
-    use crate::sys::process::PidFd;
-    use crate::sys::spawn::in_fork;
+    use crate::protocol::EventReader;
+    use crate::testing::{order, run};
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -533,7 +535,7 @@ mod tests {
                 after_stop: false,
             };
             let service = Service::open(&settings, None, None).unwrap().unwrap();
-            let agent = crate::launcher::connect(&Dir::open(dir).unwrap()).unwrap();
+            let agent = crate::connect(&Dir::open(dir).unwrap()).unwrap();
             let reader = EventReader::default();
             let ended = BTreeMap::new();
             let mut rig = Self { service, agent, reader, instance: Instance(0), ended };
@@ -595,7 +597,7 @@ mod tests {
             }
             let (pid, _) = rig.service.children.pid_of(run(1)).unwrap();
             let gone = PidFd::open(pid).unwrap().unwrap();
-            assert!(crate::sys::file::wait_readable(gone.as_fd(), TIMEOUT).unwrap());
+            assert!(bellwether_sys::file::wait_readable(gone.as_fd(), TIMEOUT).unwrap());
             assert!(rig.ended.is_empty(), "it has not been looked at");
             let last = COMMANDS_PER_TURN as u64 + 1;
             rig.order(2..=last + 1);

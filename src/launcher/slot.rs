@@ -4,14 +4,14 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::codec::{fields, variants};
-use crate::exec::NICE_MAX;
-use crate::exec::order::{
+use bellwether_base::codec::{fields, variants};
+use bellwether_base::exec::NICE_MAX;
+use bellwether_base::exec::order::{
     EndCause, Exit, ExitStatus, INPUT_MAX_BYTES, ListedRun, OUTPUT_KEPT_BYTES, Process, Program,
     SpawnOrder, StartFailure, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
 };
-use crate::exec::secret::{SECRETS_MAX, SecretRequest};
-use crate::time::{Mono, Now};
+use bellwether_base::exec::secret::{SECRETS_MAX, SecretRequest};
+use bellwether_base::time::{Mono, Now};
 
 /// Longest working directory, in bytes, with its final NUL: PATH_MAX of Linux.
 const PATH_MAX_BYTES: usize = 4_096;
@@ -278,7 +278,7 @@ pub(super) fn is_allowed(order: &SpawnOrder) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::launcher::testing::order;
+    use crate::testing::order;
 
     #[test]
     fn the_last_bytes_stay_and_all_are_counted() {

@@ -17,12 +17,13 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bellwether_base::exec::output::SPOOL_MAX_BYTES;
+use bellwether_base::ident::RunId;
+use bellwether_base::time::Mono;
+use bellwether_sys::clock;
+use bellwether_sys::file::{Access, Dir};
+
 use super::rights::FileRights;
-use crate::exec::output::SPOOL_MAX_BYTES;
-use crate::ident::RunId;
-use crate::sys::clock;
-use crate::sys::file::{Access, Dir};
-use crate::time::Mono;
 
 use folders::{DIRECTORY, SpoolFolders, file_name};
 use layout::{SpoolFile, SpoolLayout, SpoolPlace};

@@ -12,15 +12,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::time::Duration;
 
-use super::protocol::LauncherReply;
-use super::slot::{LeaderExit, RunSlot, SlotState, Usage, is_allowed};
-use crate::exec::order::{
+use bellwether_base::exec::order::{
     EndCause, Exit, LauncherCommand, ListedRun, Process, SpawnOrder, StartFailure, StartStage,
 };
-use crate::ident::{Instance, RunId};
-use crate::sys::signal::FatalSignal;
-use crate::time::{Mono, Now};
-use crate::timer::TimerQueue;
+use bellwether_base::ident::{Instance, RunId};
+use bellwether_base::time::{Mono, Now};
+use bellwether_base::timer::TimerQueue;
+use bellwether_sys::signal::FatalSignal;
+
+use super::protocol::LauncherReply;
+use super::slot::{LeaderExit, RunSlot, SlotState, Usage, is_allowed};
 
 /// Maximum number of runs in the table, including those whose end is not acknowledged.
 pub(super) const RUNS_MAX: usize = 10_000;
@@ -359,7 +360,7 @@ impl Table {
             // A refused run is not kept. If it is ordered again, it is refused again.
             self.answers.push_back(refused(0));
         } else if self.slots.len() >= RUNS_MAX {
-            self.answers.push_back(refused(crate::sys::EAGAIN));
+            self.answers.push_back(refused(bellwether_sys::EAGAIN));
         } else {
             self.slots.insert(run, RunSlot::new(&order, now));
             self.alive += 1;

@@ -1,7 +1,7 @@
 //! Helpers for the tests of this module.
 
-use crate::exec::order::{Program, SpawnOrder};
-use crate::ident::{Index, Instance, NodeId, RunId};
+use bellwether_base::exec::order::{Program, SpawnOrder};
+use bellwether_base::ident::{Index, Instance, NodeId, RunId};
 
 /// The run numbered `number`.
 pub(crate) fn run(number: u64) -> RunId {

@@ -6,17 +6,18 @@ use std::io::{Read, Write};
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
-use super::protocol::EventReader;
-use super::*;
-use crate::exec::order::{
+use bellwether_base::exec::order::{
     EndCause, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, Process, Program,
     SpawnOrder, StartStage,
 };
-use crate::ident::{Instance, RunId};
-use crate::launcher::testing::{order, run as run_id};
-use crate::sys::process;
-use crate::sys::process::PidFd;
-use crate::sys::signal::FatalSignal;
+use bellwether_base::ident::{Instance, RunId};
+use bellwether_sys::process;
+use bellwether_sys::process::PidFd;
+use bellwether_sys::signal::FatalSignal;
+
+use super::protocol::EventReader;
+use super::*;
+use crate::testing::{order, run as run_id};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -8,16 +8,17 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
+use bellwether_base::codec::{fields, variants};
+use bellwether_base::exec::order::SpawnOrder;
+use bellwether_base::ident::RunId;
+use bellwether_base::time::Mono;
+use bellwether_sys::process::{self, Pid};
+use bellwether_sys::procfs::{self, ProcessMark};
+use bellwether_sys::signal::FatalSignal;
+
 use super::cgroups::{Cgroups, name_of};
 use super::child::Child;
 use super::tree::{ListedProcess, ProcessList, ProcessTree, Tie};
-use crate::codec::{fields, variants};
-use crate::exec::order::SpawnOrder;
-use crate::ident::RunId;
-use crate::sys::process::{self, Pid};
-use crate::sys::procfs::{self, ProcessMark};
-use crate::sys::signal::FatalSignal;
-use crate::time::Mono;
 
 /// The variable that names the run in the environment of its processes.
 const EXECUTION_ID: &str = "BELLWETHER_EXECUTION_ID";

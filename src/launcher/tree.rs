@@ -6,9 +6,9 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::codec::{fields, newtype, variants};
-use crate::sys::process::{Pid, Stat};
-use crate::sys::procfs::ProcessMark;
+use bellwether_base::codec::{fields, variants};
+use bellwether_sys::process::{Pid, Stat};
+use bellwether_sys::procfs::ProcessMark;
 
 /// Something that a process has, and that may show to which run it belongs.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -137,7 +137,6 @@ impl ProcessTree {
 
 // The next program after an upgrade reads these.
 fields!(ProcessTree { roots, found });
-newtype!(ProcessMark);
 variants!(Tie "tie" {
     Process = 0 (pid, start_ticks),
     Parent = 1 (pid),

@@ -8,13 +8,14 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::net::UnixListener;
 
+use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields};
+use bellwether_base::ident::{Instance, RunId};
+use bellwether_sys::{file, process};
+
 use super::child::HeldChild;
 use super::slot::RunSlot;
 use super::spool::SpoolLimits;
 use super::tracker::TrackedRun;
-use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields};
-use crate::ident::{Instance, RunId};
-use crate::sys::{file, process};
 
 /// The state.
 #[derive(Debug)]

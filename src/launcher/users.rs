@@ -9,13 +9,14 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::time::Duration;
 
+use bellwether_base::codec::{Codec, Decoder, fields};
+use bellwether_base::exec::policy::UserState;
+use bellwether_base::time::Mono;
+use bellwether_sys::process::Pid;
+use bellwether_sys::task::Task;
+use bellwether_sys::user::{self, Identity, LOOKUP_INTERVAL};
+
 use super::rights::FileRights;
-use crate::codec::{Codec, Decoder, fields};
-use crate::exec::policy::UserState;
-use crate::sys::process::Pid;
-use crate::sys::task::Task;
-use crate::sys::user::{self, Identity, LOOKUP_INTERVAL};
-use crate::time::Mono;
 
 /// How long a lookup may take.
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,7 +35,6 @@ pub(super) struct JobUser {
 }
 
 fields!(JobUser { name, home, identity });
-fields!(Identity { uid, gid, groups });
 
 /// The result of a lookup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -161,7 +161,9 @@ impl Lookup {
     }
 
     fn failed(error: &io::Error) -> Self {
-        Self::without_user(UserState::Failed(error.raw_os_error().unwrap_or(crate::sys::EAGAIN)))
+        Self::without_user(UserState::Failed(
+            error.raw_os_error().unwrap_or(bellwether_sys::EAGAIN),
+        ))
     }
 }
 
@@ -196,8 +198,9 @@ fn read_lookup(task: &Task) -> Lookup {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_sys::spawn::in_fork;
+
     use super::*;
-    use crate::sys::spawn::in_fork;
 
     fn users(names: &[String]) -> Users {
         let mut users = Users::new(FileRights::OWN);

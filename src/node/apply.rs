@@ -1,11 +1,12 @@
 //! Applies the committed records to the state, and acts on what they change.
 
+use bellwether_api::host::ProblemKind;
+use bellwether_base::ident::Index;
+use bellwether_core::store::{MemberState, Record, StateChange};
+
 use super::effect::Effect;
 use super::leader::{Leader, failures};
 use super::{Core, Node};
-use crate::api::host::ProblemKind;
-use crate::ident::Index;
-use crate::store::{MemberState, Record, StateChange};
 
 impl Node {
     /// Applies the committed records. Stops at a record that takes more than one turn.

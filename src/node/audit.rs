@@ -7,19 +7,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use bellwether_api::host::ProblemKind;
+use bellwether_api::{self as api, Caller, ErrorCode};
+use bellwether_base::ident::{NodeId, RequestId};
+use bellwether_base::text::shortened;
+use bellwether_base::time::Mono;
+use bellwether_core::audit::{
+    ArchiveStatus, AuditNews, AuditQuery, AuditTask, Excerpt, Gap, LogName, Reader, Refusals,
+};
+use bellwether_core::store::{AUDIT_LOG_SCHEMA, AuditCounts};
+use bellwether_http::Request;
+
 use super::effect::{Effect, Level, PeerMessage};
 use super::leader::Leader;
 use super::{Core, Leaving};
-use crate::api::host::ProblemKind;
-use crate::api::{self, Caller, ErrorCode};
-use crate::audit::{
-    ArchiveStatus, AuditNews, AuditQuery, AuditTask, Excerpt, Gap, LogName, Reader, Refusals,
-};
-use crate::http::Request;
-use crate::ident::{NodeId, RequestId};
-use crate::store::{AUDIT_LOG_SCHEMA, AuditCounts};
-use crate::text::shortened;
-use crate::time::Mono;
 
 /// How long a server waits for entries before it asks the next server.
 const ASK_AGAIN: Duration = Duration::from_secs(2);

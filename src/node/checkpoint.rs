@@ -6,10 +6,11 @@
 //! leader's snapshot. A server with a different digest has computed a different state from the same
 //! journal, and stops.
 
+use bellwether_base::ident::{Digest, Index, Ticket};
+use bellwether_core::store::{Piece, Record};
+
 use super::effect::{Durable, Effect, Level, SnapshotNews, SnapshotWork};
 use super::{BY_NODE, Core, Node};
-use crate::ident::{Digest, Index, Ticket};
-use crate::store::{Piece, Record};
 
 /// Bytes of a snapshot that are encoded in one turn and passed to the disk together. This takes
 /// about half a millisecond.
@@ -175,10 +176,11 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_core::store::{Facts, JobPut, JobTiming};
+
     use super::*;
-    use crate::node::testing::{at, every_second, node_after, records_of};
-    use crate::node::{Batch, Input, Node};
-    use crate::store::{Facts, JobPut, JobTiming};
+    use crate::testing::{at, every_second, node_after, records_of};
+    use crate::{Batch, Input, Node};
 
     /// The disk may report old outputs while a snapshot is being taken. Only the next snapshot may
     /// drop them: the current one has not determined the newest output of each job, and would drop

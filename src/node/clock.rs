@@ -8,14 +8,17 @@
 
 use std::time::Duration;
 
+use bellwether_base::ident::JobId;
+use bellwether_base::time::{Mono, Now, Second, Wall};
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::schedule::SetBackJobs;
+use bellwether_core::store::{
+    Entry, Interruption, InterruptionCause, Record, SET_BACK_MAX, SetBack, State,
+};
+
 use super::effect::Level;
 use super::rules::{self, CORRECTION_MS, STEP_MS};
 use super::{BY_NODE, Core, Node};
-use crate::cron::civil::format_utc;
-use crate::ident::JobId;
-use crate::schedule::SetBackJobs;
-use crate::store::{Entry, Interruption, InterruptionCause, Record, SET_BACK_MAX, SetBack, State};
-use crate::time::{Mono, Now, Second, Wall};
 
 /// A clock that shows an earlier time than 2026-01-01T00:00:00Z is wrong.
 pub const RELEASE: Wall = Wall(1_767_225_600_000);
@@ -248,12 +251,13 @@ pub(super) fn newest_wall(state: &State, records: &[Entry]) -> Wall {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_core::job::Spec;
+    use bellwether_core::store::JobPut;
+    use bellwether_http::Method;
+
     use super::*;
-    use crate::http::Method;
-    use crate::job::Spec;
-    use crate::node::testing::{self, ask, every_second, get, node_after, records_of};
-    use crate::node::{Durable, Effect, Input};
-    use crate::store::JobPut;
+    use crate::testing::{self, ask, every_second, get, node_after, records_of};
+    use crate::{Durable, Effect, Input};
 
     const HOUR: i64 = 3_600_000;
 
@@ -392,7 +396,7 @@ mod tests {
         let Record::JobPut(often) = &mut records[3] else { panic!("a job") };
         often.mark = Some(RELEASE.second().plus(2 * hour));
         let spec = Spec { name: "b".into(), schedule: "0 2 * * *".into(), ..every_second() };
-        let timing = crate::schedule::timing(&spec);
+        let timing = bellwether_core::schedule::timing(&spec);
         let bytes = spec.to_bytes();
         let fixed = JobPut { name: spec.name, spec: bytes, timing, ..often.clone() };
         records.push(Record::JobPut(fixed));

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
+use bellwether_base::ident::{Index, Ticket};
+use bellwether_base::text::shortened;
+use bellwether_consensus::cluster::{Config, ConsensusAction, EntryId, LogShape, Start, Voters};
+use bellwether_consensus::journal::RawRecord;
+use bellwether_core::store::{ACTOR_MAX_BYTES, Entry, Record, Servers, State};
+
 use super::effect::{Durable, Effect, PeerMessage};
 use super::{BY_NODE, Core, DirectoryIdentity, Level, Node, NodeSettings, PendingBatch, rules};
-use crate::cluster::{Config, ConsensusAction, EntryId, LogShape, Start, Voters};
-use crate::ident::{Index, Ticket};
-use crate::journal::RawRecord;
-use crate::store::{ACTOR_MAX_BYTES, Entry, Record, Servers, State};
-use crate::text::shortened;
 
 impl Node {
     /// Carries out the actions of the consensus until there are none left. Call this after each

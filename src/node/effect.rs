@@ -2,24 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use crate::api::Caller;
-use crate::api::host::ProblemKind;
-use crate::audit::{AuditNews, AuditTask, Excerpt, LogName};
-use crate::cluster::{Envelope, Promise};
-use crate::exec::Tracking;
-use crate::exec::order::{LauncherCommand, LauncherEvent, OrphanEnd, Process};
-use crate::exec::output::{LoggedRun, OutputPart, OutputQuestion};
-use crate::exec::policy::PolicyStatus;
-use crate::http::{BodyPiece, Request, Response};
-use crate::ident::{
+use bellwether_api::Caller;
+use bellwether_api::host::ProblemKind;
+use bellwether_base::exec::Tracking;
+use bellwether_base::exec::order::{LauncherCommand, LauncherEvent, OrphanEnd, Process};
+use bellwether_base::exec::output::{LoggedRun, OutputPart, OutputQuestion};
+use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::ident::{
     Boot, Digest, Epoch, Index, Lineage, NodeId, RequestId, RunId, StreamId, Ticket,
 };
-use crate::journal::LogPosition;
-use crate::journal::RawRecord;
-use crate::metrics::SystemMeasures;
-use crate::run::runs_log::RunsRecord;
-use crate::run::session;
-use crate::store::{Entry, State};
+use bellwether_consensus::cluster::{Envelope, Promise};
+use bellwether_consensus::journal::LogPosition;
+use bellwether_consensus::journal::RawRecord;
+use bellwether_core::audit::{AuditNews, AuditTask, Excerpt, LogName};
+use bellwether_core::metrics::SystemMeasures;
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::run::session;
+use bellwether_core::store::{Entry, State};
+use bellwether_http::{BodyPiece, Request, Response};
 
 pub use log::Level;
 
@@ -319,7 +319,7 @@ pub struct DirectoryIdentity {
     /// The node.
     pub node: NodeId,
     /// Its data directory.
-    pub store: crate::ident::StoreId,
+    pub store: bellwether_base::ident::StoreId,
     /// The starts that the directory had recorded before this one.
     pub found: Lineage,
     /// This start.

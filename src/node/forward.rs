@@ -13,15 +13,16 @@ mod pieces;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bellwether_api::types::ErrorBody;
+use bellwether_api::{self as api, Caller, ErrorCode};
+use bellwether_base::ident::{Epoch, Index, NodeId, RequestId};
+use bellwether_base::time::Mono;
+use bellwether_http::{Body, Method, Request, Response};
+
 use super::effect::PeerMessage;
 use super::leader::Leader;
 use super::unavailable::overloaded_by;
 use super::{ClientRequest, Core, OUTCOME_WAIT};
-use crate::api::types::ErrorBody;
-use crate::api::{self, Caller, ErrorCode};
-use crate::http::{Body, Method, Request, Response};
-use crate::ident::{Epoch, Index, NodeId, RequestId};
-use crate::time::Mono;
 
 use failover::Failover;
 use pieces::PassedBodies;

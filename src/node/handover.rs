@@ -6,15 +6,16 @@
 
 use std::time::Duration;
 
+use bellwether_api as api;
+use bellwether_base::ident::{NodeId, RequestId};
+use bellwether_base::time::Mono;
+use bellwether_consensus::cluster::Config;
+use bellwether_core::store::{Record, Servers};
+
 use super::clock::OFF_MS;
 use super::effect::{Effect, Level};
 use super::leader::Leader;
 use super::{BY_NODE, Core, Leaving, OUTCOME_WAIT};
-use crate::api;
-use crate::cluster::Config;
-use crate::ident::{NodeId, RequestId};
-use crate::store::{Record, Servers};
-use crate::time::Mono;
 
 /// How long a leader tries to hand over.
 pub(super) const HANDOVER_WAIT: Duration = Duration::from_secs(5);
@@ -272,13 +273,13 @@ fn listed(nodes: &[NodeId]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::exec::order::{
+    use crate::testing::{at, every_second, node_after, records_of};
+    use crate::{Durable, Effect, Input, Node};
+    use bellwether_base::exec::order::{
         EndCause, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, Process,
     };
-    use crate::ident::{BootId, Instance, RunId};
-    use crate::node::testing::{at, every_second, node_after, records_of};
-    use crate::node::{Durable, Effect, Input, Node};
-    use crate::time::Now;
+    use bellwether_base::ident::{BootId, Instance, RunId};
+    use bellwether_base::time::Now;
     use std::time::Duration;
 
     /// Gives the node `input`, and makes everything durable. Returns its other effects.

@@ -8,12 +8,13 @@
 
 use std::time::Duration;
 
+use bellwether_api as api;
+use bellwether_api::host::{DEFINITION_UNREADABLE, ProblemKind};
+use bellwether_core::store::InterruptionCause;
+
 use super::effect::{DiskSpace, Level};
 use super::leader::Leader;
 use super::{Core, Leaving};
-use crate::api;
-use crate::api::host::{DEFINITION_UNREADABLE, ProblemKind};
-use crate::store::InterruptionCause;
 
 /// `/ready` fails if a job has been due for longer than this without a decision. The log says so if
 /// a run has waited for longer than this.
@@ -131,17 +132,22 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
-    use crate::cluster::{Append, EntryId, Envelope, Message};
-    use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage};
-    use crate::http::Method;
-    use crate::ident::{ClusterId, Epoch, Index, Instance, JobId, NodeId, RunId};
-    use crate::job::Spec;
-    use crate::node::OUTCOME_WAIT;
-    use crate::node::testing::{
+    use bellwether_base::exec::order::{
+        LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage,
+    };
+    use bellwether_base::ident::{ClusterId, Epoch, Index, Instance, JobId, NodeId, RunId};
+    use bellwether_consensus::cluster::{Append, EntryId, Envelope, Message};
+    use bellwether_core::job::Spec;
+    use bellwether_core::store::{
+        Claim, Ending, FinalState, Finished, FireTrigger, Reason, Record, Servers,
+    };
+    use bellwether_http::Method;
+
+    use crate::OUTCOME_WAIT;
+    use crate::testing::{
         answered, ask, at, every_second, get, keyed, node_after, node_id, records_of, sync,
     };
-    use crate::node::{DiskSpace, Durable, Effect, Input, Node, PeerMessage, RELEASE};
-    use crate::store::{Claim, Ending, FinalState, Finished, FireTrigger, Reason, Record, Servers};
+    use crate::{DiskSpace, Durable, Effect, Input, Node, PeerMessage, RELEASE};
 
     const NOTE: &str = r#"{"note": "other"}"#;
 
@@ -251,7 +257,7 @@ mod tests {
             spawns += node.core.effects.iter().filter(|effect| is_spawn(effect)).count();
             node.core.effects.retain(|effect| !is_spawn(effect));
             let mut answers = Vec::new();
-            if !crate::node::testing::sync_one(node, &mut answers) {
+            if !crate::testing::sync_one(node, &mut answers) {
                 return spawns;
             }
         }
@@ -275,7 +281,7 @@ mod tests {
             node.handle(Input::Tick, at(day));
             let mut answers = Vec::new();
             for _ in 0..durable_first {
-                assert!(crate::node::testing::sync_one(&mut node, &mut answers));
+                assert!(crate::testing::sync_one(&mut node, &mut answers));
             }
             space(&mut node, DiskSpace::Full);
             for minute in 1..=minutes {

@@ -8,13 +8,14 @@
 
 use std::time::Duration;
 
+use bellwether_api::host::ProblemKind;
+use bellwether_base::ident::{Epoch, NodeId};
+use bellwether_base::rng::Rng;
+use bellwether_base::time::{Mono, Now};
+
 use super::Core;
 use super::effect::PeerMessage;
 use super::leader::Leader;
-use crate::api::host::ProblemKind;
-use crate::ident::{Epoch, NodeId};
-use crate::rng::Rng;
-use crate::time::{Mono, Now};
 
 /// Most servers that are remembered: all voters and learners, and some former ones.
 const SERVERS_MAX: usize = 16;

@@ -5,16 +5,17 @@
 //!
 //! A caller with a scope gets only the metrics of its jobs, and whether this node leads.
 
+use bellwether_api::{self as api, Scope};
+use bellwether_base::ident::{JobId, RequestId, StreamId};
+use bellwether_core::metrics::{JobSeries, Metric, ScopedJobs, SystemMeasures};
+use bellwether_core::run::dispatch::OpenRunCounts;
+use bellwether_core::schedule::Budget;
+use bellwether_http::{Body, Response};
+
 use super::effect::Produced;
 use super::leader::Leader;
 use super::unavailable::overloaded_by;
 use super::{Core, Node};
-use crate::api::{self, Scope};
-use crate::http::{Body, Response};
-use crate::ident::{JobId, RequestId, StreamId};
-use crate::metrics::{JobSeries, Metric, ScopedJobs, SystemMeasures};
-use crate::run::dispatch::OpenRunCounts;
-use crate::schedule::Budget;
 
 /// The bounds of the times that the disk needs for a group of batches, in seconds.
 pub(super) const SYNC_TIMES: [f64; 7] = [0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 1.0];

@@ -8,16 +8,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bellwether_api::{self as api, OutputRequest};
+use bellwether_base::exec::output::{OutputPart, OutputQuestion, OutputText};
+use bellwether_base::ident::{NodeId, RequestId, StreamId};
+use bellwether_base::time::Mono;
+use bellwether_core::run::launch::node_name;
+use bellwether_core::store::{Execution, FinalState, RunState};
+use bellwether_http::{Body, Response};
+
 use super::Core;
 use super::effect::{Effect, PeerMessage, Produced};
 use super::unavailable::{not_upgraded, overloaded_by};
-use crate::api::{self, OutputRequest};
-use crate::exec::output::{OutputPart, OutputQuestion, OutputText};
-use crate::http::{Body, Response};
-use crate::ident::{NodeId, RequestId, StreamId};
-use crate::run::launch::node_name;
-use crate::store::{Execution, FinalState, RunState};
-use crate::time::Mono;
 
 /// Most clients that read outputs at the same time.
 const READERS_MAX: usize = 256;

@@ -3,10 +3,11 @@
 use core::net::SocketAddr;
 use std::time::Duration;
 
+use bellwether_api::host::ProblemKind;
+
 use super::Core;
 use super::effect::Level;
 use super::leader::Leader;
-use crate::api::host::ProblemKind;
 
 /// How long a node needs after its start to learn which voters are alive.
 const VOTERS_KNOWN_AFTER: Duration = Duration::from_secs(10);

@@ -7,15 +7,16 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_api as api;
+use bellwether_base::ident::{Index, NodeId, RequestId};
+use bellwether_base::time::Mono;
+use bellwether_consensus::cluster::READS_MAX;
+use bellwether_http::Response;
+
 use super::effect::PeerMessage;
 use super::leader::Leader;
 use super::unavailable::overloaded_by;
 use super::{ClientRequest, Core, OUTCOME_WAIT, rules};
-use crate::api;
-use crate::cluster::READS_MAX;
-use crate::http::Response;
-use crate::ident::{Index, NodeId, RequestId};
-use crate::time::Mono;
 
 /// Most reads that are served at once, because each may take a step of work.
 const SERVED_AT_ONCE: usize = 8;
@@ -214,8 +215,8 @@ fn no_leader() -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::Input;
-    use crate::node::testing::{answered, every_second, node_after, records_of, sync};
+    use crate::Input;
+    use crate::testing::{answered, every_second, node_after, records_of, sync};
 
     #[test]
     fn many_reads_that_are_due_together_are_answered_in_several_turns() {

@@ -6,18 +6,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::cron::Zones;
-use crate::fault::{InjectedFault, is_injected};
-use crate::ident::{NodeId, RunId};
-use crate::journal::Hard;
-use crate::run::judge::judge;
-use crate::run::runs_log::RunsRecord;
-use crate::schedule::Scheduler;
-use crate::store::{
+use bellwether_base::fault::{InjectedFault, is_injected};
+use bellwether_base::ident::{NodeId, RunId};
+use bellwether_base::time::Now;
+use bellwether_consensus::journal::Hard;
+use bellwether_core::cron::Zones;
+use bellwether_core::run::judge::judge;
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::schedule::Scheduler;
+use bellwether_core::store::{
     AuditCounts, Ending, Entry, FinalState, Finished, Member, MemberState, Operation, Reason,
     Record, Retry, RunState, SCHEMA, Servers, Skip, SkipReason, State,
 };
-use crate::time::Now;
 
 /// A recovery in progress.
 #[derive(Debug)]
@@ -172,13 +172,14 @@ impl Recovery {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::ident::{ClusterId, Epoch, Index, JobId, Lineage, StoreId};
+    use bellwether_core::cron::Zone;
+    use bellwether_core::job::fields::success_codes::SuccessCodes;
+    use bellwether_core::job::{Executor, Spec};
+    use bellwether_core::store::{Claim, FireTrigger, Overlap};
+
     use super::*;
-    use crate::cron::Zone;
-    use crate::ident::{ClusterId, Epoch, Index, JobId, Lineage, StoreId};
-    use crate::job::fields::success_codes::SuccessCodes;
-    use crate::job::{Executor, Spec};
-    use crate::node::testing::{at, every_second, node_id, records_of};
-    use crate::store::{Claim, FireTrigger, Overlap};
+    use crate::testing::{at, every_second, node_id, records_of};
 
     /// The first run of the job `a`, which has the child `b`.
     fn run() -> RunId {

@@ -1,11 +1,12 @@
 //! Sends answers, and produces the pieces of large ones.
 
+use bellwether_api::{ResponseStream, StreamProgress};
+use bellwether_base::ident::{Index, RequestId, StreamId};
+use bellwether_http::{Body, Response};
+
 use super::effect::{Effect, Level, Produced};
 use super::leader::Leader;
 use super::{Core, Node};
-use crate::api::{ResponseStream, StreamProgress};
-use crate::http::{Body, Response};
-use crate::ident::{Index, RequestId, StreamId};
 
 impl Node {
     /// Appends the next piece of a large answer to `buf`. The piece may be empty. Call this when

@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 
+use bellwether_api::{self as api, ApiAction, ApiView, LeaderView, Scope};
+
 use super::effect::Effect;
 use super::forward::Effects;
 use super::leader::Leader;
 use super::unavailable::{disk_full, handing_over, stopping};
 use super::{ClientRequest, Core, DiskSpace, Leaving};
-use crate::api::{self, ApiAction, ApiView, LeaderView, Scope};
 
 impl ClientRequest {
     /// The idempotency key of the request, as the state keeps it.

@@ -1,10 +1,11 @@
 //! The rules on which a node's guarantees depend. A test build can break each of them on purpose,
-//! see [`crate::fault`]. The simulation of a cluster must then find a fault.
+//! see [`bellwether_base::fault`]. The simulation of a cluster must then find a fault.
+
+use bellwether_base::fault::{InjectedFault, is_injected};
+use bellwether_base::time::Second;
+use bellwether_core::store::{MemberState, Record};
 
 use super::{Core, DiskSpace, Leaving};
-use crate::fault::{InjectedFault, is_injected};
-use crate::store::{MemberState, Record};
-use crate::time::Second;
 
 /// A step back of the wall clock by more than this is a correction.
 pub(super) const CORRECTION_MS: i64 = 3 * 3_600 * 1_000;

@@ -7,21 +7,22 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_api::{Cause, is_failed_start};
+use bellwether_base::exec::order::{LauncherCommand, SpawnOrder};
+use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::ident::RunId;
+use bellwether_core::job::Spec;
+use bellwether_core::job::fields::http;
+use bellwether_core::job::fields::success_codes::SuccessCodes;
+use bellwether_core::run::judge::judge_exit;
+use bellwether_core::run::launch::{SUCCESS_CODES, claimed_spec, execution_id};
+use bellwether_core::run::memory;
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::run::table::WorkerTask;
+use bellwether_core::store::{Ending, FinalState, SCHEMA};
+
 use super::Core;
 use super::effect::{Effect, Level, LogRecord};
-use crate::api::{Cause, is_failed_start};
-use crate::exec::order::{LauncherCommand, SpawnOrder};
-use crate::exec::policy::PolicyStatus;
-use crate::ident::RunId;
-use crate::job::Spec;
-use crate::job::fields::http;
-use crate::job::fields::success_codes::SuccessCodes;
-use crate::run::judge::judge_exit;
-use crate::run::launch::{SUCCESS_CODES, claimed_spec, execution_id};
-use crate::run::memory;
-use crate::run::runs_log::RunsRecord;
-use crate::run::table::WorkerTask;
-use crate::store::{Ending, FinalState, SCHEMA};
 
 /// Most characters of the last line of output in a log line.
 pub(super) const LAST_LINE_MAX_CHARS: usize = 200;
@@ -262,9 +263,10 @@ fn last_line(output: &[u8]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::time::Wall;
+    use bellwether_core::store::Reason;
+
     use super::*;
-    use crate::store::Reason;
-    use crate::time::Wall;
 
     fn decided(end: FinalState, reason: Reason) -> Ending {
         Ending::decided(end, reason, Wall(0))
@@ -301,12 +303,12 @@ mod tests {
     /// A worker took the wrapper of curl for a command, and logged a 500 as a success.
     #[test]
     fn a_node_without_the_job_knows_each_program_of_a_request() {
-        use crate::exec::order::Program;
-        use crate::exec::{CURL, REQUEST};
-        use crate::ident::{Index, Instance};
+        use bellwether_base::exec::order::Program;
+        use bellwether_base::exec::{CURL, REQUEST};
+        use bellwether_base::ident::{Index, Instance};
         for (words, wanted) in [(&CURL[..], true), (&REQUEST, true), (&["curl"], false)] {
             let order = SpawnOrder {
-                run: RunId { group: Index(1), node: crate::node::testing::node_id(), attempt: 1 },
+                run: RunId { group: Index(1), node: crate::testing::node_id(), attempt: 1 },
                 instance: Instance(1),
                 program: Program::of(words),
                 env: Vec::new(),

@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_api::{self as api, RunWait};
+use bellwether_base::ident::{Index, JobId, RequestId};
+use bellwether_base::time::Mono;
+use bellwether_http::Response;
+
 use super::leader::Leader;
 use super::unavailable::overloaded_by;
 use super::{ClientRequest, Core, Effect, Leaving};
-use crate::api::{self, RunWait};
-use crate::http::Response;
-use crate::ident::{Index, JobId, RequestId};
-use crate::time::Mono;
 
 /// Most requests that wait for the end of a run.
 const WAITS_MAX: usize = 1_000;
@@ -111,10 +112,11 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_http::Method;
+
     use super::*;
-    use crate::http::Method;
-    use crate::node::testing::{answered, ask, at, every_second, node_after, records_of, sync};
-    use crate::node::{Input, Node};
+    use crate::testing::{answered, ask, at, every_second, node_after, records_of, sync};
+    use crate::{Input, Node};
 
     const RUN: &str = "/v1/jobs/a/run?wait=5s";
 

@@ -3,11 +3,12 @@
 
 use std::collections::VecDeque;
 
+use bellwether_api::{Overview, Search};
+use bellwether_base::ident::RequestId;
+
 use super::leader::Leader;
 use super::unavailable::overloaded_by;
 use super::{ClientRequest, Core};
-use crate::api::{Overview, Search};
-use crate::ident::RequestId;
 
 /// Most requests that are answered in steps.
 const SEARCHES_MAX: usize = 256;
@@ -84,11 +85,12 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_core::store::{JobPut, Record};
+    use bellwether_http::Method;
+
     use super::*;
-    use crate::http::Method;
-    use crate::node::testing::{answered, ask, every_second, node_after, records_of, sync};
-    use crate::node::{Effect, Input, Node};
-    use crate::store::{JobPut, Record};
+    use crate::testing::{answered, ask, every_second, node_after, records_of, sync};
+    use crate::{Effect, Input, Node};
 
     /// A cluster of one with more jobs than are read in one turn.
     fn node() -> Node {
@@ -97,7 +99,7 @@ mod tests {
         records.extend((0..5_000).map(|number| {
             let mut spec = every_second();
             (spec.name, spec.disabled) = (format!("job-{number}"), true);
-            let facts = crate::store::Facts { disabled: true, ..first.facts };
+            let facts = bellwether_core::store::Facts { disabled: true, ..first.facts };
             Record::JobPut(JobPut {
                 name: spec.name.clone(),
                 spec: spec.to_bytes(),

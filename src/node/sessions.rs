@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
+use bellwether_api::host::ProblemKind;
+use bellwether_base::exec::Tracking;
+use bellwether_base::ident::{Boot, Epoch, NodeId};
+use bellwether_consensus::cluster::Message;
+use bellwether_consensus::mesh::{KnownStarts, seal};
+use bellwether_core::run::session::{SESSIONS_MAX, SessionBody, SessionMessage};
+use bellwether_core::run::table::WorkerTask;
+use bellwether_core::run::tracking;
+use bellwether_core::store::{Member, MemberState, Record};
+
 use super::effect::{Effect, Level, PeerMessage};
 use super::leader::Leader;
 use super::{BY_NODE, Core, Leaving, Node};
-use crate::api::host::ProblemKind;
-use crate::cluster::Message;
-use crate::exec::Tracking;
-use crate::ident::{Boot, Epoch, NodeId};
-use crate::mesh::{KnownStarts, seal};
-use crate::run::session::{SESSIONS_MAX, SessionBody, SessionMessage};
-use crate::run::table::WorkerTask;
-use crate::run::tracking;
-use crate::store::{Member, MemberState, Record};
 
 /// How long a server counts as responding after a message of the consensus. A leader and its
 /// followers exchange several each second. Without a leader, elections pause for up to 8 seconds.

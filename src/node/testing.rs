@@ -3,19 +3,20 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_api::{Caller, HostRule, Role};
+use bellwether_base::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId, RequestId, StoreId};
+use bellwether_base::time::{Mono, Now};
+use bellwether_consensus::cluster::Promise;
+use bellwether_core::cron::Zone;
+use bellwether_core::job::Spec;
+use bellwether_core::settings::Settings;
+use bellwether_core::store::{Entry, Facts, JobPut, Member, MemberState, Record, Servers, State};
+use bellwether_http::{Body, Headers, Method, Request, Response};
+
 use super::{
     DirectoryIdentity, Durable, Effect, FrameContent, Input, Node, NodeSettings, PeerMessage,
     RELEASE, RecoveredData,
 };
-use crate::api::{Caller, HostRule, Role};
-use crate::cluster::Promise;
-use crate::cron::Zone;
-use crate::http::{Body, Headers, Method, Request, Response};
-use crate::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId, RequestId, StoreId};
-use crate::job::Spec;
-use crate::settings::Settings;
-use crate::store::{Entry, Facts, JobPut, Member, MemberState, Record, Servers, State};
-use crate::time::{Mono, Now};
 
 /// The definition of a job that is due every second.
 pub(super) fn every_second() -> Spec {
@@ -51,7 +52,7 @@ pub(super) fn records_of(spec: &Spec) -> Vec<Record> {
         Record::JobPut(JobPut {
             name: spec.name.clone(),
             spec: spec.to_bytes(),
-            timing: crate::schedule::timing(spec),
+            timing: bellwether_core::schedule::timing(spec),
             facts: Facts { disabled: false, per_node: true, keep: 10_000, ..Facts::default() },
             mark: None,
             anchor: None,
@@ -108,12 +109,12 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
         hosts: HostRule::default(),
         waiting_per_node: 100,
         stops_jobs: None,
-        schema: crate::store::SCHEMA,
+        schema: bellwether_core::store::SCHEMA,
         read_at_once: 2,
         restored_at_once: 2,
         seed: 0x5eed_5eed_5eed_5eed,
         warnings: Vec::new(),
-        notifications: crate::notification::NotificationSettings::default(),
+        notifications: bellwether_notification::NotificationSettings::default(),
         encrypted: false,
     };
     Node::new(settings, Box::new(zones()), found, at(seconds))
@@ -196,7 +197,7 @@ fn give(node: &mut Node, method: Method, path: &str, body: &str, headers: Header
         host: None,
         version_10: false,
     };
-    let peer = Caller::new(Some(Role::Admin), "test", crate::api::CallerOrigin::UnixSocket);
+    let peer = Caller::new(Some(Role::Admin), "test", bellwether_api::CallerOrigin::UnixSocket);
     let now = node.core.now;
     let request = Box::new(request);
     node.handle(Input::Request { id: RequestId(1), peer, request }, now);

@@ -8,15 +8,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bellwether_api::Overview;
+use bellwether_base::ident::{Digest, Index, NodeId};
+use bellwether_base::time::Mono;
+use bellwether_consensus::cluster::EntryId;
+use bellwether_consensus::journal::LogPosition;
+use bellwether_core::store::SnapshotLoader;
+
 use super::Core;
 use super::consensus::config_of;
 use super::effect::{Effect, Level, PeerMessage, SnapshotNews, SnapshotPart, SnapshotWork};
-use crate::api::Overview;
-use crate::cluster::EntryId;
-use crate::ident::{Digest, Index, NodeId};
-use crate::journal::LogPosition;
-use crate::store::SnapshotLoader;
-use crate::time::Mono;
 
 /// How long each of the two nodes waits for an answer before it repeats its last message.
 const REPEAT_AFTER: Duration = Duration::from_secs(2);
@@ -227,13 +228,14 @@ fn entry_of(position: LogPosition) -> EntryId {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::ident::{ClusterId, Epoch};
+    use bellwether_consensus::cluster::{Append, Envelope, Message};
+    use bellwether_consensus::journal::RawRecord;
+    use bellwether_core::store::{Record, SCHEMA, Servers, State};
+
     use super::*;
-    use crate::cluster::{Append, Envelope, Message};
-    use crate::ident::{ClusterId, Epoch};
-    use crate::journal::RawRecord;
-    use crate::node::testing::{at, every_second, node_after, node_id, records_of, sync};
-    use crate::node::{Input, Node, RELEASE};
-    use crate::store::{Record, SCHEMA, Servers, State};
+    use crate::testing::{at, every_second, node_after, node_id, records_of, sync};
+    use crate::{Input, Node, RELEASE};
 
     /// During the transfer of a snapshot, records arrived that continued the journal. After the
     /// snapshot had replaced the journal, the disk found a gap before the next records, and the

@@ -1,7 +1,7 @@
 //! The errors for requests that this node can't serve at the moment.
 
-use crate::api;
-use crate::http::Response;
+use bellwether_api as api;
+use bellwether_http::Response;
 
 pub(super) fn handing_over() -> Response {
     api::unavailable(

@@ -1,24 +1,26 @@
 //! The bytes of all messages between nodes.
 //!
-//! [`crate::cluster::wire`] defines the frames, and the messages of the consensus, which have the
-//! kinds 1–9. The messages of sessions have the kinds 16–25, see [`crate::run::wire`]. The other
-//! messages are defined here. A message that another node would refuse is never sent.
+//! [`bellwether_consensus::cluster::wire`] defines the frames, and the messages of the consensus,
+//! which have the kinds 1–9. The messages of sessions have the kinds 16–25, see
+//! [`bellwether_core::run::wire`]. The other messages are defined here. A message that another node
+//! would refuse is never sent.
 
 mod requests;
 
 use super::effect::{PeerMessage, SnapshotPart};
-use crate::cluster::Envelope;
-use crate::cluster::wire::{BODY_MAX_BYTES, FrameHeader, INDEX_MAX, WireError, limited};
-use crate::codec::{DecodeError, Decoded, Decoder, Encoder, fields, variants};
-use crate::exec::output::{PIECE_BYTES, RANGES_MAX};
-use crate::http::BodyPiece;
-use crate::ident::{DIGEST_BYTES, Epoch, Index, NodeId};
-use crate::journal::{CHUNK_MAX_BYTES, LogPosition};
-use crate::mesh::ProvenRole;
-use crate::run::session::{SessionBody, SessionMessage};
-use crate::run::wire::KINDS as SESSION_KINDS;
-use crate::store::{Member, MemberState};
-use requests::{sent_request, sent_response};
+use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder, fields, variants};
+use bellwether_base::exec::output::{PIECE_BYTES, RANGES_MAX};
+use bellwether_base::ident::{DIGEST_BYTES, Epoch, Index, NodeId};
+use bellwether_consensus::cluster::Envelope;
+use bellwether_consensus::cluster::wire::{
+    BODY_MAX_BYTES, FrameHeader, INDEX_MAX, WireError, limited,
+};
+use bellwether_consensus::journal::CHUNK_MAX_BYTES;
+use bellwether_consensus::mesh::ProvenRole;
+use bellwether_core::run::session::{SessionBody, SessionMessage};
+use bellwether_core::run::wire::KINDS as SESSION_KINDS;
+use bellwether_core::store::{Member, MemberState};
+use requests::{sent_caller, sent_request, sent_response};
 use std::ops::RangeInclusive;
 
 /// Bytes of a snapshot in one part. The last chunk may exceed this.
@@ -38,7 +40,7 @@ variants!(PeerMessage "kind" {
     // These two messages have their own formats and kinds, see `PeerMessage::frame`.
     Consensus = 0 (envelope: elsewhere),
     Session = 1 (message: elsewhere),
-    Forward = 32 (number, caller, request: sent_request),
+    Forward = 32 (number, caller: sent_caller, request: sent_request),
     Response = 33 (number, applied: limited, response: sent_response),
     SnapshotPart = 34 (part),
     SnapshotWanted = 35 (index: limited, number),
@@ -67,8 +69,6 @@ mod elsewhere {
 }
 
 fields!(SnapshotPart { position, digest, number, is_last, chunks });
-fields!(BodyPiece { bytes, is_last });
-fields!(LogPosition { index: limited, epoch: limited, chain });
 
 /// The content of a frame.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_base::exec::order::INPUT_MAX_BYTES;
+use bellwether_base::ident::NotificationId;
+use bellwether_core::store::Notification;
+
 use super::context::MessageContext;
 use super::facts::NotificationFacts;
 use super::message::{MessageLimits, NotificationMessage, changes_alert};
 use super::payload::payload;
-use crate::exec::order::INPUT_MAX_BYTES;
-use crate::ident::NotificationId;
-use crate::store::Notification;
 
 /// Most bytes of the notifications in a summary. The rest of the input is for outputs and headers,
 /// and for texts that grow between two attempts.

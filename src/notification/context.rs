@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_api::Quorum;
+use bellwether_base::ident::NodeId;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::Zones;
+use bellwether_core::schedule::Scheduler;
+use bellwether_core::store::State;
+
 use super::settings::NotificationSettings;
-use crate::api::Quorum;
-use crate::cron::Zones;
-use crate::ident::NodeId;
-use crate::schedule::Scheduler;
-use crate::store::State;
-use crate::time::Wall;
 
 /// What the texts of a message are made from.
 #[derive(Clone, Copy)]

@@ -3,6 +3,17 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_base::exec::order::{INPUT_MAX_BYTES, Program, TAIL_MAX_BYTES};
+use bellwether_base::ident::{Index, NotificationId};
+use bellwether_base::text::shortened;
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::job::NotificationKind;
+use bellwether_core::job::fields::http::{CURL, CurlOption, STATUS, config};
+use bellwether_core::job::fields::recipient::Recipient;
+use bellwether_core::job::fields::value::ZERO_TIME;
+use bellwether_core::job::shell_words::command_words;
+use bellwether_core::store::{Execution, Notification};
+
 use super::context::MessageContext;
 use super::escaping::{BodyType, TemplateValue};
 use super::facts::NotificationFacts;
@@ -12,16 +23,6 @@ use super::payload::{Payload, payload};
 use super::settings::{Heartbeat, NotificationSettings};
 use super::template::{Template, content_type};
 use super::{redirect, smtp};
-use crate::cron::civil::format_utc;
-use crate::exec::order::{INPUT_MAX_BYTES, Program, TAIL_MAX_BYTES};
-use crate::ident::{Index, NotificationId};
-use crate::job::NotificationKind;
-use crate::job::fields::http::{CURL, CurlOption, STATUS, config};
-use crate::job::fields::recipient::Recipient;
-use crate::job::fields::value::ZERO_TIME;
-use crate::job::shell_words::command_words;
-use crate::store::{Execution, Notification};
-use crate::text::shortened;
 
 /// The program for mails, which every mail server has. It reads the recipients from the mail.
 const SENDMAIL: [&str; 3] = ["sendmail", "-i", "-t"];

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::time::Mono;
+use bellwether_base::time::Mono;
 
 /// How often the numbers are logged at most.
 const LOGGED_EVERY: Duration = Duration::from_secs(60);

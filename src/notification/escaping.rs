@@ -5,9 +5,10 @@
 
 use serde::de::IgnoredAny;
 
+use bellwether_base::text::percent_encoded;
+use bellwether_core::json::write::push_text;
+
 use super::readable::visible;
-use crate::json::write::push_text;
-use crate::text::percent_encoded;
 
 /// Stands for a name in a skeleton.
 pub(super) const SLOT: char = '\0';

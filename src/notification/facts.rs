@@ -5,22 +5,23 @@
 
 use std::time::Duration;
 
-use super::context::MessageContext;
-use super::nodes::NodeFacts;
-use super::readable::{LocalClock, between, spoken};
-use crate::api::{Cause, why_skipped};
-use crate::cron::{self, Zone};
-use crate::job::NotificationKind;
-use crate::job::format::canonical::peek;
-use crate::run::blocked::{Blockage, advice};
-use crate::run::launch::{execution_id, node_name};
-use crate::schedule::{replaced_in_a_row, usual_duration};
-use crate::store::{
+use bellwether_api::{Cause, why_skipped};
+use bellwether_base::text::{escape_control, shortened};
+use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_core::cron::{self, Zone};
+use bellwether_core::job::NotificationKind;
+use bellwether_core::job::format::canonical::peek;
+use bellwether_core::run::blocked::{Blockage, advice};
+use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
+use bellwether_core::store::{
     Ending, Execution, FinalState, InterruptionCause, Job, JobTiming, Notification, Reason,
     RunState, Skip, SkipReason, State, subject_node,
 };
-use crate::text::{escape_control, shortened};
-use crate::time::{Mono, Now, Wall};
+
+use super::context::MessageContext;
+use super::nodes::NodeFacts;
+use super::readable::{LocalClock, between, spoken};
 
 /// Longest reason in a sentence, in bytes.
 const REASON_MAX_BYTES: usize = 500;

@@ -1,12 +1,13 @@
 //! Mails: their text, and the format in which mail programs take them (RFC 5322, 2045 and 2047).
 
+use bellwether_base::ident::NotificationId;
+use bellwether_base::text::{escape_control, shortened, to_base64};
+use bellwether_core::job::fields::mailbox::{Mailbox, mailboxes};
+
 use super::facts::{NotificationFacts, text_of};
 use super::message::{MessageLimits, NotificationMessage};
 use super::output::output_text;
 use super::readable::{indented, last_lines, mail_date};
-use crate::ident::NotificationId;
-use crate::job::fields::mailbox::{Mailbox, mailboxes};
-use crate::text::{escape_control, shortened, to_base64};
 
 /// Most bytes of a mail.
 pub(super) const MAIL_MAX_BYTES: usize = 10 * 1024;

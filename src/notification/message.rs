@@ -5,14 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_api::listed;
+use bellwether_base::ident::{Index, JobId, NotificationId};
+use bellwether_base::text::percent_encoded;
+use bellwether_core::job::NotificationKind;
+use bellwether_core::store::{Execution, Notification, State, subject_node};
+
 use super::context::MessageContext;
 use super::facts::{NotificationFacts, execution_of};
 use super::nodes::voters_sentence;
-use crate::api::listed;
-use crate::ident::{Index, JobId, NotificationId};
-use crate::job::NotificationKind;
-use crate::store::{Execution, Notification, State, subject_node};
-use crate::text::percent_encoded;
 
 /// Most outputs that one message shows.
 pub const OUTPUTS_MAX: usize = 5;

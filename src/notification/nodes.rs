@@ -7,18 +7,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bellwether_base::ident::{NodeId, RecipientId};
+use bellwether_base::text::escape_control;
+use bellwether_base::time::Wall;
+use bellwether_core::job::fields::recipient::{node_rules, recipients};
+use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::run::blocked::advice;
+use bellwether_core::store::{
+    Member, MemberState, Notification, NotificationChanges, State, WAITING_MAX, node_subject,
+};
+
 use super::context::MessageContext;
 use super::readable::{LocalClock, between, spoken};
 use super::subscribers::subscriptions;
-use crate::ident::{NodeId, RecipientId};
-use crate::job::fields::recipient::{node_rules, recipients};
-use crate::job::{NotificationKind, NotificationRule};
-use crate::run::blocked::advice;
-use crate::store::{
-    Member, MemberState, Notification, NotificationChanges, State, WAITING_MAX, node_subject,
-};
-use crate::text::escape_control;
-use crate::time::Wall;
 
 /// A node that is silent for this time is reported. An agent restarts in less.
 const LOST_AFTER: Duration = Duration::from_secs(60);

@@ -11,16 +11,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bellwether_base::ident::{Instance, NodeId, NotificationId, RecipientId, RunId, StreamId};
+use bellwether_base::time::{Mono, Wall};
+use bellwether_core::job::NotificationKind;
+use bellwether_core::job::fields::recipient::{Recipient, recipients};
+use bellwether_core::store::{AddressChange, Notification, SettledNotifications, State};
+
 use super::batch::{capacity, compatible};
 use super::context::MessageContext;
 use super::dropped::{DropCause, DropLog};
 use super::readable::between;
 use super::watch::delivery_group;
-use crate::ident::{Instance, NodeId, NotificationId, RecipientId, RunId, StreamId};
-use crate::job::NotificationKind;
-use crate::job::fields::recipient::{Recipient, recipients};
-use crate::store::{AddressChange, Notification, SettledNotifications, State};
-use crate::time::{Mono, Wall};
 
 /// How long notifications are gathered after a message.
 const GATHERED: Duration = Duration::from_secs(60);
@@ -119,7 +120,8 @@ enum Packing {
     Gathered,
     /// It is a report.
     Report,
-    /// The recipient has a rule with [`each_run`](crate::job::NotificationRule::each_run).
+    /// The recipient has a rule with
+    /// [`each_run`](bellwether_core::job::NotificationRule::each_run).
     EachRun,
 }
 

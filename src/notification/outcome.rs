@@ -1,14 +1,15 @@
 //! Decides from the end of a delivery process whether its message was delivered, or why not.
 
+use bellwether_api::why_not_started;
+use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, ListedRun};
+use bellwether_base::text::shortened;
+use bellwether_core::job::fields::http;
+use bellwether_core::job::fields::notify::addresses;
+use bellwether_core::job::fields::recipient::Recipient;
+
 use super::redirect::Exchange;
 use super::settings::NotificationSettings;
 use super::smtp::SmtpLog;
-use crate::api::why_not_started;
-use crate::exec::order::{EndCause, Exit, ExitStatus, ListedRun};
-use crate::job::fields::http;
-use crate::job::fields::notify::addresses;
-use crate::job::fields::recipient::Recipient;
-use crate::text::shortened;
 
 /// Most bytes of a message or of a response body that an error quotes.
 const QUOTE_MAX_BYTES: usize = 300;
@@ -202,10 +203,11 @@ fn quote(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::exec::order::{StartFailure, StartStage};
+    use bellwether_base::time::Wall;
+
     use super::*;
-    use crate::exec::order::{StartFailure, StartStage};
-    use crate::notification::WebhookFormat;
-    use crate::time::Wall;
+    use crate::WebhookFormat;
 
     const URL: &str = "https://ann:password1@a.example/hook/x?token=12345678";
 

@@ -2,13 +2,15 @@
 
 use serde::Serialize;
 
+use bellwether_api::execution_object;
+use bellwether_api::types::Execution;
+use bellwether_base::text::shortened;
+use bellwether_base::time::Wall;
+use bellwether_core::json::rfc3339;
+
 use super::escaping::TemplateValue;
 use super::facts::{NotificationFacts, text_of};
 use super::message::{MessageLimits, NotificationMessage};
-use crate::api::execution_object;
-use crate::api::types::Execution;
-use crate::text::shortened;
-use crate::time::Wall;
 
 /// A message as a JSON object.
 #[derive(Serialize)]
@@ -34,9 +36,12 @@ struct JobEvent<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     node_name: Option<&'a str>,
     note: String,
+    #[serde(with = "rfc3339")]
     since: Wall,
     failures_in_a_row: u32,
+    #[serde(with = "rfc3339")]
     last_success: Option<Wall>,
+    #[serde(with = "rfc3339")]
     next: Option<Wall>,
     url: String,
     execution: Option<Execution<'a>>,

@@ -5,16 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ident::{Index, JobId, RunId};
-use crate::job::fields::notify::REPORTS_SCHEMA;
-use crate::job::fields::recipient::{own_rules, recipients, rules};
-use crate::job::{NotificationKind, NotificationRule};
-use crate::rng::stable_hash;
-use crate::schedule::RecentRuns;
-use crate::store::{
+use bellwether_base::ident::{Index, JobId, RunId};
+use bellwether_base::rng::stable_hash;
+use bellwether_base::time::Wall;
+use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
+use bellwether_core::job::fields::recipient::{own_rules, recipients, rules};
+use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::schedule::RecentRuns;
+use bellwether_core::store::{
     Execution, FinalState, Fire, Job, Notification, RunPosition, RunState, State, StateChange,
 };
-use crate::time::Wall;
 
 /// Most events that wait for a decision. Further ones are dropped and counted.
 const RUN_EVENTS_MAX: usize = 100_000;
@@ -298,9 +298,10 @@ fn fingerprint(rules: &[NotificationRule]) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::ident::NodeId;
+    use bellwether_core::store::{FireTrigger, Killed, Run};
+
     use super::*;
-    use crate::ident::NodeId;
-    use crate::store::{FireTrigger, Killed, Run};
 
     #[test]
     fn events_beyond_the_limit_are_counted() {

@@ -1,8 +1,9 @@
 //! What the agent is told about notifications.
 
+use bellwether_core::job::NotificationRule;
+use bellwether_core::job::fields::recipient::Recipient;
+
 use super::template::Template;
-use crate::job::NotificationRule;
-use crate::job::fields::recipient::Recipient;
 
 /// The settings of the agent for notifications.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -58,7 +59,7 @@ pub struct WebhookFormat {
     pub url: String,
     /// The body; `None` for the usual JSON.
     pub template: Option<Template>,
-    /// Further headers, as [`header`](crate::job::fields::http::header) returns them.
+    /// Further headers, as [`header`](bellwether_core::job::fields::http::header) returns them.
     pub headers: Vec<String>,
 }
 

@@ -5,10 +5,11 @@
 
 use core::net::IpAddr;
 
+use bellwether_base::text::percent_encoded;
+use bellwether_core::job::fields::http::CurlOption;
+
 use super::mail::NotificationMail;
 use super::settings::MailServer;
-use crate::job::fields::http::CurlOption;
-use crate::text::percent_encoded;
 
 /// The port on which a connection begins with TLS.
 const TLS_PORT: u16 = 465;

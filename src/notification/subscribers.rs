@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::ident::{JobId, RecipientId};
-use crate::job::fields::notify::REPORTS_SCHEMA;
-use crate::job::fields::recipient::{Recipient, own_rules, recipients};
-use crate::job::{NotificationKind, NotificationRule};
-use crate::store::{
+use bellwether_base::ident::{JobId, RecipientId};
+use bellwether_base::text::shortened;
+use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
+use bellwether_core::job::fields::recipient::{Recipient, own_rules, recipients};
+use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::store::{
     AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subscriber, Subscription, subject_node,
 };
-use crate::text::shortened;
 
 /// Longest label of a recipient in the state, in bytes.
 const LABEL_MAX_BYTES: usize = 100;

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_base::text::{escape_control, shortened};
+
 use super::escaping::{BodyType, SLOT, TemplateFlaw, TemplateValue};
-use crate::text::{escape_control, shortened};
 
 /// Longest template, in bytes.
 pub const TEMPLATE_MAX_BYTES: usize = 8 * 1024;

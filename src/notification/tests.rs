@@ -4,23 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::*;
-use crate::api::Quorum;
-use crate::cron::Zone;
-use crate::cron::civil::parse_rfc3339;
-use crate::exec::order::{INPUT_MAX_BYTES, Program};
-use crate::ident::{
+use bellwether_api::Quorum;
+use bellwether_base::exec::order::{INPUT_MAX_BYTES, Program};
+use bellwether_base::ident::{
     Boot, ClusterId, Epoch, Index, Instance, JobId, NodeId, NotificationId, RecipientId, RunId,
     StoreId,
 };
-use crate::job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
-use crate::schedule::{Scheduler, timing};
-use crate::store::{
+use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_core::cron::Zone;
+use bellwether_core::cron::civil::parse_rfc3339;
+use bellwether_core::job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
+use bellwether_core::schedule::{Scheduler, timing};
+use bellwether_core::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, MemberState,
     Notification, NotificationChanges, Operation, Overlap, Reason, Record, Servers, Skip,
     SkipReason, State, StateChange, node_subject,
 };
-use crate::time::{Mono, Now, Wall};
+
+use super::*;
 
 /// A Thursday.
 const NOW: &str = "2026-12-17T12:00:00Z";
@@ -70,7 +71,7 @@ impl World {
                 work: true,
                 tags: Vec::new(),
                 version: "1.0".into(),
-                schema: crate::store::SCHEMA,
+                schema: bellwether_core::store::SCHEMA,
                 refused: None,
                 state: MemberState::Registered,
             }),
@@ -519,7 +520,7 @@ fn a_notice_about_a_deleted_job_is_still_right() {
 fn options(delivery: &Delivery) -> Vec<String> {
     assert_eq!(
         delivery.program,
-        Program::Words(crate::job::fields::http::CURL.map(Into::into).into())
+        Program::Words(bellwether_core::job::fields::http::CURL.map(Into::into).into())
     );
     delivery.input.lines().map(str::to_owned).collect()
 }

@@ -3,14 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bellwether_base::ident::{Index, JobId, RecipientId};
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
+use bellwether_core::job::fields::recipient::recipients;
+use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::schedule::{JobHealth, RecentRuns, Scheduler};
+use bellwether_core::store::{
+    FinalState, Job, Notification, NotifiedAlert, RunState, Silence, State,
+};
+
 use super::subscribers::is_subscribed;
-use crate::ident::{Index, JobId, RecipientId};
-use crate::job::fields::notify::REPORTS_SCHEMA;
-use crate::job::fields::recipient::recipients;
-use crate::job::{NotificationKind, NotificationRule};
-use crate::schedule::{JobHealth, RecentRuns, Scheduler};
-use crate::store::{FinalState, Job, Notification, NotifiedAlert, RunState, Silence, State};
-use crate::time::{Second, Wall};
 
 /// A job that changes more often between failures and successes within [`DAY`] is unstable.
 const CHANGES_MAX: usize = 6;

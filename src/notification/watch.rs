@@ -7,21 +7,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::runs::RunEvents;
-use super::subscribers::subscriptions;
-use super::trouble::examine;
-use crate::codec::Codec;
-use crate::exec::DELIVERY;
-use crate::ident::{Index, JobId, NodeId, RecipientId, RunId};
-use crate::job::fields::recipient::{recipients, rules};
-use crate::job::format::canonical::peek;
-use crate::job::{NotificationKind, NotificationRule};
-use crate::schedule::Scheduler;
-use crate::store::{
+use bellwether_base::codec::Codec;
+use bellwether_base::exec::DELIVERY;
+use bellwether_base::ident::{Index, JobId, NodeId, RecipientId, RunId};
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::job::fields::recipient::{recipients, rules};
+use bellwether_core::job::format::canonical::peek;
+use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::schedule::Scheduler;
+use bellwether_core::store::{
     FinalState, Job, JobCursor, Notification, NotificationChanges, NotifiedAlert, RunState,
     SkipReason, State, StateChange,
 };
-use crate::time::{Second, Wall};
+
+use super::runs::RunEvents;
+use super::subscribers::subscriptions;
+use super::trouble::examine;
 
 /// How many jobs are examined for one record.
 const JOBS_AT_ONCE: usize = 1_000;

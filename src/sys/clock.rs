@@ -10,8 +10,8 @@ use rustix::time::{
     timerfd_settime,
 };
 
-use crate::ident::BootId;
-use crate::time::{Mono, Now, Wall};
+use bellwether_base::ident::BootId;
+use bellwether_base::time::{Mono, Now, Wall};
 
 /// The current time of both clocks.
 pub fn now() -> Now {
@@ -159,7 +159,7 @@ mod tests {
         assert_eq!(timer.read().unwrap(), Alarm::NotYet);
         let moment = now().wall + Duration::from_millis(20);
         timer.arm(Some(moment)).unwrap();
-        assert!(crate::sys::file::wait_readable(timer.as_fd(), Duration::from_secs(10)).unwrap());
+        assert!(crate::file::wait_readable(timer.as_fd(), Duration::from_secs(10)).unwrap());
         assert!(now().wall >= moment);
         assert_eq!(timer.read().unwrap(), Alarm::Fired);
         assert_eq!(timer.read().unwrap(), Alarm::NotYet);
@@ -177,7 +177,7 @@ mod tests {
         ] {
             timer.arm(at).unwrap();
             let wait = if due { Duration::from_secs(10) } else { Duration::ZERO };
-            let readable = crate::sys::file::wait_readable(timer.as_fd(), wait).unwrap();
+            let readable = crate::file::wait_readable(timer.as_fd(), wait).unwrap();
             assert_eq!(readable, due, "{at:?}");
         }
     }

@@ -5,13 +5,15 @@ use std::io::{self, Read};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 
+use bellwether_base::exec::order::ExitStatus;
 use rustix::io::{Errno, FdFlags};
 use rustix::process::{self as calls, DumpableBehavior, PidfdFlags};
+
+use bellwether_base::ident::BootId;
 
 use super::clock::UNKNOWN_BOOT;
 use super::signal::FatalSignal;
 use super::{check, invalid, retry};
-use crate::ident::BootId;
 
 /// The number of a process. It is always positive, so kill(2) never takes it for a process group or
 /// for all processes.
@@ -508,13 +510,22 @@ fn milliseconds(time: libc::timeval) -> u64 {
     seconds.saturating_mul(1_000).saturating_add(micros / 1_000)
 }
 
+impl From<ProcessEnd> for ExitStatus {
+    fn from(end: ProcessEnd) -> Self {
+        match end {
+            ProcessEnd::Code(code) => Self::Code(code),
+            ProcessEnd::Signal(signal) => Self::Signal(signal),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::process::{Command, Stdio};
     use std::time::Duration;
 
     use super::*;
-    use crate::sys::clock;
+    use crate::clock;
 
     #[test]
     fn a_stat_line_is_read_whatever_the_name_of_the_program() {
@@ -577,7 +588,7 @@ mod tests {
         let held = held.unwrap().unwrap();
         drop(child.stdin.take());
         let limit = Duration::from_secs(10);
-        assert!(crate::sys::file::wait_readable(held.as_fd(), limit).unwrap());
+        assert!(crate::file::wait_readable(held.as_fd(), limit).unwrap());
         assert!(!is_alive(child.id(), ticks, boot).unwrap(), "a zombie");
         child.wait().unwrap();
         assert!(!is_alive(child.id(), ticks, boot).unwrap());
@@ -596,7 +607,7 @@ mod tests {
             let alive = held.end();
             drop(child.stdin.take());
             let limit = Duration::from_secs(10);
-            assert!(crate::sys::file::wait_readable(held.as_fd(), limit).unwrap());
+            assert!(crate::file::wait_readable(held.as_fd(), limit).unwrap());
             let zombie = held.end();
             child.wait().unwrap();
             match held.end() {
@@ -614,9 +625,9 @@ mod tests {
         let mut child = Command::new("sleep").arg("600").spawn().unwrap();
         let pid = Pid::new(child.id()).unwrap();
         let fd = PidFd::open(pid).unwrap().unwrap();
-        assert!(!crate::sys::file::wait_readable(fd.as_fd(), Duration::ZERO).unwrap());
+        assert!(!crate::file::wait_readable(fd.as_fd(), Duration::ZERO).unwrap());
         assert!(fd.signal(FatalSignal::Kill).unwrap());
-        assert!(crate::sys::file::wait_readable(fd.as_fd(), Duration::from_secs(10)).unwrap());
+        assert!(crate::file::wait_readable(fd.as_fd(), Duration::from_secs(10)).unwrap());
         child.wait().unwrap();
         assert!(!fd.signal(FatalSignal::Kill).unwrap());
         assert!(PidFd::open(pid).unwrap().is_none());

@@ -6,6 +6,7 @@ use std::fs;
 use std::io::{self, Read};
 
 use super::process::Pid;
+use bellwether_base::codec::newtype;
 
 /// The line of [`ProcessMark`] in /proc/PID/limits.
 const MARK_LINE: &str = "Max file locks";
@@ -20,6 +21,8 @@ const PID_BITS: u32 = 22;
 /// variable, it survives `env -i` and programs that overwrite their environment.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct ProcessMark(pub u64);
+
+newtype!(ProcessMark);
 
 impl ProcessMark {
     /// The mark of the process `pid` that was started with `label`. It is at least 2^62, which a

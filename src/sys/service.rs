@@ -140,7 +140,7 @@ mod tests {
         let path = dir.path().join("notify");
         check_message(&UnixDatagram::bind(&path).unwrap(), path.as_os_str());
 
-        let name = format!("bellwether-test-{:x}", crate::sys::random::u64().unwrap());
+        let name = format!("bellwether-test-{:x}", crate::random::u64().unwrap());
         let address = SocketAddr::from_abstract_name(&name).unwrap();
         let listener = UnixDatagram::bind_addr(&address).unwrap();
         check_message(&listener, OsStr::new(&format!("@{name}")));

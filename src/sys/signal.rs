@@ -224,7 +224,7 @@ fn change_mask(how: libc::c_int, set: &libc::sigset_t) -> io::Result<libc::sigse
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sys::spawn::in_fork;
+    use crate::spawn::in_fork;
 
     #[test]
     fn signals_come_out_typed_and_do_not_end_the_process() {

@@ -543,8 +543,8 @@ fn decode_report(bytes: [u8; REPORT_BYTES]) -> StartError {
 
 /// Runs `body` in a forked copy of this process and returns its exit code: 0 when it returned, 101
 /// when it panicked, minus a signal's number. For tests of what belongs to a whole process.
-#[cfg(test)]
-pub(crate) fn in_fork(body: impl FnOnce()) -> i32 {
+#[cfg(any(test, feature = "testing"))]
+pub fn in_fork(body: impl FnOnce()) -> i32 {
     let pid = fork_running(body);
     let mut status = 0;
     // SAFETY: the kernel writes one number into `status`.
@@ -554,8 +554,9 @@ pub(crate) fn in_fork(body: impl FnOnce()) -> i32 {
 }
 
 /// Runs `body` in a forked copy of this process, which gets SIGKILL when the calling thread ends.
-#[cfg(test)]
-pub(crate) fn fork_running(body: impl FnOnce()) -> Pid {
+#[cfg(any(test, feature = "testing"))]
+#[allow(clippy::unwrap_used, reason = "only tests use it")]
+pub fn fork_running(body: impl FnOnce()) -> Pid {
     // SAFETY: glibc makes its allocator usable in the child; the body uses no other lock that a
     // thread of the parent may have held, and the child leaves by _exit.
     let pid = unsafe { libc::fork() };
@@ -643,7 +644,7 @@ mod tests {
         let script = "id -u; id -g; id -G; grep -cE 'Cap(Prm|Eff|Amb):.0*$' /proc/self/status";
         let paths = ["/bin/sh"];
         let image = Image { user: Some(identity), ..image(&["sh", "-c", script], &paths) };
-        let wanted = match crate::sys::user::uid() {
+        let wanted = match crate::user::uid() {
             0 => Ok("65533\n65532\n65532 65530 65531\n3\n".into()),
             _ => Err(StartError { step: SpawnStep::User, errno: libc::EPERM }),
         };

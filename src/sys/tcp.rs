@@ -216,7 +216,7 @@ mod tests {
         let client = TcpStream::connect((connect, port)).unwrap();
         let (server, peer) = listener.accept().unwrap();
         let owner = owner_of_peer(server.local_addr().unwrap(), peer).unwrap();
-        assert_eq!(owner, SocketOwner::Uid(crate::sys::user::uid()), "{listen} {connect}");
+        assert_eq!(owner, SocketOwner::Uid(crate::user::uid()), "{listen} {connect}");
         (listener, client, server)
     }
 

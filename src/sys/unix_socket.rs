@@ -125,7 +125,7 @@ mod tests {
         let long = temp.path().join("x".repeat(200)).join("y".repeat(200));
         // In a process of its own: the child of another thread may hold a copy of the listener for
         // a moment, and whoever connects is not refused until that is closed, too.
-        let code = crate::sys::spawn::in_fork(|| {
+        let code = crate::spawn::in_fork(|| {
             let dir = Dir::create(&long).unwrap();
             assert_eq!(connect(&dir, "s").unwrap_err().kind(), io::ErrorKind::NotFound);
             let listener = bind(&dir, "s").unwrap();
@@ -146,7 +146,7 @@ mod tests {
     fn a_shared_socket_replaces_only_one_that_nobody_serves() {
         let temp = tempfile::tempdir().unwrap();
         let path = temp.path().join("api.sock");
-        let code = crate::sys::spawn::in_fork(|| {
+        let code = crate::spawn::in_fork(|| {
             let first = bind_shared(&path).unwrap();
             assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, SHARED_MODE);
             assert_eq!(bind_shared(&path).unwrap_err().kind(), io::ErrorKind::AddrInUse);

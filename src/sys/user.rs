@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use super::{check, direct};
+use bellwether_base::codec::fields;
 
 /// After this time, a user or a group is looked up again. A directory service can change without a
 /// trace in any local file.
@@ -46,6 +47,8 @@ pub struct Identity {
     /// The supplementary groups.
     pub groups: Vec<u32>,
 }
+
+fields!(Identity { uid, gid, groups });
 
 impl Identity {
     /// Replaces the rights of a child before its execve(2), for good. The user comes last, because

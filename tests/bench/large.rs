@@ -1,14 +1,12 @@
 //! A large installation: how long it takes to open, and what it takes in memory, beside reading
 //! and checking the same bytes and nothing more.
 
-#[path = "../../src/journal/sim.rs"]
-mod sim;
-
 use super::lateness::{self, Tools};
 use super::numbers::{Sample, Spread};
 use crate::common::{Agent, Client, wait_until};
 use bellwether::ident::{Boot, ClusterId, Epoch, Index, JobId, Lineage, NodeId, RunId, StoreId};
 use bellwether::job::{Catchup, Spec};
+use bellwether::journal::sim::SimStorage;
 use bellwether::journal::{
     self, DirectoryOwner, Hard, HardFile, Journal, JournalSettings, LogPosition, Outputs, RunsLog,
     SEGMENT_BYTES_DEFAULT, SnapshotProgress, Storage, TAILS_MAX_BYTES,
@@ -19,7 +17,6 @@ use bellwether::store::{
     Servers, State,
 };
 use bellwether::time::{Second, Wall};
-use sim::SimStorage;
 use std::fs;
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;

@@ -1,14 +1,11 @@
 //! Every record in the recorded directories is written as it was, and what all of them come to is
 //! the recorded snapshot.
 
-#[path = "../../src/journal/sim.rs"]
-mod sim;
-
 use super::baselines::{Baseline, selected};
+use bellwether::journal::sim::SimStorage;
 use bellwether::journal::{Inspection, JournalItem, RunsLog, owner_in};
 use bellwether::run::runs_log::RunsRecord;
 use bellwether::store::{Entry, State};
-use sim::SimStorage;
 use std::fs;
 
 /// The recorded directory of that name, in memory.

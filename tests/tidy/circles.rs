@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Complaint;
-use crate::source::{Source, paths};
+use crate::source::{Source, crate_root, paths};
 
 /// The files that one file uses, by their place among all.
 type Uses = Vec<BTreeSet<usize>>;
@@ -77,7 +77,7 @@ fn imports<'a>(file: &'a Source, own: &[&'a str]) -> GivenOn<'a> {
 fn absolute<'a>(own: &[&'a str], path: &[&'a str]) -> Vec<&'a str> {
     let up = path.iter().take_while(|part| **part == "super").count();
     match path[0] {
-        "crate" => path[1..].to_vec(),
+        "crate" => [crate_root(own), &path[1..]].concat(),
         "self" => [own, &path[1..]].concat(),
         "super" => [&own[..own.len().saturating_sub(up)], &path[up..]].concat(),
         _ => [own, path].concat(),

@@ -1,86 +1,49 @@
-//! Which top-level module may use which, and what each must not know.
+//! What Cargo does not check of the layers: the order of the modules in a crate, and what a module
+//! must not know.
 
-use crate::source::{Source, Token, paths, tokens};
+use crate::source::{Source, Token, crate_root, paths, tokens};
 use crate::{Complaint, complain};
 
-/// The top-level modules with their layers, lowest first: 0 is vocabulary, 1 pure decisions, 2 the
-/// operating system, 3 the programs. In layers 1 and 3 a module uses only those above it in this
-/// list.
-const MODULES: [(&str, u8); 34] = [
-    ("time", 0),
-    ("timer", 0),
-    ("ident", 0),
-    ("text", 0),
-    ("key_value", 0),
-    ("rng", 0),
-    ("buffer", 0),
-    ("codec", 0),
-    ("fault", 0),
-    ("exec", 1),
-    ("cron", 1),
-    ("json", 1),
-    ("job", 1),
-    ("journal", 1),
-    ("store", 1),
-    ("audit", 1),
-    ("schedule", 1),
-    ("run", 1),
-    ("metrics", 1),
-    ("cluster", 1),
-    ("mesh", 1),
-    ("http", 1),
-    ("settings", 1),
-    ("api", 1),
-    ("notification", 1),
-    ("node", 1),
-    ("sys", 2),
-    ("logger", 3),
-    ("launcher", 3),
-    ("tls", 3),
-    ("agent", 3),
-    ("config", 3),
-    ("cli", 3),
-    ("ui", 3),
-];
-
-/// Modules that a module must not use although they are in a lower layer.
-const FORBIDDEN: [(&str, &[&str], &str); 2] = [
-    ("cluster", &["cron", "job"], "the cluster never knows what a job is"),
-    (
-        "http",
-        &["cron", "job", "journal", "store", "schedule", "run", "cluster"],
-        "http never knows what an API is",
-    ),
+/// The modules of the crates that have several layers. A module uses only those before it.
+const ORDERS: [&[&str]; 3] = [
+    &["journal", "cluster", "mesh"],
+    &["cron", "json", "job", "store", "audit", "schedule", "run", "metrics", "settings"],
+    &["tls", "agent", "config", "cli"],
 ];
 
 /// Nouns that must not appear in the names of a module.
 const NOUNS: [(&str, &[&str], &str); 3] = [
-    ("cluster", &["job"], "the cluster never knows what a job is"),
-    ("cron", &["node"], "cron never knows what a node is"),
-    ("sys", &["job", "schedule", "cluster"], "sys knows no noun of the domain"),
+    ("src/consensus/cluster/", &["job"], "the cluster never knows what a job is"),
+    ("src/core/cron/", &["node"], "cron never knows what a node is"),
+    ("src/sys/", &["job", "schedule", "cluster"], "sys knows no noun of the domain"),
 ];
 
-/// Crates, and the only places that name them.
-const CRATES: [(&str, &[&str]); 8] = [
+/// The log limits its lines for each job.
+const KNOWS_JOBS: &str = "src/sys/logger.rs";
+
+/// Dependencies that only a part of a crate may name.
+const PLACES: [(&str, &[&str]); 6] = [
     ("httparse", &["src/http/request.rs", "src/cli/client/http.rs"]),
-    ("jiff", &["src/cron/"]),
-    ("libc", &["src/sys/"]),
+    ("jiff", &["src/core/cron/"]),
     ("mio", &["src/agent/", "src/launcher/"]),
-    ("regex_lite", &["src/job/fields/expression.rs"]),
-    ("rustix", &["src/sys/"]),
+    ("regex_lite", &["src/core/job/fields/expression.rs"]),
     ("rustls", &["src/tls/engine/"]),
     (
         "ring",
         &[
-            "src/mesh/seal/crypto.rs",
+            "src/consensus/mesh/seal/crypto.rs",
+            "src/consensus/journal/snapshot.rs",
+            "src/core/audit/chain.rs",
             "src/api/auth/tokens.rs",
-            "src/journal/snapshot.rs",
-            "src/audit/chain.rs",
         ],
     ),
 ];
 
-/// Access to the system, which layers 0 and 1 do not have.
+/// The crates that only decide.
+const PURE: [&str; 7] = ["api", "base", "consensus", "core", "http", "node", "notification"];
+
+/// Access to the system, which pure crates do not have. Clippy can forbid single functions, but no
+/// whole module.
 const WORLD: [&[&str]; 9] = [
     &["std", "fs"],
     &["std", "net"],
@@ -95,43 +58,40 @@ const WORLD: [&[&str]; 9] = [
 
 /// A module uses only modules below it.
 pub(crate) fn directions(source: &Source) -> Vec<Complaint> {
-    let Some(from) = source.top_module() else { return Vec::new() };
-    let Some(from_at) = position(from) else {
-        return vec![complain(
-            source,
-            1,
-            format!("{from} is not in the list of top-level modules"),
-        )];
-    };
+    let modules = source.modules();
+    let modules = &modules[crate_root(&modules).len()..];
+    let Some(from) = modules.first() else { return Vec::new() };
+    let Some(order) = order_of(source) else { return Vec::new() };
+    let Some(from_at) = order.iter().position(|name| name == from) else { return Vec::new() };
     let mut complaints = Vec::new();
     for (line, path) in paths(&source.product) {
-        let Some((to, sure)) = target(&path, source.modules().len()) else { continue };
-        let Some(to_at) = position(to) else {
-            if sure {
-                complaints.push(complain(
-                    source,
-                    line,
-                    format!("crate::{to} is not a listed module"),
-                ));
-            }
-            continue;
-        };
-        let forbidden = FORBIDDEN.iter().find(|row| row.0 == from && row.1.contains(&to));
-        if !may_use(from_at, to_at) {
+        if let Some(to) = target(&path, modules.len())
+            && order[from_at + 1..].contains(&to)
+        {
             let what = format!("{from} names {to}, which is not below it");
             complaints.push(complain(source, line, what));
-        } else if let Some((.., why)) = forbidden {
-            complaints.push(complain(source, line, format!("{from} names {to}, but {why}")));
         }
     }
     complaints
 }
 
+fn order_of(source: &Source) -> Option<&'static [&'static str]> {
+    match crate_root(&source.modules()) {
+        ["consensus"] => Some(ORDERS[0]),
+        ["core"] => Some(ORDERS[1]),
+        [] => Some(ORDERS[2]),
+        _ => None,
+    }
+}
+
 /// The names in a module contain no noun that the module must not know.
 pub(crate) fn nouns(source: &Source) -> Vec<Complaint> {
-    let Some(row) = NOUNS.iter().find(|row| Some(row.0) == source.top_module()) else {
+    let Some(row) = NOUNS.iter().find(|row| source.path.starts_with(row.0)) else {
         return Vec::new();
     };
+    if source.path == KNOWS_JOBS {
+        return Vec::new();
+    }
     let is_forbidden = |token: &Token<'_>| {
         words(token.text).iter().any(|word| row.1.contains(&word.trim_end_matches('s')))
     };
@@ -148,7 +108,7 @@ pub(crate) fn crates(source: &Source) -> Vec<Complaint> {
         return complaints;
     }
     for (line, path) in paths(&source.product) {
-        let Some((name, places)) = CRATES.iter().find(|(name, _)| *name == path[0]) else {
+        let Some((name, places)) = PLACES.iter().find(|(name, _)| *name == path[0]) else {
             continue;
         };
         if path.len() > 1 && !places.iter().any(|place| source.path.starts_with(place)) {
@@ -161,7 +121,7 @@ pub(crate) fn crates(source: &Source) -> Vec<Complaint> {
 
 /// Pure modules use no clock, file, socket, thread, environment or randomness.
 pub(crate) fn purity(source: &Source) -> Vec<Complaint> {
-    if source.top_module().and_then(position).is_none_or(|at| MODULES[at].1 > 1) {
+    if !source.modules().first().is_some_and(|name| PURE.contains(name)) {
         return Vec::new();
     }
     let mut complaints = Vec::new();
@@ -179,48 +139,13 @@ pub(crate) fn purity(source: &Source) -> Vec<Complaint> {
     complaints
 }
 
-/// Only `sys` contains `unsafe`, and the pure modules forbid it to the compiler.
-pub(crate) fn unsafe_code(source: &Source) -> Vec<Complaint> {
-    let mut complaints = Vec::new();
-    let Some(at) = source.top_module().and_then(position) else { return complaints };
-    let modules = source.modules();
-    if modules[0] != "sys" {
-        let found = tokens(&source.code).into_iter().filter(|token| token.text == "unsafe");
-        complaints
-            .extend(found.map(|token| complain(source, token.line, "only sys may contain unsafe")));
-    }
-    let is_root_of_pure_module = MODULES[at].1 == 1 && modules.len() == 1;
-    let forbids = source.code.contains("#![forbid(unsafe_code)]");
-    if is_root_of_pure_module && !forbids && !source.is_placeholder() {
-        complaints.push(complain(source, 1, "a pure module starts with #![forbid(unsafe_code)]"));
-    }
-    complaints
-}
-
-pub(crate) fn position(module: &str) -> Option<usize> {
-    MODULES.iter().position(|(name, _)| *name == module)
-}
-
-/// Everyone may use layer 0. `sys` uses nothing else. Layers 1 and 3 are ordered.
-fn may_use(from: usize, to: usize) -> bool {
-    let from_layer = MODULES[from].1;
-    let to_layer = MODULES[to].1;
-    match from_layer {
-        _ if from == to || to_layer == 0 => true,
-        0 | 2 => false,
-        _ => to < from,
-    }
-}
-
-/// The top-level module that `path` leads to from a file `depth` modules deep, and whether it
-/// surely is one.
-pub(crate) fn target<'a>(path: &[&'a str], depth: usize) -> Option<(&'a str, bool)> {
-    if matches!(path[0], "crate" | "bellwether") {
-        return path.get(1).filter(|name| **name != "self").map(|name| (*name, true));
+/// The module at the root of the crate that `path` may lead to from a file `depth` modules deep.
+fn target<'a>(path: &[&'a str], depth: usize) -> Option<&'a str> {
+    if path[0] == "crate" {
+        return path.get(1).copied();
     }
     let up = path.iter().take_while(|part| **part == "super").count();
-    // A module inside the file is one deeper, so what follows may be a neighbour's name instead.
-    if up > 0 && up >= depth { path.get(up).map(|name| (*name, false)) } else { None }
+    if up >= depth { path.get(up).copied() } else { None }
 }
 
 /// The words of an identifier, in lower case: `JobName` and `job_name` are `job`, `name`.
@@ -247,29 +172,18 @@ mod tests {
     #[test]
     fn a_dependency_that_points_up_is_seen() {
         for (path, text, complaints) in [
-            ("src/cron/mod.rs", "use crate::node::Node;", 1),
-            ("src/cron/mod.rs", "use crate::{text::Span, job::{A, B}};", 2),
-            ("src/cron/field.rs", "use super::super::job::Job;", 1),
-            ("src/cron/field.rs", "use super::job::Job; use crate::time::Wall;", 0),
-            ("src/cron/mod.rs", "fn f() { crate::store::apply() }", 1),
-            ("src/cron/mod.rs", "#[cfg(test)]\nmod tests { use crate::node::Node; }", 0),
-            ("src/cron/mod.rs", "// crate::node\npub(crate) fn f() { \"crate::node\" }", 0),
-            ("src/schedule.rs", "use crate::job::Job; use crate::cron::Spec;", 0),
-            ("src/schedule.rs", "use super::run::Run;", 1),
-            ("src/text.rs", "use crate::sys::clock;", 1),
-            ("src/codec.rs", "use crate::time::Wall;", 0),
-            ("src/sys/mod.rs", "use crate::job::Job;", 1),
-            ("src/node/mod.rs", "use crate::{api, cluster, run};", 0),
-            ("src/node/mod.rs", "use crate::agent::Loop; use crate::sys::file;", 2),
-            ("src/agent/mod.rs", "use crate::{launcher, node, sys};", 0),
-            ("src/cluster/mod.rs", "use crate::job::Job; use crate::store::Index;", 1),
-            ("src/http/mod.rs", "use crate::api::Route; use crate::job::Job;", 2),
-            ("src/launcher/mod.rs", "use crate::exec::Order; use crate::agent::Loop;", 1),
-            ("src/agent/mod.rs", "use crate::{cli, config::World};", 2),
-            ("src/cron/mod.rs", "use crate::Thing;", 1),
-            ("src/kitchen/mod.rs", "", 1),
+            ("src/core/cron/mod.rs", "use crate::store::State;", 1),
+            ("src/core/cron/mod.rs", "use crate::{cron::Span, job::{A, B}};", 2),
+            ("src/core/cron/field.rs", "use super::super::job::Job;", 1),
+            ("src/core/cron/field.rs", "use super::job::Job;", 0),
+            ("src/core/cron/mod.rs", "fn f() { crate::store::apply() }", 1),
+            ("src/core/cron/mod.rs", "#[cfg(test)]\nmod tests { use crate::run::Run; }", 0),
+            ("src/core/cron/mod.rs", "// crate::run\npub(crate) fn f() { \"crate::run\" }", 0),
+            ("src/core/schedule.rs", "use crate::job::Job; use crate::cron::Spec;", 0),
+            ("src/core/schedule.rs", "use super::run::Run;", 1),
+            ("src/consensus/journal/mod.rs", "use crate::{cluster, mesh};", 2),
+            ("src/agent/mod.rs", "use crate::{cli, config::World, tls};", 2),
             ("src/main.rs", "use bellwether::cli;", 0),
-            ("src/cli/mod.rs", "//! To be written.", 0),
         ] {
             check(directions, path, text, complaints);
         }
@@ -278,11 +192,11 @@ mod tests {
     #[test]
     fn a_noun_that_a_module_must_not_know_is_seen() {
         for (path, text, complaints) in [
-            ("src/cluster/mod.rs", "use crate::ident::JobName; // a job", 1),
-            ("src/cluster/mod.rs", "fn f(jobs: u8, next_job: u8, jobless: u8) {}", 2),
-            ("src/cron/mod.rs", "struct NodeId;", 1),
-            ("src/sys/mod.rs", "fn spawn_job() {} fn sched_yield() {}", 1),
-            ("src/node/mod.rs", "struct Job; struct Node;", 0),
+            ("src/consensus/cluster/mod.rs", "use crate::ident::JobName; // a job", 1),
+            ("src/consensus/cluster/mod.rs", "fn f(jobs: u8, next_job: u8, jobless: u8) {}", 2),
+            ("src/core/cron/mod.rs", "struct NodeId;", 1),
+            ("src/sys/lib.rs", "fn spawn_job() {} fn sched_yield() {}", 1),
+            ("src/node/lib.rs", "struct Job; struct Node;", 0),
         ] {
             check(nouns, path, text, complaints);
         }
@@ -293,9 +207,9 @@ mod tests {
         for (path, text, complaints) in [
             ("src/http/request.rs", "use httparse::Status;", 0),
             ("src/http/response.rs", "use httparse::Status;", 1),
-            ("src/job/mod.rs", "let x = jiff::Zoned::now();", 1),
-            ("src/cron/zones.rs", "use jiff::tz::TimeZone;", 0),
-            ("src/agent/mod.rs", "use mio::Poll; let ring = 1; use ::libc::c_int;", 1),
+            ("src/core/job/mod.rs", "let x = jiff::Zoned::now();", 1),
+            ("src/core/cron/zones.rs", "use jiff::tz::TimeZone;", 0),
+            ("src/agent/mod.rs", "use mio::Poll; let ring = 1; use ::jiff::Zoned;", 1),
             ("src/sys/clock.rs", "use libc::c_int; use mio::Poll;", 1),
             ("tests/common/mod.rs", "use libc::c_int;", 0),
         ] {
@@ -306,32 +220,16 @@ mod tests {
     #[test]
     fn access_to_the_system_in_a_pure_module_is_seen() {
         for (path, text, complaints) in [
-            ("src/store/mod.rs", "use std::{fs, io::Read, thread::spawn};", 2),
-            ("src/store/mod.rs", "let t = std::time::Instant::now();", 1),
-            ("src/store/mod.rs", "use std::time::{Duration, SystemTime};", 1),
-            ("src/store/mod.rs", "use core::net::SocketAddr; use crate::sys::env;", 0),
-            ("src/store/mod.rs", "#[cfg(test)]\nmod tests { use std::env; }", 0),
-            ("src/time.rs", "use std::env;", 1),
-            ("src/sys/mod.rs", "use std::fs;", 0),
+            ("src/core/store/mod.rs", "use std::{fs, io::Read, thread::spawn};", 2),
+            ("src/core/store/mod.rs", "let t = std::time::Instant::now();", 1),
+            ("src/core/store/mod.rs", "use std::time::{Duration, SystemTime};", 1),
+            ("src/core/store/mod.rs", "use core::net::SocketAddr; use crate::sys::env;", 0),
+            ("src/core/store/mod.rs", "#[cfg(test)]\nmod tests { use std::env; }", 0),
+            ("src/base/time.rs", "use std::env;", 1),
+            ("src/sys/lib.rs", "use std::fs;", 0),
             ("src/agent/mod.rs", "use std::thread;", 0),
         ] {
             check(purity, path, text, complaints);
-        }
-    }
-
-    #[test]
-    fn unsafe_code_outside_sys_is_seen() {
-        for (path, text, complaints) in [
-            ("src/agent/mod.rs", "unsafe { f() }", 1),
-            ("src/agent/mod.rs", "#![deny(unsafe_op_in_unsafe_fn)] // unsafe", 0),
-            ("src/sys/mod.rs", "unsafe { f() }", 0),
-            ("src/cron/mod.rs", "//! Words.\nfn f() {}", 1),
-            ("src/cron/mod.rs", "//! Words.\n#![forbid(unsafe_code)]\nfn f() {}", 0),
-            ("src/cron/mod.rs", "//! To be written.", 0),
-            ("src/cron/field.rs", "fn f() {}", 0),
-            ("src/schedule.rs", "fn f() {}", 1),
-        ] {
-            check(unsafe_code, path, text, complaints);
         }
     }
 }

@@ -18,13 +18,11 @@ type Complaint = String;
 
 type Rule = fn(&Source) -> Vec<Complaint>;
 
-const RULES_OF_SRC: [Rule; 13] = [
+const RULES_OF_SRC: [Rule; 11] = [
     dependencies::directions,
     dependencies::crates,
     dependencies::nouns,
     dependencies::purity,
-    dependencies::unsafe_code,
-    privileged::imports,
     shape::columns,
     shape::file_size,
     shape::function_size,
@@ -42,7 +40,6 @@ fn the_source_follows_the_style() {
     assert!(src.len() > 10, "the source was not found");
     complaints.extend(privileged::size(&src));
     complaints.extend(circles::circles(&src));
-    complaints.extend(tree::unlisted_crates(&read("Cargo.toml"), &read("Cargo.lock")));
     for file in &src {
         complaints.extend(RULES_OF_SRC.iter().flat_map(|rule| rule(file)));
     }

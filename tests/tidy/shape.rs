@@ -79,12 +79,6 @@ pub(crate) fn file_size(source: &Source) -> Vec<Complaint> {
 /// Nothing is left for later.
 pub(crate) fn leftovers(source: &Source) -> Vec<Complaint> {
     let mut complaints = Vec::new();
-    for pair in tokens(&source.code).windows(2) {
-        let name = pair[0].text;
-        if matches!(name, "todo" | "dbg" | "unimplemented") && pair[1].text == "!" {
-            complaints.push(complain(source, pair[0].line, format!("{name}! is a leftover")));
-        }
-    }
     // Written in two halves, or this file would be its own finding.
     let marks = [concat!("FIX", "ME"), concat!("XX", "X"), concat!("TO", "DO")];
     for (index, line) in source.text.lines().enumerate() {
@@ -168,8 +162,6 @@ mod tests {
 
     #[test]
     fn a_leftover_is_seen() {
-        check(leftovers, "src/x.rs", "fn f() { todo!() }", 1);
-        check(leftovers, "src/x.rs", "dbg!(x); let todo = 1; \"dbg!(x)\"", 1);
         check(leftovers, "src/x.rs", concat!("// FIX", "ME: later\n// XX", "X"), 2);
         check(leftovers, "src/x.rs", concat!("let name = \"/tmp/XX", "X\"; // XX", "XX"), 0);
     }

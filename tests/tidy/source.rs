@@ -1,6 +1,18 @@
 //! A Rust file as the rules see it: its text, its code without comments and literals, and its code
 //! without tests. Not a parser: it knows as much of the language as the rules need.
 
+/// The directories below `src` that are crates of their own.
+pub(crate) const CRATES: [&str; 9] =
+    ["api", "base", "consensus", "core", "http", "launcher", "node", "notification", "sys"];
+
+/// The part of [`Source::modules`] that leads to the root of the crate.
+pub(crate) fn crate_root<'a, 'b>(modules: &'b [&'a str]) -> &'b [&'a str] {
+    match modules.first() {
+        Some(first) if CRATES.contains(first) => &modules[..1],
+        Some(_) | None => &[],
+    }
+}
+
 /// One file.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
@@ -43,22 +55,13 @@ impl Source {
         self
     }
 
-    /// The modules of this file, from the root of the package: `["cron", "field"]`; none for
-    /// `lib.rs`, `main.rs` and whatever is not under `src/`.
+    /// The directories and the name of this file below `src`: `["core", "cron", "field"]`; none
+    /// for `src/lib.rs`, `src/main.rs` and whatever is not under `src/`.
     pub(crate) fn modules(&self) -> Vec<&str> {
         let Some(path) = self.path.strip_prefix("src/") else { return Vec::new() };
-        let path = path.trim_end_matches(".rs").trim_end_matches("/mod");
-        if matches!(path, "lib" | "main") { Vec::new() } else { path.split('/').collect() }
-    }
-
-    /// The top-level module of this file.
-    pub(crate) fn top_module(&self) -> Option<&str> {
-        self.modules().first().copied()
-    }
-
-    /// Whether there is nothing but comments yet.
-    pub(crate) fn is_placeholder(&self) -> bool {
-        self.code.trim().is_empty()
+        let mut parts: Vec<&str> = path.trim_end_matches(".rs").split('/').collect();
+        parts.pop_if(|last| matches!(*last, "mod" | "lib" | "main"));
+        parts
     }
 
     /// How many lines are not tests.
@@ -208,7 +211,9 @@ fn blank_tests(code: &str) -> String {
     }
     let mut rest = code;
     let mut product = String::with_capacity(code.len());
-    while let Some(start) = rest.find("#[cfg(test)]") {
+    // The second one is `cfg(any(test, feature = "testing"))`.
+    let attributes = ["#[cfg(test)]", "#[cfg(any(test,"];
+    while let Some(start) = attributes.iter().filter_map(|text| rest.find(text)).min() {
         product.push_str(&rest[..start]);
         let length = item_length(&rest[start..]);
         product.push_str(&blank(&rest[start..start + length]));
@@ -383,11 +388,11 @@ mod tests {
     }
 
     #[test]
-    fn a_file_knows_its_top_module() {
+    fn a_file_knows_its_modules() {
         for (path, modules) in [
             ("src/lib.rs", vec![]),
             ("src/main.rs", vec![]),
-            ("src/schedule.rs", vec!["schedule"]),
+            ("src/api/lib.rs", vec!["api"]),
             ("src/cron/mod.rs", vec!["cron"]),
             ("src/cron/field.rs", vec!["cron", "field"]),
             ("tests/tidy.rs", vec![]),

@@ -1,29 +1,33 @@
 //! Rules about the package as a whole: its dead files and its dependencies.
 
-use crate::source::{Source, tokens};
+use crate::source::{CRATES, Source, tokens};
 use crate::{Complaint, complain};
 use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
 
-/// The crates that `Cargo.lock` may resolve for the program. CONTRIBUTING.md argues each direct
-/// dependency; the others come with them, some only for features or targets that are not built.
-pub(crate) const ALLOWED_CRATES: &str = "\
+/// The crates that the program may be built from. CONTRIBUTING.md argues each direct dependency;
+/// the others come with them.
+const ALLOWED_CRATES: &str = "\
     bitflags cc cfg-if crc32fast crossbeam-channel crossbeam-utils errno fastrand \
     find-msvc-tools getopts getrandom httparse itoa jiff jiff-core jiff-static libc \
     linux-raw-sys log memchr mio once_cell portable-atomic portable-atomic-util proc-macro2 \
     quote regex-lite ring rustix rustls rustls-pki-types rustls-webpki serde serde_core \
     serde_derive serde_json shlex subtle syn tempfile unicode-ident untrusted zeroize zmij";
 
-/// Beginnings of crates that are only compiled for other systems.
-const OTHER_SYSTEMS: [&str; 3] = ["windows", "wasi", "wit-bindgen"];
-
-/// The files that are compiled, found by their `mod` lines from `src/lib.rs` and `src/main.rs`;
+/// The files that are compiled, found by their `mod` lines from the root of each crate;
 /// those behind `#[cfg(test)]` are marked as tests. With complaints about the others.
 pub(crate) fn reachable(files: Vec<Source>) -> (Vec<Source>, Vec<Complaint>) {
     let mut files: BTreeMap<String, Source> =
         files.into_iter().map(|file| (file.path.clone(), file)).collect();
     let mut found = Vec::new();
     let mut complaints = Vec::new();
-    let mut waiting = vec![("src/lib.rs".to_owned(), false), ("src/main.rs".to_owned(), false)];
+    let mut waiting = Vec::new();
+    for root in ["src/lib.rs", "src/main.rs", "src/bin/bellwether-launcher.rs"] {
+        waiting.push((root.to_owned(), false));
+    }
+    for name in CRATES {
+        waiting.push((format!("src/{name}/lib.rs"), false));
+    }
     while let Some((path, for_tests)) = waiting.pop() {
         let Some(mut file) = files.remove(&path) else { continue };
         if for_tests {
@@ -45,53 +49,24 @@ pub(crate) fn reachable(files: Vec<Source>) -> (Vec<Source>, Vec<Complaint>) {
     (found, complaints)
 }
 
-/// The program is made of known crates. `manifest` is Cargo.toml, `lock` Cargo.lock.
-pub(crate) fn unlisted_crates(manifest: &str, lock: &str) -> Vec<Complaint> {
-    let is_allowed = |name: &str| ALLOWED_CRATES.split(' ').any(|allowed| allowed == name);
-    let unlisted = normal_crates(manifest, lock).into_iter().filter(|name| !is_allowed(name));
-    unlisted.map(|name| format!("Cargo.lock: the crate {name} is not in ALLOWED_CRATES")).collect()
+#[test]
+fn the_program_is_built_from_known_crates() {
+    let crates = crates_of("bellwether");
+    assert!(crates.contains("mio"), "{crates:?}");
+    for name in crates {
+        let is_listed = ALLOWED_CRATES.split(' ').any(|allowed| allowed == name);
+        assert!(is_listed || name.starts_with("bellwether"), "{name} is not in ALLOWED_CRATES");
+    }
 }
 
-fn normal_crates(manifest: &str, lock: &str) -> BTreeSet<String> {
-    let graph = lock_graph(lock);
-    let mut found = BTreeSet::new();
-    let mut waiting = direct_dependencies(manifest);
-    while let Some(name) = waiting.pop() {
-        let other_system = OTHER_SYSTEMS.iter().any(|system| name.starts_with(system));
-        if !other_system && found.insert(name.clone()) {
-            waiting.extend(graph.get(&name).cloned().unwrap_or_default());
-        }
-    }
-    found
-}
-
-/// The keys of `[dependencies]` and `[build-dependencies]`.
-fn direct_dependencies(manifest: &str) -> Vec<String> {
-    let mut names = Vec::new();
-    let mut inside = false;
-    for line in manifest.lines() {
-        if line.starts_with('[') {
-            inside = matches!(line.trim(), "[dependencies]" | "[build-dependencies]");
-        } else if let Some((name, _)) = line.split_once('=').filter(|_| inside) {
-            names.push(name.trim().to_owned());
-        }
-    }
-    names
-}
-
-/// Which crate needs which. Two versions of one crate count as one.
-fn lock_graph(lock: &str) -> BTreeMap<String, Vec<String>> {
-    let mut graph = BTreeMap::<String, Vec<String>>::new();
-    let mut package = String::new();
-    for line in lock.lines() {
-        if let Some(name) = line.strip_prefix("name = ") {
-            package = name.trim_matches('"').to_owned();
-        } else if let Some(needed) = line.strip_prefix(" \"") {
-            let name = needed.split(['"', ' ']).next().unwrap_or_default();
-            graph.entry(package.clone()).or_default().push(name.to_owned());
-        }
-    }
-    graph
+/// The names of `package` and of all that Cargo builds for it.
+pub(crate) fn crates_of(package: &str) -> BTreeSet<String> {
+    let mut tree = Command::new(env!("CARGO"));
+    tree.args(["tree", "--frozen", "--edges=normal,build", "--prefix=none", "--package", package]);
+    let output = tree.current_dir(crate::root()).output().expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let lines = String::from_utf8_lossy(&output.stdout);
+    lines.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
 }
 
 /// The names in `mod name;`.
@@ -137,16 +112,5 @@ mod tests {
         let names: Vec<_> = tests.iter().map(|file| file.path.as_str()).collect();
         assert_eq!(found.len(), 6);
         assert_eq!(names, ["src/cron/mod.rs", "src/cron/testing.rs"]);
-    }
-
-    #[test]
-    fn an_unlisted_crate_is_seen() {
-        let manifest = "[dependencies]\nmio = \"1\"\n[dev-dependencies]\nz = \"1\"\n";
-        for (needed, complaints) in [("libc 0.2", 0), ("windows-sys", 0), ("lib", 1), ("tokio", 1)]
-        {
-            let lock =
-                format!("[[package]]\nname = \"mio\"\ndependencies = [\n \"{needed}\",\n]\n");
-            assert_eq!(unlisted_crates(manifest, &lock).len(), complaints, "{needed}");
-        }
     }
 }

@@ -14,14 +14,15 @@ use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 use log::warn;
 use mio::Waker;
 
+use bellwether_base::ident::StoreId;
+use bellwether_base::time::Mono;
+use bellwether_consensus::journal::{Storage, StorageError};
+use bellwether_core::audit::{Archive, ArchiveStatus, AuditNews, AuditTask};
+use bellwether_core::store::AuditCounts;
+use bellwether_sys::clock;
+use bellwether_sys::file::{Access, Dir};
+
 use super::storage::FileStorage;
-use crate::audit::{Archive, ArchiveStatus, AuditNews, AuditTask};
-use crate::ident::StoreId;
-use crate::journal::{Storage, StorageError};
-use crate::store::AuditCounts;
-use crate::sys::clock;
-use crate::sys::file::{Access, Dir};
-use crate::time::Mono;
 
 /// The directory of the audit log in a data directory.
 pub(crate) const AUDIT: &str = "audit";

@@ -11,21 +11,22 @@ use std::path::Path;
 
 use log::warn;
 
-use super::space;
-use super::storage::FileStorage;
-use crate::cluster::Promise;
-use crate::ident::{Boot, ClusterId, NodeId, StoreId};
-use crate::journal::{
+use bellwether_base::ident::{Boot, ClusterId, NodeId, StoreId};
+use bellwether_consensus::cluster::Promise;
+use bellwether_consensus::journal::{
     Blocks, DirectoryOwner, Hard, HardFile, Journal, JournalSettings, OpenError, RunsLog,
     SEGMENT_BYTES_DEFAULT, Storage, StorageError, TAILS_MAX_BYTES, WriteError,
 };
-use crate::mesh::Beginning;
-use crate::mesh::genesis::Genesis;
-use crate::node::{DirectoryIdentity, RecoveredData};
-use crate::run::runs_log::RunsRecord;
-use crate::store::Replay;
-use crate::sys::file::{self, Access, Dir};
-use crate::sys::{clock, random, service};
+use bellwether_consensus::mesh::Beginning;
+use bellwether_consensus::mesh::genesis::Genesis;
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::store::Replay;
+use bellwether_node::{DirectoryIdentity, RecoveredData};
+use bellwether_sys::file::{self, Access, Dir};
+use bellwether_sys::{clock, random, service};
+
+use super::space;
+use super::storage::FileStorage;
 
 pub(in crate::agent) use init::Birth;
 pub(crate) use init::{AGREED, GENESIS};
@@ -348,11 +349,12 @@ fn next_boot(last: Boot) -> Boot {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::time::Wall;
+    use bellwether_consensus::cluster::Voters;
+
     use super::*;
     use crate::cli;
-    use crate::cluster::Voters;
     use crate::config::World;
-    use crate::time::Wall;
 
     #[test]
     fn a_newcomer_on_real_files_founds_a_cluster_and_stays_the_same_node() {

@@ -3,12 +3,13 @@
 //! Promises come first, then the journal, then the runs log, with one write and one fdatasync for
 //! each. A full disk may interrupt this; the next attempt continues where the last one stopped.
 
+use bellwether_base::ident::{Index, Ticket};
+use bellwether_consensus::journal::{Blocks, RawRecord, Storage, WriteError, in_groups};
+use bellwether_core::run::runs_log;
+use bellwether_node::{Batch, Durable};
+
 use super::datadir::Files;
 use super::space::Room;
-use crate::ident::{Index, Ticket};
-use crate::journal::{Blocks, RawRecord, Storage, WriteError, in_groups};
-use crate::node::{Batch, Durable};
-use crate::run::runs_log;
 
 /// A group that is being written.
 #[derive(Debug)]
@@ -154,11 +155,12 @@ pub(super) fn raw_runs(encoded: &[(u8, Vec<u8>)]) -> Vec<RawRecord<&[u8]>> {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::ident::{Epoch, NodeId};
+    use bellwether_consensus::cluster::Promise;
+    use bellwether_core::run::runs_log::RunsRecord;
+
     use super::*;
     use crate::agent::disk::datadir;
-    use crate::cluster::Promise;
-    use crate::ident::{Epoch, NodeId};
-    use crate::run::runs_log::RunsRecord;
 
     /// A full disk may interrupt a group after any of its records.
     #[test]

@@ -26,12 +26,12 @@ use crossbeam_channel::{Receiver, Sender, TryRecvError, bounded, unbounded};
 use log::warn;
 use mio::Waker;
 
-use crate::ident::Index;
-use crate::journal::{Outputs, SnapshotProgress, WriteError};
-use crate::node::{Batch, DiskSpace, Input, SnapshotNews, SnapshotWork};
-use crate::run::runs_log::RunsRecord;
-use crate::sys::{clock, process};
-use crate::time::Mono;
+use bellwether_base::ident::Index;
+use bellwether_base::time::Mono;
+use bellwether_consensus::journal::{Outputs, SnapshotProgress, WriteError};
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_node::{Batch, DiskSpace, Input, SnapshotNews, SnapshotWork};
+use bellwether_sys::{clock, process};
 use datadir::Files;
 use group_commit::{WriteGroup, raw_runs};
 use read::{Read, SnapshotParts};
@@ -474,12 +474,13 @@ fn next_group(pulled: &mut VecDeque<DiskTask>) -> Vec<Batch> {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::ident::{Epoch, Ticket};
+    use bellwether_consensus::journal::RawRecord;
+    use bellwether_core::audit::{Archive, Retention};
+
     use super::audit::AuditWriter;
     use super::datadir::Birth;
     use super::{datadir, *};
-    use crate::audit::{Archive, Retention};
-    use crate::ident::{Epoch, Ticket};
-    use crate::journal::RawRecord;
 
     #[test]
     fn tasks_are_done_in_order_and_all_of_them_before_the_end() {

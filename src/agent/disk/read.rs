@@ -4,16 +4,17 @@
 
 use log::warn;
 
+use bellwether_base::exec::order::OrphanEnd;
+use bellwether_base::exec::output::{OutputPart, OutputQuestion};
+use bellwether_base::ident::{Index, NodeId, RunId, StreamId};
+use bellwether_consensus::cluster::APPEND_MAX_BYTES;
+use bellwether_consensus::journal::{Journal, OpenError, RawRecord, SnapshotReader};
+use bellwether_core::store::output_in;
+use bellwether_launcher as launcher;
+use bellwether_node::{CHUNK_BYTES, PART_BYTES, SnapshotPart};
+use bellwether_sys::process::ProcessEnd;
+
 use super::storage::FileStorage;
-use crate::cluster::APPEND_MAX_BYTES;
-use crate::exec::order::OrphanEnd;
-use crate::exec::output::{OutputPart, OutputQuestion};
-use crate::ident::{Index, NodeId, RunId, StreamId};
-use crate::journal::{Journal, OpenError, RawRecord, SnapshotReader};
-use crate::launcher;
-use crate::node::{CHUNK_BYTES, PART_BYTES, SnapshotPart};
-use crate::store::output_in;
-use crate::sys::process::ProcessEnd;
 
 /// A request to read durable data.
 #[derive(Clone, PartialEq, Eq, Debug)]

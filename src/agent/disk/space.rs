@@ -6,8 +6,8 @@
 
 use log::warn;
 
-use crate::journal::{Blocks, StorageError};
-use crate::node::DiskSpace;
+use bellwether_consensus::journal::{Blocks, StorageError};
+use bellwether_node::DiskSpace;
 
 /// The file's name in the data directory.
 const BALLAST: &str = "ballast";

@@ -6,9 +6,9 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use crate::journal::storage::{Blocks, Storage, StorageError, Stored};
-use crate::rng::Rng;
-use crate::sys::file::{Access, Dir, allocate, is_open_once};
+use bellwether_base::rng::Rng;
+use bellwether_consensus::journal::storage::{Blocks, Storage, StorageError, Stored};
+use bellwether_sys::file::{Access, Dir, allocate, is_open_once};
 
 /// The directory of segments in a data directory.
 const FOLDER: &str = "journal";

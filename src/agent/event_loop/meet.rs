@@ -2,13 +2,14 @@
 
 use log::{Level, error, info, log, warn};
 
+use bellwether_base::ident::NodeId;
+use bellwether_consensus::mesh::gossip::MemberStatus;
+use bellwether_consensus::mesh::seal::NodeIdentity;
+use bellwether_consensus::mesh::{Lane, MeshAction, MeshLogEvent, ProvenRole};
+use bellwether_node::{Input, PeerMessage};
+
 use super::Agent;
 use crate::agent::disk::datadir;
-use crate::ident::NodeId;
-use crate::mesh::gossip::MemberStatus;
-use crate::mesh::seal::NodeIdentity;
-use crate::mesh::{Lane, MeshAction, MeshLogEvent, ProvenRole};
-use crate::node::{Input, PeerMessage};
 
 impl Agent<'_> {
     /// Carries out all pending actions of the mesh.

@@ -3,12 +3,13 @@
 
 use log::{error, info, warn};
 
+use bellwether_api::host::ProblemKind;
+use bellwether_launcher::ReloadReport;
+use bellwether_node::Input;
+
 use super::super::RELOAD_SOCKET;
 use super::Agent;
 use crate::agent::secrets;
-use crate::api::host::ProblemKind;
-use crate::launcher::ReloadReport;
-use crate::node::Input;
 
 impl Agent<'_> {
     /// Handles SIGHUP.

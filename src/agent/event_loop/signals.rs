@@ -2,11 +2,12 @@
 
 use log::info;
 
+use bellwether_node::Input;
+use bellwether_sys::process;
+use bellwether_sys::service::notify;
+use bellwether_sys::signal::Signal;
+
 use super::Agent;
-use crate::node::Input;
-use crate::sys::process;
-use crate::sys::service::notify;
-use crate::sys::signal::Signal;
 
 impl Agent<'_> {
     pub(super) fn take_signals(&mut self) {

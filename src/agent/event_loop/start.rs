@@ -9,6 +9,17 @@ use std::sync::Arc;
 use mio::unix::SourceFd;
 use mio::{Interest, Poll, Token, Waker};
 
+use bellwether_api::TokenCheck;
+use bellwether_api::host::ProblemKind;
+use bellwether_core::audit::{Archive, Retention};
+use bellwether_http as http;
+use bellwether_launcher::SpoolLimits;
+use bellwether_node::{Input, Node};
+use bellwether_sys::clock::{self, WallTimer};
+use bellwether_sys::file::Dir;
+use bellwether_sys::signal::SignalPipe;
+use bellwether_sys::{limits, process, random};
+
 use super::super::disk::Disk;
 use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
@@ -29,16 +40,6 @@ use crate::agent::secrets::Reader;
 use crate::agent::systemd::ServiceManager;
 use crate::agent::timezone::FileZones;
 use crate::agent::{programs, startup};
-use crate::api::TokenCheck;
-use crate::api::host::ProblemKind;
-use crate::audit::{Archive, Retention};
-use crate::http;
-use crate::launcher::SpoolLimits;
-use crate::node::{Input, Node};
-use crate::sys::clock::{self, WallTimer};
-use crate::sys::file::Dir;
-use crate::sys::signal::SignalPipe;
-use crate::sys::{limits, process, random};
 
 /// Number of descriptors that are reserved for everything except API connections.
 const DESCRIPTORS_KEPT: u64 = 64;

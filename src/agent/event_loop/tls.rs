@@ -2,11 +2,12 @@
 
 use log::{error, info, warn};
 
+use bellwether_api::host::ProblemKind;
+use bellwether_core::cron::civil::format_utc;
+
 use super::Agent;
 use crate::agent::certificates::ExpiryTimer;
 use crate::agent::secrets::Reader;
-use crate::api::host::ProblemKind;
-use crate::cron::civil::format_utc;
 
 impl Agent<'_> {
     /// Reads the certificate, its key and the CAs of clients again, and returns the errors. Either

@@ -11,10 +11,11 @@ use std::{fmt, io, thread};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use mio::Waker;
 
+use bellwether_api::SocketRole;
+use bellwether_sys::user::{self, LOOKUP_INTERVAL};
+
 use super::dns::STACK_BYTES;
 use super::listener::SocketUser;
-use crate::api::SocketRole;
-use crate::sys::user::{self, LOOKUP_INTERVAL};
 
 /// How long the start of an agent waits for the first results.
 const START_TIMEOUT: Duration = Duration::from_secs(1);

@@ -4,13 +4,14 @@ use std::io::ErrorKind;
 
 use mio::{Interest, Registry, Token};
 
+use bellwether_api::{Caller, ForeignPage, Role};
+use bellwether_base::ident::{RequestId, StreamId};
+use bellwether_base::time::{Mono, Now};
+use bellwether_http::{BodyPiece, Connection, Request, Response};
+
 use super::listener::{AcceptedSocket, ApiAccess};
 use super::received::Received;
 use super::tls::Admission;
-use crate::api::{Caller, ForeignPage, Role};
-use crate::http::{BodyPiece, Connection, Request, Response};
-use crate::ident::{RequestId, StreamId};
-use crate::time::{Mono, Now};
 
 /// Maximum number of bytes that are read from one connection in one turn.
 const READ_TURN_BYTES: usize = 128 * 1024;

@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use mio::net::{TcpListener, TcpStream, UnixListener};
 
+use bellwether_api::{Caller, CallerOrigin, HostRule, Role, SocketRole, TokenCheck, TokenError};
+use bellwether_base::time::{Mono, Now};
+use bellwether_http::Request;
+use bellwether_sys::tcp::{self, SocketOwner};
+use bellwether_sys::{unix_socket, user};
+
 use super::local_users::{LocalUser, LocalUsers};
 use super::socket::ClientSocket;
 use super::tls::TlsSocket;
-use crate::api::{Caller, CallerOrigin, HostRule, Role, SocketRole, TokenCheck, TokenError};
-use crate::http::Request;
-use crate::sys::tcp::{self, SocketOwner};
-use crate::sys::{unix_socket, user};
-use crate::time::{Mono, Now};
 use crate::tls::Server;
 
 /// How long a client may be unreachable before its connection is closed.

@@ -14,10 +14,11 @@ use std::{io, thread};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use mio::Waker;
 
+use bellwether_api::{Caller, Scope, SocketRole};
+use bellwether_base::time::Mono;
+use bellwether_sys::user::{self, LOOKUP_INTERVAL};
+
 use super::dns::STACK_BYTES;
-use crate::api::{Caller, Scope, SocketRole};
-use crate::sys::user::{self, LOOKUP_INTERVAL};
-use crate::time::Mono;
 
 /// How long requests wait for one lookup.
 const NAME_WAIT: Duration = Duration::from_secs(1);
@@ -160,8 +161,9 @@ fn name_of(uid: u32) -> Option<String> {
 mod tests {
     use mio::{Events, Poll, Token};
 
+    use bellwether_api::CallerOrigin;
+
     use super::*;
-    use crate::api::CallerOrigin;
 
     /// The lookup of this user never ends.
     const HANGS: u32 = 100_000;

@@ -12,14 +12,15 @@ use std::time::Duration;
 use mio::net::{TcpListener, TcpStream, UdpSocket};
 use mio::{Interest, Registry, Token};
 
+use bellwether_base::ident::NodeId;
+use bellwether_base::time::{Mono, Now};
+use bellwether_consensus::mesh::seal::{DATAGRAM_MAX_BYTES, RANDOM_BYTES};
+use bellwether_consensus::mesh::{Beginning, LinkId, Mesh};
+use bellwether_sys::{random, tcp};
+
 use super::dns::NameLookup;
 use crate::agent::Peers;
 use crate::agent::secrets::KeyFiles;
-use crate::ident::NodeId;
-use crate::mesh::seal::{DATAGRAM_MAX_BYTES, RANDOM_BYTES};
-use crate::mesh::{Beginning, LinkId, Mesh};
-use crate::sys::{random, tcp};
-use crate::time::{Mono, Now};
 
 const DATAGRAMS: Token = Token(8);
 const ARRIVALS: Token = Token(9);

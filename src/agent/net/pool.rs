@@ -7,14 +7,15 @@ use std::sync::Arc;
 use mio::event::Event;
 use mio::{Interest, Registry, Token};
 
+use bellwether_api::{self as api, SocketRole};
+use bellwether_base::ident::RequestId;
+use bellwether_base::time::{Mono, Now};
+use bellwether_base::timer::TimerQueue;
+use bellwether_http::{Body, Connection, Limits, ListenerSettings, Response};
+
 use super::connection::{Conn, ConnRequest};
 use super::listener::{AcceptedSocket, ApiAccess, Listener, SocketUser};
 use crate::agent::secrets::TokenFile;
-use crate::api::{self, SocketRole};
-use crate::http::{Body, Connection, Limits, ListenerSettings, Response};
-use crate::ident::RequestId;
-use crate::time::{Mono, Now};
-use crate::timer::TimerQueue;
 use crate::tls::{Server, Validity};
 
 /// Maximum number of bytes of one read.
@@ -421,9 +422,10 @@ mod tests {
     use std::net::TcpStream;
     use std::time::Duration;
 
+    use bellwether_base::time::Wall;
+
     use super::*;
     use crate::agent::net::local_users::LocalUsers;
-    use crate::time::Wall;
     use crate::tls::Session;
 
     /// A server for clients that send nothing.
@@ -455,7 +457,7 @@ mod tests {
         /// A port that has accepted so many clients.
         fn with<const COUNT: usize>(has_tls: bool) -> (Self, [TcpStream; COUNT]) {
             let poll = mio::Poll::new().unwrap();
-            let now = crate::sys::clock::now();
+            let now = bellwether_sys::clock::now();
             let waker = Arc::new(mio::Waker::new(poll.registry(), Token(0)).unwrap());
             let (guests, hosts) = Default::default();
             // With tokens, no connection waits for the name of its user.

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use mio::net::TcpStream;
 
+use bellwether_base::time::{Mono, Now};
+use bellwether_http::{HTTPS_REQUIRED, Method, Request, Response};
+
 use super::received::{Received, read_plain};
-use crate::http::{HTTPS_REQUIRED, Method, Request, Response};
-use crate::time::{Mono, Now};
 use crate::tls::{Server, Session};
 
 /// Maximum time from accepting a connection to the end of its handshake.

@@ -9,17 +9,19 @@ use log::{error, info};
 use mio::net::UnixStream;
 use mio::{Interest, Registry, Token};
 
-use crate::buffer::Buffer;
-use crate::exec::Tracking;
-use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage};
-use crate::exec::policy::PolicyStatus;
-use crate::launcher::protocol::{self, EventReader};
-use crate::launcher::{self, SpoolLimits};
-use crate::sys::file::{Access, Dir};
-use crate::sys::process::{self, Pid, PidFd, ProcessEnd};
-use crate::sys::signal::FatalSignal;
-use crate::sys::unix_socket;
-use crate::time::{Mono, Now};
+use bellwether_base::buffer::Buffer;
+use bellwether_base::exec::Tracking;
+use bellwether_base::exec::order::{
+    LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage,
+};
+use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::time::{Mono, Now};
+use bellwether_launcher::protocol::{self, EventReader};
+use bellwether_launcher::{self as launcher, SpoolLimits};
+use bellwether_sys::file::{Access, Dir};
+use bellwether_sys::process::{self, Pid, PidFd, ProcessEnd};
+use bellwether_sys::signal::FatalSignal;
+use bellwether_sys::unix_socket;
 
 /// First and longest wait before the next attempt to connect.
 const RETRY_MIN: Duration = Duration::from_millis(2);
@@ -388,9 +390,10 @@ impl LauncherLink {
 mod tests {
     use mio::Poll;
 
+    use bellwether_base::ident::Instance;
+    use bellwether_launcher::protocol::LauncherReply;
+
     use super::*;
-    use crate::ident::Instance;
-    use crate::launcher::protocol::LauncherReply;
 
     /// A link to whatever is in a new directory.
     fn link() -> (LauncherLink, Dir, tempfile::TempDir) {

@@ -12,11 +12,11 @@ use std::time::Duration;
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 
-use crate::exec::order::Process;
-use crate::ident::RunId;
-use crate::sys::process::{self, Pid, PidFd, ProcessEnd};
-use crate::sys::{clock, file};
-use crate::time::Mono;
+use bellwether_base::exec::order::Process;
+use bellwether_base::ident::RunId;
+use bellwether_base::time::Mono;
+use bellwether_sys::process::{self, Pid, PidFd, ProcessEnd};
+use bellwether_sys::{clock, file};
 
 /// The first token of a watched process.
 pub(in crate::agent) const FIRST_TOKEN: usize = 1 << 10;

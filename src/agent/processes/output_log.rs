@@ -11,13 +11,14 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use log::{info, warn};
 
+use bellwether_base::exec::output::LoggedRun;
+use bellwether_base::text::escape_control;
+use bellwether_base::time::{Mono, Now};
+use bellwether_core::cron::{Zone, Zones, civil};
+use bellwether_sys::logger::{OUTPUT, cut};
+
 use crate::agent::timezone::FileZones;
 use crate::agent::timezone::system::system_zone;
-use crate::cron::{Zone, Zones, civil};
-use crate::exec::output::LoggedRun;
-use crate::logger::{OUTPUT, cut};
-use crate::text::escape_control;
-use crate::time::{Mono, Now};
 
 /// Most lines of output that a node writes in one [`WINDOW`].
 const LINES_MAX: usize = 2_000;

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
-use crate::cron::{TZIF_MAX_BYTES, Zone, Zones, check_zone_name};
+use bellwether_core::cron::{TZIF_MAX_BYTES, Zone, Zones, check_zone_name};
 
 /// The directory of the time zone files, tzfile(5), unless the environment variable `TZDIR` is set.
 pub const ZONE_DIR: &str = "/usr/share/zoneinfo";
@@ -72,16 +71,6 @@ impl Zones for FileZones {
 
     fn version(&self) -> Option<String> {
         self.version.borrow().clone()
-    }
-}
-
-impl Zones for Rc<FileZones> {
-    fn zone(&self, name: &str) -> Option<Zone> {
-        FileZones::zone(self, name)
-    }
-
-    fn version(&self) -> Option<String> {
-        FileZones::version(self)
     }
 }
 

@@ -5,10 +5,11 @@
 use std::path::{Path, PathBuf};
 use std::{fs, iter};
 
+use bellwether_base::text::escape_control;
+use bellwether_base::time::Second;
+use bellwether_core::cron::{Zone, Zones};
+
 use super::{FileZones, read_zone};
-use crate::cron::{Zone, Zones};
-use crate::text::escape_control;
-use crate::time::Second;
 
 /// Zones with the same local time since 1970 are one zone, as in `zone1970.tab`. Files in the older
 /// format have no transitions after 2037.

@@ -9,14 +9,15 @@
 use core::net::SocketAddr;
 use std::borrow::Cow;
 
+use bellwether_core::cron::civil::format_utc;
+use bellwether_http::{Headers, Method, Request, Response};
+
 use super::caller::{Caller, CallerOrigin, TokenError};
 use super::role::Role;
-use crate::api::ApiView;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::router::params::{DRY_RUN, Param, SET};
-use crate::api::router::route::{Route, Scoping};
-use crate::cron::civil::format_utc;
-use crate::http::{Headers, Method, Request, Response};
+use crate::ApiView;
+use crate::error::{ApiError, ErrorCode};
+use crate::router::params::{DRY_RUN, Param, SET};
+use crate::router::route::{Route, Scoping};
 
 /// The names that requests may contain in addition to those of this node itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -52,7 +53,7 @@ pub const ANSWER_FIELDS: [&str; 12] = [
     "X-Ignored-Keys",
     "X-Total-Count",
     "X-Unchanged",
-    crate::api::ROLLBACK_FIELD,
+    crate::ROLLBACK_FIELD,
 ];
 
 /// The fields of a request that a page may set, apart from those that need no permission.
@@ -72,7 +73,7 @@ const LIMITED_PATH: &str = "/limited";
 const LIMITING: [Param; 2] = [DRY_RUN, SET];
 
 /// Whether the client wants a dry run, if the request is one for a change.
-pub(in crate::api) fn is_dry_run(request: &Request) -> bool {
+pub(crate) fn is_dry_run(request: &Request) -> bool {
     request.query.iter().any(|(key, _)| key == DRY_RUN.key)
 }
 
@@ -81,7 +82,7 @@ fn is_limited(request: &Request) -> bool {
 }
 
 /// The request with the path that the client has sent.
-pub(in crate::api) fn received<'r>(request: &'r Request, peer: &Caller) -> Cow<'r, Request> {
+pub(crate) fn received<'r>(request: &'r Request, peer: &Caller) -> Cow<'r, Request> {
     let is_forwarded = peer.origin == CallerOrigin::Forwarded && is_limited(request);
     match request.path.strip_prefix(LIMITED_PATH).filter(|_| is_forwarded) {
         Some(path) => Cow::Owned(Request { path: path.to_owned(), ..request.clone() }),
@@ -126,7 +127,7 @@ pub fn for_older_leader(peer: Caller) -> Result<Caller, ApiError> {
 ///
 /// # Errors
 /// The error response: 401, 403, 405 or 421.
-pub(in crate::api) fn admit(
+pub(crate) fn admit(
     view: &ApiView<'_>,
     request: &Request,
     peer: &Caller,
@@ -195,7 +196,7 @@ fn stranger(origin: CallerOrigin) -> ApiError {
 ///
 /// # Errors
 /// The 421 response.
-pub(in crate::api) fn check_host(
+pub(crate) fn check_host(
     view: &ApiView<'_>,
     request: &Request,
     peer: &Caller,
@@ -332,7 +333,7 @@ fn check_not_looked_at(request: &Request) -> Result<(), ApiError> {
 /// The address at which clients reach the API, which listens on `bound`. If it listens on all
 /// addresses of the host, this is the one that the client of `request` has used; `None` if the
 /// client has used a name.
-pub(in crate::api) fn called_address(bound: SocketAddr, request: &Request) -> Option<SocketAddr> {
+pub(crate) fn called_address(bound: SocketAddr, request: &Request) -> Option<SocketAddr> {
     let called = || host_name(request.host.as_deref()?).trim_matches(['[', ']']).parse().ok();
     let ip = if bound.ip().is_unspecified() { called()? } else { bound.ip() };
     Some(SocketAddr::new(ip, bound.port()))

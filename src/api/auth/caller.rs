@@ -1,8 +1,9 @@
 //! Who sends a request, and with which rights.
 
+use bellwether_base::time::Wall;
+
 use super::role::{Role, SocketRole};
 use super::scope::Scope;
-use crate::time::Wall;
 
 /// The client that sent a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -12,7 +13,7 @@ pub struct Caller {
     /// The jobs for which it has this role.
     pub scope: Scope,
     /// The other roles of a local user who has several. They count only when
-    /// [`caller_for`](crate::api::caller_for) chooses one.
+    /// [`caller_for`](crate::caller_for) chooses one.
     pub others: Vec<(Role, Scope)>,
     /// The caller's name in the journal: `uid 1000 (ann)` over the Unix socket, else `uid 1000
     /// (ann) from ADDRESS`, `TOKEN-NAME from ADDRESS`, or the address alone. An address has no
@@ -83,7 +84,7 @@ impl Caller {
     }
 
     /// The caller with the first of its roles that includes `needed`.
-    pub(in crate::api) fn acting_as(&self, needed: Role) -> Self {
+    pub(crate) fn acting_as(&self, needed: Role) -> Self {
         let mut caller = self.clone();
         if self.has(needed) {
             return caller;
@@ -103,7 +104,7 @@ impl Caller {
 
     /// Whether the caller may see secrets in definitions. Whoever may change jobs can read them
     /// anyway.
-    pub(in crate::api) fn sees_secrets(&self) -> bool {
+    pub(crate) fn sees_secrets(&self) -> bool {
         self.has(Role::Write)
     }
 }

@@ -7,16 +7,17 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::api::ApiView;
-use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
-use crate::ident::{JobId, check_job_name, check_name};
-use crate::job::Spec;
-use crate::job::fields::process::check_user;
-use crate::job::fields::value::Texts;
-use crate::job::format::canonical::peek;
-use crate::run::blocked::{Blockage, HasFailed};
-use crate::schedule::{Budget, NODE_TAG};
-use crate::store::Job;
+use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
+use bellwether_base::ident::{JobId, check_job_name, check_name};
+use bellwether_core::job::Spec;
+use bellwether_core::job::fields::process::check_user;
+use bellwether_core::job::fields::value::Texts;
+use bellwether_core::job::format::canonical::peek;
+use bellwether_core::run::blocked::{Blockage, HasFailed};
+use bellwether_core::schedule::{Budget, NODE_TAG};
+use bellwether_core::store::Job;
+
+use crate::ApiView;
 
 /// Most patterns of a scope.
 const PATTERNS_MAX: usize = 16;
@@ -103,7 +104,7 @@ impl Scope {
     }
 
     /// Whether the definition with the canonical form `spec` is in the scope, apart from its name.
-    pub(in crate::api) fn allows_definition(&self, spec: &[u8]) -> bool {
+    pub(crate) fn allows_definition(&self, spec: &[u8]) -> bool {
         if self.user().is_none() && self.node().is_none() {
             return true;
         }
@@ -123,13 +124,13 @@ impl Scope {
     }
 
     /// Whether a job of this name can be in the scope.
-    pub(in crate::api) fn allows_name(&self, name: &str) -> bool {
+    pub(crate) fn allows_name(&self, name: &str) -> bool {
         let patterns = self.patterns();
         patterns.is_empty() || patterns.iter().any(|pattern| matches(pattern, name))
     }
 
     /// The key of `spec` that puts the job outside the scope, apart from its name.
-    pub(in crate::api) fn key_outside(&self, spec: &Spec) -> Option<&'static str> {
+    pub(crate) fn key_outside(&self, spec: &Spec) -> Option<&'static str> {
         if self.user().is_some_and(|user| user != spec.run_as_user) {
             return Some("run_as_user");
         }
@@ -189,38 +190,38 @@ impl<'a> ApiView<'a> {
     }
 
     /// The job `name`, if it is in the scope.
-    pub(in crate::api) fn job_named(&self, name: &str) -> Option<&'a Job> {
+    pub(crate) fn job_named(&self, name: &str) -> Option<&'a Job> {
         self.state.job_named(name).filter(|job| self.scope.contains(job))
     }
 
     /// The job `id`, if it is in the scope.
-    pub(in crate::api) fn job(&self, id: JobId) -> Option<&'a Job> {
+    pub(crate) fn job(&self, id: JobId) -> Option<&'a Job> {
         self.state.job(id).filter(|job| self.scope.contains(job))
     }
 
     /// The same for a job that may be deleted.
-    pub(in crate::api) fn job_or_deleted(&self, id: JobId) -> Option<&'a Job> {
+    pub(crate) fn job_or_deleted(&self, id: JobId) -> Option<&'a Job> {
         self.state.job_or_deleted(id).filter(|job| self.scope.contains(job))
     }
 
     /// The deleted jobs in the scope that had this name, oldest first.
-    pub(in crate::api) fn deleted_named(&self, name: &str) -> impl Iterator<Item = &'a Job> {
+    pub(crate) fn deleted_named(&self, name: &str) -> impl Iterator<Item = &'a Job> {
         self.state.deleted_jobs().filter(move |job| *job.name == *name && self.scope.contains(job))
     }
 
     /// The child jobs of the job `parent` that are in the scope.
-    pub(in crate::api) fn children(&self, parent: &str) -> impl Iterator<Item = &'a Job> {
+    pub(crate) fn children(&self, parent: &str) -> impl Iterator<Item = &'a Job> {
         self.state.children(parent).filter(|job| self.scope.contains(job))
     }
 
     /// Whether the job `parent` has a child job outside the scope.
-    pub(in crate::api) fn has_hidden_child(&self, parent: &str) -> bool {
+    pub(crate) fn has_hidden_child(&self, parent: &str) -> bool {
         self.scope.is_limited() && self.state.children(parent).any(|job| !self.scope.contains(job))
     }
 
     /// What blocks `job`. `None` also if a job above it is outside the scope, because the reason
     /// might tell of that job.
-    pub(in crate::api) fn blockage(&self, job: &Job, failed: HasFailed<'_>) -> Option<Blockage> {
+    pub(crate) fn blockage(&self, job: &Job, failed: HasFailed<'_>) -> Option<Blockage> {
         let mut blockage = Blockage::of(self.state, job, failed)?;
         if self.job_or_deleted(blockage.holder).is_none() {
             blockage.advice = "Ask the owner of the job that holds the lock".into();

@@ -12,14 +12,15 @@ use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 
+use bellwether_base::ident;
+use bellwether_base::text::from_base64;
+use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_core::cron::civil::{format_utc, parse_rfc3339_strict};
+use bellwether_http::Request;
+
 use super::caller::{Caller, CallerOrigin, TokenError};
 use super::role::Role;
 use super::scope::Scope;
-use crate::cron::civil::{format_utc, parse_rfc3339_strict};
-use crate::http::Request;
-use crate::ident;
-use crate::text::from_base64;
-use crate::time::{Mono, Now, Wall};
 
 /// Maximum number of tokens in a file.
 const TOKENS_MAX: usize = 1_000;
@@ -224,7 +225,7 @@ fn check_token_name(name: &str) -> Result<(), String> {
 }
 
 /// The SHA-256 of a token, or of other bytes.
-pub(in crate::api) fn hash_of(token: impl AsRef<[u8]>) -> TokenHash {
+pub(crate) fn hash_of(token: impl AsRef<[u8]>) -> TokenHash {
     let mut hash = [0; 32];
     hash.copy_from_slice(digest(&SHA256, token.as_ref()).as_ref());
     hash

@@ -1,11 +1,12 @@
 //! Tells a caller who it is, and what it may do.
 
-use crate::api::types::{CallerRole, Identity, JsonStr};
-use crate::api::{ApiAction, Call, Caller, Handled, Role, Scope};
-use crate::json::object::ToJson;
+use bellwether_core::json::object::ToJson;
+
+use crate::types::{CallerRole, Identity, JsonStr};
+use crate::{ApiAction, Call, Caller, Handled, Role, Scope};
 
 /// Handles `GET /v1/whoami`.
-pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+pub(crate) fn show(call: &Call<'_>) -> Handled {
     let Caller { role, scope, others, who, expires, .. } = call.peer;
     let others = others.iter().map(|(role, scope)| (*role, scope));
     let roles = role.map(|role| (role, scope)).into_iter().chain(others).map(shown).collect();

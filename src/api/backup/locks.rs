@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
+use bellwether_core::job::Lock;
+use bellwether_core::store::{Job, JobPut};
+
 use super::settle::{CHECKED_AT_ONCE, Pruned};
-use crate::api::jobs::locks::{check_agreement, disagreement};
-use crate::api::{ApiError, ApiView};
-use crate::job::Lock;
-use crate::store::{Job, JobPut};
+use crate::jobs::locks::{check_agreement, disagreement};
+use crate::{ApiError, ApiView};
 
 /// The locks of the jobs of a restore.
 #[derive(Debug, Default)]

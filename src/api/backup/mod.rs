@@ -28,16 +28,16 @@ use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSIO
 use super::router::idempotency;
 use super::router::params::{PARTIAL, REPLACE};
 use super::{ApiAction, ApiView, Call, Handled, JobStyle};
-use crate::http::{Body, BodyPiece, Response, Streamed};
-use crate::ident::JobId;
-use crate::job::warnings::{lasting, limited};
-use crate::job::{Context, Draft, Kept, Mode, RunOn, Spec};
-use crate::rng::{StableHash, mix};
-use crate::store::{
+use bellwether_base::ident::JobId;
+use bellwether_base::rng::{StableHash, mix};
+use bellwether_base::text::escape_control;
+use bellwether_core::job::warnings::{lasting, limited};
+use bellwether_core::job::{Context, Draft, Kept, Mode, RunOn, Spec};
+use bellwether_core::store::{
     BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored, SCHEMA,
     STAGED_MAX_BYTES,
 };
-use crate::text::escape_control;
+use bellwether_http::{Body, BodyPiece, Response, Streamed};
 use plan::RestorePlan;
 use reader::{ObjectReader, Place, ReadStep, malformed};
 use report::RestoreResults;

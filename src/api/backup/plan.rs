@@ -8,33 +8,32 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
+use bellwether_base::ident::check_job_name;
+use bellwether_core::job::fields::value::Texts;
+use bellwether_core::job::format::canonical::peek;
+use bellwether_core::job::warnings::limited;
+use bellwether_core::job::{Draft, differences};
+use bellwether_core::json::object::ToJson;
+use bellwether_core::json::quoted;
+use bellwether_core::store::{Job, RestorePart};
+
 use super::locks::RestoredLocks;
 use super::report::UnchangedJobs;
 use super::settle::{CHECKED_AT_ONCE, Link, LinkCheck, Links, Pruned, SetMembers, check_unchanged};
-use crate::api::change::Editor;
-use crate::api::error::{ApiError, ErrorCode, Remedy};
-use crate::api::jobs::definition::invalid;
-use crate::api::jobs::dry_run::next_of;
-use crate::api::jobs::render;
-use crate::api::router::call::bad_query;
-use crate::api::router::params::{
-    ADOPT, APPLY, DELETE_UP_TO, DRY_RUN, PARTIAL, PRUNE, REPLACE, SET,
-};
-use crate::api::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
-use crate::api::{ApiView, Call};
-use crate::ident::check_job_name;
-use crate::job::fields::value::Texts;
-use crate::job::format::canonical::peek;
-use crate::job::warnings::limited;
-use crate::job::{Draft, differences};
-use crate::json::object::ToJson;
-use crate::json::quoted;
-use crate::store::{Job, RestorePart};
+use crate::change::Editor;
+use crate::error::{ApiError, ErrorCode, Remedy};
+use crate::jobs::definition::invalid;
+use crate::jobs::dry_run::next_of;
+use crate::jobs::render;
+use crate::router::call::bad_query;
+use crate::router::params::{ADOPT, APPLY, DELETE_UP_TO, DRY_RUN, PARTIAL, PRUNE, REPLACE, SET};
+use crate::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
+use crate::{ApiView, Call};
 
 /// Largest response to a dry run, and most bytes of differences in that to a restore.
 const ROWS_MAX_BYTES: usize = 32 * 1024 * 1024;
 /// Most jobs whose differences the response to a restore has, unless it is a dry run.
-pub(in crate::api) const COMPARED_MAX: usize = 10_000;
+pub(crate) const COMPARED_MAX: usize = 10_000;
 
 /// The next check before the commit.
 #[derive(Debug)]
@@ -57,7 +56,7 @@ enum Step {
 /// The plan of a restore that is being read.
 #[derive(Debug)]
 pub(super) struct RestorePlan {
-    pub(in crate::api) editor: Editor,
+    pub(crate) editor: Editor,
     set: Option<String>,
     /// Whether jobs of other sets, and of none, are taken over.
     adopt: bool,
@@ -67,7 +66,7 @@ pub(super) struct RestorePlan {
     replace: bool,
     /// Whether the jobs are definitions from files, not those of a backup or of Dkron.
     is_apply: bool,
-    pub(in crate::api) is_dry: bool,
+    pub(crate) is_dry: bool,
     /// The jobs so far, if they must be checked before the commit.
     links: Links,
     pub(super) locks: RestoredLocks,
@@ -81,12 +80,12 @@ pub(super) struct RestorePlan {
     /// What a dry run says about each job, as JSON.
     rows: BTreeMap<String, Vec<u8>>,
     rows_bytes: usize,
-    pub(in crate::api) pruned: Pruned,
+    pub(crate) pruned: Pruned,
 }
 
 impl RestorePlan {
     /// Reads what the query wants.
-    pub(in crate::api) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
+    pub(crate) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
         let replace = call.has(&REPLACE);
         let partial = call.has(&PARTIAL);
         let prune = call.has(&PRUNE);
@@ -153,7 +152,7 @@ impl RestorePlan {
     ///
     /// # Errors
     /// If the job belongs to another set, or exists without this one.
-    pub(in crate::api) fn own(
+    pub(crate) fn own(
         &self,
         view: &ApiView<'_>,
         name: &str,
@@ -186,7 +185,7 @@ impl RestorePlan {
     ///
     /// # Errors
     /// 409 if a dry run has too much to say.
-    pub(in crate::api) fn take(
+    pub(crate) fn take(
         &mut self,
         view: &ApiView<'_>,
         part: &RestorePart,
@@ -268,7 +267,7 @@ impl RestorePlan {
     /// # Errors
     /// 409 if a job was changed at the same time, if jobs can't be deleted, or if they disagree
     /// about a lock; 403 if the caller may not delete them; and 400 if a parent job is wrong.
-    pub(in crate::api) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
+    pub(crate) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
         let view = &view.within(&self.editor.scope);
         loop {
             let step = std::mem::replace(&mut self.step, Step::Done);

@@ -9,9 +9,11 @@ use std::fmt;
 
 use serde_json::{Map, Value};
 
-use crate::api::error::{ApiError, ErrorCode};
-use crate::text::BYTE_ORDER_MARK;
-use crate::{json, text};
+use bellwether_base::text;
+use bellwether_base::text::BYTE_ORDER_MARK;
+use bellwether_core::json;
+
+use crate::error::{ApiError, ErrorCode};
 
 /// Largest object, in bytes. An object has parts of the definition twice, and escaping can make its
 /// texts longer.
@@ -42,7 +44,7 @@ pub struct Place {
 
 impl Place {
     /// Gives `error` the line, and begins its message with the position.
-    pub(in crate::api) fn locate(self, mut error: ApiError) -> ApiError {
+    pub(crate) fn locate(self, mut error: ApiError) -> ApiError {
         error.message = format!("{self}: {}", error.message);
         error.line = Some(self.line);
         error
@@ -315,15 +317,16 @@ fn not_one_file() -> ApiError {
 }
 
 /// The 400 response to a text that is malformed at `place`.
-pub(in crate::api) fn malformed(place: Place, why: &str) -> ApiError {
+pub(crate) fn malformed(place: Place, why: &str) -> ApiError {
     place.locate(ApiError::new(ErrorCode::Malformed, why))
 }
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::rng::Rng;
+    use bellwether_http::Body;
+
     use super::*;
-    use crate::http::Body;
-    use crate::rng::Rng;
 
     /// Reads a text whose pieces end at `cuts`. Returns each object with its position, then `done`
     /// or the error.
@@ -349,7 +352,7 @@ mod tests {
                     return found;
                 }
                 Err(refused) => {
-                    let Body::Bytes(body) = crate::http::Response::from(refused).body else {
+                    let Body::Bytes(body) = bellwether_http::Response::from(refused).body else {
                         panic!("the error response has no message")
                     };
                     let body: Value = serde_json::from_slice(&body).unwrap();

@@ -5,39 +5,40 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
-use crate::api::jobs::render;
-use crate::api::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
-use crate::api::{ApiError, ApiView};
-use crate::cron::civil;
-use crate::ident::JobId;
-use crate::job::warnings::{TagLookup, limited};
-use crate::json::object::ToJson;
-use crate::store::Restored;
-use crate::time::Wall;
+use bellwether_base::ident::JobId;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil;
+use bellwether_core::job::warnings::{TagLookup, limited};
+use bellwether_core::json::object::ToJson;
+use bellwether_core::store::Restored;
+
+use crate::jobs::render;
+use crate::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
+use crate::{ApiError, ApiView};
 
 /// Jobs by name, with their ids and versions.
-pub(in crate::api) type UnchangedJobs = BTreeMap<Rc<str>, (JobId, u64)>;
+pub(crate) type UnchangedJobs = BTreeMap<Rc<str>, (JobId, u64)>;
 
 /// What a restore did with each job.
 #[derive(Debug)]
-pub(in crate::api) struct RestoreResults {
+pub(crate) struct RestoreResults {
     /// What a dry run says about each job, as JSON.
-    pub(in crate::api) planned: std::collections::btree_map::IntoValues<String, Vec<u8>>,
+    pub(crate) planned: std::collections::btree_map::IntoValues<String, Vec<u8>>,
     /// The jobs that were changed.
-    pub(in crate::api) jobs: std::vec::IntoIter<(Rc<str>, JobId, Restored)>,
+    pub(crate) jobs: std::vec::IntoIter<(Rc<str>, JobId, Restored)>,
     /// The jobs that were already as wanted.
-    pub(in crate::api) unchanged: UnchangedJobs,
+    pub(crate) unchanged: UnchangedJobs,
     /// The warnings about what the restore said of them, by name.
-    pub(in crate::api) warnings: BTreeMap<String, Vec<String>>,
+    pub(crate) warnings: BTreeMap<String, Vec<String>>,
     /// Why jobs were left out.
-    pub(in crate::api) left_out: std::vec::IntoIter<ApiError>,
+    pub(crate) left_out: std::vec::IntoIter<ApiError>,
     /// What has changed in replaced jobs, by name.
     pub(super) differences: BTreeMap<String, Vec<JobDifference>>,
 }
 
 impl RestoreResults {
     /// Appends the next job with its result; `None` after the last one.
-    pub(in crate::api) fn next(
+    pub(crate) fn next(
         &mut self,
         view: &ApiView<'_>,
         has_node: TagLookup<'_>,

@@ -5,17 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
-use crate::api::change::{Authorized, Editor, HIDDEN_CHILD};
-use crate::api::error::{ApiError, ErrorCode, Remedy};
-use crate::api::jobs::definition::ephemeral_parent;
-use crate::api::{ApiView, conflict};
-use crate::ident::JobId;
-use crate::store::{ChainError, Job, check_chain};
+use bellwether_base::ident::JobId;
+use bellwether_core::store::{ChainError, Job, check_chain};
+
+use crate::change::{Authorized, Editor, HIDDEN_CHILD};
+use crate::error::{ApiError, ErrorCode, Remedy};
+use crate::jobs::definition::ephemeral_parent;
+use crate::{ApiView, conflict};
 
 /// Most jobs that one restore deletes from its set.
-pub(in crate::api) const PRUNED_MAX: usize = 1_000;
+pub(crate) const PRUNED_MAX: usize = 1_000;
 /// Most jobs that one step looks at.
-pub(in crate::api) const CHECKED_AT_ONCE: usize = 4_096;
+pub(crate) const CHECKED_AT_ONCE: usize = 4_096;
 /// Most jobs that an error message names.
 const NAMED_MAX: usize = 10;
 
@@ -31,10 +32,10 @@ pub(super) struct Link {
 pub(super) type Links = BTreeMap<String, Link>;
 
 /// Jobs to delete, each after its child jobs.
-pub(in crate::api) type Pruned = Vec<(Rc<str>, Authorized<JobId>)>;
+pub(crate) type Pruned = Vec<(Rc<str>, Authorized<JobId>)>;
 
 /// Refuses a restore that has seen `version` of the job `name`, or none, if that has changed.
-pub(in crate::api) fn check_unchanged(
+pub(crate) fn check_unchanged(
     view: &ApiView<'_>,
     name: &str,
     version: Option<u64>,
@@ -57,7 +58,7 @@ pub(super) struct SetMembers {
 
 impl SetMembers {
     /// Counts a job of the set. `links` has the jobs of the restore.
-    pub(in crate::api) fn add(&mut self, job: &Job, links: &Links) {
+    pub(crate) fn add(&mut self, job: &Job, links: &Links) {
         self.all += 1;
         if !links.contains_key(&*job.name) {
             self.missing_count += 1;
@@ -70,7 +71,7 @@ impl SetMembers {
     ///
     /// # Errors
     /// 409 if they are too many or have children that stay, and 403 if one needs another role.
-    pub(in crate::api) fn prune(
+    pub(crate) fn prune(
         &self,
         view: &ApiView<'_>,
         editor: &Editor,
@@ -141,7 +142,7 @@ impl LinkCheck {
     ///
     /// # Errors
     /// 409 if a parent would be deleted, and those of [`unlinked`].
-    pub(in crate::api) fn step(
+    pub(crate) fn step(
         &mut self,
         view: &ApiView<'_>,
         links: &Links,

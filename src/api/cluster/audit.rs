@@ -1,16 +1,17 @@
 //! Who changed what: the newest changes from the state, and searches of the audit log.
 
-use crate::api::response::paging::Page;
-use crate::api::router::params::{
+use bellwether_core::audit::{Actor, AuditFilter, AuditPage, AuditQuery, Bound, LogName};
+use bellwether_core::cron::moment::Direction;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::store::AuditEntry;
+use bellwether_http::{Body, Response};
+
+use crate::response::paging::Page;
+use crate::router::params::{
     ACTION, AFTER_ENTRY, BEFORE_ENTRY, ENTRIES, JOB, LOGGED_SINCE, LOGGED_UNTIL, SUBJECT, WHO,
 };
-use crate::api::types::AuditItem;
-use crate::api::{ApiAction, ApiError, Call, ErrorCode, Handled};
-use crate::audit::{Actor, AuditFilter, AuditPage, AuditQuery, Bound, LogName};
-use crate::cron::moment::Direction;
-use crate::http::{Body, Response};
-use crate::json::object::ToJson;
-use crate::store::AuditEntry;
+use crate::types::AuditItem;
+use crate::{ApiAction, ApiError, Call, ErrorCode, Handled};
 
 /// The header field with the value of `after` or `before` that continues a search. A complete
 /// search has none.
@@ -24,7 +25,7 @@ pub const PENDING_FIELD: &str = "X-Audit-Pending";
 const SHOWN_MAX: usize = 1_000;
 
 /// Lists the changes that somebody asked for, newest first.
-pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+pub(crate) fn list(call: &Call<'_>) -> Handled {
     call.refuse_unknown_keys()?;
     let page = Page::of(call, true)?;
     let who = call.text(&WHO);
@@ -48,15 +49,15 @@ pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
     Ok(ApiAction::Now(response.header("X-Total-Count", total.to_string())))
 }
 
-pub(in crate::api) fn changes(call: &Call<'_>) -> Handled {
+pub(crate) fn changes(call: &Call<'_>) -> Handled {
     search(call, LogName::Changes)
 }
 
-pub(in crate::api) fn runs(call: &Call<'_>) -> Handled {
+pub(crate) fn runs(call: &Call<'_>) -> Handled {
     search(call, LogName::Runs)
 }
 
-pub(in crate::api) fn refusals(call: &Call<'_>) -> Handled {
+pub(crate) fn refusals(call: &Call<'_>) -> Handled {
     search(call, LogName::Refusals)
 }
 
@@ -128,9 +129,10 @@ fn item(entry: &AuditEntry) -> AuditItem<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::api::router::params::ACTIONS;
-    use crate::codec::Codec as _;
-    use crate::store::AuditAction;
+    use bellwether_base::codec::Codec as _;
+    use bellwether_core::store::AuditAction;
+
+    use crate::router::params::ACTIONS;
 
     #[test]
     fn each_action_can_be_asked_for() {

@@ -7,10 +7,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::api::ApiView;
-use crate::ident::NodeId;
-use crate::store::{Member, MemberState};
-use crate::text::abridged;
+use bellwether_base::ident::NodeId;
+use bellwether_base::text::abridged;
+use bellwether_core::store::{Member, MemberState};
+
+use crate::ApiView;
 
 /// The warning in `/ready` while a registered node does not respond.
 pub const NODE_FAILED: &str = "node_failed";
@@ -74,11 +75,11 @@ impl ApiView<'_> {
     }
 
     /// Whether `node` is registered and does not respond.
-    pub(in crate::api) fn has_failed(&self, node: NodeId) -> bool {
+    pub(crate) fn has_failed(&self, node: NodeId) -> bool {
         self.state.member(node).is_some_and(|member| self.is_failed(member))
     }
 
-    pub(in crate::api) fn failed_members(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn failed_members(&self) -> impl Iterator<Item = &Member> {
         self.state.members().filter(|member| self.is_failed(member))
     }
 

@@ -10,6 +10,15 @@ pub(super) mod voters;
 
 use std::collections::BTreeMap;
 
+use bellwether_base::ident::NodeId;
+use bellwether_base::time::Wall;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::run::tracking;
+use bellwether_core::schedule::tags_of;
+use bellwether_core::store::{Member, MemberState};
+use bellwether_http::Response;
+
 use super::auth::caller::CallerOrigin;
 use super::error::{ApiError, ErrorCode};
 use super::host::DEFINITION_UNREADABLE;
@@ -24,14 +33,6 @@ use super::types::{
     Problem, Readiness,
 };
 use super::{ApiAction, ApiView, Call, Handled, Role, STARTING, conflict};
-use crate::http::Response;
-use crate::ident::NodeId;
-use crate::job::fields::value::Word;
-use crate::json::object::ToJson;
-use crate::run::tracking;
-use crate::schedule::tags_of;
-use crate::store::{Member, MemberState};
-use crate::time::Wall;
 
 /// The oldest schema of the messages between nodes that any version supports.
 const PROTOCOL_MIN: u16 = 1;
@@ -54,7 +55,8 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
         let agent = &mut status.agent;
         [agent.jobs, agent.open_runs, agent.processes] =
             [jobs, total, here].map(|count| count.to_string().into());
-        let body = if pretty { crate::job::pretty(&status.to_json()) } else { status.to_json() };
+        let body =
+            if pretty { bellwether_core::job::pretty(&status.to_json()) } else { status.to_json() };
         Ok(Outcome::Response(Response::json(200, body)))
     }))
 }
@@ -322,7 +324,7 @@ fn last_seen(view: &ApiView<'_>, member: &Member) -> Option<Wall> {
 /// The node with this name or number. If several nodes have had the name, this is the current one.
 pub(super) fn member_named<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
     namesakes(view, name).min_by_key(|member| member.state == MemberState::Left).ok_or_else(|| {
-        let shown: String = crate::text::escape_control(name).chars().take(128).collect();
+        let shown: String = bellwether_base::text::escape_control(name).chars().take(128).collect();
         ApiError::new(ErrorCode::NotFound, format!("there is no node named \"{shown}\""))
     })
 }

@@ -7,33 +7,34 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use super::{ambiguous, member_named, member_object, namesakes};
-use crate::api::change::Change;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::jobs::definition::{malformed, optional_object};
-use crate::api::jobs::expiry;
-use crate::api::router::params::NOTE;
-use crate::api::runs::render::{Shown, Style};
-use crate::api::types::PauseState;
-use crate::api::{
-    ApiAction, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, runs,
-};
-use crate::http::Response;
-use crate::ident::{JobId, NodeId, RunId};
-use crate::json::object::ToJson;
-use crate::run::launch::{execution_id, node_name};
-use crate::store::{
+use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::time::Second;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::store::{
     Ending, Execution, FinalState, Finished, Job, Killed, Member, MemberState, Operation,
     PAUSE_NOTE_MAX_BYTES, Reason, RunState,
 };
-use crate::time::Second;
+use bellwether_http::Response;
+
+use super::{ambiguous, member_named, member_object, namesakes};
+use crate::change::Change;
+use crate::error::{ApiError, ErrorCode};
+use crate::jobs::definition::{malformed, optional_object};
+use crate::jobs::expiry;
+use crate::router::params::NOTE;
+use crate::runs::render::{Shown, Style};
+use crate::types::PauseState;
+use crate::{
+    ApiAction, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, runs,
+};
 
 /// How long a node must be unreachable before an operator may forget its runs or remove it. Until
 /// then it may reconnect at any moment.
 const GONE_AFTER: Duration = Duration::from_secs(10);
 
 /// Stops a run, or prevents it from being started or retried.
-pub(in crate::api) fn kill(call: &Call<'_>) -> Handled {
+pub(crate) fn kill(call: &Call<'_>) -> Handled {
     let state = call.view.state;
     let is_over = |execution: &Execution| {
         let run = execution.id();
@@ -47,7 +48,7 @@ pub(in crate::api) fn kill(call: &Call<'_>) -> Handled {
 }
 
 /// Marks a run as lost because its node is unreachable.
-pub(in crate::api) fn forget(call: &Call<'_>) -> Handled {
+pub(crate) fn forget(call: &Call<'_>) -> Handled {
     let is_over = |execution: &Execution| !execution.run.is_open();
     end(call, &is_over, &|execution| {
         let run = execution.id();
@@ -98,7 +99,7 @@ fn end(
 
 /// Removes a node from the members of the cluster. Of two with one name, that is the one that has
 /// left.
-pub(in crate::api) fn remove_member(call: &Call<'_>) -> Handled {
+pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
     let name = call.segment(0);
     let mut left = namesakes(call.view, name).filter(|member| member.state == MemberState::Left);
     let member = match (left.next(), left.next()) {
@@ -122,21 +123,21 @@ pub(in crate::api) fn remove_member(call: &Call<'_>) -> Handled {
 }
 
 /// Drains a node: it gets no new runs.
-pub(in crate::api) fn drain(call: &Call<'_>) -> Handled {
+pub(crate) fn drain(call: &Call<'_>) -> Handled {
     set_drained(call, true)
 }
 
 /// Ends the draining of a node: it gets new runs again.
-pub(in crate::api) fn undrain(call: &Call<'_>) -> Handled {
+pub(crate) fn undrain(call: &Call<'_>) -> Handled {
     set_drained(call, false)
 }
 
 /// Shows whether the cluster is paused, since when, and the note about it.
-pub(in crate::api) fn pause_state(call: &Call<'_>) -> Handled {
+pub(crate) fn pause_state(call: &Call<'_>) -> Handled {
     Ok(ApiAction::Now(call.json(200, pause_object(call.view).to_json())))
 }
 
-pub(in crate::api) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
+pub(crate) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
     let pause = view.state.paused();
     PauseState {
         note: Some(pause.map_or("", |pause| &pause.note).into()),
@@ -149,7 +150,7 @@ pub(in crate::api) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
 
 /// Pauses the cluster: jobs have no due times from this moment on. For a cluster that is already
 /// paused, this changes only the end of the pause, and its note if the request has one.
-pub(in crate::api) fn pause(call: &Call<'_>) -> Handled {
+pub(crate) fn pause(call: &Call<'_>) -> Handled {
     let mut keys = optional_object(call)?;
     let paused = call.view.state.paused();
     let until = expiry::take_end(call, &mut keys)?;
@@ -166,7 +167,7 @@ pub(in crate::api) fn pause(call: &Call<'_>) -> Handled {
 }
 
 /// Removes the `note` from the keys of a body; `None` if they have none.
-pub(in crate::api) fn take_note(keys: &mut Map<String, Value>) -> Result<Option<String>, ApiError> {
+pub(crate) fn take_note(keys: &mut Map<String, Value>) -> Result<Option<String>, ApiError> {
     match keys.remove(NOTE.key) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(note)) if note.len() <= PAUSE_NOTE_MAX_BYTES => Ok(Some(note)),
@@ -177,7 +178,7 @@ pub(in crate::api) fn take_note(keys: &mut Map<String, Value>) -> Result<Option<
 }
 
 /// Ends the pause of the cluster.
-pub(in crate::api) fn unpause(call: &Call<'_>) -> Handled {
+pub(crate) fn unpause(call: &Call<'_>) -> Handled {
     match call.view.state.paused() {
         Some(_) => set_paused(call, Operation::Unpause, &PauseState::default()),
         None => pause_state(call),

@@ -6,26 +6,27 @@
 
 use serde_json::{Map, Value};
 
+use bellwether_base::ident::NodeId;
+use bellwether_consensus::cluster::VOTERS_MAX;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::store::{Member, MemberState, Servers};
+
 use super::{ambiguous, member_named, member_object, namesakes};
-use crate::api::change::Change;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
-use crate::api::types::{JsonStr, MemberStatus, Voter, VoterList};
-use crate::api::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, cluster, conflict};
-use crate::cluster::VOTERS_MAX;
-use crate::ident::NodeId;
-use crate::json::object::ToJson;
-use crate::store::{Member, MemberState, Servers};
+use crate::change::Change;
+use crate::error::{ApiError, ErrorCode};
+use crate::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
+use crate::types::{JsonStr, MemberStatus, Voter, VoterList};
+use crate::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, cluster, conflict};
 
 /// Most nodes that each list of a request may name.
 const NAMED_MAX: usize = 16;
 
-pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+pub(crate) fn list(call: &Call<'_>) -> Handled {
     Ok(ApiAction::Now(call.json(200, shown(call.view))))
 }
 
 /// Adds the nodes in `add` to the wanted voters and removes those in `remove`.
-pub(in crate::api) fn change(call: &Call<'_>) -> Handled {
+pub(crate) fn change(call: &Call<'_>) -> Handled {
     let mut body = body(call)?;
     let add = names(&mut body, ADD)?;
     let remove = names(&mut body, REMOVE)?;
@@ -37,12 +38,12 @@ pub(in crate::api) fn change(call: &Call<'_>) -> Handled {
     want(call, &add, &remove.collect::<Result<Vec<_>, _>>()?)
 }
 
-pub(in crate::api) fn remove(call: &Call<'_>) -> Handled {
+pub(crate) fn remove(call: &Call<'_>) -> Handled {
     want(call, &[], &[outgoing(call.view, call.segment(0), &[])?])
 }
 
 /// Replaces the voter `old` by the server `new`, which may have taken over its name.
-pub(in crate::api) fn replace(call: &Call<'_>) -> Handled {
+pub(crate) fn replace(call: &Call<'_>) -> Handled {
     let view = call.view;
     let mut body = body(call)?;
     let (Some(name), Some(new)) = (name(&mut body, OLD)?, name(&mut body, NEW)?) else {
@@ -71,7 +72,7 @@ pub(in crate::api) fn replace(call: &Call<'_>) -> Handled {
 
 /// Transfers leadership to the voter in `to`, or by default to the voter with the most complete
 /// journal. Nothing changes if `to` is already the leader.
-pub(in crate::api) fn transfer(call: &Call<'_>) -> Handled {
+pub(crate) fn transfer(call: &Call<'_>) -> Handled {
     let mut body = if call.body().is_empty() { Map::new() } else { body(call)? };
     let to = name(&mut body, TO)?;
     let to = to.map(|to| server(call.view, &to).map(|member| member.id)).transpose()?;
@@ -89,12 +90,12 @@ pub(in crate::api) fn transfer(call: &Call<'_>) -> Handled {
 }
 
 /// The current and the wanted voters as JSON.
-pub(in crate::api) fn shown(view: &ApiView<'_>) -> Vec<u8> {
+pub(crate) fn shown(view: &ApiView<'_>) -> Vec<u8> {
     shown_as(view, view.state.servers())
 }
 
 /// The list if `servers` were the servers of the cluster.
-pub(in crate::api) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8> {
+pub(crate) fn shown_as(view: &ApiView<'_>, servers: &Servers) -> Vec<u8> {
     let voter = |&node: &NodeId| match view.state.member(node) {
         Some(member) => Voter::Registered(Box::new(member_object(view, member))),
         None => {
@@ -204,7 +205,7 @@ fn name_of(view: &ApiView<'_>, node: NodeId) -> String {
 }
 
 fn body(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
-    crate::json::read_body(call.body()).map_err(|why| malformed(&why))
+    bellwether_core::json::read_body(call.body()).map_err(|why| malformed(&why))
 }
 
 fn name(

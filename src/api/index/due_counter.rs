@@ -6,17 +6,18 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::api::router::params::UNTIL;
-use crate::api::{ApiError, ApiView};
-use crate::ident::JobId;
-use crate::schedule::Budget;
-use crate::store::{Job, JobTiming};
-use crate::time::Second;
+use bellwether_base::ident::JobId;
+use bellwether_base::time::Second;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{Job, JobTiming};
+
+use crate::router::params::UNTIL;
+use crate::{ApiError, ApiView};
 
 /// Most work of one request, a few seconds, and what it may do in addition for each job that is
 /// counted. The unit is a period with a due time, or half a year of a calendar schedule. Unit tests
 /// are not optimized, and cross a lower limit.
-pub(in crate::api) const WORK_MAX: usize = if cfg!(test) { 100_000 } else { 4_000_000 };
+pub(crate) const WORK_MAX: usize = if cfg!(test) { 100_000 } else { 4_000_000 };
 const WORK_PER_JOB: usize = 100;
 const HALF_YEAR_SECONDS: i64 = 183 * 86_400;
 /// Longest time that is counted at once.
@@ -25,11 +26,11 @@ const SLICE_SECONDS: i64 = 200 * HALF_YEAR_SECONDS;
 const SHARED_MAX: usize = 4_000;
 
 /// The periods that have due times, by their position, each with the number of due times.
-pub(in crate::api) type Counts = Rc<[(usize, u64)]>;
+pub(crate) type Counts = Rc<[(usize, u64)]>;
 
 /// Counting would exceed [`WORK_MAX`].
 #[derive(Clone, Copy, Debug)]
-pub(in crate::api) struct TooMuchWork;
+pub(crate) struct TooMuchWork;
 
 impl From<TooMuchWork> for ApiError {
     fn from(_: TooMuchWork) -> Self {
@@ -42,7 +43,7 @@ impl From<TooMuchWork> for ApiError {
 
 /// Counts for one job after the other.
 #[derive(Debug, Default)]
-pub(in crate::api) struct DueCounter {
+pub(crate) struct DueCounter {
     /// Due times after this are counted.
     after: Second,
     /// The last second of each period, in order.
@@ -63,13 +64,13 @@ struct Partial {
 }
 
 impl DueCounter {
-    pub(in crate::api) fn new(after: Second, ends: Vec<Second>) -> Self {
+    pub(crate) fn new(after: Second, ends: Vec<Second>) -> Self {
         Self { after, ends, work_left: WORK_MAX, ..Self::default() }
     }
 
     /// The undecided due times of `job`. `None` if the budget is spent first; the next call for
     /// this job then continues.
-    pub(in crate::api) fn count(
+    pub(crate) fn count(
         &mut self,
         view: &ApiView<'_>,
         job: &Job,
@@ -118,7 +119,7 @@ impl DueCounter {
 }
 
 /// Adds `counts` to the sums of their periods.
-pub(in crate::api) fn add(sums: &mut [u64], counts: &Counts) {
+pub(crate) fn add(sums: &mut [u64], counts: &Counts) {
     for &(period, count) in counts.iter() {
         sums[period] = sums[period].saturating_add(count);
     }

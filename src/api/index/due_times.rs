@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use bellwether_base::time::{Mono, Second, Wall};
+use bellwether_core::cron::moment::Direction;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{JobCursor, StateChange};
+
 use super::due_counter::{DueCounter, TooMuchWork, add};
 use super::ended_runs::{is_frequent, wanted};
-use crate::api::error::ApiError;
-use crate::api::router::params::{FROM, REACHES, STEP};
-use crate::api::{ApiView, Call};
-use crate::cron::moment::Direction;
-use crate::schedule::Budget;
-use crate::store::{JobCursor, StateChange};
-use crate::time::{Mono, Second, Wall};
+use crate::error::ApiError;
+use crate::router::params::{FROM, REACHES, STEP};
+use crate::{ApiView, Call};
 
 /// Most steps of a timeline, and its shortest and usual step, in seconds.
 const STEPS_MAX: i64 = 1_000;
@@ -24,7 +25,7 @@ const UNCHANGED_USED: Duration = Duration::from_secs(60);
 
 /// The steps of a timeline.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::api) struct Steps {
+pub(crate) struct Steps {
     /// The beginning of the first step, a multiple of the length.
     from: i64,
     /// The length of a step in seconds, a multiple of a minute.
@@ -37,7 +38,7 @@ impl Steps {
     ///
     /// # Errors
     /// 400 for an invalid value, and for too many steps.
-    pub(in crate::api) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
+    pub(crate) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
         let now = call.view.now.wall.second();
         let step = match call.duration(&STEP)? {
             None => STEP_DEFAULT,
@@ -63,43 +64,43 @@ impl Steps {
     }
 
     /// One step with the length of a second.
-    pub(in crate::api) fn second(at: Second) -> Self {
+    pub(crate) fn second(at: Second) -> Self {
         Self { from: at.0, step: 1, count: 1 }
     }
 
     /// The length of a step.
-    pub(in crate::api) fn length(&self) -> Duration {
+    pub(crate) fn length(&self) -> Duration {
         Duration::from_secs(self.step.unsigned_abs())
     }
 
     /// A counter of the due times in these steps. Those up to now are decided, and do not count.
-    pub(in crate::api) fn counter(&self, view: &ApiView<'_>) -> DueCounter {
+    pub(crate) fn counter(&self, view: &ApiView<'_>) -> DueCounter {
         let ends = (1..=self.count).map(|number| self.start(number).plus(-1)).collect();
         DueCounter::new(view.now.wall.second().max(self.start(0).plus(-1)), ends)
     }
 
     /// A zero for each step.
-    pub(in crate::api) fn zeros(&self) -> Vec<u64> {
+    pub(crate) fn zeros(&self) -> Vec<u64> {
         vec![0; usize::try_from(self.count).unwrap_or_default()]
     }
 
     /// The beginning of the step with this number, counted from 0.
-    pub(in crate::api) fn start(&self, number: i64) -> Second {
+    pub(crate) fn start(&self, number: i64) -> Second {
         Second(self.from + number * self.step)
     }
 }
 
 /// The numbers of due times in the steps that a client requested last.
 #[derive(Debug, Default)]
-pub(in crate::api) struct DueTimes(Option<DueCounts>);
+pub(crate) struct DueTimes(Option<DueCounts>);
 
 #[derive(Debug)]
-pub(in crate::api) struct DueCounts {
+pub(crate) struct DueCounts {
     steps: Steps,
     /// Those of other jobs, and those of frequent ones.
     counts: [Vec<u64>; 2],
     /// The number of enabled jobs that are frequent.
-    pub(in crate::api) frequent_jobs: u64,
+    pub(crate) frequent_jobs: u64,
     counter: DueCounter,
     cursor: JobCursor,
     /// When counting ended, and how.
@@ -109,7 +110,7 @@ pub(in crate::api) struct DueCounts {
 
 impl DueTimes {
     /// Notes that due times may have changed.
-    pub(in crate::api) fn note(&mut self, change: &StateChange) {
+    pub(crate) fn note(&mut self, change: &StateChange) {
         let changes_times = matches!(
             change,
             StateChange::JobPut(_)
@@ -124,12 +125,12 @@ impl DueTimes {
     }
 
     /// Forgets the counts.
-    pub(in crate::api) fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.0 = None;
     }
 
     /// The numbers of due times in each of `steps`; `None` if they must be counted first.
-    pub(in crate::api) fn get(
+    pub(crate) fn get(
         &self,
         view: &ApiView<'_>,
         steps: &Steps,
@@ -141,12 +142,7 @@ impl DueTimes {
     }
 
     /// Counts the due times of the next jobs. Returns whether [`DueTimes::get`] has a result.
-    pub(in crate::api) fn fill(
-        &mut self,
-        view: &ApiView<'_>,
-        steps: &Steps,
-        budget: &mut Budget,
-    ) -> bool {
+    pub(crate) fn fill(&mut self, view: &ApiView<'_>, steps: &Steps, budget: &mut Budget) -> bool {
         debug_assert!(!view.scope.is_limited(), "all callers share these counts");
         if self.get(view, steps).is_some() {
             return true;
@@ -165,7 +161,7 @@ impl DueTimes {
 
 impl DueCounts {
     /// Counts of the jobs in the scope of `view`, before the first [`DueCounts::step`].
-    pub(in crate::api) fn new(view: &ApiView<'_>, steps: &Steps) -> Self {
+    pub(crate) fn new(view: &ApiView<'_>, steps: &Steps) -> Self {
         Self {
             steps: *steps,
             counts: [steps.zeros(), steps.zeros()],
@@ -179,14 +175,14 @@ impl DueCounts {
 
     /// The number of due times in each step. `frequent` tells whose count; `None` stands for all
     /// jobs.
-    pub(in crate::api) fn of(&self, frequent: Option<bool>) -> Vec<u64> {
+    pub(crate) fn of(&self, frequent: Option<bool>) -> Vec<u64> {
         let sum =
             |step: usize| wanted(&self.counts, frequent).iter().map(|counts| counts[step]).sum();
         (0..self.counts[0].len()).map(sum).collect()
     }
 
     /// Reads the next jobs. Returns whether all are read.
-    pub(in crate::api) fn step(
+    pub(crate) fn step(
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,

@@ -6,14 +6,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::ApiView;
-use crate::api::runs::history::newest_first;
-use crate::api::runs::render::Shown;
-use crate::cron;
-use crate::ident::Index;
-use crate::schedule::Budget;
-use crate::store::{Execution, FinalState, Job, JobCursor, RunState, State, StateChange};
-use crate::time::{Second, Wall};
+use bellwether_base::ident::Index;
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{Execution, FinalState, Job, JobCursor, RunState, State, StateChange};
+
+use crate::ApiView;
+use crate::runs::history::newest_first;
+use crate::runs::render::Shown;
 
 /// How long the counts are kept, in minutes.
 const KEPT_MINUTES: i64 = 7 * 24 * 60;
@@ -24,7 +25,7 @@ const RARE_MAX: u64 = 24;
 const PARENTS_MAX: usize = 100;
 
 /// How many runs ended in each [`FinalState`], by its `kind`.
-pub(in crate::api) type OutcomeCounts = [u32; 7];
+pub(crate) type OutcomeCounts = [u32; 7];
 
 /// Whether `job` runs more often than hourly on its days, so that its runs would hide those of
 /// others. A job that runs after another one is like that one.
@@ -42,7 +43,7 @@ pub(super) fn is_frequent(state: &State, job: &Job, budget: &mut Budget) -> bool
 
 /// The numbers of ended runs.
 #[derive(Debug)]
-pub(in crate::api) struct EndedRuns {
+pub(crate) struct EndedRuns {
     /// By the minute of the start, counted from 1970: those of other jobs, and those of frequent
     /// ones.
     minutes: BTreeMap<i64, [OutcomeCounts; 2]>,
@@ -61,12 +62,12 @@ impl Default for EndedRuns {
 
 impl EndedRuns {
     /// Whether all histories are read.
-    pub(in crate::api) fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         self.cursor.is_done()
     }
 
     /// Counts the runs that the newest record has ended.
-    pub(in crate::api) fn note(&mut self, state: &State, change: &StateChange) {
+    pub(crate) fn note(&mut self, state: &State, change: &StateChange) {
         let before = Index(state.applied().0.saturating_sub(1));
         self.since.get_or_insert((before, state.newest_wall()));
         // A record is applied in one turn, whatever it costs.
@@ -85,13 +86,13 @@ impl EndedRuns {
     }
 
     /// The time since which all runs are counted. Busy jobs may have had more runs before.
-    pub(in crate::api) fn complete_since(&self) -> Option<Wall> {
+    pub(crate) fn complete_since(&self) -> Option<Wall> {
         self.since.map(|(_, wall)| wall)
     }
 
     /// How many runs that started from `from` on and before `until` ended in each way. Both must be
     /// whole minutes. `frequent` tells whose runs count; `None` stands for all.
-    pub(in crate::api) fn between(
+    pub(crate) fn between(
         &self,
         from: Second,
         until: Second,
@@ -106,7 +107,7 @@ impl EndedRuns {
     }
 
     /// Reads the next histories. Returns whether all are read.
-    pub(in crate::api) fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
+    pub(crate) fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
         let state = view.state;
         let (until, _) = *self.since.get_or_insert((state.applied(), state.newest_wall()));
         while !budget.is_spent() {
@@ -117,14 +118,14 @@ impl EndedRuns {
     }
 
     /// The runs in the history of `job`.
-    pub(in crate::api) fn of_job(state: &State, job: &Job, budget: &mut Budget) -> Self {
+    pub(crate) fn of_job(state: &State, job: &Job, budget: &mut Budget) -> Self {
         let mut own = Self::default();
         own.add_job(state, job, budget);
         own
     }
 
     /// Adds the runs in the history of `job`.
-    pub(in crate::api) fn add_job(&mut self, state: &State, job: &Job, budget: &mut Budget) {
+    pub(crate) fn add_job(&mut self, state: &State, job: &Job, budget: &mut Budget) {
         self.count_history(state, job, state.applied(), budget);
     }
 
@@ -169,7 +170,7 @@ impl EndedRuns {
 }
 
 /// The counts of the jobs that `frequent` stands for: of `both`, those of other jobs come first.
-pub(in crate::api) fn wanted<T>(both: &[T; 2], frequent: Option<bool>) -> &[T] {
+pub(crate) fn wanted<T>(both: &[T; 2], frequent: Option<bool>) -> &[T] {
     match frequent {
         None => both,
         Some(false) => &both[..1],

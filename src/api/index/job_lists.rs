@@ -10,16 +10,17 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bellwether_base::ident::JobId;
+use bellwether_base::time::{Mono, Second};
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{DELETED_MAX, JOBS_MAX, Job, JobCursor, StateChange};
+
 use super::order::{Order, Rank};
-use crate::api::response::paging::JobQuery;
-use crate::api::runs::query::RunQuery;
-use crate::api::status::attention;
-use crate::api::status::period::Period;
-use crate::api::{ApiView, Scope};
-use crate::ident::JobId;
-use crate::schedule::Budget;
-use crate::store::{DELETED_MAX, JOBS_MAX, Job, JobCursor, StateChange};
-use crate::time::{Mono, Second};
+use crate::response::paging::JobQuery;
+use crate::runs::query::RunQuery;
+use crate::status::attention;
+use crate::status::period::Period;
+use crate::{ApiView, Scope};
 
 /// Most lists that are kept.
 const LISTS_MAX: usize = 16;
@@ -31,7 +32,7 @@ const UNUSED_MAX: Duration = Duration::from_secs(60);
 
 /// Which jobs belong to a list, and in which order.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::api) enum ListQuery {
+pub(crate) enum ListQuery {
     /// For a list of jobs.
     Jobs(JobQuery),
     /// For a list of runs: the jobs that have some of them, in the order of the newest one.
@@ -169,12 +170,12 @@ impl SortedJobs {
 
 /// The lists that clients have asked for lately.
 #[derive(Debug)]
-pub(in crate::api) struct JobLists {
+pub(crate) struct JobLists {
     lists: Vec<SortedJobs>,
     /// Dropped lists, which are freed in steps.
     garbage: Vec<SortedJobs>,
     /// [`ENTRIES_MAX`], except in tests.
-    pub(in crate::api) entries_max: usize,
+    pub(crate) entries_max: usize,
 }
 
 impl Default for JobLists {
@@ -185,7 +186,7 @@ impl Default for JobLists {
 
 impl JobLists {
     /// The list for `query`, if it is ready. Otherwise, call [`JobLists::fill`] until it is.
-    pub(in crate::api) fn get(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&Order> {
+    pub(crate) fn get(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&Order> {
         let list = self.lists.iter().find(|list| list.is_for(view, query))?;
         list.used.set(view.now.mono);
         let is_ready = list.is_refreshed.take() || list.is_current(view.now.wall.second());
@@ -194,7 +195,7 @@ impl JobLists {
 
     /// Reads the next jobs for the list that `query` wants. Returns whether the list is ready; the
     /// caller must then [`JobLists::get`] it at once.
-    pub(in crate::api) fn fill(
+    pub(crate) fn fill(
         &mut self,
         view: &ApiView<'_>,
         query: &ListQuery,
@@ -220,11 +221,11 @@ impl JobLists {
         is_ready
     }
 
-    pub(in crate::api) fn has_garbage(&self) -> bool {
+    pub(crate) fn has_garbage(&self) -> bool {
         !self.garbage.is_empty()
     }
 
-    pub(in crate::api) fn free_garbage(&mut self, budget: &mut Budget) {
+    pub(crate) fn free_garbage(&mut self, budget: &mut Budget) {
         while let Some(list) = self.garbage.last_mut().filter(|_| !budget.is_spent()) {
             match list.free_some() {
                 Some(entries) => budget.spend(entries),
@@ -234,7 +235,7 @@ impl JobLists {
     }
 
     /// Notes what a record has changed. Call [`JobLists::update`] before the next request.
-    pub(in crate::api) fn note(&mut self, change: &StateChange) {
+    pub(crate) fn note(&mut self, change: &StateChange) {
         let job = match *change {
             // These may change any job.
             StateChange::Members | StateChange::ClockCorrected | StateChange::Restored(_) => {
@@ -250,7 +251,7 @@ impl JobLists {
 
     /// Drops the lists that are no longer used, and takes one step to move the changed jobs in the
     /// others. The next request for a list does the rest.
-    pub(in crate::api) fn update(&mut self, view: &ApiView<'_>) {
+    pub(crate) fn update(&mut self, view: &ApiView<'_>) {
         let is_unused = |list: &mut SortedJobs| view.now.mono.since(list.used.get()) >= UNUSED_MAX;
         self.garbage.extend(self.lists.extract_if(.., is_unused));
         let mut budget = Budget::step();
@@ -264,12 +265,12 @@ impl JobLists {
 
     /// The number of lists.
     #[cfg(test)]
-    pub(in crate::api) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.lists.len()
     }
 
     /// Drops all lists, because any job may have changed. They are read again on request.
-    pub(in crate::api) fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.garbage.append(&mut self.lists);
     }
 

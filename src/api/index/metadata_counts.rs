@@ -6,31 +6,32 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::api::ApiView;
-use crate::api::response::paging::is_failing;
-use crate::api::router::params::SET;
-use crate::api::types::{MetadataKey, MetadataSummary, MetadataValue};
-use crate::ident::Index;
-use crate::job::fields::value::Texts;
-use crate::job::format::canonical::peek;
-use crate::schedule::Budget;
-use crate::store::JobCursor;
-use crate::time::Mono;
+use bellwether_base::ident::Index;
+use bellwether_base::time::Mono;
+use bellwether_core::job::fields::value::Texts;
+use bellwether_core::job::format::canonical::peek;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::JobCursor;
+
+use crate::ApiView;
+use crate::response::paging::is_failing;
+use crate::router::params::SET;
+use crate::types::{MetadataKey, MetadataSummary, MetadataValue};
 
 /// Most keys, one of which is reserved for sets.
-pub(in crate::api) const KEYS_MAX: usize = 32;
+pub(crate) const KEYS_MAX: usize = 32;
 /// Most values of a key that are counted, and most that are shown.
-pub(in crate::api) const COUNTED_MAX: usize = 1_000;
-pub(in crate::api) const SHOWN_MAX: usize = 50;
+pub(crate) const COUNTED_MAX: usize = 1_000;
+pub(crate) const SHOWN_MAX: usize = 50;
 /// A longer value is no label that someone would filter by.
-pub(in crate::api) const VALUE_MAX_BYTES: usize = 256;
+pub(crate) const VALUE_MAX_BYTES: usize = 256;
 /// How long a result is used for each step after the first. A step takes about 2 ms, so counting
 /// takes at most 2 % of the time.
 const USED_PER_STEP: Duration = Duration::from_millis(100);
 
 /// The counts of all jobs, which the callers without a scope share.
 #[derive(Debug, Default)]
-pub(in crate::api) struct SharedMetadata {
+pub(crate) struct SharedMetadata {
     counter: Option<MetadataCounter>,
     /// The last result, the newest record when its scan began, and until when it is used after
     /// further records.
@@ -39,7 +40,7 @@ pub(in crate::api) struct SharedMetadata {
 
 impl SharedMetadata {
     /// The counts; `None` if [`SharedMetadata::fill`] must make them first.
-    pub(in crate::api) fn get(&self, view: &ApiView<'_>) -> Option<&MetadataSummary> {
+    pub(crate) fn get(&self, view: &ApiView<'_>) -> Option<&MetadataSummary> {
         let (summary, begun, used_until) = self.result.as_ref()?;
         (*begun == view.state.applied() || view.now.mono < *used_until).then_some(summary)
     }
@@ -63,7 +64,7 @@ impl SharedMetadata {
 
 /// A scan of the jobs in the scope of a view, in steps.
 #[derive(Debug)]
-pub(in crate::api) struct MetadataCounter {
+pub(crate) struct MetadataCounter {
     cursor: JobCursor,
     /// The newest record when the scan began.
     begun: Index,
@@ -81,7 +82,7 @@ struct Values {
 }
 
 impl MetadataCounter {
-    pub(in crate::api) fn new(view: &ApiView<'_>) -> Self {
+    pub(crate) fn new(view: &ApiView<'_>) -> Self {
         Self {
             cursor: JobCursor::START,
             begun: view.state.applied(),
@@ -92,7 +93,7 @@ impl MetadataCounter {
     }
 
     /// Reads the next jobs. The last step returns the result.
-    pub(in crate::api) fn step(
+    pub(crate) fn step(
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,

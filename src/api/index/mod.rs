@@ -14,8 +14,8 @@ pub(super) mod metadata_counts;
 pub(super) mod order;
 
 use super::ApiView;
-use crate::schedule::Budget;
-use crate::store::{State, StateChange};
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{State, StateChange};
 use due_times::{DueTimes, Steps};
 use ended_runs::EndedRuns;
 use job_lists::{JobLists, ListQuery};

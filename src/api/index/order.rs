@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
 
-use crate::ident::JobId;
+use bellwether_base::ident::JobId;
 
 /// A chunk is split when it has this many jobs.
 const CHUNK_MAX: usize = 512;
@@ -18,22 +18,22 @@ const LARGE_BLOCK_BYTES: usize = 4_096;
 
 /// The place of a job in a list: first the number counts, then the text.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(in crate::api) struct Rank {
-    pub(in crate::api) number: i64,
-    pub(in crate::api) text: Rc<str>,
+pub(crate) struct Rank {
+    pub(crate) number: i64,
+    pub(crate) text: Rc<str>,
 }
 
 impl Rank {
     /// The number of jobs that come last in both directions.
-    pub(in crate::api) const LAST: i64 = i64::MAX;
+    pub(crate) const LAST: i64 = i64::MAX;
 }
 
 /// The number of a job's rank, and the job.
-pub(in crate::api) type Entry = (i64, JobId);
+pub(crate) type Entry = (i64, JobId);
 
 /// A set of jobs, sorted by rank and id.
 #[derive(Debug, Default)]
-pub(in crate::api) struct Order {
+pub(crate) struct Order {
     /// None of them is empty.
     chunks: Vec<Chunk>,
     len: usize,
@@ -47,16 +47,16 @@ struct Chunk {
 }
 
 impl Order {
-    pub(in crate::api) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len
     }
 
-    pub(in crate::api) fn first(&self) -> Option<Entry> {
+    pub(crate) fn first(&self) -> Option<Entry> {
         self.chunks.first().map(|chunk| chunk.entries[0])
     }
 
     /// How many jobs have a rank with a smaller number.
-    pub(in crate::api) fn count_before(&self, number: i64) -> usize {
+    pub(crate) fn count_before(&self, number: i64) -> usize {
         let begun = self.chunks.partition_point(|chunk| chunk.entries[0].0 < number);
         let Some((last, whole)) = self.chunks[..begun].split_last() else { return 0 };
         let rest = last.entries.partition_point(|entry| entry.0 < number);
@@ -64,7 +64,7 @@ impl Order {
     }
 
     /// The jobs at these positions, as far as they exist.
-    pub(in crate::api) fn snapshot(&self, positions: Range<usize>) -> Snapshot {
+    pub(crate) fn snapshot(&self, positions: Range<usize>) -> Snapshot {
         let mut parts = VecDeque::new();
         let mut first = 0;
         for chunk in &self.chunks {
@@ -80,7 +80,7 @@ impl Order {
     }
 
     /// Adds a job that is not in the set.
-    pub(in crate::api) fn insert(&mut self, rank: Rank, id: JobId) {
+    pub(crate) fn insert(&mut self, rank: Rank, id: JobId) {
         if self.chunks.is_empty() {
             self.chunks.push(Chunk::default());
         }
@@ -93,7 +93,7 @@ impl Order {
     }
 
     /// Removes a job that was inserted with `rank`.
-    pub(in crate::api) fn remove(&mut self, rank: &Rank, id: JobId) {
+    pub(crate) fn remove(&mut self, rank: &Rank, id: JobId) {
         let (number, at) = self.locate(rank, id);
         let chunk = &mut self.chunks[number];
         let (_, removed) = Rc::make_mut(&mut chunk.entries).remove(at);
@@ -159,7 +159,7 @@ impl Chunk {
 
 /// Jobs in the order that they had at one moment.
 #[derive(Clone, Debug, Default)]
-pub(in crate::api) struct Snapshot(VecDeque<Part>);
+pub(crate) struct Snapshot(VecDeque<Part>);
 
 #[derive(Clone, Debug)]
 struct Part {
@@ -170,16 +170,16 @@ struct Part {
 
 impl Snapshot {
     /// The number of jobs that are left.
-    pub(in crate::api) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.iter().map(|part| part.range.len()).sum()
     }
 
-    pub(in crate::api) fn reversed(self) -> Self {
+    pub(crate) fn reversed(self) -> Self {
         let flipped = |part: Part| Part { is_reversed: !part.is_reversed, ..part };
         Self(self.0.into_iter().rev().map(flipped).collect())
     }
 
-    pub(in crate::api) fn append(&mut self, other: Self) {
+    pub(crate) fn append(&mut self, other: Self) {
         self.0.extend(other.0);
     }
 }
@@ -209,8 +209,9 @@ impl Iterator for Snapshot {
 mod tests {
     use std::collections::BTreeSet;
 
+    use bellwether_base::rng::Rng;
+
     use super::*;
-    use crate::rng::Rng;
 
     #[test]
     fn an_order_agrees_with_a_sorted_set_and_its_snapshots_never_change() {

@@ -2,32 +2,33 @@
 
 use serde_json::{Map, Value};
 
+use bellwether_base::exec::Tracking;
+use bellwether_core::cron::{Zone, Zones};
+use bellwether_core::job::NamedKeys;
+use bellwether_core::job::format::file;
+use bellwether_core::job::format::file::FileJob;
+use bellwether_core::job::{Context, Draft, Mode, Spec};
+use bellwether_core::json;
+use bellwether_core::run::tracking;
+use bellwether_core::schedule::fits;
+use bellwether_core::store::Member;
+use bellwether_http::Response;
+
 use super::render;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::response::fields::Fields;
-use crate::api::router::params::Param;
-use crate::api::{ApiView, Call, Handled};
-use crate::cron::{Zone, Zones};
-use crate::exec::Tracking;
-use crate::http::Response;
-use crate::job::NamedKeys;
-use crate::job::format::file;
-use crate::job::format::file::FileJob;
-use crate::job::{Context, Draft, Mode, Spec};
-use crate::json;
-use crate::run::tracking;
-use crate::schedule::fits;
-use crate::store::Member;
+use crate::error::{ApiError, ErrorCode};
+use crate::response::fields::Fields;
+use crate::router::params::Param;
+use crate::{ApiView, Call, Handled};
 
 /// The key with the job as a job file. Only those get it who name it. A request can have it instead
 /// of all others.
-pub(in crate::api) const FILE: &str = "file";
+pub(crate) const FILE: &str = "file";
 
 /// The header field with the version that a rollback has stored again.
 pub const ROLLBACK_FIELD: &str = "X-Rolled-Back-To";
 
 /// The data that the validation of a definition needs.
-pub(in crate::api) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
+pub(crate) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
     Context {
         zones: view.zones,
         default_zone: view.default_zone,
@@ -39,9 +40,9 @@ pub(in crate::api) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
 
 /// The time zones of the system, and those that it had when a definition was stored. The latter can
 /// no longer say when a job is due, but the definition stays valid.
-pub(in crate::api) struct OldZones<'a> {
-    pub(in crate::api) zones: &'a dyn Zones,
-    pub(in crate::api) is_old: &'a dyn Fn(&str) -> bool,
+pub(crate) struct OldZones<'a> {
+    pub(crate) zones: &'a dyn Zones,
+    pub(crate) is_old: &'a dyn Fn(&str) -> bool,
 }
 
 impl Zones for OldZones<'_> {
@@ -55,7 +56,7 @@ impl Zones for OldZones<'_> {
 ///
 /// # Errors
 /// 400 if it can't be read, and the errors of `store`. If the body has a file, they name the line.
-pub(in crate::api) fn read(
+pub(crate) fn read(
     call: &Call<'_>,
     mode: Mode,
     store: impl FnOnce(Draft, Vec<String>) -> Handled,
@@ -84,7 +85,7 @@ fn with_line(error: ApiError, job: &FileJob) -> ApiError {
 ///
 /// # Errors
 /// 400 if the body is anything else.
-pub(in crate::api) fn optional_object(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
+pub(crate) fn optional_object(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
     if call.body().is_empty() {
         return Ok(Map::new());
     }
@@ -110,7 +111,7 @@ pub(super) fn known_body(call: &Call<'_>, known: &[Param]) -> Result<Map<String,
 
 /// A warning if `spec` may run on a node whose launcher would refuse it. The policies of other
 /// nodes are not known.
-pub(in crate::api) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
+pub(crate) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     let is_target = || view.state.member(view.me).is_some_and(|me| fits(me, &spec.tags));
     if let Some(refusal) = view.host.refusal_of(&spec.run_as_user).filter(|_| is_target()) {
         return Some(format!("the job would fail on {}: {refusal}", view.node_name));
@@ -124,13 +125,13 @@ pub(in crate::api) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Optio
 }
 
 /// Says that no job can run after `parent`.
-pub(in crate::api) fn ephemeral_parent(parent: &str) -> String {
+pub(crate) fn ephemeral_parent(parent: &str) -> String {
     format!("\"{parent}\" is ephemeral, so it is deleted when it has succeeded")
 }
 
 /// Leaves only the wanted keys in the compact JSON object of a job, and adds [`FILE`] if it is one
 /// of them.
-pub(in crate::api) fn only(view: &ApiView<'_>, fields: &Fields, mut object: Vec<u8>) -> Vec<u8> {
+pub(crate) fn only(view: &ApiView<'_>, fields: &Fields, mut object: Vec<u8>) -> Vec<u8> {
     if fields.names(FILE) {
         let job = serde_json::from_slice(&object).unwrap_or_default();
         let file = Some(file::write(&job, &context(view)).into());
@@ -154,7 +155,7 @@ pub struct StoredJobResponse {
     /// Whether the JSON is indented for people (`?pretty`).
     pub pretty: bool,
     /// The keys that the client wants.
-    pub(in crate::api) fields: Fields,
+    pub(crate) fields: Fields,
     /// Whether the job also runs once immediately.
     pub run_once: RunOnce,
     /// The version that a rollback stores again.
@@ -163,14 +164,9 @@ pub struct StoredJobResponse {
 
 impl StoredJobResponse {
     /// The response for the job `name`, whose compact JSON is `body`.
-    pub(in crate::api) fn response(
-        &self,
-        view: &ApiView<'_>,
-        name: &str,
-        body: Vec<u8>,
-    ) -> Response {
+    pub(crate) fn response(&self, view: &ApiView<'_>, name: &str, body: Vec<u8>) -> Response {
         let body = only(view, &self.fields, body);
-        let body = if self.pretty { crate::job::pretty(&body) } else { body };
+        let body = if self.pretty { bellwether_core::job::pretty(&body) } else { body };
         let mut response = Response::json(self.status, body);
         if self.status == 201 {
             response = response.header("Location", render::location(name));
@@ -200,10 +196,10 @@ pub enum RunOnce {
     Done,
 }
 
-pub(in crate::api) fn malformed(sentence: String) -> ApiError {
+pub(crate) fn malformed(sentence: String) -> ApiError {
     ApiError::new(ErrorCode::Malformed, sentence)
 }
 
-pub(in crate::api) fn invalid(detail: impl Into<String>) -> ApiError {
+pub(crate) fn invalid(detail: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::Invalid, detail)
 }

@@ -7,11 +7,12 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::rc::Rc;
 
-use crate::api::ApiView;
-use crate::job::format::canonical::pairs;
-use crate::json::object::ToJson;
-use crate::schedule::Budget;
-use crate::store::{Job, JobCursor};
+use bellwether_core::job::format::canonical::pairs;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{Job, JobCursor};
+
+use crate::ApiView;
 
 /// How many names are sorted or written at once.
 const BATCH: usize = 1_000;
@@ -20,7 +21,7 @@ const SEPARATOR: &str = "\n";
 
 /// What is left to write of the object of a parent job.
 #[derive(Debug)]
-pub(in crate::api) struct ParentObject {
+pub(crate) struct ParentObject {
     parent: Rc<str>,
     /// The object before and after the names.
     head: Vec<u8>,
@@ -34,7 +35,7 @@ pub(in crate::api) struct ParentObject {
 
 impl ParentObject {
     /// `object` is the compact JSON of `job`, in which `dependent_jobs` is empty or left out.
-    pub(in crate::api) fn new(job: &Job, mut object: Vec<u8>) -> Self {
+    pub(crate) fn new(job: &Job, mut object: Vec<u8>) -> Self {
         let mut end = 0;
         let bracket = pairs(&object).find_map(|(key, value)| {
             end += r#","":"#.len() + key.len() + value.len();
@@ -50,7 +51,7 @@ impl ParentObject {
     }
 
     /// Sorts or appends one batch of names. Returns whether the object is complete.
-    pub(in crate::api) fn write(
+    pub(crate) fn write(
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,

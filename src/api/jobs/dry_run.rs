@@ -3,25 +3,26 @@
 //! A dry run is checked in the same way as the change itself, by the leader and after all earlier
 //! changes of the same object.
 
+use bellwether_base::time::Second;
+use bellwether_core::job::warnings::limited;
+use bellwether_core::job::{Counts, RunTotals, Spec};
+use bellwether_core::store::{JobPut, Record};
+use bellwether_http::Response;
+
 use super::{preview, render};
-use crate::api::cluster::voters;
-use crate::api::types::JsonStr;
-use crate::api::{ApiAction, ApiView, ChangeRequest, JobStyle, NotificationTest, OnApplied, left};
-use crate::http::Response;
-use crate::job::warnings::limited;
-use crate::job::{Counts, RunTotals, Spec};
-use crate::store::{JobPut, Record};
-use crate::time::Second;
+use crate::cluster::voters;
+use crate::types::JsonStr;
+use crate::{ApiAction, ApiView, ChangeRequest, JobStyle, NotificationTest, OnApplied, left};
 
 /// The answer without the change that `answer` wants.
-pub(in crate::api) fn planned(view: &ApiView<'_>, answer: ApiAction) -> ApiAction {
+pub(crate) fn planned(view: &ApiView<'_>, answer: ApiAction) -> ApiAction {
     match answer {
         ApiAction::Change(mut change) if change.instead.is_none() => {
             change.instead = Some(response(view, &change));
             ApiAction::Change(change)
         }
         ApiAction::Leave => ApiAction::Now(left(view)),
-        ApiAction::Transfer(to) => ApiAction::Now(crate::api::cluster::next_leader(view, to)),
+        ApiAction::Transfer(to) => ApiAction::Now(crate::cluster::next_leader(view, to)),
         ApiAction::TestNotifications(test) => {
             ApiAction::TestNotifications(NotificationTest { sends: false, ..test })
         }
@@ -36,11 +37,11 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
         (OnApplied::Fixed(response), _) => response.clone(),
         (OnApplied::Voters { pretty }, Record::Config(servers)) => {
             let body = voters::shown_as(view, servers);
-            Response::json(200, if *pretty { crate::job::pretty(&body) } else { body })
+            Response::json(200, if *pretty { bellwether_core::job::pretty(&body) } else { body })
         }
         (OnApplied::Claimed { style }, _) => match stored {
             Some(job) => Response::json(200, render::job(view, job, Vec::new(), *style)),
-            None => crate::api::overtaken(),
+            None => crate::overtaken(),
         },
         (OnApplied::Stored(then), record) => {
             let style = JobStyle { pretty: false, secrets: true };
@@ -57,11 +58,11 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
                     let hot = RunTotals { counts, recent, failures_in_a_row, ..hot };
                     render::rendered(&job.spec, &hot, style)
                 }
-                (_, None) => return crate::api::overtaken(),
+                (_, None) => return crate::overtaken(),
             };
             then.response(view, change.lock.name(), body)
         }
-        (OnApplied::Voters { .. }, _) => crate::api::overtaken(),
+        (OnApplied::Voters { .. }, _) => crate::overtaken(),
     }
 }
 
@@ -86,7 +87,7 @@ fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>, style: JobSty
 }
 
 /// The next due time of the job if `put` were stored.
-pub(in crate::api) fn next_of(view: &ApiView<'_>, put: &JobPut) -> Option<Second> {
+pub(crate) fn next_of(view: &ApiView<'_>, put: &JobPut) -> Option<Second> {
     let stored = view.state.job_named(&put.name);
     let now = view.now.wall.second();
     let anchor = put.anchor.or(stored.map(|job| job.anchor)).unwrap_or(now);

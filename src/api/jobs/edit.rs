@@ -2,44 +2,45 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_base::ident::{Index, check_job_name};
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::{self, moment::Direction};
+use bellwether_core::job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
+use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, check_chain};
+use bellwether_http::Response;
+
 use super::definition::{
     FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
 };
 use super::stored::stored_spec;
 use super::trigger::claim_manually;
 use super::{definition, expiry, locks, render};
-use crate::api::change::{Authorized, Change, HIDDEN_CHILD, Times};
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::response::etag::check_version;
-use crate::api::response::fields::Fields;
-use crate::api::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE};
-use crate::api::{
+use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
+use crate::error::{ApiError, ErrorCode};
+use crate::response::etag::check_version;
+use crate::response::fields::Fields;
+use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE};
+use crate::{
     ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
 };
-use crate::cron::{self, moment::Direction};
-use crate::http::Response;
-use crate::ident::{Index, check_job_name};
-use crate::job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
-use crate::store::{ChainError, JOBS_MAX, Job, JobPut, check_chain};
-use crate::time::{Second, Wall};
 
 /// Most child jobs that an error message lists when they prevent the deletion of their parent job.
 const CHILDREN_SHOWN_MAX: usize = 10;
 
 /// POST and PUT: replaces the whole definition by the body of the request, or creates the job.
-pub(in crate::api) fn replace(call: &Call<'_>) -> Handled {
+pub(crate) fn replace(call: &Call<'_>) -> Handled {
     definition::read(call, Mode::Replace, |draft, warnings| {
         put(call, Mode::Replace, draft, warnings)
     })
 }
 
 /// PATCH: changes only the keys in the body, or creates the job if it does not exist.
-pub(in crate::api) fn merge(call: &Call<'_>) -> Handled {
+pub(crate) fn merge(call: &Call<'_>) -> Handled {
     definition::read(call, Mode::Merge, |draft, warnings| put(call, Mode::Merge, draft, warnings))
 }
 
 /// DELETE: deletes the job. Its open runs continue, or are stopped if the query has `kill`.
-pub(in crate::api) fn delete(call: &Call<'_>) -> Handled {
+pub(crate) fn delete(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     let authorized = call.editor().change(call.view, job)?;
     check_version(call, Some(job))?;
@@ -55,22 +56,22 @@ pub(in crate::api) fn delete(call: &Call<'_>) -> Handled {
 }
 
 /// Enables a disabled job and disables an enabled one.
-pub(in crate::api) fn toggle(call: &Call<'_>) -> Handled {
+pub(crate) fn toggle(call: &Call<'_>) -> Handled {
     let disabled = call.job()?.facts.disabled;
     set_disabled(call, !disabled, None)
 }
 
-pub(in crate::api) fn enable(call: &Call<'_>) -> Handled {
+pub(crate) fn enable(call: &Call<'_>) -> Handled {
     let since = call.time(&OWED_SINCE, Direction::Past)?;
     set_disabled(call, false, since.map(Wall::second))
 }
 
-pub(in crate::api) fn disable(call: &Call<'_>) -> Handled {
+pub(crate) fn disable(call: &Call<'_>) -> Handled {
     set_disabled(call, true, None)
 }
 
 /// Clears the history of a job and its counts, except for runs that may be alive.
-pub(in crate::api) fn clear_history(call: &Call<'_>) -> Handled {
+pub(crate) fn clear_history(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     let change = Change::ClearHistory(call.editor().change(call.view, job)?);
     check_version(call, Some(job))?;

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::cron::duration;
+use bellwether_core::cron::moment::Direction;
+
 use super::definition::invalid;
-use crate::api::router::params::{ENDS_AFTER, ENDS_AT, Param};
-use crate::api::{ApiError, Call};
-use crate::cron::civil::format_utc;
-use crate::cron::duration;
-use crate::cron::moment::Direction;
-use crate::time::{Second, Wall};
+use crate::router::params::{ENDS_AFTER, ENDS_AT, Param};
+use crate::{ApiError, Call};
 
 /// How far ahead such an end may be.
 const AHEAD_MAX: Duration = Duration::from_secs(366 * 86_400);
@@ -20,7 +21,7 @@ const AHEAD_MAX: Duration = Duration::from_secs(366 * 86_400);
 ///
 /// # Errors
 /// 400 if both are given, or if the end is invalid, past, or more than 366 days ahead.
-pub(in crate::api) fn take_end(
+pub(crate) fn take_end(
     call: &Call<'_>,
     keys: &mut Map<String, Value>,
 ) -> Result<Option<Second>, ApiError> {

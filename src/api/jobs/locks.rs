@@ -1,18 +1,19 @@
 //! Checks the lock of a definition against the other jobs.
 
-use crate::api::ApiView;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::runs::holders::HIDDEN;
-use crate::job::Lock;
-use crate::job::fields::value::Word;
-use crate::store::Job;
+use bellwether_core::job::Lock;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::store::Job;
+
+use crate::ApiView;
+use crate::error::{ApiError, ErrorCode};
+use crate::runs::holders::HIDDEN;
 
 /// Refuses to give `lock` to the job `name` if another job defines the lock differently. Stored
 /// jobs for which `is_replaced` returns true do not count.
 ///
 /// # Errors
 /// 409, which names one such job.
-pub(in crate::api) fn check_agreement(
+pub(crate) fn check_agreement(
     view: &ApiView<'_>,
     (name, lock): (&str, &Lock),
     is_replaced: &dyn Fn(&Job) -> bool,
@@ -27,10 +28,7 @@ pub(in crate::api) fn check_agreement(
 }
 
 /// The error for a job whose lock `owner` defines as `other`.
-pub(in crate::api) fn disagreement(
-    (name, lock): (&str, &Lock),
-    (owner, other): (&str, &Lock),
-) -> ApiError {
+pub(crate) fn disagreement((name, lock): (&str, &Lock), (owner, other): (&str, &Lock)) -> ApiError {
     let (key, own, theirs) = if lock.slots == other.slots {
         ("lock_scope", lock.scope.as_str().to_owned(), other.scope.as_str().to_owned())
     } else {
@@ -49,11 +47,7 @@ pub(in crate::api) fn disagreement(
 ///
 /// # Errors
 /// 403.
-pub(in crate::api) fn check_scope(
-    view: &ApiView<'_>,
-    name: &str,
-    lock: &Lock,
-) -> Result<(), ApiError> {
+pub(crate) fn check_scope(view: &ApiView<'_>, name: &str, lock: &Lock) -> Result<(), ApiError> {
     let stored = view.state.job_named(name).and_then(|job| Lock::of(&job.spec));
     let is_kept = stored.is_some_and(|stored| stored.name == lock.name);
     let is_own = || view.state.jobs_with_lock(&lock.name).all(|job| view.scope.contains(job));

@@ -36,11 +36,11 @@ use super::response::search::once;
 use super::response::stream::{Items, ResponseStream};
 use super::response::{fingerprint, search};
 use super::{ApiAction, Call, Handled, JobStyle};
-use crate::http::{Body, Response};
-use crate::job::{RunTotals, known_keys, pretty};
-use crate::rng::stable_hash;
-use crate::schedule::Budget;
-use crate::store::State;
+use bellwether_base::rng::stable_hash;
+use bellwether_core::job::{RunTotals, known_keys, pretty};
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::State;
+use bellwether_http::{Body, Response};
 use definition::FILE;
 use dependents::ParentObject;
 

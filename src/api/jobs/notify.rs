@@ -1,11 +1,12 @@
 //! Tests whether the recipients of a job can be reached.
 
-use crate::api::types::NotifyResult;
-use crate::api::{ApiAction, Call, Handled};
-use crate::http::Response;
-use crate::ident::JobId;
-use crate::job::pretty;
-use crate::json::object::ToJson;
+use bellwether_base::ident::JobId;
+use bellwether_core::job::pretty;
+use bellwether_core::json::object::ToJson;
+use bellwether_http::Response;
+
+use crate::types::NotifyResult;
+use crate::{ApiAction, Call, Handled};
 
 /// A request to send a test to everybody who is told about a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -15,7 +16,7 @@ pub struct NotificationTest {
     /// Whether messages are sent. A dry run only lists the recipients.
     pub sends: bool,
     /// Whether the JSON is indented for people (`?pretty`).
-    pub(in crate::api) pretty: bool,
+    pub(crate) pretty: bool,
 }
 
 /// What became of a test message.
@@ -49,7 +50,7 @@ impl NotificationTest {
 }
 
 /// Sends a test to everybody who is told about a job.
-pub(in crate::api) fn test(call: &Call<'_>) -> Handled {
+pub(crate) fn test(call: &Call<'_>) -> Handled {
     let job = call.job()?.id;
     let pretty = call.wants_pretty();
     Ok(ApiAction::TestNotifications(NotificationTest { job, sends: true, pretty }))

@@ -1,26 +1,27 @@
 //! Routes that list the next due times of a job, or of a schedule that need not belong to one.
 
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::{self, Explanation, Expression, JobTraits, Zone, civil};
+use bellwether_core::job::{Spec, pretty};
+use bellwether_core::json::object::ToJson;
+use bellwether_http::Response;
+
 use super::stored::stored_spec;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::index::Need;
-use crate::api::index::due_times::Steps;
-use crate::api::response::search;
-use crate::api::response::search::Outcome;
-use crate::api::router::call::{bad_query, known_zone};
-use crate::api::router::params::{COUNT, EXPLAIN, NAME, SCHEDULE, TIMEZONE};
-use crate::api::types::{JsonStr, SchedulePreview};
-use crate::api::{ApiAction, ApiView, Call, Handled};
-use crate::cron::{self, Explanation, Expression, JobTraits, Zone, civil};
-use crate::http::Response;
-use crate::job::{Spec, pretty};
-use crate::json::object::ToJson;
-use crate::time::{Second, Wall};
+use crate::error::{ApiError, ErrorCode};
+use crate::index::Need;
+use crate::index::due_times::Steps;
+use crate::response::search;
+use crate::response::search::Outcome;
+use crate::router::call::{bad_query, known_zone};
+use crate::router::params::{COUNT, EXPLAIN, NAME, SCHEDULE, TIMEZONE};
+use crate::types::{JsonStr, SchedulePreview};
+use crate::{ApiAction, ApiView, Call, Handled};
 
 /// Most due times in one preview.
 const PREVIEW_MAX: usize = 1_000;
 
 /// Lists the next due times of a job.
-pub(in crate::api) fn of_job(call: &Call<'_>) -> Handled {
+pub(crate) fn of_job(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     let spec = stored_spec(job)?;
     let count = preview_count(call)?;
@@ -69,7 +70,7 @@ pub(super) fn spec_zone(view: &ApiView<'_>, spec: &Spec) -> Result<Zone, ApiErro
 /// Lists the next due times of a schedule that need not belong to a job. With `explain`, the answer
 /// also has the schedule in words, warnings about probable mistakes, and how many other jobs are
 /// due at the same time.
-pub(in crate::api) fn of_schedule(call: &Call<'_>) -> Handled {
+pub(crate) fn of_schedule(call: &Call<'_>) -> Handled {
     if !call.has(&SCHEDULE) {
         return Err(SCHEDULE.invalid("is missing; give the schedule to preview"));
     }

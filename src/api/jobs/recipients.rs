@@ -1,11 +1,12 @@
 //! Rules that can never deliver a notification, and notifications that were not delivered.
 
-use crate::api::ApiView;
-use crate::ident::{JobId, RecipientId};
-use crate::job::fields::recipient::{OWNER, Recipient, names_owner, recipients};
-use crate::job::shell_words::command_words;
-use crate::job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
-use crate::json::quoted;
+use bellwether_base::ident::{JobId, RecipientId};
+use bellwether_core::job::fields::recipient::{OWNER, Recipient, names_owner, recipients};
+use bellwether_core::job::shell_words::command_words;
+use bellwether_core::job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
+use bellwether_core::json::quoted;
+
+use crate::ApiView;
 
 /// How long a notification waits before it is shown, in milliseconds. Normally it may wait for a
 /// minute, to share a message with others.
@@ -44,7 +45,7 @@ impl DeliveryTools<'_> {
 }
 
 /// The warnings about the recipients of the job `spec`.
-pub(in crate::api) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
+pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     let mut warnings = view.delivery.warnings(&spec.notify, view.node_name);
     if spec.notify.iter().any(|rule| names_owner(&rule.mail)) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));

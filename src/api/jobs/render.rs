@@ -4,19 +4,22 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use bellwether_base::ident::RecipientId;
+use bellwether_core::cron;
+use bellwether_core::job::fields::recipient::{recipients, rules};
+use bellwether_core::job::fields::value::Texts;
+use bellwether_core::job::format::canonical::{masked, peek};
+use bellwether_core::job::warnings::{self, TagLookup, limited};
+use bellwether_core::job::{
+    JobSilence, NamedKeys, RunTotals, UndeliveredNotification, pretty, render,
+};
+use bellwether_core::schedule::fits;
+use bellwether_core::store::{Job, Silence};
+
 use super::recipients::undelivered_to;
-use crate::api::ApiView;
-use crate::api::runs::history::{failures_in_a_row, outcomes};
-use crate::api::types::JsonStr;
-use crate::cron;
-use crate::ident::RecipientId;
-use crate::job::fields::recipient::{recipients, rules};
-use crate::job::fields::value::Texts;
-use crate::job::format::canonical::{masked, peek};
-use crate::job::warnings::{self, TagLookup, limited};
-use crate::job::{JobSilence, NamedKeys, RunTotals, UndeliveredNotification, pretty, render};
-use crate::schedule::fits;
-use crate::store::{Job, Silence};
+use crate::ApiView;
+use crate::runs::history::{failures_in_a_row, outcomes};
+use crate::types::JsonStr;
 
 /// Approximate size of a job object without its stored definition, in bytes.
 const SHOWN_BYTES: usize = 1_536;
@@ -30,7 +33,7 @@ const CHILDREN_AT_ONCE: usize = 1_000;
 /// The keys that only those get who name them: the schedule in words, and the number of open runs.
 pub(super) const NAMED_KEYS: [&str; 2] = [WORDS, OPEN_RUNS];
 const WORDS: &str = "schedule_text";
-pub(in crate::api) const OPEN_RUNS: &str = "open_runs";
+pub(crate) const OPEN_RUNS: &str = "open_runs";
 
 /// How a client gets the JSON object of a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,13 +46,13 @@ pub struct JobStyle {
 
 impl JobStyle {
     /// The stored definition as the client may see it.
-    pub(in crate::api) fn definition(self, job: &Job) -> Cow<'_, [u8]> {
+    pub(crate) fn definition(self, job: &Job) -> Cow<'_, [u8]> {
         if self.secrets { (&*job.spec).into() } else { masked(&job.spec) }
     }
 }
 
 /// The JSON object of a job.
-pub(in crate::api) fn job(
+pub(crate) fn job(
     view: &ApiView<'_>,
     job: &Job,
     warnings: Vec<String>,
@@ -68,7 +71,7 @@ pub(super) fn rendered(spec: &[u8], hot: &RunTotals, style: JobStyle) -> Vec<u8>
 }
 
 /// Adds the wanted ones of [`NAMED_KEYS`] to the JSON object of `job` at the end of `out`.
-pub(in crate::api) fn add_named(
+pub(crate) fn add_named(
     view: &ApiView<'_>,
     job: &Job,
     wants: impl Fn(&str) -> bool,
@@ -91,7 +94,7 @@ fn schedule_words(view: &ApiView<'_>, job: &Job) -> Option<String> {
 }
 
 /// The path of a job as a URL, in which letters beyond ASCII are percent-encoded.
-pub(in crate::api) fn location(name: &str) -> String {
+pub(crate) fn location(name: &str) -> String {
     let mut path = String::from("/v1/jobs/");
     for byte in name.bytes() {
         if byte.is_ascii() {
@@ -105,14 +108,14 @@ pub(in crate::api) fn location(name: &str) -> String {
 }
 
 /// Whether a registered node can run jobs with these tags, which have their stored form.
-pub(in crate::api) fn has_node(view: &ApiView<'_>, tags: &[u8]) -> bool {
+pub(crate) fn has_node(view: &ApiView<'_>, tags: &[u8]) -> bool {
     let tags = &serde_json::from_slice::<Texts>(tags).unwrap_or_default();
     view.state.members().any(|member| fits(member, tags))
 }
 
 /// The warnings that hold as long as the definition `spec`, its time zone `zone` and the nodes are
 /// the same.
-pub(in crate::api) fn lasting(
+pub(crate) fn lasting(
     view: &ApiView<'_>,
     (spec, zone): (&[u8], &str),
     has_node: TagLookup<'_>,
@@ -126,7 +129,7 @@ pub(in crate::api) fn lasting(
 
 /// The values of a job object that are not part of its definition, such as run counts. `warnings`
 /// are those about the request; the lasting ones of the job are added.
-pub(in crate::api) fn hot(
+pub(crate) fn hot(
     view: &ApiView<'_>,
     job: &Job,
     warnings: Vec<String>,
@@ -136,16 +139,12 @@ pub(in crate::api) fn hot(
 }
 
 /// Whether reading requests write the children of `job` in steps, see [`super::dependents`].
-pub(in crate::api) fn has_many_children(view: &ApiView<'_>, job: &Job) -> bool {
+pub(crate) fn has_many_children(view: &ApiView<'_>, job: &Job) -> bool {
     view.state.child_count(&job.name) > CHILDREN_AT_ONCE
 }
 
 /// Like [`hot`], but without the children of a job that [`has_many_children`].
-pub(in crate::api) fn hot_to_read(
-    view: &ApiView<'_>,
-    job: &Job,
-    has_node: TagLookup<'_>,
-) -> RunTotals {
+pub(crate) fn hot_to_read(view: &ApiView<'_>, job: &Job, has_node: TagLookup<'_>) -> RunTotals {
     let totals = if has_many_children(view, job) { childless } else { hot };
     totals(view, job, Vec::new(), has_node)
 }

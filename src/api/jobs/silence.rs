@@ -1,19 +1,20 @@
 //! Routes that silence a job, so that no notifications about it are sent, and end a silence.
 
+use bellwether_core::job::RunTotals;
+use bellwether_core::store::{Job, Operation, Silence};
+use bellwether_http::Response;
+
 use super::definition::{invalid, known_body};
 use super::{expiry, render};
-use crate::api::change::Change;
-use crate::api::cluster::operations::take_note;
-use crate::api::response::etag::check_version;
-use crate::api::router::params::SILENCE_KEYS;
-use crate::api::{ApiAction, Call, ChangeLock, Handled, OnApplied};
-use crate::http::Response;
-use crate::job::RunTotals;
-use crate::store::{Job, Operation, Silence};
+use crate::change::Change;
+use crate::cluster::operations::take_note;
+use crate::response::etag::check_version;
+use crate::router::params::SILENCE_KEYS;
+use crate::{ApiAction, Call, ChangeLock, Handled, OnApplied};
 
 /// Silences a job. A silence that has not ended gets the new end, and keeps its note unless the
 /// request has one.
-pub(in crate::api) fn begin(call: &Call<'_>) -> Handled {
+pub(crate) fn begin(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     let now = call.view.now.wall;
     let id = call.editor().change(call.view, job)?.into_inner();
@@ -33,7 +34,7 @@ pub(in crate::api) fn begin(call: &Call<'_>) -> Handled {
 }
 
 /// Ends the silence of a job, if it has one.
-pub(in crate::api) fn end(call: &Call<'_>) -> Handled {
+pub(crate) fn end(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     let id = call.editor().change(call.view, job)?.into_inner();
     check_version(call, Some(job))?;

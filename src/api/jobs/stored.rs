@@ -1,9 +1,10 @@
 //! Reads the stored definition of a job.
 
-use crate::api::error::{ApiError, ErrorCode};
-use crate::job::Spec;
-use crate::job::format::canonical::CanonicalError;
-use crate::store::Job;
+use bellwether_core::job::Spec;
+use bellwether_core::job::format::canonical::CanonicalError;
+use bellwether_core::store::Job;
+
+use crate::error::{ApiError, ErrorCode};
 
 /// The definition of `job`.
 ///

@@ -3,21 +3,22 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use bellwether_base::ident::{Index, JobId, NodeId};
+use bellwether_base::time::Second;
+use bellwether_core::run::dispatch::BY_HAND_MAX;
+use bellwether_core::schedule::{NODES_WITHIN, TargetChoice, choose_targets, why_no_node};
+use bellwether_core::store::{Claim, FireTrigger, Job, Overlap, Reason, RunState, State};
+use bellwether_http::{Body, Response};
+
 use super::stored::stored_spec;
-use crate::api::change::Change;
-use crate::api::error::{ApiError, ErrorCode, Remedy};
-use crate::api::response::etag::check_version;
-use crate::api::response::stream::{ExecutionItem, Items, ResponseStream};
-use crate::api::router::call::bad_query;
-use crate::api::router::params::{FORCE, WAIT};
-use crate::api::runs::render::Style;
-use crate::api::{ApiView, Call, ChangeLock, Handled, OnApplied, Scope};
-use crate::http::{Body, Response};
-use crate::ident::{Index, JobId, NodeId};
-use crate::run::dispatch::BY_HAND_MAX;
-use crate::schedule::{NODES_WITHIN, TargetChoice, choose_targets, why_no_node};
-use crate::store::{Claim, FireTrigger, Job, Overlap, Reason, RunState, State};
-use crate::time::Second;
+use crate::change::Change;
+use crate::error::{ApiError, ErrorCode, Remedy};
+use crate::response::etag::check_version;
+use crate::response::stream::{ExecutionItem, Items, ResponseStream};
+use crate::router::call::bad_query;
+use crate::router::params::{FORCE, WAIT};
+use crate::runs::render::Style;
+use crate::{ApiView, Call, ChangeLock, Handled, OnApplied, Scope};
 
 /// The header field with the claim of the runs that a request has started.
 const GROUP: &str = "X-Execution-Group";
@@ -25,7 +26,7 @@ const GROUP: &str = "X-Execution-Group";
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
 
 /// Starts a manual run of a job, even if the job is disabled.
-pub(in crate::api) fn run(call: &Call<'_>) -> Handled {
+pub(crate) fn run(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     check_version(call, Some(job))?;
     let force = call.has(&FORCE);
@@ -50,7 +51,7 @@ pub struct RunWait {
 ///
 /// # Errors
 /// 400 if the time is invalid or too long.
-pub(in crate::api) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError> {
+pub(crate) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError> {
     let Some(time) = call.takes(&WAIT).then(|| call.duration(&WAIT)).transpose()?.flatten() else {
         return Ok(None);
     };
@@ -85,12 +86,12 @@ pub fn runs_of_group(
 }
 
 /// A due time that is to be repeated.
-pub(in crate::api) struct Rerun<'a> {
-    pub(in crate::api) due: Second,
+pub(crate) struct Rerun<'a> {
+    pub(crate) due: Second,
     /// The nodes whose runs are repeated; `None` if the due time was skipped.
-    pub(in crate::api) nodes: Option<BTreeSet<NodeId>>,
+    pub(crate) nodes: Option<BTreeSet<NodeId>>,
     /// The nodes that must not take over the run of another one.
-    pub(in crate::api) succeeded: &'a BTreeSet<NodeId>,
+    pub(crate) succeeded: &'a BTreeSet<NodeId>,
 }
 
 /// The claim of a manual run of `job`.
@@ -98,7 +99,7 @@ pub(in crate::api) struct Rerun<'a> {
 /// # Errors
 /// Those of [`claim_rerun`]; and if the job forbids overlapping runs and a run is open or will be
 /// retried, or if the queue of the job is full.
-pub(in crate::api) fn claim_manually(
+pub(crate) fn claim_manually(
     view: &ApiView<'_>,
     job: &Job,
     force: bool,
@@ -114,7 +115,7 @@ pub(in crate::api) fn claim_manually(
 /// # Errors
 /// If the cluster is paused and `force` is false; if too many runs wait for their nodes or for the
 /// lock; if no node may run the job; or if too few of these nodes are reachable.
-pub(in crate::api) fn claim_rerun(
+pub(crate) fn claim_rerun(
     view: &ApiView<'_>,
     job: &Job,
     force: bool,
@@ -132,7 +133,7 @@ fn check_not_paused(view: &ApiView<'_>, force: bool) -> Result<(), ApiError> {
 }
 
 fn check_alone(view: &ApiView<'_>, job: &Job) -> Result<(), ApiError> {
-    let id = |run| crate::run::launch::execution_id(view.state, run);
+    let id = |run| bellwether_core::run::launch::execution_id(view.state, run);
     let open = || job.open_runs().next().map(|run| format!("the run {} is open", id(run)));
     let retry = || Some(format!("the run {} is retried", id(job.owed_retries().next()?)));
     match (job.facts.overlap == Overlap::Forbid).then(|| open().or_else(retry)).flatten() {

@@ -5,23 +5,24 @@
 
 use serde_json::Value;
 
+use bellwether_core::audit::changes;
+use bellwether_core::job::format::canonical::masked;
+use bellwether_core::job::{Spec, ValidJob};
+use bellwether_core::json::object::ToJson;
+use bellwether_core::store::{Job, Operation, Revision, VERSIONS_MAX, Version};
+
 use super::definition::{known_body, malformed};
 use super::edit::{check_count, check_links, store_as, times};
 use super::stored::{stored_spec, unreadable};
-use crate::api::change::Change;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::response::etag::check_version;
-use crate::api::response::paging::Page;
-use crate::api::router::params::VERSION;
-use crate::api::types::JobVersion;
-use crate::api::{
+use crate::change::Change;
+use crate::error::{ApiError, ErrorCode};
+use crate::response::etag::check_version;
+use crate::response::paging::Page;
+use crate::router::params::VERSION;
+use crate::types::JobVersion;
+use crate::{
     ApiAction, ApiView, Call, ChangeLock, Handled, JobStyle, OnApplied, StoredJobResponse, conflict,
 };
-use crate::audit::changes;
-use crate::job::format::canonical::masked;
-use crate::job::{Spec, ValidJob};
-use crate::json::object::ToJson;
-use crate::store::{Job, Operation, Revision, VERSIONS_MAX, Version};
 
 /// Most items in one response.
 const SHOWN_MAX: usize = VERSIONS_MAX + 2;
@@ -33,7 +34,7 @@ enum Step<'a> {
 }
 
 /// Lists the versions, newest first.
-pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+pub(crate) fn list(call: &Call<'_>) -> Handled {
     let page = Page::of(call, true)?;
     let steps = history(call)?;
     let mut order: Vec<usize> = (0..steps.len()).collect();
@@ -48,7 +49,7 @@ pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
 }
 
 /// Stores an earlier version as a new one. An existing job stays enabled or disabled as it is.
-pub(in crate::api) fn rollback(call: &Call<'_>) -> Handled {
+pub(crate) fn rollback(call: &Call<'_>) -> Handled {
     let view = call.view;
     let name = call.segment(0);
     let wanted = wanted_version(call)?;
@@ -71,7 +72,7 @@ pub(in crate::api) fn rollback(call: &Call<'_>) -> Handled {
 }
 
 /// Forgets the former versions, and the deleted jobs of this name.
-pub(in crate::api) fn clear(call: &Call<'_>) -> Handled {
+pub(crate) fn clear(call: &Call<'_>) -> Handled {
     let authorize = |job: &Job| Ok(call.editor().change(call.view, job)?.into_inner());
     let jobs = namesakes(call)?.into_iter().map(authorize).collect::<Result<_, ApiError>>()?;
     let stored = call.view.job_named(call.segment(0));
@@ -166,7 +167,7 @@ fn named(
 ) -> Result<(u64, ValidJob), ApiError> {
     let Some(version) = stored(steps).find(|version| version.number == number) else {
         let kept: Vec<String> = stored(steps).map(|version| version.number.to_string()).collect();
-        let kept = crate::text::abridged(&kept, 10);
+        let kept = bellwether_base::text::abridged(&kept, 10);
         let sentence = format!("the job has no version {number}; these are kept: {kept}");
         return Err(ApiError::new(ErrorCode::NotFound, sentence));
     };

@@ -5,21 +5,21 @@
 
 mod controls;
 mod history;
-pub(in crate::api) mod moment;
-pub(in crate::api) mod reply;
+pub(crate) mod moment;
+pub(crate) mod reply;
 
-use crate::api::response::stream::{Items, ResponseStream};
-use crate::api::runs::render::Shown;
-use crate::api::{ApiAction, ApiView, Call, Handled};
-use crate::cron::civil::format_in;
-use crate::cron::{JobTraits, Schedule, Zone};
-use crate::http::{Body, Response};
-use crate::job::format::canonical::disabled_reason;
-use crate::json::object::ToJson;
-use crate::run::blocked::Blockage;
-use crate::schedule::replaced_in_a_row;
-use crate::store::{InterruptionCause, Job, JobTiming, Paused, Revision};
-use crate::time::Second;
+use crate::response::stream::{Items, ResponseStream};
+use crate::runs::render::Shown;
+use crate::{ApiAction, ApiView, Call, Handled};
+use bellwether_base::time::Second;
+use bellwether_core::cron::civil::format_in;
+use bellwether_core::cron::{JobTraits, Schedule, Zone};
+use bellwether_core::job::format::canonical::disabled_reason;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::run::blocked::Blockage;
+use bellwether_core::schedule::replaced_in_a_row;
+use bellwether_core::store::{InterruptionCause, Job, JobTiming, Paused, Revision};
+use bellwether_http::{Body, Response};
 use moment::Subject;
 use reply::Explained;
 use reply::WhyReply;
@@ -47,7 +47,7 @@ struct InForce<'a> {
 }
 
 /// Explains what happened at the time in the query, or at the newest due time without a success.
-pub(in crate::api) fn explain(call: &Call<'_>) -> Handled {
+pub(crate) fn explain(call: &Call<'_>) -> Handled {
     let view = call.view;
     let (job, subject) = moment::subject(call)?;
     // A change in this second holds from the next one on.
@@ -248,12 +248,14 @@ impl WhyQuestion<'_> {
         };
         let revision = &revisions[at];
         let since = at.checked_sub(1).map(|before| &revisions[before]);
-        (since.is_some() || revisions.len() < crate::store::REVISIONS_MAX).then(|| InForce {
-            timing: &revision.timing,
-            disabled: revision.disabled,
-            note: revision.note.clone(),
-            since,
-            ended: Some(revision),
+        (since.is_some() || revisions.len() < bellwether_core::store::REVISIONS_MAX).then(|| {
+            InForce {
+                timing: &revision.timing,
+                disabled: revision.disabled,
+                note: revision.note.clone(),
+                since,
+                ended: Some(revision),
+            }
         })
     }
 

@@ -5,46 +5,47 @@
 //! only the version matters, so `If-Match` compares only the version. Clients may write it as `7`,
 //! as `"7"`, or as the tag from a GET response.
 
+use bellwether_base::rng::stable_hash;
+use bellwether_core::store::Job;
+use bellwether_http::{Body, Headers, Response};
+
 use super::search::Outcome;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::{Call, ResponseStream};
-use crate::http::{Body, Headers, Response};
-use crate::rng::stable_hash;
-use crate::store::Job;
+use crate::error::{ApiError, ErrorCode};
+use crate::{Call, ResponseStream};
 
 /// The tag of a job whose object has the hash `print`.
-pub(in crate::api) fn job_tag(job: &Job, print: u64) -> String {
+pub(crate) fn job_tag(job: &Job, print: u64) -> String {
     format!("\"{}-{print:016x}\"", job.version)
 }
 
 /// Adds `tag` to `response`, or returns 304 if the client already has the body with this tag.
-pub(in crate::api) fn tagged(headers: &Headers, tag: String, response: Response) -> Response {
+pub(crate) fn tagged(headers: &Headers, tag: String, response: Response) -> Response {
     let is_known = is_known(headers, &tag);
     if is_known { Response::new(304, Body::Empty) } else { response }.header("ETag", tag)
 }
 
 /// What a task keeps of its request to make the response.
 #[derive(Clone)]
-pub(in crate::api) struct Responder {
+pub(crate) struct Responder {
     headers: Headers,
-    pub(in crate::api) pretty: bool,
+    pub(crate) pretty: bool,
 }
 
 impl Responder {
-    pub(in crate::api) fn of(call: &Call<'_>) -> Self {
+    pub(crate) fn of(call: &Call<'_>) -> Self {
         Self { headers: call.headers().clone(), pretty: call.wants_pretty() }
     }
 
     /// The response with the JSON `body` and its tag, or 304. `total` is the number of items on all
     /// pages, if it is known.
-    pub(in crate::api) fn json(&self, body: Vec<u8>, total: Option<usize>) -> Outcome {
-        let body = if self.pretty { crate::job::pretty(&body) } else { body };
+    pub(crate) fn json(&self, body: Vec<u8>, total: Option<usize>) -> Outcome {
+        let body = if self.pretty { bellwether_core::job::pretty(&body) } else { body };
         let print = stable_hash(&body);
         Outcome::Response(self.complete(Response::json(200, body), total, Some(print)))
     }
 
     /// The same for a stream. `print` changes with what it shows; `None` for a list without a tag.
-    pub(in crate::api) fn stream(
+    pub(crate) fn stream(
         &self,
         stream: ResponseStream,
         total: Option<usize>,
@@ -73,7 +74,7 @@ impl Responder {
 }
 
 /// Whether the client already has the body with this tag.
-pub(in crate::api) fn is_known(headers: &Headers, tag: &str) -> bool {
+pub(crate) fn is_known(headers: &Headers, tag: &str) -> bool {
     elements(headers, "If-None-Match").any(|seen| seen == "*" || opaque(seen) == opaque(tag))
 }
 
@@ -81,7 +82,7 @@ pub(in crate::api) fn is_known(headers: &Headers, tag: &str) -> bool {
 ///
 /// # Errors
 /// 412 if `If-Match` or `If-None-Match` excludes the stored version.
-pub(in crate::api) fn check_version(call: &Call<'_>, stored: Option<&Job>) -> Result<(), ApiError> {
+pub(crate) fn check_version(call: &Call<'_>, stored: Option<&Job>) -> Result<(), ApiError> {
     let refuse = |sentence: &str| Err(ApiError::new(ErrorCode::VersionMismatch, sentence));
     let is_stored = |tag: &str| {
         stored.is_some_and(|job| tag == "*" || version_of(tag) == job.version.to_string())

@@ -2,26 +2,27 @@
 
 use std::collections::BTreeSet;
 
-use crate::api::Call;
-use crate::api::error::ApiError;
-use crate::api::router::call::bad_query;
-use crate::api::router::params::FIELDS;
-use crate::job::format::canonical::pairs;
-use crate::text::{escape_control, nearest};
+use bellwether_base::text::{escape_control, nearest};
+use bellwether_core::job::format::canonical::pairs;
+
+use crate::Call;
+use crate::error::ApiError;
+use crate::router::call::bad_query;
+use crate::router::params::FIELDS;
 
 /// Most characters of an unknown key that an error message shows.
 const SHOWN_MAX: usize = 64;
 
 /// The keys that a client wants; all of them by default.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::api) struct Fields(Option<BTreeSet<&'static str>>);
+pub(crate) struct Fields(Option<BTreeSet<&'static str>>);
 
 impl Fields {
     /// Reads `fields` from the query. `known` are the keys that the objects of the list can have.
     ///
     /// # Errors
     /// 400 for an unknown key. The message names the nearest known one.
-    pub(in crate::api) fn of(
+    pub(crate) fn of(
         call: &Call<'_>,
         known: impl Iterator<Item = &'static str> + Clone,
     ) -> Result<Self, ApiError> {
@@ -43,11 +44,7 @@ impl Fields {
     }
 
     /// Appends an array with the wanted keys of compact JSON objects.
-    pub(in crate::api) fn put_array(
-        &self,
-        objects: impl Iterator<Item = Vec<u8>>,
-        out: &mut Vec<u8>,
-    ) {
+    pub(crate) fn put_array(&self, objects: impl Iterator<Item = Vec<u8>>, out: &mut Vec<u8>) {
         out.push(b'[');
         for (at, object) in objects.enumerate() {
             out.extend((at > 0).then_some(b','));
@@ -59,17 +56,17 @@ impl Fields {
     }
 
     /// Whether the client wants `key`.
-    pub(in crate::api) fn has(&self, key: &str) -> bool {
+    pub(crate) fn has(&self, key: &str) -> bool {
         self.0.as_ref().is_none_or(|keys| keys.contains(key))
     }
 
     /// Whether the query names `key`.
-    pub(in crate::api) fn names(&self, key: &str) -> bool {
+    pub(crate) fn names(&self, key: &str) -> bool {
         self.0.as_ref().is_some_and(|keys| keys.contains(key))
     }
 
     /// Removes the other keys from the compact JSON object that `out` has from `start` on.
-    pub(in crate::api) fn pick(&self, out: &mut Vec<u8>, start: usize) {
+    pub(crate) fn pick(&self, out: &mut Vec<u8>, start: usize) {
         let Some(keys) = &self.0 else { return };
         let whole = out.split_off(start);
         let wanted = |key: &[u8]| keys.iter().any(|wanted| wanted.as_bytes() == key);

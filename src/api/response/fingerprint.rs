@@ -1,25 +1,26 @@
 //! Hashes of what a list shows, for its entity tag. They are computed without rendering the list.
 
+use bellwether_base::codec::Encoder;
+use bellwether_base::ident::JobId;
+use bellwether_base::rng::stable_hash;
+use bellwether_base::time::Wall;
+use bellwether_core::schedule::{Budget, usual_duration};
+
 use super::fields::Fields;
 use super::search::next_within;
 use super::stream::{ExecutionItem, spend_on_run};
-use crate::api::ApiView;
-use crate::api::index::Pending;
-use crate::api::index::order::Snapshot;
-use crate::api::jobs::render::{JobStyle, OPEN_RUNS, has_many_children};
-use crate::api::runs::history::outcomes;
-use crate::api::runs::render::{Shown, Style};
-use crate::codec::Encoder;
-use crate::ident::JobId;
-use crate::rng::stable_hash;
-use crate::schedule::{Budget, usual_duration};
-use crate::time::Wall;
+use crate::ApiView;
+use crate::index::Pending;
+use crate::index::order::Snapshot;
+use crate::jobs::render::{JobStyle, OPEN_RUNS, has_many_children};
+use crate::runs::history::outcomes;
+use crate::runs::render::{Shown, Style};
 
 /// Most objects in a list with an entity tag.
 const TAGGED_MAX: usize = 1_000;
 
 /// The hash of a list, which is computed in steps.
-pub(in crate::api) struct Print<I> {
+pub(crate) struct Print<I> {
     /// `None` if the list is too long for a tag.
     unread: Option<I>,
     out: Encoder,
@@ -27,11 +28,7 @@ pub(in crate::api) struct Print<I> {
 
 impl<I> Print<I> {
     /// Begins the hash of a page of `count` items. `total` is the number on all pages.
-    pub(in crate::api) fn new(
-        count: usize,
-        total: Option<usize>,
-        items: impl FnOnce() -> I,
-    ) -> Self {
+    pub(crate) fn new(count: usize, total: Option<usize>, items: impl FnOnce() -> I) -> Self {
         let mut out = Encoder::new();
         out.u64(total.map_or(u64::MAX, |total| total as u64));
         Self { unread: (count <= TAGGED_MAX).then(items), out }
@@ -43,7 +40,7 @@ impl<I> Print<I> {
 }
 
 /// Hashes the next jobs. The last step returns the hash; `None` if there are too many.
-pub(in crate::api) fn of_jobs(
+pub(crate) fn of_jobs(
     view: &ApiView<'_>,
     print: &mut Print<Snapshot>,
     fields: &Fields,
@@ -85,7 +82,7 @@ pub(in crate::api) fn of_jobs(
 }
 
 /// Hashes the next runs. The last step returns the hash; `None` if there are too many.
-pub(in crate::api) fn of_runs(
+pub(crate) fn of_runs(
     view: &ApiView<'_>,
     print: &mut Print<impl Iterator<Item = (JobId, ExecutionItem)>>,
     fields: &Fields,

@@ -6,28 +6,27 @@ use std::rc::Rc;
 
 use serde::de::DeserializeOwned;
 
-use crate::api::error::ApiError;
-use crate::api::index::order::Rank;
-use crate::api::router::params::{
-    DISABLED, END, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT,
-};
-use crate::api::{ApiView, Call};
-use crate::job::Status;
-use crate::job::fields::value::{Texts, Word};
-use crate::job::format::canonical::peek;
-use crate::schedule::Budget;
-use crate::store::Job;
-use crate::time::Wall;
+use bellwether_base::time::Wall;
+use bellwether_core::job::Status;
+use bellwether_core::job::fields::value::{Texts, Word};
+use bellwether_core::job::format::canonical::peek;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::Job;
+
+use crate::error::ApiError;
+use crate::index::order::Rank;
+use crate::router::params::{DISABLED, END, JOB_SORT, METADATA, ORDER, START, STATUS, TAGS, TEXT};
+use crate::{ApiView, Call};
 
 /// The items of a page, and the number of all items if the list ends on it.
-pub(in crate::api) type Window<T> = (VecDeque<T>, Option<usize>);
+pub(crate) type Window<T> = (VecDeque<T>, Option<usize>);
 
 /// The values of `_start`, `_end` and `_order` in a query.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::api) struct Page {
+pub(crate) struct Page {
     start: usize,
     end: Option<usize>,
-    pub(in crate::api) descending: bool,
+    pub(crate) descending: bool,
 }
 
 impl Page {
@@ -35,7 +34,7 @@ impl Page {
     ///
     /// # Errors
     /// 400 for an invalid number, an unknown order, or an end before the start.
-    pub(in crate::api) fn of(call: &Call<'_>, descending: bool) -> Result<Self, ApiError> {
+    pub(crate) fn of(call: &Call<'_>, descending: bool) -> Result<Self, ApiError> {
         let (start, end) = range(call)?;
         let descending = call.word(&ORDER)?.map_or(descending, |order| order == "DESC");
         Ok(Self { start, end, descending })
@@ -46,11 +45,7 @@ impl Page {
     ///
     /// # Errors
     /// 400 for an invalid number, an end before the start, or an end that is greater than `max`.
-    pub(in crate::api) fn limited(
-        call: &Call<'_>,
-        default: usize,
-        max: usize,
-    ) -> Result<Self, ApiError> {
+    pub(crate) fn limited(call: &Call<'_>, default: usize, max: usize) -> Result<Self, ApiError> {
         let (start, end) = range(call)?;
         let end = end.unwrap_or(start.saturating_add(default).min(max));
         if start.max(end) > max {
@@ -61,22 +56,22 @@ impl Page {
     }
 
     /// The first `count` items of a list.
-    pub(in crate::api) fn first(count: usize) -> Self {
+    pub(crate) fn first(count: usize) -> Self {
         Self { start: 0, end: Some(count), descending: false }
     }
 
     /// The positions of this page in a list of `total` items.
-    pub(in crate::api) fn positions(&self, total: usize) -> Range<usize> {
+    pub(crate) fn positions(&self, total: usize) -> Range<usize> {
         self.start.min(total)..self.end.map_or(total, |end| end.min(total))
     }
 
     /// How many items [`Page::window`] reads: one beyond the page tells whether the list continues.
-    pub(in crate::api) fn items_needed(&self) -> usize {
+    pub(crate) fn items_needed(&self) -> usize {
         self.end.map_or(usize::MAX, |end| end.saturating_add(1))
     }
 
     /// The items of this page, and the number of all items if the list ends on this page.
-    pub(in crate::api) fn window<T>(&self, items: impl Iterator<Item = T>) -> Window<T> {
+    pub(crate) fn window<T>(&self, items: impl Iterator<Item = T>) -> Window<T> {
         let end = self.end.unwrap_or(usize::MAX);
         let mut found: VecDeque<T> = items.take(self.items_needed()).collect();
         let total = (found.len() <= end).then_some(found.len());
@@ -86,7 +81,7 @@ impl Page {
     }
 
     /// The items of this page.
-    pub(in crate::api) fn cut<T>(&self, items: impl IntoIterator<Item = T>) -> VecDeque<T> {
+    pub(crate) fn cut<T>(&self, items: impl IntoIterator<Item = T>) -> VecDeque<T> {
         let count = self.end.map_or(usize::MAX, |end| end - self.start);
         items.into_iter().skip(self.start).take(count).collect()
     }
@@ -105,7 +100,7 @@ fn range(call: &Call<'_>) -> Result<(usize, Option<usize>), ApiError> {
 
 /// Which jobs a client wants, and in which order.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::api) struct JobQuery {
+pub(crate) struct JobQuery {
     metadata: Vec<(String, String)>,
     tags: Vec<(String, String)>,
     text: Option<String>,
@@ -151,7 +146,7 @@ impl JobQuery {
     ///
     /// # Errors
     /// 400 for an unknown value.
-    pub(in crate::api) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
+    pub(crate) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
         let texts = |param| {
             let texts = call.texts(param).into_iter();
             texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
@@ -174,26 +169,21 @@ impl JobQuery {
     }
 
     /// The disabled jobs, in order of name.
-    pub(in crate::api) fn disabled() -> Self {
+    pub(crate) fn disabled() -> Self {
         Self { disabled: Some(true), ..Self::default() }
     }
 
     /// All jobs that are due at some time, in that order.
-    pub(in crate::api) fn by_next() -> Self {
+    pub(crate) fn by_next() -> Self {
         Self { sort: Some(SortKey::Next), ..Self::default() }
     }
 
-    pub(in crate::api) fn is_by_next(&self) -> bool {
+    pub(crate) fn is_by_next(&self) -> bool {
         self.sort == Some(SortKey::Next)
     }
 
     /// The place of `job` in the list; `None` if the filters exclude it.
-    pub(in crate::api) fn rank(
-        &self,
-        view: &ApiView<'_>,
-        job: &Job,
-        budget: &mut Budget,
-    ) -> Option<Rank> {
+    pub(crate) fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
         budget.scan_bytes(job.spec.len());
         budget.scan_entries(self.metadata.len() + self.tags.len());
         let time = |at: Option<Wall>| at.map_or(i64::MIN, |at| at.0);
@@ -247,7 +237,7 @@ impl JobQuery {
 }
 
 /// Whether `job` is enabled, and some run of its last fire has failed.
-pub(in crate::api) fn is_failing(job: &Job) -> bool {
+pub(crate) fn is_failing(job: &Job) -> bool {
     let has_failed = matches!(job.counts().status, Status::Failed | Status::PartiallyFailed);
     has_failed && !job.facts.disabled
 }

@@ -7,16 +7,17 @@
 
 use std::fmt;
 
+use bellwether_core::schedule::Budget;
+use bellwether_http::Response;
+
 use super::stream::ResponseStream;
-use crate::api::index::{Need, Overview, Pending};
-use crate::api::{ApiAction, ApiView, Scope};
-use crate::http::Response;
-use crate::schedule::Budget;
+use crate::index::{Need, Overview, Pending};
+use crate::{ApiAction, ApiView, Scope};
 
 type Task = Box<dyn FnMut(&ApiView<'_>, &mut Budget) -> Result<Outcome, Pending>>;
 
 /// How a task ends.
-pub(in crate::api) enum Outcome {
+pub(crate) enum Outcome {
     Response(Response),
     /// The head of the response, and its body.
     Stream(Response, Box<ResponseStream>),
@@ -33,7 +34,7 @@ pub struct Search {
 }
 
 /// Takes the first step of `task`, which is the only one for most requests.
-pub(in crate::api) fn start(
+pub(crate) fn start(
     view: &ApiView<'_>,
     task: impl FnMut(&ApiView<'_>, &mut Budget) -> Result<Outcome, Pending> + 'static,
 ) -> ApiAction {
@@ -97,7 +98,7 @@ impl fmt::Debug for Search {
 }
 
 /// The value in `slot`, which `compute` provides if no earlier step has.
-pub(in crate::api) fn once<T>(
+pub(crate) fn once<T>(
     slot: &mut Option<T>,
     compute: impl FnOnce() -> Result<T, Pending>,
 ) -> Result<&mut T, Pending> {
@@ -108,7 +109,7 @@ pub(in crate::api) fn once<T>(
 }
 
 /// The next of `items`, unless the budget is spent.
-pub(in crate::api) fn next_within<T>(
+pub(crate) fn next_within<T>(
     budget: &Budget,
     items: &mut impl Iterator<Item = T>,
 ) -> Result<Option<T>, Pending> {

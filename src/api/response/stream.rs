@@ -7,22 +7,23 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
+use bellwether_base::ident::{Index, JobId, RunId};
+use bellwether_core::job::warnings::TagLookup;
+use bellwether_core::job::{Kept, Pretty, render, render_kept};
+use bellwether_core::json::object::ToJson;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{Backup, BackupStep, Job, Killed, State};
+
 use super::fields::Fields;
-use crate::api::backup::report::RestoreResults;
-use crate::api::index::order::Snapshot;
-use crate::api::jobs::dependents::ParentObject;
-use crate::api::jobs::render;
-use crate::api::jobs::render::JobStyle;
-use crate::api::jobs::why::reply::WhyReply;
-use crate::api::runs::render::{Shown, Style};
-use crate::api::types::{BackupFooter, BackupHeader};
-use crate::api::{ApiView, Scope};
-use crate::ident::{Index, JobId, RunId};
-use crate::job::warnings::TagLookup;
-use crate::job::{Kept, Pretty, render, render_kept};
-use crate::json::object::ToJson;
-use crate::schedule::Budget;
-use crate::store::{Backup, BackupStep, Job, Killed, State};
+use crate::backup::report::RestoreResults;
+use crate::index::order::Snapshot;
+use crate::jobs::dependents::ParentObject;
+use crate::jobs::render;
+use crate::jobs::render::JobStyle;
+use crate::jobs::why::reply::WhyReply;
+use crate::runs::render::{Shown, Style};
+use crate::types::{BackupFooter, BackupHeader};
+use crate::{ApiView, Scope};
 
 /// Size of a piece, in bytes. Its last object may exceed this, and its budget may end it early.
 const PIECE_BYTES: usize = 64 * 1024;
@@ -32,9 +33,9 @@ pub(super) const OUTPUTS_MAX: usize = 32;
 const LOOK_AHEAD: usize = 1_024;
 
 /// The name of the backup format, in the first and the last line of a backup.
-pub(in crate::api) const FORMAT: &str = "bellwether-backup";
+pub(crate) const FORMAT: &str = "bellwether-backup";
 /// The version of the backup format.
-pub(in crate::api) const VERSION: u64 = 1;
+pub(crate) const VERSION: u64 = 1;
 
 /// What the caller must do after a piece of a stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -69,7 +70,7 @@ pub struct ResponseStream {
 
 /// The objects that a stream still has to write.
 #[derive(Debug)]
-pub(in crate::api) enum Items {
+pub(crate) enum Items {
     Jobs(Snapshot, JobStyle),
     Backup(BackupLines),
     Restored(RestoreResults),
@@ -81,13 +82,13 @@ pub(in crate::api) enum Items {
 
 /// One entry of a list of executions.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::api) enum ExecutionItem {
+pub(crate) enum ExecutionItem {
     Run(RunId),
     Skip(Index),
 }
 
 impl ExecutionItem {
-    pub(in crate::api) fn of(shown: &Shown<'_>) -> Self {
+    pub(crate) fn of(shown: &Shown<'_>) -> Self {
         match shown {
             Shown::Run(execution) => Self::Run(execution.id()),
             Shown::Skip(index, _, _) => Self::Skip(*index),
@@ -95,11 +96,7 @@ impl ExecutionItem {
     }
 
     /// The entry, if it still exists.
-    pub(in crate::api) fn find<'a>(
-        self,
-        view: &ApiView<'a>,
-        job: JobId,
-    ) -> Option<(&'a Job, Shown<'a>)> {
+    pub(crate) fn find<'a>(self, view: &ApiView<'a>, job: JobId) -> Option<(&'a Job, Shown<'a>)> {
         let job = view.job_or_deleted(job)?;
         let shown = match self {
             Self::Run(id) => Shown::Run(job.execution(id)?),
@@ -125,30 +122,30 @@ pub(super) fn spend_on_run(view: &ApiView<'_>, job: &Job, shown: &Shown<'_>, bud
 
 impl ResponseStream {
     /// Creates the stream for an array of `items`, or for the lines of a backup.
-    pub(in crate::api) fn new(items: Items, wants_pretty: bool) -> Self {
+    pub(crate) fn new(items: Items, wants_pretty: bool) -> Self {
         let pretty = wants_pretty.then(Pretty::default);
         let (outputs, fields, scope) = Default::default();
         Self { items, parent: None, outputs, is_array: true, is_empty: true, fields, pretty, scope }
     }
 
     /// Leaves out what is not in `scope` at the time of writing.
-    pub(in crate::api) fn limit_to(&mut self, scope: &Scope) {
+    pub(crate) fn limit_to(&mut self, scope: &Scope) {
         self.scope = scope.clone();
     }
 
     /// Creates the stream for the object of one job.
-    pub(in crate::api) fn of_parent(parent: ParentObject, style: JobStyle) -> Self {
+    pub(crate) fn of_parent(parent: ParentObject, style: JobStyle) -> Self {
         let nothing = Self::new(Items::Jobs(Snapshot::default(), style), style.pretty).single();
         Self { parent: Some(parent), is_empty: false, ..nothing }
     }
 
     /// Writes only these keys of each object.
-    pub(in crate::api) fn only(self, fields: Fields) -> Self {
+    pub(crate) fn only(self, fields: Fields) -> Self {
         Self { fields, ..self }
     }
 
     /// Writes the only item without an array around it, or `null` if the item no longer exists.
-    pub(in crate::api) fn single(self) -> Self {
+    pub(crate) fn single(self) -> Self {
         Self { is_array: false, ..self }
     }
 
@@ -293,7 +290,7 @@ impl ResponseStream {
 /// the last line has the number of jobs, so that a truncated backup is recognised. All jobs are
 /// from the same moment.
 #[derive(Debug)]
-pub(in crate::api) struct BackupLines {
+pub(crate) struct BackupLines {
     backup: Backup,
     /// A state that is read instead of the node's, and its backup.
     copy: Option<(Box<State>, Backup)>,
@@ -307,7 +304,7 @@ impl BackupLines {
     ///
     /// Without a leader, a server does not know which of its last records are committed. The
     /// backup then has all of them, so that it lacks no change that this server has stored.
-    pub(in crate::api) fn new(view: &ApiView<'_>, backup: Backup) -> Option<Self> {
+    pub(crate) fn new(view: &ApiView<'_>, backup: Backup) -> Option<Self> {
         let mut copy = None;
         if view.leader.is_none() && !view.unapplied.is_empty() {
             let state = Box::new(view.unapplied.applied_to_copy_of(view.state)?);

@@ -5,25 +5,24 @@
 
 use std::time::Duration;
 
+use bellwether_base::text::quoted;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::moment::{self, Direction, Form, Moment};
+use bellwether_core::cron::{Zone, duration};
+use bellwether_core::store::Job;
+use bellwether_http::{Headers, Request, Response};
+
 use super::idempotency::has_own_key;
 use super::params::{CONSISTENT, LOCAL_ZONE, PRETTY, Param, ParamKind};
-use crate::api::auth::caller::Caller;
-use crate::api::change::{Change, Editor};
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::{
-    ApiAction, ApiView, ChangeLock, ChangeRequest, JobStyle, OnApplied, wants_pretty,
-};
-use crate::cron::moment::{self, Direction, Form, Moment};
-use crate::cron::{Zone, duration};
-use crate::http::{Headers, Request, Response};
-use crate::store::Job;
-use crate::text::quoted;
-use crate::time::Wall;
+use crate::auth::caller::Caller;
+use crate::change::{Change, Editor};
+use crate::error::{ApiError, ErrorCode};
+use crate::{ApiAction, ApiView, ChangeLock, ChangeRequest, JobStyle, OnApplied, wants_pretty};
 
 /// A request whose route is known.
-pub(in crate::api) struct Call<'a> {
-    pub(in crate::api) view: &'a ApiView<'a>,
-    pub(in crate::api) peer: &'a Caller,
+pub(crate) struct Call<'a> {
+    pub(crate) view: &'a ApiView<'a>,
+    pub(crate) peer: &'a Caller,
     request: &'a Request,
     /// The parameters that the route names.
     params: &'static [Param],
@@ -32,7 +31,7 @@ pub(in crate::api) struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    pub(in crate::api) fn new(
+    pub(crate) fn new(
         view: &'a ApiView<'a>,
         peer: &'a Caller,
         request: &'a Request,
@@ -41,21 +40,21 @@ impl<'a> Call<'a> {
         Self { view, peer, request, params, segments }
     }
 
-    pub(in crate::api) fn body(&self) -> &'a [u8] {
+    pub(crate) fn body(&self) -> &'a [u8] {
         &self.request.body
     }
 
-    pub(in crate::api) fn headers(&self) -> &'a Headers {
+    pub(crate) fn headers(&self) -> &'a Headers {
         &self.request.headers
     }
 
     /// Whether the client has sent an idempotency key.
-    pub(in crate::api) fn has_key(&self) -> bool {
+    pub(crate) fn has_key(&self) -> bool {
         has_own_key(self.request)
     }
 
     /// Whether the query has `param`, with any value.
-    pub(in crate::api) fn has(&self, param: &Param) -> bool {
+    pub(crate) fn has(&self, param: &Param) -> bool {
         self.values(param).next().is_some()
     }
 
@@ -64,7 +63,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 for the first such key.
-    pub(in crate::api) fn refuse_unknown_keys(&self) -> Result<(), ApiError> {
+    pub(crate) fn refuse_unknown_keys(&self) -> Result<(), ApiError> {
         let known = self.params.iter().chain(&[PRETTY, CONSISTENT]).map(|param| param.key);
         let is_unknown =
             |key: &&String| !key.starts_with('_') && !known.clone().any(|it| it == *key);
@@ -76,12 +75,12 @@ impl<'a> Call<'a> {
     }
 
     /// The text of `param`; `None` if it is missing or empty.
-    pub(in crate::api) fn text(&self, param: &Param) -> Option<&'a str> {
+    pub(crate) fn text(&self, param: &Param) -> Option<&'a str> {
         self.values(param).next().filter(|value| !value.is_empty())
     }
 
     /// Whether the route names `param`.
-    pub(in crate::api) fn takes(&self, param: &Param) -> bool {
+    pub(crate) fn takes(&self, param: &Param) -> bool {
         self.params.contains(param)
     }
 
@@ -89,7 +88,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is not a duration.
-    pub(in crate::api) fn duration(&self, param: &Param) -> Result<Option<Duration>, ApiError> {
+    pub(crate) fn duration(&self, param: &Param) -> Result<Option<Duration>, ApiError> {
         let parse = |text| {
             duration::parse_with_days(text)
                 .ok_or_else(|| param.invalid("must be a duration such as 90s or 15m"))
@@ -101,7 +100,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is not an integer.
-    pub(in crate::api) fn number(&self, param: &Param) -> Result<Option<usize>, ApiError> {
+    pub(crate) fn number(&self, param: &Param) -> Result<Option<usize>, ApiError> {
         match self.text(param) {
             None => Ok(None),
             // A number that overflows has the same effect as no limit.
@@ -116,7 +115,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is none of the words.
-    pub(in crate::api) fn word(&self, param: &Param) -> Result<Option<&'static str>, ApiError> {
+    pub(crate) fn word(&self, param: &Param) -> Result<Option<&'static str>, ApiError> {
         let (ParamKind::Word(words), Some(text)) = (param.kind, self.text(param)) else {
             return Ok(None);
         };
@@ -130,7 +129,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if one of them is unknown.
-    pub(in crate::api) fn words(&self, param: &Param) -> Result<Vec<&'static str>, ApiError> {
+    pub(crate) fn words(&self, param: &Param) -> Result<Vec<&'static str>, ApiError> {
         let (ParamKind::Words(words), Some(text)) = (param.kind, self.text(param)) else {
             return Ok(Vec::new());
         };
@@ -144,7 +143,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is not a time, or needs a time zone that this node does not have.
-    pub(in crate::api) fn time(
+    pub(crate) fn time(
         &self,
         param: &Param,
         direction: Direction,
@@ -153,7 +152,7 @@ impl<'a> Call<'a> {
     }
 
     /// Like [`Call::time`], for the end of a range: a time of day is the first one after `start`.
-    pub(in crate::api) fn end_time(
+    pub(crate) fn end_time(
         &self,
         param: &Param,
         direction: Direction,
@@ -179,7 +178,7 @@ impl<'a> Call<'a> {
     }
 
     /// Reads a time in the time zone of the request. `invalid` makes the error for other texts.
-    pub(in crate::api) fn parse_moment(
+    pub(crate) fn parse_moment(
         &self,
         text: &str,
         (now, direction): (Wall, Direction),
@@ -197,7 +196,7 @@ impl<'a> Call<'a> {
     }
 
     /// The names and strings of `param`, which is written as `key[name]=text`.
-    pub(in crate::api) fn texts(&self, param: &Param) -> Vec<(&'a str, &'a str)> {
+    pub(crate) fn texts(&self, param: &Param) -> Vec<(&'a str, &'a str)> {
         self.check(param);
         let name = |key: &'a str| key.strip_prefix(param.key)?.strip_prefix('[')?.strip_suffix(']');
         let query = self.request.query.iter();
@@ -216,43 +215,39 @@ impl<'a> Call<'a> {
         debug_assert!(self.takes(param), "the route does not name {param:?}");
     }
 
-    pub(in crate::api) fn wants_pretty(&self) -> bool {
+    pub(crate) fn wants_pretty(&self) -> bool {
         wants_pretty(self.request)
     }
 
-    pub(in crate::api) fn job_style(&self) -> JobStyle {
+    pub(crate) fn job_style(&self) -> JobStyle {
         JobStyle { pretty: self.wants_pretty(), secrets: self.peer.sees_secrets() }
     }
 
-    pub(in crate::api) fn segment(&self, at: usize) -> &'a str {
+    pub(crate) fn segment(&self, at: usize) -> &'a str {
         self.segments.get(at).map_or("", String::as_str)
     }
 
     /// The job that the first variable segment names.
-    pub(in crate::api) fn job(&self) -> Result<&'a Job, ApiError> {
+    pub(crate) fn job(&self) -> Result<&'a Job, ApiError> {
         self.job_named(self.segment(0))
     }
 
-    pub(in crate::api) fn job_named(&self, name: &str) -> Result<&'a Job, ApiError> {
+    pub(crate) fn job_named(&self, name: &str) -> Result<&'a Job, ApiError> {
         self.view.job_named(name).ok_or_else(|| {
-            let shown: String = crate::text::escape_control(name).chars().take(128).collect();
+            let shown: String =
+                bellwether_base::text::escape_control(name).chars().take(128).collect();
             ApiError::new(ErrorCode::NotFound, format!("there is no job named \"{shown}\""))
                 .of_job(shown)
         })
     }
 
     /// The caller of a route that changes jobs.
-    pub(in crate::api) fn editor(&self) -> Editor {
+    pub(crate) fn editor(&self) -> Editor {
         Editor::of(self.peer)
     }
 
     /// A change that settles no due times first.
-    pub(in crate::api) fn change(
-        &self,
-        lock: ChangeLock,
-        change: Change,
-        then: OnApplied,
-    ) -> ApiAction {
+    pub(crate) fn change(&self, lock: ChangeLock, change: Change, then: OnApplied) -> ApiAction {
         let record = change.into();
         let actor = self.peer.who.clone();
         let settle = None;
@@ -270,8 +265,8 @@ impl<'a> Call<'a> {
         }))
     }
 
-    pub(in crate::api) fn json(&self, status: u16, body: Vec<u8>) -> Response {
-        let body = if self.wants_pretty() { crate::job::pretty(&body) } else { body };
+    pub(crate) fn json(&self, status: u16, body: Vec<u8>) -> Response {
+        let body = if self.wants_pretty() { bellwether_core::job::pretty(&body) } else { body };
         Response::json(status, body)
     }
 }
@@ -282,14 +277,14 @@ fn one_of(words: &[&'static str], text: &str) -> Option<&'static str> {
 }
 
 /// The time zone `name`, or the error 400.
-pub(in crate::api) fn known_zone(view: &ApiView<'_>, name: &str) -> Result<Zone, ApiError> {
+pub(crate) fn known_zone(view: &ApiView<'_>, name: &str) -> Result<Zone, ApiError> {
     view.zones.zone(name).ok_or_else(|| {
-        let shown: String = crate::text::escape_control(name).chars().take(64).collect();
+        let shown: String = bellwether_base::text::escape_control(name).chars().take(64).collect();
         bad_query(&format!("the time zone \"{shown}\" is not known here"))
     })
 }
 
 /// The 400 response to an invalid query.
-pub(in crate::api) fn bad_query(sentence: &str) -> ApiError {
+pub(crate) fn bad_query(sentence: &str) -> ApiError {
     ApiError::new(ErrorCode::BadQuery, sentence)
 }

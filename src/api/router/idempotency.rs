@@ -9,19 +9,20 @@
 
 use std::borrow::Cow;
 
-use crate::api::auth::tokens::hash_of;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::jobs::render;
-use crate::api::jobs::render::JobStyle;
-use crate::api::types::{DeletedJob, JsonStr};
-use crate::api::{ApiView, OnApplied, Scope, WAIT};
-use crate::codec::Encoder;
-use crate::http::{Body, Method, Request, Response};
-use crate::ident::NodeId;
-use crate::json::object::ToJson;
-use crate::rng::stable_hash;
-use crate::store::{KEY_MAX_BYTES, Record, RequestKey};
-use crate::text::to_base64;
+use bellwether_base::codec::Encoder;
+use bellwether_base::ident::NodeId;
+use bellwether_base::rng::stable_hash;
+use bellwether_base::text::to_base64;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::store::{KEY_MAX_BYTES, Record, RequestKey};
+use bellwether_http::{Body, Method, Request, Response};
+
+use crate::auth::tokens::hash_of;
+use crate::error::{ApiError, ErrorCode};
+use crate::jobs::render;
+use crate::jobs::render::JobStyle;
+use crate::types::{DeletedJob, JsonStr};
+use crate::{ApiView, OnApplied, Scope, WAIT};
 
 /// The request header that contains the key.
 const HEADER: &str = "Idempotency-Key";
@@ -37,7 +38,7 @@ pub fn add_key(request: &mut Request, node: NodeId, number: u64) {
 }
 
 /// Whether the client has given the request a key.
-pub(in crate::api) fn has_own_key(request: &Request) -> bool {
+pub(crate) fn has_own_key(request: &Request) -> bool {
     sent_key(request).is_some_and(|key| !key.starts_with(OF_NODE))
 }
 
@@ -70,7 +71,7 @@ fn sent_key(request: &Request) -> Option<&str> {
 ///
 /// # Errors
 /// 400 if the key is invalid or given more than once.
-pub(in crate::api) fn key_of(
+pub(crate) fn key_of(
     request: &Request,
     scope: &Scope,
     object: &[String],
@@ -91,11 +92,7 @@ pub(in crate::api) fn key_of(
 }
 
 /// The response to a repeated request; `None` if no change with this key is known.
-pub(in crate::api) fn repeat(
-    view: &ApiView<'_>,
-    key: &RequestKey,
-    style: JobStyle,
-) -> Option<Response> {
+pub(crate) fn repeat(view: &ApiView<'_>, key: &RequestKey, style: JobStyle) -> Option<Response> {
     let (index, answered) = view.state.answered(&key.text, view.now.wall)?;
     if answered.key.print != key.print {
         let sentence = format!("{HEADER} was used for another request less than an hour ago");
@@ -109,7 +106,7 @@ pub(in crate::api) fn repeat(
         None => {
             let name = JsonStr::from(&*answered.name);
             let named = DeletedJob { id: name.clone(), name }.to_json();
-            if style.pretty { crate::job::pretty(&named) } else { named }
+            if style.pretty { bellwether_core::job::pretty(&named) } else { named }
         }
     };
     let mut response =
@@ -124,7 +121,7 @@ pub(in crate::api) fn repeat(
 }
 
 /// The HTTP status of the response `then`, if the change succeeds.
-pub(in crate::api) fn status_of(then: &OnApplied) -> u16 {
+pub(crate) fn status_of(then: &OnApplied) -> u16 {
     match then {
         OnApplied::Stored(stored) => stored.status,
         OnApplied::Claimed { .. } | OnApplied::Voters { .. } => 200,
@@ -150,6 +147,6 @@ fn print(request: &Request, object: &[String], body: &[u8]) -> u64 {
 }
 
 /// Whether `record` is a decision of an operator.
-pub(in crate::api) fn is_decision(record: &Record) -> bool {
+pub(crate) fn is_decision(record: &Record) -> bool {
     matches!(record, Record::Config(_) | Record::Operation(_) | Record::Finished(_))
 }

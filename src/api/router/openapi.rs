@@ -2,18 +2,19 @@
 
 use serde_json::{Map, Value, json};
 
+use bellwether_base::time::Wall;
+use bellwether_core::audit::LogEntry;
+use bellwether_core::job::{definition_schema, job_schema};
+use bellwether_core::json::object::{JsonSchema, described};
+
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::route::{BodyKind, ReplyBody, Route, Scoping};
-use crate::api::types::{ErrorBody, Execution, JsonStr, Member, Readiness, SchedulePreview};
-use crate::audit::LogEntry;
-use crate::job::{definition_schema, job_schema};
-use crate::json::object::{JsonSchema, described};
-use crate::time::Wall;
+use crate::types::{ErrorBody, Execution, JsonStr, Member, Readiness, SchedulePreview};
 
 const JSON: &str = "application/json";
 
 /// The document that describes `routes`.
-pub(in crate::api) fn document(routes: &[Route]) -> Value {
+pub(crate) fn document(routes: &[Route]) -> Value {
     let mut paths = Map::new();
     for route in routes {
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
@@ -39,7 +40,7 @@ pub(in crate::api) fn document(routes: &[Route]) -> Value {
     })
 }
 
-/// How a client sends its token, see [`auth`](crate::api::auth::tokens).
+/// How a client sends its token, see [`auth`](crate::auth::tokens).
 fn security_schemes() -> Value {
     let as_password = "The name of a token, and the token as the password.";
     json!({

@@ -5,22 +5,23 @@
 
 use serde_json::{Value, json};
 
-use crate::api::types::ExecutionState;
-use crate::api::{ApiError, ErrorCode};
-use crate::job::fields::value::Word as _;
+use bellwether_core::job::fields::value::Word as _;
+
+use crate::types::ExecutionState;
+use crate::{ApiError, ErrorCode};
 
 /// One parameter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::api) struct Param {
-    pub(in crate::api) key: &'static str,
-    pub(in crate::api) kind: ParamKind,
+pub(crate) struct Param {
+    pub(crate) key: &'static str,
+    pub(crate) kind: ParamKind,
     /// What it does, as a sentence without a full stop.
-    pub(in crate::api) help: &'static str,
+    pub(crate) help: &'static str,
 }
 
 /// The values of a parameter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::api) enum ParamKind {
+pub(crate) enum ParamKind {
     /// Any value, or none: the key itself has the effect.
     Flag,
     /// A whole number.
@@ -30,7 +31,7 @@ pub(in crate::api) enum ParamKind {
     Word(&'static [&'static str]),
     /// Some of these words, separated by commas.
     Words(&'static [&'static str]),
-    /// A time in one of the forms of [`crate::cron::moment`].
+    /// A time in one of the forms of [`bellwether_core::cron::moment`].
     Time,
     /// Texts by name: `key[name]=text`.
     Texts,
@@ -40,12 +41,12 @@ pub(in crate::api) enum ParamKind {
 
 impl Param {
     /// The 400 error for this parameter. `detail` continues a sentence that begins with the key.
-    pub(in crate::api) fn invalid(&self, detail: impl Into<String>) -> ApiError {
+    pub(crate) fn invalid(&self, detail: impl Into<String>) -> ApiError {
         ApiError::new(ErrorCode::BadQuery, detail).in_parameter(self.key)
     }
 
     /// Names this parameter as the cause of `error`, whose message stays as it is.
-    pub(in crate::api) fn blame(&self, mut error: ApiError) -> ApiError {
+    pub(crate) fn blame(&self, mut error: ApiError) -> ApiError {
         error.parameter = Some(self.key.into());
         error
     }
@@ -53,7 +54,7 @@ impl Param {
 
 impl ParamKind {
     /// The JSON Schema of the value.
-    pub(in crate::api) fn schema(self) -> Value {
+    pub(crate) fn schema(self) -> Value {
         match self {
             Self::Flag | Self::Text => json!({ "type": "string" }),
             Self::Time => {
@@ -102,23 +103,21 @@ const fn sort(keys: &'static [&'static str]) -> Param {
 }
 
 /// Every request may have this.
-pub(in crate::api) const PRETTY: Param = flag("pretty", "Indent the response");
+pub(crate) const PRETTY: Param = flag("pretty", "Indent the response");
 /// Every read of the replicated state may have this.
-pub(in crate::api) const CONSISTENT: Param =
-    flag(crate::api::CONSISTENT, "Include every change that was confirmed before the request");
+pub(crate) const CONSISTENT: Param =
+    flag(crate::CONSISTENT, "Include every change that was confirmed before the request");
 
 /// Every change may have this.
-pub(in crate::api) const DRY_RUN: Param =
-    flag("dry-run", "Validate and respond, but change nothing");
+pub(crate) const DRY_RUN: Param = flag("dry-run", "Validate and respond, but change nothing");
 
-pub(in crate::api) const START: Param = number("_start", "The first item to show, from 0");
-pub(in crate::api) const END: Param = number("_end", "The item after the last one to show");
-pub(in crate::api) const ORDER: Param =
-    word("_order", &["ASC", "DESC"], "The direction of the order");
-/// What [`crate::api::response::paging::Page`] reads.
+pub(crate) const START: Param = number("_start", "The first item to show, from 0");
+pub(crate) const END: Param = number("_end", "The item after the last one to show");
+pub(crate) const ORDER: Param = word("_order", &["ASC", "DESC"], "The direction of the order");
+/// What [`crate::response::paging::Page`] reads.
 pub(super) const PAGE: [Param; 3] = [START, END, ORDER];
 
-pub(in crate::api) const JOB_SORT: Param = sort(&[
+pub(crate) const JOB_SORT: Param = sort(&[
     "id",
     "name",
     "displayname",
@@ -129,114 +128,107 @@ pub(in crate::api) const JOB_SORT: Param = sort(&[
     "last_error",
     "next",
 ]);
-pub(in crate::api) const RUN_SORT: Param =
+pub(crate) const RUN_SORT: Param =
     sort(&["id", "group", "started_at", "finished_at", "attempt", "state"]);
-pub(in crate::api) const OPEN_RUN_SORT: Param = sort(&["id", "group", "started_at", "job_name"]);
-pub(in crate::api) const MEMBER_SORT: Param = sort(&["id", "Name", "Status"]);
+pub(crate) const OPEN_RUN_SORT: Param = sort(&["id", "group", "started_at", "job_name"]);
+pub(crate) const MEMBER_SORT: Param = sort(&["id", "Name", "Status"]);
 
-pub(in crate::api) const TEXT: Param =
+pub(crate) const TEXT: Param =
     text("q", "Only jobs with this substring in name or displayname, case-insensitive");
-pub(in crate::api) const STATUS: Param = word(
+pub(crate) const STATUS: Param = word(
     "status",
     &["untriggered", "running", "success", "failed", "partially_failed", "failing"],
     "Only jobs whose last run had this outcome, or that are running; failing excludes disabled \
      jobs",
 );
-pub(in crate::api) const DISABLED: Param =
+pub(crate) const DISABLED: Param =
     word("disabled", &["true", "false"], "Only jobs that are disabled, or that are not");
-pub(in crate::api) const METADATA: Param = texts("metadata", "Only jobs with these metadata");
-pub(in crate::api) const TAGS: Param = texts("tags", "Only jobs with these tags");
-/// What [`crate::api::response::paging::Filters`] reads.
+pub(crate) const METADATA: Param = texts("metadata", "Only jobs with these metadata");
+pub(crate) const TAGS: Param = texts("tags", "Only jobs with these tags");
+/// What [`crate::response::paging::Filters`] reads.
 pub(super) const JOB_FILTERS: [Param; 5] = [TEXT, STATUS, DISABLED, METADATA, TAGS];
 
-pub(in crate::api) const FIELDS: Param =
+pub(crate) const FIELDS: Param =
     text("fields", "Only these keys of each object, separated by commas");
 
-pub(in crate::api) const STATE: Param = Param {
+pub(crate) const STATE: Param = Param {
     key: "state",
     kind: ParamKind::Words(&all_and_states()),
     help: "Only executions in these states; by default those that may have started",
 };
-pub(in crate::api) const JOB: Param = text("job", "Only this job");
-pub(in crate::api) const NODE: Param = text("node", "Only executions on this node");
-pub(in crate::api) const SINCE: Param = time("since", "Only executions that started then or later");
-pub(in crate::api) const UNTIL: Param =
-    time("until", "Only executions that started then or earlier");
-pub(in crate::api) const BEFORE: Param =
+pub(crate) const JOB: Param = text("job", "Only this job");
+pub(crate) const NODE: Param = text("node", "Only executions on this node");
+pub(crate) const SINCE: Param = time("since", "Only executions that started then or later");
+pub(crate) const UNTIL: Param = time("until", "Only executions that started then or earlier");
+pub(crate) const BEFORE: Param =
     text("before", "Only executions that follow this one in the list: its id, or its group");
 
 pub(super) const LOCAL_ZONE: Param =
     text("timezone", "The time zone of times without an offset; by default that of the server");
-pub(in crate::api) const DUE_UNTIL: Param =
-    time("until", "The last due time; in 24 hours by default");
-pub(in crate::api) const FROM: Param = time("from", "The beginning; 12 hours ago by default");
-pub(in crate::api) const REACHES: Param = time("until", "The end; in 12 hours by default");
-pub(in crate::api) const FREQUENT: Param = word(
+pub(crate) const DUE_UNTIL: Param = time("until", "The last due time; in 24 hours by default");
+pub(crate) const FROM: Param = time("from", "The beginning; 12 hours ago by default");
+pub(crate) const REACHES: Param = time("until", "The end; in 12 hours by default");
+pub(crate) const FREQUENT: Param = word(
     "frequent",
     &["true", "false"],
     "Of all jobs, only those that run more often than hourly, or only the others",
 );
-pub(in crate::api) const STEP: Param =
-    text("step", "The length of a step, such as 15m, the default");
+pub(crate) const STEP: Param = text("step", "The length of a step, such as 15m, the default");
 
-pub(in crate::api) const OUTPUT_MAX: Param =
+pub(crate) const OUTPUT_MAX: Param =
     number("output_size_limit", "How many bytes of each output to show, from the end");
-pub(in crate::api) const FOLLOW: Param = flag("follow", "Continue until the run ends");
+pub(crate) const FOLLOW: Param = flag("follow", "Continue until the run ends");
 
-pub(in crate::api) const AT: Param =
+pub(crate) const AT: Param =
     time("at", "The time or day to explain, in the job's time zone, or the id of an execution");
-pub(in crate::api) const WHO: Param = text("who", "Only changes by this user or token");
-pub(in crate::api) const SUBJECT: Param = text("name", "Only changes of this job or node");
-pub(in crate::api) const ACTION: Param = word("action", &ACTIONS, "Only changes of this kind");
+pub(crate) const WHO: Param = text("who", "Only changes by this user or token");
+pub(crate) const SUBJECT: Param = text("name", "Only changes of this job or node");
+pub(crate) const ACTION: Param = word("action", &ACTIONS, "Only changes of this kind");
 
-pub(in crate::api) const AUDIT_FILTERS: [Param; 4] = [WHO, SUBJECT, JOB, ACTION];
-pub(in crate::api) const LOGGED_SINCE: Param = time("since", "Only entries of this time or later");
-pub(in crate::api) const LOGGED_UNTIL: Param =
-    time("until", "Only entries of this time or earlier");
-pub(in crate::api) const AFTER_ENTRY: Param =
+pub(crate) const AUDIT_FILTERS: [Param; 4] = [WHO, SUBJECT, JOB, ACTION];
+pub(crate) const LOGGED_SINCE: Param = time("since", "Only entries of this time or later");
+pub(crate) const LOGGED_UNTIL: Param = time("until", "Only entries of this time or earlier");
+pub(crate) const AFTER_ENTRY: Param =
     number("after", "Begin after the entry with this number; by default with the oldest one");
-pub(in crate::api) const BEFORE_ENTRY: Param =
+pub(crate) const BEFORE_ENTRY: Param =
     number("before", "Begin before the entry with this number, and list the newest first");
-pub(in crate::api) const ENTRIES: Param =
+pub(crate) const ENTRIES: Param =
     number("count", "How many entries to show at most; 1,000 by default");
 
-pub(in crate::api) const SCHEMA: Param =
+pub(crate) const SCHEMA: Param =
     text("schema", "Only the schema of this name, such as JobDefinition");
 
-pub(in crate::api) const COUNT: Param = number("count", "How many times to show; 1 by default");
-pub(in crate::api) const SCHEDULE: Param = text("schedule", "The schedule");
-pub(in crate::api) const TIMEZONE: Param = text("timezone", "The time zone of the schedule");
-pub(in crate::api) const EXPLAIN: Param =
+pub(crate) const COUNT: Param = number("count", "How many times to show; 1 by default");
+pub(crate) const SCHEDULE: Param = text("schedule", "The schedule");
+pub(crate) const TIMEZONE: Param = text("timezone", "The time zone of the schedule");
+pub(crate) const EXPLAIN: Param =
     flag("explain", "Also show the schedule in words, warnings, and how many jobs are due then");
-pub(in crate::api) const NAME: Param = text("name", "The name of the job, on which ~ depends");
+pub(crate) const NAME: Param = text("name", "The name of the job, on which ~ depends");
 
-pub(in crate::api) const RUN_ON_CREATE: Param = flag("runoncreate", "Also run the job once");
-pub(in crate::api) const OWED_SINCE: Param =
+pub(crate) const RUN_ON_CREATE: Param = flag("runoncreate", "Also run the job once");
+pub(crate) const OWED_SINCE: Param =
     time("since", "Catch up the undecided due times after this time, as after an outage");
-pub(in crate::api) const KILL: Param = flag("kill", "Also kill the open runs of the job");
-pub(in crate::api) const FORCE: Param = flag("force", "Run the job even if the cluster is paused");
-pub(in crate::api) const FORCE_RERUN: Param =
+pub(crate) const KILL: Param = flag("kill", "Also kill the open runs of the job");
+pub(crate) const FORCE: Param = flag("force", "Run the job even if the cluster is paused");
+pub(crate) const FORCE_RERUN: Param =
     flag("force", "Rerun even if the cluster is paused, or a lost run may still be running");
-pub(in crate::api) const DUE_AT: Param = time("at", "The due time to repeat");
-pub(in crate::api) const DUE_SINCE: Param = time("since", "Only due times then or later");
-pub(in crate::api) const DUE_BEFORE: Param = time("until", "Only due times then or earlier");
-pub(in crate::api) const WAIT: Param = text(
-    crate::api::WAIT,
+pub(crate) const DUE_AT: Param = time("at", "The due time to repeat");
+pub(crate) const DUE_SINCE: Param = time("since", "Only due times then or later");
+pub(crate) const DUE_BEFORE: Param = time("until", "Only due times then or earlier");
+pub(crate) const WAIT: Param = text(
+    crate::WAIT,
     "Return the executions when all have ended, or 202 after this timeout, such as 90s",
 );
-pub(in crate::api) const REPLACE: Param =
-    flag("replace", "Delete all jobs that the body does not have");
-pub(in crate::api) const SET: Param = text("set", "The set to which the jobs belong");
-pub(in crate::api) const ADOPT: Param = flag("adopt", "Take over jobs that are not of the set");
-pub(in crate::api) const PRUNE: Param =
-    flag("prune", "Delete the jobs of the set that the body lacks");
-pub(in crate::api) const APPLY: Param =
+pub(crate) const REPLACE: Param = flag("replace", "Delete all jobs that the body does not have");
+pub(crate) const SET: Param = text("set", "The set to which the jobs belong");
+pub(crate) const ADOPT: Param = flag("adopt", "Take over jobs that are not of the set");
+pub(crate) const PRUNE: Param = flag("prune", "Delete the jobs of the set that the body lacks");
+pub(crate) const APPLY: Param =
     flag("apply", "Give new jobs the default-run-on of the leader, as POST /v1/jobs does");
-pub(in crate::api) const DELETE_UP_TO: Param =
+pub(crate) const DELETE_UP_TO: Param =
     number("delete-up-to", "How many jobs prune may delete, even if they are most of the set");
-pub(in crate::api) const PARTIAL: Param =
-    flag("partial", "Skip invalid jobs, and restore the others");
-pub(in crate::api) const CLUSTER: Param =
+pub(crate) const PARTIAL: Param = flag("partial", "Skip invalid jobs, and restore the others");
+pub(crate) const CLUSTER: Param =
     flag("cluster", "Return the leader's view, which has more details of jobs and nodes");
 
 const fn names(key: &'static str, help: &'static str) -> Param {
@@ -244,23 +236,23 @@ const fn names(key: &'static str, help: &'static str) -> Param {
 }
 
 // Keys of bodies.
-pub(in crate::api) const NOTE: Param = text("note", "A note that says why");
-pub(in crate::api) const ENDS_AFTER: Param = text("for", "How long it lasts, such as 90m or 2d");
-pub(in crate::api) const ENDS_AT: Param = time("until", "When it ends");
-pub(in crate::api) const SILENCE_KEYS: [Param; 3] = [ENDS_AFTER, ENDS_AT, NOTE];
-pub(in crate::api) const VERSION: Param =
+pub(crate) const NOTE: Param = text("note", "A note that says why");
+pub(crate) const ENDS_AFTER: Param = text("for", "How long it lasts, such as 90m or 2d");
+pub(crate) const ENDS_AT: Param = time("until", "When it ends");
+pub(crate) const SILENCE_KEYS: [Param; 3] = [ENDS_AFTER, ENDS_AT, NOTE];
+pub(crate) const VERSION: Param =
     number("version", "The version to store again; by default the last one that differs");
 pub(super) const JOB_NOTE: Param = text("note", "Replaces the note of the job");
-pub(in crate::api) const REASON: Param =
+pub(crate) const REASON: Param =
     text("reason", "Why the job is disabled; kept until it is enabled");
-pub(in crate::api) const ADD: Param = names("add", "The servers to add as voters");
-pub(in crate::api) const REMOVE: Param = names("remove", "The voters to remove");
-pub(in crate::api) const OLD: Param = text("old", "The voter to replace");
-pub(in crate::api) const NEW: Param = text("new", "The server that replaces it");
-pub(in crate::api) const TO: Param = text("to", "The voter that is to lead; by default any");
+pub(crate) const ADD: Param = names("add", "The servers to add as voters");
+pub(crate) const REMOVE: Param = names("remove", "The voters to remove");
+pub(crate) const OLD: Param = text("old", "The voter to replace");
+pub(crate) const NEW: Param = text("new", "The server that replaces it");
+pub(crate) const TO: Param = text("to", "The voter that is to lead; by default any");
 
-/// The names of [`crate::store::AuditAction`], and that of a refused request.
-pub(in crate::api) const ACTIONS: [&str; 22] = [
+/// The names of [`bellwether_core::store::AuditAction`], and that of a refused request.
+pub(crate) const ACTIONS: [&str; 22] = [
     "create",
     "change",
     "enable",
@@ -282,7 +274,7 @@ pub(in crate::api) const ACTIONS: [&str; 22] = [
     "silence",
     "unsilence",
     "clear_versions",
-    crate::audit::REFUSE,
+    bellwether_core::audit::REFUSE,
 ];
 
 /// `all`, followed by the names of the states.

@@ -2,53 +2,54 @@
 
 use serde_json::Value;
 
-use super::params::{DRY_RUN, Param};
-use crate::api::{Call, Handled, Role};
-use crate::http::Method;
-use crate::json::object::JsonSchema;
+use bellwether_core::json::object::JsonSchema;
+use bellwether_http::Method;
 
-pub(in crate::api) type Handler = fn(&Call<'_>) -> Handled;
+use super::params::{DRY_RUN, Param};
+use crate::{Call, Handled, Role};
+
+pub(crate) type Handler = fn(&Call<'_>) -> Handled;
 
 /// One route of the table.
-pub(in crate::api) struct Route {
-    pub(in crate::api) method: Method,
+pub(crate) struct Route {
+    pub(crate) method: Method,
     /// The path, in which `{name}` stands for any one segment.
-    pub(in crate::api) path: &'static str,
+    pub(crate) path: &'static str,
     /// The role that the route needs; `None` if it needs no authorisation.
-    pub(in crate::api) role: Option<Role>,
+    pub(crate) role: Option<Role>,
     /// What a caller with a scope gets.
-    pub(in crate::api) scoping: Scoping,
+    pub(crate) scoping: Scoping,
     /// Whether the handler changes something. This does not depend on the method.
-    pub(in crate::api) changes: bool,
+    pub(crate) changes: bool,
     /// Whether a node that is not the leader calls the handler of a change itself.
-    pub(in crate::api) is_local: bool,
+    pub(crate) is_local: bool,
     /// Whether no record shows that the change was made, so that a node must not repeat it.
-    pub(in crate::api) is_unrecorded: bool,
+    pub(crate) is_unrecorded: bool,
     /// Who answers, if the handler changes nothing.
-    pub(in crate::api) source: Source,
+    pub(crate) source: Source,
     /// The oldest schema of records that the cluster must have.
-    pub(in crate::api) schema: u16,
+    pub(crate) schema: u16,
     /// Whether workers handle the request, too.
-    pub(in crate::api) on_worker: bool,
+    pub(crate) on_worker: bool,
     /// Whether the handler reads the body while it is still arriving.
-    pub(in crate::api) is_streamed: bool,
+    pub(crate) is_streamed: bool,
     /// What the route does, in the imperative and without a full stop.
-    pub(in crate::api) summary: &'static str,
+    pub(crate) summary: &'static str,
     /// The parameters of the query that the handler reads.
-    pub(in crate::api) query: Vec<Param>,
+    pub(crate) query: Vec<Param>,
     /// What the handler reads in the body of the request.
-    pub(in crate::api) body: BodyKind,
+    pub(crate) body: BodyKind,
     /// The status of the response if the request succeeds.
-    pub(in crate::api) status: u16,
+    pub(crate) status: u16,
     /// What that response has as its body.
-    pub(in crate::api) reply: ReplyBody,
-    pub(in crate::api) handler: Handler,
+    pub(crate) reply: ReplyBody,
+    pub(crate) handler: Handler,
 }
 
 /// How a route treats a caller whose role is only for some jobs. The tests compare the responses of
 /// each route with what its row says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::api) enum Scoping {
+pub(crate) enum Scoping {
     /// The handler responds as if the other jobs did not exist.
     Filtered,
     /// The response tells nothing of any job.
@@ -59,7 +60,7 @@ pub(in crate::api) enum Scoping {
 
 /// What the response to a read depends on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::api) enum Source {
+pub(crate) enum Source {
     /// The node that is asked.
     Node,
     /// Only the replicated state. Each server answers, which keeps long lists from the leader.
@@ -70,7 +71,7 @@ pub(in crate::api) enum Source {
 
 /// The kinds of bodies of requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::api) enum BodyKind {
+pub(crate) enum BodyKind {
     /// The handler reads no body.
     None,
     /// The definition of a job, as keys or as a job file.
@@ -85,7 +86,7 @@ pub(in crate::api) enum BodyKind {
 
 /// The kinds of successful responses. A new route needs no variant of its own, see [`json`].
 #[derive(Clone, Copy, Debug)]
-pub(in crate::api) enum ReplyBody {
+pub(crate) enum ReplyBody {
     /// JSON with this description and schema.
     Json(&'static str, fn() -> Value),
     Job,
@@ -138,7 +139,7 @@ pub(super) fn reads(path: &'static str, reply: ReplyBody, handler: Handler) -> R
     }
 }
 
-pub(in crate::api) fn changes(
+pub(crate) fn changes(
     method: Method,
     path: &'static str,
     role: Role,
@@ -150,7 +151,7 @@ pub(in crate::api) fn changes(
 }
 
 /// A change that each node makes by itself, also a worker.
-pub(in crate::api) fn local(
+pub(crate) fn local(
     method: Method,
     path: &'static str,
     reply: ReplyBody,
@@ -160,7 +161,7 @@ pub(in crate::api) fn local(
     Route { is_local: true, on_worker: true, ..route }
 }
 
-pub(in crate::api) fn open(path: &'static str, reply: ReplyBody, handler: Handler) -> Route {
+pub(crate) fn open(path: &'static str, reply: ReplyBody, handler: Handler) -> Route {
     Route { role: None, on_worker: true, ..reads(path, reply, handler) }.served_by(Source::Node)
 }
 
@@ -181,12 +182,12 @@ impl Route {
     }
 
     /// Says what the handler reads in the body.
-    pub(in crate::api) fn with(self, body: BodyKind) -> Self {
+    pub(crate) fn with(self, body: BodyKind) -> Self {
         Self { body, ..self }
     }
 
     /// Adds parameters of the query.
-    pub(in crate::api) fn takes(mut self, query: &[Param]) -> Self {
+    pub(crate) fn takes(mut self, query: &[Param]) -> Self {
         self.query.extend_from_slice(query);
         self
     }

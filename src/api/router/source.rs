@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use super::route::{ReplyBody, Route, Source};
-use crate::api::ApiView;
-use crate::api::error::{ApiError, ErrorCode};
+use crate::ApiView;
+use crate::error::{ApiError, ErrorCode};
 
 /// The header field of a response that the leader might give differently. Its value is the name of
 /// an [`ErrorCode`].
@@ -22,7 +22,7 @@ pub const FORWARD_SCHEMA: u16 = 7;
 pub const LEADER_WAIT: Duration = Duration::from_secs(2);
 
 /// Why the answer of this server may differ from the leader's; `None` if it does not.
-pub(in crate::api) fn staleness(view: &ApiView<'_>, route: &Route) -> Option<ErrorCode> {
+pub(crate) fn staleness(view: &ApiView<'_>, route: &Route) -> Option<ErrorCode> {
     let why = obstacle(view).filter(|_| view.is_server && !route.changes)?;
     match route.source {
         Source::Node => None,
@@ -32,7 +32,7 @@ pub(in crate::api) fn staleness(view: &ApiView<'_>, route: &Route) -> Option<Err
 }
 
 /// Whether the read goes to the leader, or waits until there is one.
-pub(in crate::api) fn is_forwarded(view: &ApiView<'_>, route: &Route) -> bool {
+pub(crate) fn is_forwarded(view: &ApiView<'_>, route: &Route) -> bool {
     match route.source {
         _ if route.changes || view.leads.is_some() => false,
         Source::Node => false,
@@ -43,7 +43,7 @@ pub(in crate::api) fn is_forwarded(view: &ApiView<'_>, route: &Route) -> bool {
 
 /// Whether this is a backup on a server that has found no leader since its start. Without a
 /// majority it never learns what is committed, and its journal may be all that is left.
-pub(in crate::api) fn is_last_resort(view: &ApiView<'_>, route: &Route) -> bool {
+pub(crate) fn is_last_resort(view: &ApiView<'_>, route: &Route) -> bool {
     let has_journal = view.state.applied().0 > 0 || !view.unapplied.is_empty();
     matches!(route.reply, ReplyBody::Backup)
         && view.leader.is_none()
@@ -55,7 +55,7 @@ pub(in crate::api) fn is_last_resort(view: &ApiView<'_>, route: &Route) -> bool 
 ///
 /// # Errors
 /// 503 on a server that does not lead.
-pub(in crate::api) fn require_leader(view: &ApiView<'_>, what: &str) -> Result<(), ApiError> {
+pub(crate) fn require_leader(view: &ApiView<'_>, what: &str) -> Result<(), ApiError> {
     let Some(code) = obstacle(view) else { return Ok(()) };
     let why = match code {
         ErrorCode::NotUpgraded => "it is of an older version; send the request to it",

@@ -5,6 +5,10 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
+use bellwether_core::json::object::ToJson;
+use bellwether_core::store::CONTROLS_SCHEMA;
+use bellwether_http::{Method, Request, Response};
+
 use super::openapi;
 use super::params::{
     ADD, ADOPT, AFTER_ENTRY, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER, COUNT,
@@ -17,34 +21,31 @@ use super::params::{
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
-use crate::api::auth::role::Role;
-use crate::api::auth::whoami;
-use crate::api::cluster::operations::{forget, kill};
-use crate::api::cluster::{audit, operations, voters};
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::jobs::{edit, notify, preview, silence, trigger, versions, why};
-use crate::api::runs::{all_jobs, output, rerun};
-use crate::api::status::{lanes, locks, metadata, summary, suspensions, timeline};
-use crate::api::types::{
+use crate::auth::role::Role;
+use crate::auth::whoami;
+use crate::cluster::operations::{forget, kill};
+use crate::cluster::{audit, operations, voters};
+use crate::error::{ApiError, ErrorCode};
+use crate::jobs::{edit, notify, preview, silence, trigger, versions, why};
+use crate::runs::{all_jobs, output, rerun};
+use crate::status::{lanes, locks, metadata, summary, suspensions, timeline};
+use crate::types::{
     AllowedMethods, AttentionItem, AuditItem, Explanation, Health, HeldLock, Identity, JobVersion,
     JsonStr, Lanes, MetadataSummary, NodeStatus, NotifyResult, PauseState, RerunPlan, RestoredJob,
     Summary, Suspension, Timeline, UpcomingJob, VoterList,
 };
-use crate::api::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
-use crate::http::{Method, Request, Response};
-use crate::json::object::ToJson;
-use crate::store::CONTROLS_SCHEMA;
+use crate::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 
 /// The route of a request, and the segments of its path that have names in the table.
-pub(in crate::api) struct RouteMatch {
-    pub(in crate::api) route: &'static Route,
-    pub(in crate::api) segments: Vec<String>,
+pub(crate) struct RouteMatch {
+    pub(crate) route: &'static Route,
+    pub(crate) segments: Vec<String>,
 }
 
 impl RouteMatch {
     /// The object that the request changes. The released version names only the variable segments,
     /// and its keys are still valid after an upgrade. So only newer routes can add others.
-    pub(in crate::api) fn object(&self) -> Vec<String> {
+    pub(crate) fn object(&self) -> Vec<String> {
         let last = self.route.path.rsplit('/').next().unwrap_or_default();
         let newer = ["executions", "rerun", "rollback"].contains(&last).then(|| last.to_owned());
         self.segments.iter().cloned().chain(newer).collect()
@@ -52,7 +53,7 @@ impl RouteMatch {
 }
 
 /// All routes. A request for a listed path with an unlisted method gets the response 405.
-pub(in crate::api) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
+pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     [
         jobs_routes(),
         timeline_routes(),
@@ -383,7 +384,7 @@ fn audit_routes() -> Vec<Route> {
 /// # Errors
 /// 400 for a path that can't be decoded, 404 for an unknown path, and 405 with `Allow` for a wrong
 /// method. The response to OPTIONS, which needs no handler, is also returned as an error.
-pub(in crate::api) fn find(request: &Request) -> Result<RouteMatch, Response> {
+pub(crate) fn find(request: &Request) -> Result<RouteMatch, Response> {
     let segments = request.segments().map_err(|error| {
         ApiError::new(ErrorCode::BadRequest, format!("the path of the request {error}"))
     })?;
@@ -418,7 +419,7 @@ pub(in crate::api) fn find(request: &Request) -> Result<RouteMatch, Response> {
 
 /// The response to a request whose path has no handler for its method: to OPTIONS the `allowed`
 /// methods, else 405.
-pub(in crate::api) fn not_taken(request: &Request, allowed: &[&str]) -> Response {
+pub(crate) fn not_taken(request: &Request, allowed: &[&str]) -> Response {
     let allow = allowed.join(", ");
     if request.method == Method::Options {
         let body = AllowedMethods { allow: JsonStr::all(allowed.iter().copied()) }.to_json();
@@ -429,7 +430,7 @@ pub(in crate::api) fn not_taken(request: &Request, allowed: &[&str]) -> Response
 }
 
 /// The description of the API.
-pub(in crate::api) fn document() -> Value {
+pub(crate) fn document() -> Value {
     openapi::document(&ROUTES)
 }
 

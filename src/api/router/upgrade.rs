@@ -6,22 +6,19 @@
 
 use serde_json::{Map, Value};
 
+use bellwether_core::job::Draft;
+use bellwether_core::job::format::file;
+use bellwether_core::json;
+use bellwether_core::store::{CONTROLS_SCHEMA, SCHEMA};
+use bellwether_http::Request;
+
 use super::params::{ENDS_AFTER, ENDS_AT};
 use super::route::{BodyKind, Route};
-use crate::api::{ApiError, ApiView, ErrorCode};
-use crate::http::Request;
-use crate::job::Draft;
-use crate::job::format::file;
-use crate::json;
-use crate::store::{CONTROLS_SCHEMA, SCHEMA};
+use crate::{ApiError, ApiView, ErrorCode};
 
 /// # Errors
 /// 503, which names the key that needs the upgrade, if it is not the whole route.
-pub(in crate::api) fn check(
-    view: &ApiView<'_>,
-    route: &Route,
-    request: &Request,
-) -> Result<(), ApiError> {
+pub(crate) fn check(view: &ApiView<'_>, route: &Route, request: &Request) -> Result<(), ApiError> {
     let schema = view.state.schema();
     // A server that has no state yet does not know the other servers.
     if schema >= SCHEMA || view.state.member(view.me).is_none() {

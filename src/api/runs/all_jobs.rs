@@ -1,32 +1,33 @@
 //! The runs of all jobs in one list, newest first.
 //!
 //! The order is that of the claims, as in the list of one job. The list asks only those jobs whose
-//! newest run is on the page, see [`crate::api::index::job_lists`].
+//! newest run is on the page, see [`crate::index::job_lists`].
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use bellwether_base::ident::JobId;
+use bellwether_core::schedule::Budget;
+
 use super::history::newest_first;
 use super::query::{RunQuery, group};
 use super::{RunList, existing_job};
-use crate::api::index::Pending;
-use crate::api::index::job_lists::ListQuery;
-use crate::api::index::order::{Rank, Snapshot};
-use crate::api::response::paging::{Page, Window};
-use crate::api::response::search;
-use crate::api::response::search::{next_within, once};
-use crate::api::response::stream::ExecutionItem;
-use crate::api::router::params::JOB;
-use crate::api::{ApiView, Call, Handled};
-use crate::ident::JobId;
-use crate::schedule::Budget;
+use crate::index::Pending;
+use crate::index::job_lists::ListQuery;
+use crate::index::order::{Rank, Snapshot};
+use crate::response::paging::{Page, Window};
+use crate::response::search;
+use crate::response::search::{next_within, once};
+use crate::response::stream::ExecutionItem;
+use crate::router::params::JOB;
+use crate::{ApiView, Call, Handled};
 
 /// Most runs in one response, and how many it has if the query does not say.
 const RUNS_MAX: usize = 10_000;
 const RUNS_DEFAULT: usize = 1_000;
 
 /// Lists the runs of all jobs.
-pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+pub(crate) fn list(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, RUNS_DEFAULT, RUNS_MAX)?;
     let mut newest = NewestRuns::new(RunQuery::of(call)?, page);
     if let Some(name) = call.text(&JOB) {
@@ -40,7 +41,7 @@ pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
 }
 
 /// Finds the runs of one page in steps.
-pub(in crate::api) struct NewestRuns {
+pub(crate) struct NewestRuns {
     wanted: RunQuery,
     page: Page,
     /// The jobs that are still to be read, each with the group of its newest run, newest first.
@@ -51,12 +52,12 @@ pub(in crate::api) struct NewestRuns {
 }
 
 impl NewestRuns {
-    pub(in crate::api) fn new(wanted: RunQuery, page: Page) -> Self {
+    pub(crate) fn new(wanted: RunQuery, page: Page) -> Self {
         Self { wanted, page, jobs: None, found: BTreeMap::new(), read: 0 }
     }
 
     /// Reads the next jobs. The last step returns the runs of the page, newest first.
-    pub(in crate::api) fn step(
+    pub(crate) fn step(
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use bellwether_base::ident::{Index, NodeId};
+use bellwether_base::time::Second;
+use bellwether_core::cron::JobTraits;
+use bellwether_core::store::{Execution, FinalState, FireTrigger, InterruptionCause, Job, Skip};
+
 use super::render::Shown;
-use crate::api::ApiView;
-use crate::api::jobs::why::moment::schedule;
-use crate::cron::JobTraits;
-use crate::ident::{Index, NodeId};
-use crate::store::{Execution, FinalState, FireTrigger, InterruptionCause, Job, Skip};
-use crate::time::Second;
+use crate::ApiView;
+use crate::jobs::why::moment::schedule;
 
 /// Most due times of one skip that are looked at.
 const SEARCHED_MAX: usize = 20_000;

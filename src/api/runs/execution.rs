@@ -3,12 +3,13 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use bellwether_base::ident::Index;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil;
+use bellwether_core::store::{Ending, FinalState, Skip};
+
 use super::reason::start_errno;
-use crate::api::types::{Execution, ExecutionState, SkippedCount};
-use crate::cron::civil;
-use crate::ident::Index;
-use crate::store::{Ending, FinalState, Skip};
-use crate::time::Wall;
+use crate::types::{Execution, ExecutionState, SkippedCount};
 
 /// Largest number of skipped due times that is shown exactly.
 const SKIPPED_MAX: u64 = 10_000;
@@ -96,14 +97,15 @@ fn skipped_count(skip: &Skip) -> SkippedCount {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::ident::JobId;
+    use bellwether_base::rng::Rng;
+    use bellwether_base::time::Second;
+    use bellwether_core::job::fields::value::ZERO_TIME;
+    use bellwether_core::json;
+    use bellwether_core::json::object::ToJson;
+    use bellwether_core::store::SkipReason;
+
     use super::*;
-    use crate::ident::JobId;
-    use crate::job::fields::value::ZERO_TIME;
-    use crate::json;
-    use crate::json::object::ToJson;
-    use crate::rng::Rng;
-    use crate::store::SkipReason;
-    use crate::time::Second;
 
     const OPEN: ExecutionFacts<'_> = ExecutionFacts {
         job_name: "backup",

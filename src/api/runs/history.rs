@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use bellwether_base::ident::Index;
+use bellwether_core::run::launch::execution_id;
+use bellwether_core::store::{Execution, FinalState, Job, Status};
+
 use super::render::Shown;
-use crate::api::ApiView;
-use crate::ident::Index;
-use crate::run::launch::execution_id;
-use crate::store::{Execution, FinalState, Job, Status};
+use crate::ApiView;
 
 /// Most outcomes in `recent` of a job object.
 const RECENT_MAX: usize = 10;
@@ -16,7 +17,7 @@ const LOOKED_MAX: usize = 1_000;
 
 /// All runs and skips in the history of the job, newest first. Of the runs of one fire, the last
 /// attempts come first, in order of node.
-pub(in crate::api) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>> {
+pub(crate) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>> {
     let mut runs = job.newest_executions().peekable();
     let mut fire = Vec::<Execution>::new();
     let runs = std::iter::from_fn(move || {
@@ -38,7 +39,7 @@ pub(in crate::api) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>>
 }
 
 /// The id of an execution.
-pub(in crate::api) fn id_of(view: &ApiView<'_>, shown: &Shown<'_>) -> String {
+pub(crate) fn id_of(view: &ApiView<'_>, shown: &Shown<'_>) -> String {
     match shown {
         Shown::Run(execution) => execution_id(view.state, execution.id()),
         Shown::Skip(index, _, _) => format!("{index}-skip"),
@@ -47,7 +48,7 @@ pub(in crate::api) fn id_of(view: &ApiView<'_>, shown: &Shown<'_>) -> String {
 
 /// The outcomes of the last runs of `job`, newest last, a letter each: the first one of the state.
 /// Attempts that were retried do not count, nor do skipped runs or those of a fire that continues.
-pub(in crate::api) fn outcomes(job: &Job) -> String {
+pub(crate) fn outcomes(job: &Job) -> String {
     let mut is_last = last_attempts(job);
     let letters = newest_first(job).filter_map(|shown| {
         let state = match shown {
@@ -63,7 +64,7 @@ pub(in crate::api) fn outcomes(job: &Job) -> String {
 
 /// How many fires of `job` have failed since all runs of one succeeded. Fires that certainly
 /// started no run are ignored, as for the status of the job.
-pub(in crate::api) fn failures_in_a_row(job: &Job) -> u32 {
+pub(crate) fn failures_in_a_row(job: &Job) -> u32 {
     if matches!(job.counts().status, Status::Untriggered | Status::Success) {
         return 0;
     }

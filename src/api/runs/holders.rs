@@ -1,23 +1,24 @@
 //! Names the runs that hold a lock.
 
-use crate::api::ApiView;
-use crate::ident::RunId;
-use crate::run::launch::execution_id;
-use crate::store::{Job, State};
+use bellwether_base::ident::RunId;
+use bellwether_core::run::launch::execution_id;
+use bellwether_core::store::{Job, State};
+
+use crate::ApiView;
 
 /// Most holders that a message names.
 const NAMED_MAX: usize = 3;
 /// How a message names a job outside the scope.
-pub(in crate::api) const HIDDEN: &str = "a job that is not yours";
+pub(crate) const HIDDEN: &str = "a job that is not yours";
 
 /// The job of an open run, which may be deleted.
-pub(in crate::api) fn job_of(state: &State, run: RunId) -> Option<&Job> {
+pub(crate) fn job_of(state: &State, run: RunId) -> Option<&Job> {
     state.job_or_deleted(state.open_run(run)?)
 }
 
 /// The clause that names the lock that `run` waits for, and its holders; `None` if it waits for
 /// none.
-pub(in crate::api) fn awaited(view: &ApiView<'_>, run: RunId) -> Option<String> {
+pub(crate) fn awaited(view: &ApiView<'_>, run: RunId) -> Option<String> {
     let (name, holders) = view.state.awaited_lock(run)?;
     let holders = holders.take(NAMED_MAX + 1).map(|run| (job_of(view.state, run), run));
     let mut names: Vec<String> = holders.map(|(job, run)| holder_name(view, job, run)).collect();
@@ -28,7 +29,7 @@ pub(in crate::api) fn awaited(view: &ApiView<'_>, run: RunId) -> Option<String> 
 }
 
 /// How a message names the `run` of `job` that holds or held a lock.
-pub(in crate::api) fn holder_name(view: &ApiView<'_>, job: Option<&Job>, run: RunId) -> String {
+pub(crate) fn holder_name(view: &ApiView<'_>, job: Option<&Job>, run: RunId) -> String {
     match job.filter(|job| view.scope.contains(job)) {
         Some(job) => format!("{} (run {})", job.name, execution_id(view.state, run)),
         None => HIDDEN.to_owned(),

@@ -3,13 +3,14 @@
 //! A range counts the bytes that the run has printed (RFC 9110, section 14). The node reads the
 //! output, which may be on another node, and then calls [`output_head`].
 
+use bellwether_base::ident::{JobId, RunId};
+use bellwether_http::{Body, Headers, Response};
+
 use super::find_named;
 use super::render::Shown;
-use crate::api::error::{ApiError, ErrorCode};
-use crate::api::router::params::FOLLOW;
-use crate::api::{ApiAction, Call, Handled};
-use crate::http::{Body, Headers, Response};
-use crate::ident::{JobId, RunId};
+use crate::error::{ApiError, ErrorCode};
+use crate::router::params::FOLLOW;
+use crate::{ApiAction, Call, Handled};
 
 /// Most kept ranges that an error names.
 const NAMED_MAX: usize = 8;
@@ -36,7 +37,7 @@ enum ByteRange {
 }
 
 /// Responds with the output of an execution.
-pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+pub(crate) fn show(call: &Call<'_>) -> Handled {
     let (job, Shown::Run(execution)) = find_named(call, call.segment(0), call.segment(1))? else {
         // Nothing was run, so nothing was printed.
         return Ok(ApiAction::Now(as_text(Response::new(200, Body::Empty))));

@@ -4,21 +4,22 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use bellwether_base::ident::NodeId;
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::moment::Direction;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::run::launch::node_name;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{Execution, FinalState, FireTrigger, Job};
+
 use super::history::{id_of, newest_first};
 use super::render::Shown;
-use crate::api::error::ApiError;
-use crate::api::index::order::Rank;
-use crate::api::router::params::{BEFORE, NODE, SINCE, STATE, UNTIL};
-use crate::api::router::source::require_leader;
-use crate::api::types::ExecutionState;
-use crate::api::{ApiView, Call};
-use crate::cron::moment::Direction;
-use crate::ident::NodeId;
-use crate::job::fields::value::Word;
-use crate::run::launch::node_name;
-use crate::schedule::Budget;
-use crate::store::{Execution, FinalState, FireTrigger, Job};
-use crate::time::{Second, Wall};
+use crate::error::ApiError;
+use crate::index::order::Rank;
+use crate::router::params::{BEFORE, NODE, SINCE, STATE, UNTIL};
+use crate::router::source::require_leader;
+use crate::types::ExecutionState;
+use crate::{ApiView, Call};
 
 /// A list of jobs is used for all values of `since` and `until` in this many milliseconds, because
 /// a client that asks for the last hour again and again means another time in each request.
@@ -26,7 +27,7 @@ const TIME_STEP_MS: i64 = 600_000;
 
 /// Which runs a client wants.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::api) struct RunQuery {
+pub(crate) struct RunQuery {
     states: Vec<ExecutionState>,
     node: Option<String>,
     /// The first and the last start.
@@ -45,7 +46,7 @@ impl RunQuery {
     ///
     /// # Errors
     /// 400 for an unknown state or an invalid time or number.
-    pub(in crate::api) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
+    pub(crate) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
         let before = call.text(&BEFORE);
         let last = before.filter(|text| text.contains('-')).map(str::to_owned);
         let group = before.map(|text| text.split('-').next().unwrap_or_default().parse::<i64>());
@@ -66,7 +67,7 @@ impl RunQuery {
     }
 
     /// The runs since `since` that were missed or lost, and were not rerun.
-    pub(in crate::api) fn unstarted(since: Wall) -> Self {
+    pub(crate) fn unstarted(since: Wall) -> Self {
         let node = None;
         let until = None;
         let before = None;
@@ -83,12 +84,7 @@ impl RunQuery {
     }
 
     /// The place of `job` in the order of the newest such run; `None` if it has none.
-    pub(in crate::api) fn rank(
-        &self,
-        view: &ApiView<'_>,
-        job: &Job,
-        budget: &mut Budget,
-    ) -> Option<Rank> {
+    pub(crate) fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
         // The state of an open run changes without a record.
         let may_be = |shown: &Shown<'_>| match shown.finished_at() {
             None => self.states.iter().any(|state| state.is_open()),
@@ -128,7 +124,7 @@ impl RunQuery {
     }
 
     /// Whether the client wants this run.
-    pub(in crate::api) fn takes(&self, view: &ApiView<'_>, shown: &Shown<'_>) -> bool {
+    pub(crate) fn takes(&self, view: &ApiView<'_>, shown: &Shown<'_>) -> bool {
         self.states.contains(&shown.state(view)) && self.takes_otherwise(view, shown)
     }
 
@@ -174,6 +170,6 @@ pub(super) fn states(call: &Call<'_>) -> Result<Vec<ExecutionState>, ApiError> {
 }
 
 /// The group of a run as a signed number.
-pub(in crate::api) fn group(shown: &Shown<'_>) -> i64 {
+pub(crate) fn group(shown: &Shown<'_>) -> i64 {
     i64::try_from(shown.group().0).unwrap_or(i64::MAX)
 }

@@ -7,18 +7,21 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
+use bellwether_base::codec::Codec;
+use bellwether_base::exec::order::StartStage;
+use bellwether_base::ident::Index;
+use bellwether_base::text::shortened;
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::job::fields::http;
+use bellwether_core::job::format::canonical::peek;
+use bellwether_core::job::warnings::lasting;
+use bellwether_core::run::dispatch::{Dispatch, RunContact};
+use bellwether_core::store::{
+    Ending, Execution, FinalState, Job, LockMiss, Reason, RunState, SkipReason,
+};
+
 use super::holders;
-use crate::api::ApiView;
-use crate::codec::Codec;
-use crate::cron::civil::format_utc;
-use crate::exec::order::StartStage;
-use crate::ident::Index;
-use crate::job::fields::http;
-use crate::job::format::canonical::peek;
-use crate::job::warnings::lasting;
-use crate::run::dispatch::{Dispatch, RunContact};
-use crate::store::{Ending, Execution, FinalState, Job, LockMiss, Reason, RunState, SkipReason};
-use crate::text::shortened;
+use crate::ApiView;
 
 /// Most bytes of output that a cause quotes.
 const QUOTE_MAX_BYTES: usize = 1_024;
@@ -162,11 +165,7 @@ pub const NODE_UNREACHABLE: &str = "its node cannot be reached";
 
 /// Why an open run has no process yet, as a clause; empty if it may have one. The leader knows this
 /// from `dispatch`.
-pub(in crate::api) fn of_waiting(
-    view: &ApiView<'_>,
-    dispatch: &Dispatch,
-    execution: &Execution,
-) -> String {
+pub(crate) fn of_waiting(view: &ApiView<'_>, dispatch: &Dispatch, execution: &Execution) -> String {
     if execution.run.is_queued() {
         let for_lock = holders::awaited(view, execution.id());
         return for_lock
@@ -315,9 +314,10 @@ fn errno_text(errno: i32) -> Cow<'static, str> {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::time::Wall;
+    use bellwether_core::job::Spec;
+
     use super::*;
-    use crate::job::Spec;
-    use crate::time::Wall;
 
     fn cause(keys: &str, ending: Ending) -> Cause {
         let spec = Spec::from_bytes(format!(r#"{{"name":"a"{keys}}}"#).as_bytes()).unwrap();

@@ -3,42 +3,43 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use bellwether_base::ident::{Index, NodeId};
+use bellwether_base::time::{Now, Wall};
+use bellwether_core::json::object::ToJson;
+use bellwether_core::run::dispatch::RunContact;
+use bellwether_core::run::launch::{claimed_spec, node_name};
+use bellwether_core::schedule::usual_duration;
+use bellwether_core::store::{Execution, FireTrigger, Job, Killed, RunState, Skip, State};
+
 use super::execution::ExecutionFacts;
 use super::reason;
 use super::reason::Cause;
-use crate::api::types::{self, ExecutionState};
-use crate::api::{ApiView, LeaderView};
-use crate::ident::{Index, NodeId};
-use crate::json::object::ToJson;
-use crate::run::dispatch::RunContact;
-use crate::run::launch::{claimed_spec, node_name};
-use crate::schedule::usual_duration;
-use crate::store::{Execution, FireTrigger, Job, Killed, RunState, Skip, State};
-use crate::time::{Now, Wall};
+use crate::types::{self, ExecutionState};
+use crate::{ApiView, LeaderView};
 
 /// One run, or one range of skipped due times.
 #[derive(Clone, Copy)]
-pub(in crate::api) enum Shown<'a> {
+pub(crate) enum Shown<'a> {
     Run(Execution),
     Skip(Index, Wall, &'a Skip),
 }
 
 /// Options for the JSON objects of executions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(in crate::api) struct Style {
+pub(crate) struct Style {
     /// Most bytes of output to show, counted from the end; `None` for all that is kept.
-    pub(in crate::api) output_max: Option<usize>,
+    pub(crate) output_max: Option<usize>,
     /// Whether to show if the node is reachable, as in the list of the cluster's open runs.
-    pub(in crate::api) contact: bool,
+    pub(crate) contact: bool,
     /// Whether to show how long runs of the job usually take, although the run has ended.
-    pub(in crate::api) usual: bool,
+    pub(crate) usual: bool,
     /// Whether to read an output that is not shown, if it has the cause of a failure.
-    pub(in crate::api) reason: bool,
+    pub(crate) reason: bool,
 }
 
 impl Shown<'_> {
     /// The state of the execution.
-    pub(in crate::api) fn state(&self, view: &ApiView<'_>) -> ExecutionState {
+    pub(crate) fn state(&self, view: &ApiView<'_>) -> ExecutionState {
         match self {
             Shown::Skip(_, _, skip) => ExecutionState::Ended(skip.reason.outcome()),
             Shown::Run(execution) => match execution.run.state {
@@ -59,7 +60,7 @@ impl Shown<'_> {
     }
 
     /// The journal index of the claim or the skip.
-    pub(in crate::api) fn group(&self) -> Index {
+    pub(crate) fn group(&self) -> Index {
         match self {
             Shown::Run(execution) => execution.group,
             Shown::Skip(index, _, _) => *index,
@@ -75,7 +76,7 @@ impl Shown<'_> {
     }
 
     /// The number of the attempt, from 1.
-    pub(in crate::api) fn attempt(&self) -> u32 {
+    pub(crate) fn attempt(&self) -> u32 {
         match self {
             Shown::Run(execution) => execution.run.attempt,
             Shown::Skip(..) => 1,
@@ -83,7 +84,7 @@ impl Shown<'_> {
     }
 
     /// When the run started, or when the due times were skipped.
-    pub(in crate::api) fn started_at(&self, view: &ApiView<'_>) -> Wall {
+    pub(crate) fn started_at(&self, view: &ApiView<'_>) -> Wall {
         match self {
             Shown::Run(execution) => started(view, execution),
             Shown::Skip(_, wall, _) => *wall,
@@ -105,7 +106,7 @@ impl Shown<'_> {
     }
 
     /// When the run ended, or when the due times were skipped; `None` while the run is open.
-    pub(in crate::api) fn finished_at(&self) -> Option<Wall> {
+    pub(crate) fn finished_at(&self) -> Option<Wall> {
         match self {
             Shown::Run(execution) => match execution.run.state {
                 RunState::Open | RunState::Queued(_) => None,
@@ -117,7 +118,7 @@ impl Shown<'_> {
 
     /// The journal index of the record with the end of the output; `None` if the object does not
     /// depend on it.
-    pub(in crate::api) fn output(&self, job: &Job, style: Style) -> Option<Index> {
+    pub(crate) fn output(&self, job: &Job, style: Style) -> Option<Index> {
         let Shown::Run(execution) = self else { return None };
         let has_cause = || Cause::of(job, execution).is_some_and(|cause| cause.needs_output());
         let is_needed = style.output_max != Some(0) || style.reason && has_cause();
@@ -125,7 +126,7 @@ impl Shown<'_> {
     }
 
     /// Appends the JSON object. `output` is the end of the output, if it is known.
-    pub(in crate::api) fn render(
+    pub(crate) fn render(
         &self,
         view: &ApiView<'_>,
         job: &Job,
@@ -139,7 +140,7 @@ impl Shown<'_> {
 
 impl<'a> Shown<'a> {
     /// The object that [`Self::render`] writes.
-    pub(in crate::api) fn object(
+    pub(crate) fn object(
         self,
         view: &ApiView<'a>,
         job: &'a Job,
@@ -302,7 +303,7 @@ impl LeaderView<'_> {
 
 /// Whether a node is reachable, and when it last responded. Only the leader knows this of other
 /// nodes; elsewhere, other nodes are shown as unreachable.
-pub(in crate::api) fn contact(view: &ApiView<'_>, node: NodeId) -> (bool, Wall) {
+pub(crate) fn contact(view: &ApiView<'_>, node: NodeId) -> (bool, Wall) {
     let Some(leads) = view.leads else { return (node == view.me, view.now.wall) };
     let (is_reachable, silent) = leads.contact(node, view.now);
     let silent_ms = i64::try_from(silent.as_millis()).unwrap_or(i64::MAX);

@@ -1,28 +1,29 @@
 //! Routes that repeat due times. A rerun has the due time of the original, and the definition that
 //! the job has now.
 
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::civil::{FIRST, format_utc};
+use bellwether_core::cron::moment::Direction;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::store::{FinalState, Job};
+
 use super::due_times::{DueTime, due_times};
 use super::history::id_of;
 use super::render::Shown;
 use super::{existing_job, find_named};
-use crate::api::change::Change;
-use crate::api::error::{ApiError, ErrorCode, Remedy};
-use crate::api::jobs::trigger::{Rerun, claim_rerun};
-use crate::api::response::etag::check_version;
-use crate::api::router::params::{DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
-use crate::api::types::{ExecutionState, FailedDueTime, RerunPlan};
-use crate::api::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, conflict};
-use crate::cron::civil::{FIRST, format_utc};
-use crate::cron::moment::Direction;
-use crate::json::object::ToJson;
-use crate::store::{FinalState, Job};
-use crate::time::{Second, Wall};
+use crate::change::Change;
+use crate::error::{ApiError, ErrorCode, Remedy};
+use crate::jobs::trigger::{Rerun, claim_rerun};
+use crate::response::etag::check_version;
+use crate::router::params::{DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
+use crate::types::{ExecutionState, FailedDueTime, RerunPlan};
+use crate::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, conflict};
 
 /// Most open reruns of one job.
-pub(in crate::api) const RERUNS_MAX: usize = 100;
+pub(crate) const RERUNS_MAX: usize = 100;
 
 /// Lists the due times that have failed or were missed, oldest first.
-pub(in crate::api) fn plan(call: &Call<'_>) -> Handled {
+pub(crate) fn plan(call: &Call<'_>) -> Handled {
     call.refuse_unknown_keys()?;
     let view = call.view;
     let job = existing_job(call, call.segment(0))?;
@@ -51,7 +52,7 @@ pub(in crate::api) fn plan(call: &Call<'_>) -> Handled {
 }
 
 /// Repeats the due time in the query where it has not succeeded.
-pub(in crate::api) fn of_due_time(call: &Call<'_>) -> Handled {
+pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
     let at = call.time(&DUE_AT, Direction::Past)?;
     let at = at.ok_or_else(|| DUE_AT.invalid("is missing; give the due time to repeat"))?.second();
@@ -71,7 +72,7 @@ pub(in crate::api) fn of_due_time(call: &Call<'_>) -> Handled {
 }
 
 /// Repeats the due time of an execution: on its node, and wherever else it has failed.
-pub(in crate::api) fn of_execution(call: &Call<'_>) -> Handled {
+pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
     let (owner, original) = find_named(call, call.segment(0), call.segment(1))?;
     let job = existing_job(call, call.segment(0))?;
     let at = match original {

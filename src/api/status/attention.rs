@@ -6,17 +6,18 @@
 
 use std::rc::Rc;
 
-use crate::api::ApiView;
-use crate::api::index::order::Rank;
-use crate::api::runs::history::{id_of, newest_first};
-use crate::api::runs::render::Shown;
-use crate::api::types::AttentionItem;
-use crate::schedule::{Budget, JobHealth, RecentRuns};
-use crate::store::{FinalState, Job};
-use crate::time::{Second, Wall};
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::schedule::{Budget, JobHealth, RecentRuns};
+use bellwether_core::store::{FinalState, Job};
+
+use crate::ApiView;
+use crate::index::order::Rank;
+use crate::runs::history::{id_of, newest_first};
+use crate::runs::render::Shown;
+use crate::types::AttentionItem;
 
 /// What is wrong with a job, or will be from these times on.
-pub(in crate::api) struct JobAlerts {
+pub(crate) struct JobAlerts {
     job_name: Rc<str>,
     /// `None` if the history no longer has all of them.
     failures: Option<u32>,
@@ -42,7 +43,7 @@ impl JobAlerts {
     }
 
     /// The problems that `job` has at `now`; `None` if it has none.
-    pub(in crate::api) fn of(
+    pub(crate) fn of(
         view: &ApiView<'_>,
         job: &Job,
         now: Second,
@@ -79,7 +80,7 @@ impl JobAlerts {
 }
 
 /// The place of `job` in the order of the time from which it needs someone; `None` if it will not.
-pub(in crate::api) fn rank(
+pub(crate) fn rank(
     view: &ApiView<'_>,
     job: &Job,
     is_paused: bool,

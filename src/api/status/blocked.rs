@@ -1,11 +1,12 @@
 //! Finds the jobs that cannot run because a node does not respond.
 
-use crate::api::ApiView;
-use crate::api::index::Pending;
-use crate::api::types::BlockedJob;
-use crate::run::blocked::Blockage;
-use crate::schedule::Budget;
-use crate::store::JobCursor;
+use bellwether_core::run::blocked::Blockage;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::JobCursor;
+
+use crate::ApiView;
+use crate::index::Pending;
+use crate::types::BlockedJob;
 
 /// A scan of all jobs, in steps. It reads none while all nodes respond.
 pub(super) struct BlockedJobs {

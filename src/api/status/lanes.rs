@@ -1,36 +1,37 @@
 //! The timeline with a lane for each job, which shows overlaps and gaps.
 //!
 //! A dashboard asks for this twice a minute. The order of the jobs is kept from one request to the
-//! next, see [`crate::api::index::job_lists`], so a request reads only the histories that it shows.
+//! next, see [`crate::index::job_lists`], so a request reads only the histories that it shows.
 
 use std::collections::BTreeSet;
 
-use crate::api::index::Pending;
-use crate::api::index::job_lists::ListQuery;
-use crate::api::index::order::Snapshot;
-use crate::api::response::etag::Responder;
-use crate::api::response::paging::Page;
-use crate::api::response::search::{self, next_within, once};
-use crate::api::router::params::JOB;
-use crate::api::runs::render::Shown;
-use crate::api::status::attention::JobAlerts;
-use crate::api::status::period::{Period, Severity, Span};
-use crate::api::types::{DueSpan, Lane, Lanes};
-use crate::api::{ApiView, Call, Handled};
-use crate::ident::JobId;
-use crate::json::object::ToJson;
-use crate::schedule::Budget;
-use crate::store::{Job, SKIPS_MAX};
-use crate::time::Wall;
+use bellwether_base::ident::JobId;
+use bellwether_base::time::Wall;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{Job, SKIPS_MAX};
+
+use crate::index::Pending;
+use crate::index::job_lists::ListQuery;
+use crate::index::order::Snapshot;
+use crate::response::etag::Responder;
+use crate::response::paging::Page;
+use crate::response::search::{self, next_within, once};
+use crate::router::params::JOB;
+use crate::runs::render::Shown;
+use crate::status::attention::JobAlerts;
+use crate::status::period::{Period, Severity, Span};
+use crate::types::{DueSpan, Lane, Lanes};
+use crate::{ApiView, Call, Handled};
 
 /// Most lanes in a response, and how many it has if the query does not say.
-pub(in crate::api) const LANES_MAX: usize = 200;
+pub(crate) const LANES_MAX: usize = 200;
 const LANES_DEFAULT: usize = 20;
 /// Most runs in a lane, and most due times. More are merged by the slot in which they start.
-pub(in crate::api) const SPANS_MAX: usize = 100;
+pub(crate) const SPANS_MAX: usize = 100;
 
 /// Shows the runs and due times of each job, the jobs with problems first.
-pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+pub(crate) fn show(call: &Call<'_>) -> Handled {
     let period = Period::of(call)?;
     let page = Page::limited(call, LANES_DEFAULT, LANES_MAX)?;
     let one = call.text(&JOB).map(|name| call.job_named(name)).transpose()?;

@@ -2,22 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::response::paging::Page;
-use crate::api::runs::holders::job_of;
-use crate::api::types::{HeldLock, LockHolder};
-use crate::api::{ApiAction, Call, Handled};
-use crate::ident::{NodeId, RunId};
-use crate::job::LockScope;
-use crate::job::fields::value::Word;
-use crate::json::object::ToJson;
-use crate::run::launch::{execution_id, node_name};
-use crate::store::{LockUse, State};
+use bellwether_base::ident::{NodeId, RunId};
+use bellwether_core::job::LockScope;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::store::{LockUse, State};
+
+use crate::response::paging::Page;
+use crate::runs::holders::job_of;
+use crate::types::{HeldLock, LockHolder};
+use crate::{ApiAction, Call, Handled};
 
 /// Most locks in one response.
 const SHOWN_MAX: usize = 1_000;
 
 /// Lists the locks that are held, in order of name. A lock of each node has one item for each.
-pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+pub(crate) fn list(call: &Call<'_>) -> Handled {
     let state = call.view.state;
     let page = Page::limited(call, SHOWN_MAX, usize::MAX)?;
     let places = || state.used_locks().flat_map(|(name, used)| places_of(name, used));

@@ -1,13 +1,14 @@
 //! The route that says which sets and metadata the jobs have, and where jobs fail.
 
-use crate::api::index::metadata_counts::MetadataCounter;
-use crate::api::index::{Need, Pending};
-use crate::api::response::etag::Responder;
-use crate::api::response::search;
-use crate::api::{Call, Handled};
-use crate::json::object::ToJson;
+use bellwether_core::json::object::ToJson;
 
-pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+use crate::index::metadata_counts::MetadataCounter;
+use crate::index::{Need, Pending};
+use crate::response::etag::Responder;
+use crate::response::search;
+use crate::{Call, Handled};
+
+pub(crate) fn show(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     let mut own = MetadataCounter::new(call.view);
     Ok(search::start(call.view, move |view, budget| {

@@ -2,16 +2,17 @@
 
 use std::rc::Rc;
 
-use crate::api::index::order::Rank;
-use crate::api::router::params::{FROM, REACHES};
-use crate::api::runs::history::{id_of, newest_first};
-use crate::api::runs::render::Shown;
-use crate::api::types::{ExecutionState, RunSpan};
-use crate::api::{ApiError, ApiView, Call};
-use crate::cron::moment::Direction;
-use crate::schedule::Budget;
-use crate::store::{FinalState, Job};
-use crate::time::{Second, Wall};
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::moment::Direction;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{FinalState, Job};
+
+use crate::index::order::Rank;
+use crate::router::params::{FROM, REACHES};
+use crate::runs::history::{id_of, newest_first};
+use crate::runs::render::Shown;
+use crate::types::{ExecutionState, RunSpan};
+use crate::{ApiError, ApiView, Call};
 
 /// Into how many slots a period is divided.
 const SLOTS: i64 = 96;
@@ -23,7 +24,7 @@ const HOUR: i64 = 3_600;
 
 /// The time that the lanes cover, with its first and its last second.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::api) struct Period {
+pub(crate) struct Period {
     pub(super) from: Second,
     pub(super) until: Second,
 }
@@ -31,7 +32,7 @@ pub(in crate::api) struct Period {
 impl Period {
     /// The place of `job` among the lanes: first the jobs with a bad run in this period, then those
     /// that have a run or a schedule, then the idle ones.
-    pub(in crate::api) fn rank(self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Rank {
+    pub(crate) fn rank(self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Rank {
         budget.scan_entries(job.history_len());
         let number = match self.runs(view, job).map(|run| run.severity()).max() {
             Some(Severity::Missed | Severity::Failed) => 0,

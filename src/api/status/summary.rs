@@ -1,37 +1,38 @@
 //! The route that says in one response what needs attention, what runs, and what comes next.
 //!
 //! A dashboard asks for this every few seconds. All lists in it are kept from one request to the
-//! next, see [`crate::api::index::job_lists`].
+//! next, see [`crate::index::job_lists`].
+
+use bellwether_base::ident::JobId;
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::json::object::ToJson;
 
 use super::attention::JobAlerts;
 use super::blocked::BlockedJobs;
 use super::timeline::Troubles;
-use crate::api::cluster::operations::pause_object;
-use crate::api::cluster::{count_members, leader_name};
-use crate::api::index::job_lists::ListQuery;
-use crate::api::index::order::Rank;
-use crate::api::jobs::render::undelivered;
-use crate::api::response::etag::Responder;
-use crate::api::response::paging::{JobQuery, Page};
-use crate::api::response::search;
-use crate::api::response::search::once;
-use crate::api::response::stream::ExecutionItem;
-use crate::api::runs::all_jobs::NewestRuns;
-use crate::api::runs::open_runs;
-use crate::api::runs::query::RunQuery;
-use crate::api::runs::render::Style;
-use crate::api::types::{BriefExecutions, JsonStr, MemberStatus, NextJob, Summary};
-use crate::api::{ApiView, Call, Handled};
-use crate::ident::JobId;
-use crate::json::object::ToJson;
-use crate::time::{Second, Wall};
+use crate::cluster::operations::pause_object;
+use crate::cluster::{count_members, leader_name};
+use crate::index::job_lists::ListQuery;
+use crate::index::order::Rank;
+use crate::jobs::render::undelivered;
+use crate::response::etag::Responder;
+use crate::response::paging::{JobQuery, Page};
+use crate::response::search;
+use crate::response::search::once;
+use crate::response::stream::ExecutionItem;
+use crate::runs::all_jobs::NewestRuns;
+use crate::runs::open_runs;
+use crate::runs::query::RunQuery;
+use crate::runs::render::Style;
+use crate::types::{BriefExecutions, JsonStr, MemberStatus, NextJob, Summary};
+use crate::{ApiView, Call, Handled};
 
 /// Most objects in each list.
 const SHOWN_MAX: usize = 20;
 /// How long a run that did not start is shown, in milliseconds.
 const UNSTARTED_MS: i64 = 24 * 3_600_000;
 
-pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+pub(crate) fn show(call: &Call<'_>) -> Handled {
     let page = Page::first(SHOWN_MAX);
     let responder = Responder::of(call);
     let since = Wall(call.view.now.wall.0.saturating_sub(UNSTARTED_MS));

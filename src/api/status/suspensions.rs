@@ -1,16 +1,17 @@
 //! The route that lists the jobs that are silenced or disabled: by whom, why, and until when.
 
-use crate::api::index::job_lists::ListQuery;
-use crate::api::response::etag::Responder;
-use crate::api::response::paging::{JobQuery, Page};
-use crate::api::response::search::{self, next_within};
-use crate::api::types::{Suspension, SuspensionKind};
-use crate::api::{ApiView, Call, Handled};
-use crate::ident::JobId;
-use crate::job::format::canonical::disabled_reason;
-use crate::json::object::ToJson;
-use crate::store::{JOBS_MAX, Job, REVISIONS_MAX};
-use crate::time::Second;
+use bellwether_base::ident::JobId;
+use bellwether_base::time::Second;
+use bellwether_core::job::format::canonical::disabled_reason;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::store::{JOBS_MAX, Job, REVISIONS_MAX};
+
+use crate::index::job_lists::ListQuery;
+use crate::response::etag::Responder;
+use crate::response::paging::{JobQuery, Page};
+use crate::response::search::{self, next_within};
+use crate::types::{Suspension, SuspensionKind};
+use crate::{ApiView, Call, Handled};
 
 /// How many items a response has by default, and at most.
 const SHOWN: usize = 100;
@@ -18,7 +19,7 @@ const SHOWN_MAX: usize = 200;
 
 /// Lists the silenced jobs in the order in which their silences end, then the disabled ones by
 /// name.
-pub(in crate::api) fn list(call: &Call<'_>) -> Handled {
+pub(crate) fn list(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, SHOWN, 2 * JOBS_MAX)?;
     let responder = Responder::of(call);
     let all: Vec<JobId> = call.view.state.silenced_jobs(call.view.now.wall).collect();

@@ -1,26 +1,27 @@
 //! Routes that show when runs of all jobs were and will be, and which jobs need attention.
 
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::duration;
+use bellwether_core::cron::moment::Direction;
+use bellwether_core::json::object::ToJson;
+use bellwether_core::schedule::Budget;
+use bellwether_core::store::{FinalState, JobCursor};
+
 use super::attention::JobAlerts;
-use crate::api::index::due_counter::{DueCounter, TooMuchWork, add};
-use crate::api::index::due_times::{DueCounts, Steps};
-use crate::api::index::ended_runs::EndedRuns;
-use crate::api::index::job_lists::ListQuery;
-use crate::api::index::order::Snapshot;
-use crate::api::index::{Need, Pending};
-use crate::api::response::etag::Responder;
-use crate::api::response::fields::Fields;
-use crate::api::response::paging::{JobQuery, Page, Window};
-use crate::api::response::search;
-use crate::api::response::search::{Outcome, next_within, once};
-use crate::api::router::params::{DUE_UNTIL, FREQUENT, JOB};
-use crate::api::types::{Timeline, TimelineStep, UpcomingJob};
-use crate::api::{ApiError, ApiView, Call, Handled};
-use crate::cron::duration;
-use crate::cron::moment::Direction;
-use crate::json::object::ToJson;
-use crate::schedule::Budget;
-use crate::store::{FinalState, JobCursor};
-use crate::time::{Second, Wall};
+use crate::index::due_counter::{DueCounter, TooMuchWork, add};
+use crate::index::due_times::{DueCounts, Steps};
+use crate::index::ended_runs::EndedRuns;
+use crate::index::job_lists::ListQuery;
+use crate::index::order::Snapshot;
+use crate::index::{Need, Pending};
+use crate::response::etag::Responder;
+use crate::response::fields::Fields;
+use crate::response::paging::{JobQuery, Page, Window};
+use crate::response::search;
+use crate::response::search::{Outcome, next_within, once};
+use crate::router::params::{DUE_UNTIL, FREQUENT, JOB};
+use crate::types::{Timeline, TimelineStep, UpcomingJob};
+use crate::{ApiError, ApiView, Call, Handled};
 
 /// Most jobs in one list of the next due times.
 const UPCOMING_MAX: usize = 1_000;
@@ -31,7 +32,7 @@ const ATTENTION_MAX: usize = 1_000;
 
 /// Shows how many runs of all jobs ended in each way, and how many due times follow, in equal
 /// steps.
-pub(in crate::api) fn show(call: &Call<'_>) -> Handled {
+pub(crate) fn show(call: &Call<'_>) -> Handled {
     let steps = Steps::of(call)?;
     let frequent = call.word(&FREQUENT)?.map(|word| word == "true");
     if let Some(name) = call.text(&JOB) {
@@ -125,7 +126,7 @@ fn timeline(steps: &Steps, ended: &EndedRuns, frequent: Option<bool>, due: &[u64
 }
 
 /// Lists the jobs that are due until a time, soonest first, each with the number of its due times.
-pub(in crate::api) fn upcoming(call: &Call<'_>) -> Handled {
+pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, UPCOMING_MAX, UPCOMING_MAX)?;
     let fields = Fields::of(call, UpcomingJob::keys())?;
     let now = call.view.now.wall.second();
@@ -159,7 +160,7 @@ pub(in crate::api) fn upcoming(call: &Call<'_>) -> Handled {
 }
 
 /// Lists the jobs that need someone, the newest trouble first.
-pub(in crate::api) fn attention(call: &Call<'_>) -> Handled {
+pub(crate) fn attention(call: &Call<'_>) -> Handled {
     let mut troubles = Troubles::new(Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?);
     let responder = Responder::of(call);
     Ok(search::start(call.view, move |view, budget| {
@@ -178,12 +179,12 @@ pub(super) struct Troubles {
 }
 
 impl Troubles {
-    pub(in crate::api) fn new(page: Page) -> Self {
+    pub(crate) fn new(page: Page) -> Self {
         Self { page, jobs: None, found: Vec::new() }
     }
 
     /// Reads the next jobs. The last step returns the page.
-    pub(in crate::api) fn step(
+    pub(crate) fn step(
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,

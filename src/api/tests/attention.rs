@@ -1,8 +1,9 @@
 //! Tests of the list of jobs that need someone.
 
+use bellwether_core::job::NotificationKind;
+use bellwether_core::job::fields::recipient::Recipient;
+
 use super::*;
-use crate::job::NotificationKind;
-use crate::job::fields::recipient::Recipient;
 
 fn wait(world: &mut World, minutes: i64) {
     world.now.wall = Wall(world.now.wall.0 + minutes * 60_000);

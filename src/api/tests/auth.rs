@@ -38,7 +38,7 @@ fn ask(check: &mut TokenCheck, Sent(ms, from, field): Sent<'_>) -> String {
 }
 
 fn basic(text: &str) -> String {
-    format!("Authorization: Basic {}", crate::text::to_base64(text.as_bytes()))
+    format!("Authorization: Basic {}", bellwether_base::text::to_base64(text.as_bytes()))
 }
 
 #[test]

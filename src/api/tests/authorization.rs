@@ -2,10 +2,11 @@
 
 use std::rc::Rc;
 
+use bellwether_core::job::Spec;
+
 use super::changes::upgraded;
 use super::routes::ROUTES;
 use super::*;
-use crate::job::Spec;
 
 /// The users of jobs, and whether the role `write` may change their jobs.
 const USERS: [(&str, bool); 3] = [("", true), ("www-data", true), ("root", false)];
@@ -143,7 +144,7 @@ fn only_an_admin_replaces_or_deletes_a_job_that_cannot_be_read() {
         world.apply(Record::JobPut(store::JobPut {
             name: "a".into(),
             spec: br#"{"name":"a","colour":"red"}"#.into(),
-            timing: crate::schedule::timing(&spec),
+            timing: bellwether_core::schedule::timing(&spec),
             facts: change::facts(&spec),
             mark: None,
             anchor: None,
@@ -167,7 +168,8 @@ fn what_a_reader_exports_has_no_secret_and_can_be_applied() {
         world.talk(&[(&format!("GET {path}"), "200 | ~ http://u:********@h/ | ! hunter2")]);
     }
     let file = world.body("GET /v1/jobs/a?fields=file", 200);
-    let keys = crate::job::format::file::parse_one(file["file"].as_str().unwrap()).unwrap().keys;
+    let keys =
+        bellwether_core::job::format::file::parse_one(file["file"].as_str().unwrap()).unwrap().keys;
     let apply = format!("POST /v1/restore\n\n{}", serde_json::Value::from(keys));
     world.peer = peer(Some(Role::Write));
     world.talk(&[

@@ -1,7 +1,8 @@
 //! Tests of backups: their contents, their consistency and their limits.
 
+use bellwether_core::store::BACKUPS_MAX;
+
 use super::*;
-use crate::store::BACKUPS_MAX;
 
 fn lines(body: &str) -> Vec<serde_json::Value> {
     body.lines().map(|line| serde_json::from_str(line).expect("a line is JSON")).collect()

@@ -1,8 +1,9 @@
 //! Tests of how the pages of the dashboard are served.
 
+use bellwether_core::job::FIELDS;
+
 use super::*;
-use crate::api::dashboard::FILES;
-use crate::job::FIELDS;
+use crate::dashboard::FILES;
 
 /// Largest size of all files together, in bytes.
 const SIZE_MAX_BYTES: usize = 256 * 1024;
@@ -21,7 +22,7 @@ fn ask(text: &str) -> Response {
 
 #[test]
 fn the_table_has_every_file_of_the_folder() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("ui");
+    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ui");
     let found = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let in_folder: BTreeMap<String, String> = found
         .map(|path| {

@@ -2,9 +2,9 @@
 
 use super::changes::upgraded;
 use super::*;
-use crate::job::testing::random_spec;
-use crate::job::{RunTotals, Spec, render};
-use crate::rng::Rng;
+use bellwether_base::rng::Rng;
+use bellwether_core::job::testing::random_spec;
+use bellwether_core::job::{RunTotals, Spec, render};
 use serde_json::{Value, json};
 
 /// A request with a job file as its body.

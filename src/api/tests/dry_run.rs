@@ -201,7 +201,7 @@ fn a_dry_run_finds_wrong_parent_jobs() {
 
 #[test]
 fn the_deleted_jobs_and_the_answer_of_a_dry_run_are_limited() {
-    use crate::api::backup::settle::PRUNED_MAX;
+    use crate::backup::settle::PRUNED_MAX;
     let mut world = World::new();
     world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
     world.body(&put("j", r#""metadata":{"set":"shop"}"#), 201);

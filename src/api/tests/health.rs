@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
+use bellwether_core::run::session::{SessionBody, SessionMessage};
+use bellwether_core::store::Reason;
+
 use super::*;
-use crate::run::session::{SessionBody, SessionMessage};
-use crate::store::Reason;
 
 #[test]
 fn only_voters_that_respond_count_for_the_redundancy() {

@@ -1,7 +1,7 @@
 //! Tests of the job object, the previews of due times and the history.
 
 use super::*;
-use crate::schedule::NODES_WITHIN;
+use bellwether_core::schedule::NODES_WITHIN;
 use serde_json::Value;
 
 #[test]

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::api::status::lanes::SPANS_MAX;
+use crate::status::lanes::SPANS_MAX;
 
 fn wait(world: &mut World, seconds: i64) {
     world.now.wall.0 += seconds * 1_000;

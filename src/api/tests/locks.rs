@@ -1,8 +1,9 @@
 //! Tests of locks: their definitions, and what the API says about holders and waiters.
 
+use bellwether_core::store::{LockMiss, Reason};
+
 use super::why::{hourly, pass, world};
 use super::*;
-use crate::store::{LockMiss, Reason};
 
 fn restore(query: &str, jobs: &[(&str, &str)]) -> String {
     let job =

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::api::index::metadata_counts::{KEYS_MAX, SHOWN_MAX, VALUE_MAX_BYTES};
+use crate::index::metadata_counts::{KEYS_MAX, SHOWN_MAX, VALUE_MAX_BYTES};
 
 fn create(world: &mut World, name: &str, metadata: &Value) {
     world.body(&put(name, &format!("\"metadata\":{metadata}")), 201);

@@ -3,14 +3,15 @@
 
 use serde_json::{Value, json};
 
+use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::rng::Rng;
+use bellwether_core::job::spec::KEYS_MAX;
+use bellwether_core::job::{FIELDS, Spec};
+
 use super::changes::upgraded;
 use super::*;
-use crate::api::backup::ERRORS_MAX;
-use crate::api::router::route;
-use crate::exec::policy::PolicyStatus;
-use crate::job::spec::KEYS_MAX;
-use crate::job::{FIELDS, Spec};
-use crate::rng::Rng;
+use crate::backup::ERRORS_MAX;
+use crate::router::route;
 
 /// Sends a request whose body may be larger than a connection takes at once.
 fn send(world: &mut World, line: &str, body: &Value) -> (u16, Value) {
@@ -196,7 +197,7 @@ fn a_job_that_a_released_version_stored_with_an_invalid_note_is_usable() {
         world.apply(Record::JobPut(store::JobPut {
             name: "a".into(),
             spec: spec.to_bytes(),
-            timing: crate::schedule::timing(&spec),
+            timing: bellwether_core::schedule::timing(&spec),
             facts: change::facts(&spec),
             mark: None,
             anchor: None,

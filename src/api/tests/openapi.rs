@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::routes::{ROUTES, world};
 use super::*;
-use crate::api::router::table;
+use crate::router::table;
 
 /// Checks a value against a schema of `document`. An object must not have other keys than its
 /// schema. `at` says where the value is.
@@ -21,7 +21,7 @@ fn check(document: &Value, schema: &Value, value: &Value, at: &str) {
             ("minimum", Value::Number(number)) => number.as_u64() >= rule.as_u64(),
             ("format", Value::String(text)) => {
                 assert_eq!(rule, "date-time", "{at}");
-                crate::cron::civil::parse_rfc3339_strict(text).is_some()
+                bellwether_core::cron::civil::parse_rfc3339_strict(text).is_some()
             }
             ("items", Value::Array(values)) => {
                 values.iter().for_each(|value| check(document, rule, value, &format!("{at}[]")));
@@ -149,7 +149,7 @@ fn unusual_responses_are_as_the_description_says() {
 fn the_schema_of_a_definition_has_every_field_with_its_bounds() {
     let document = table::document();
     let definition = &document["components"]["schemas"]["JobDefinition"]["properties"];
-    for field in &crate::job::FIELDS {
+    for field in &bellwether_core::job::FIELDS {
         assert!(definition[field.key]["description"].is_string(), "{}", field.key);
     }
     assert_eq!(definition["retries"]["maximum"], 10);

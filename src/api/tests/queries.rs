@@ -1,8 +1,8 @@
 //! Tests that hold for the query parameters of all reading routes.
 
 use super::*;
-use crate::api::router::params::{Param, ParamKind};
-use crate::api::router::table::ROUTES;
+use crate::router::params::{Param, ParamKind};
+use crate::router::table::ROUTES;
 
 /// A cluster with the job `a`, whose run `4-n1-1` started at noon.
 fn world() -> World {

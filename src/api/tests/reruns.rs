@@ -2,9 +2,9 @@
 
 use super::why::{at, hourly, pass, world};
 use super::*;
-use crate::api::runs::rerun::RERUNS_MAX;
-use crate::store::Operation;
+use crate::runs::rerun::RERUNS_MAX;
 use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
+use bellwether_core::store::Operation;
 
 /// Claims the due time so many hours after noon on as many nodes as there are `ends`.
 fn fire(world: &mut World, hour: i64, ends: &[FinalState]) {
@@ -190,7 +190,7 @@ fn the_open_reruns_of_a_job_are_limited() {
     let mut world = world();
     world.talk(&[(&hourly(""), "201")]);
     miss(&mut world, 1, RERUNS_MAX as i64 + 1);
-    let time = |hour| crate::cron::civil::format_utc(at(60 * hour));
+    let time = |hour| bellwether_core::cron::civil::format_utc(at(60 * hour));
     world.talk(&[("GET /v1/jobs/a/rerun", "200 | ~ \"more\":true")]);
     for hour in planned(&mut world, "") {
         rerun(&mut world, &format!("rerun?at={}", time(hour)));

@@ -1,10 +1,11 @@
 //! Tests of restores: accepted bodies, errors, and that a backup restores everything.
 
+use bellwether_base::rng::Rng;
+use bellwether_core::job::Spec;
+use bellwether_core::job::testing::random_spec;
+use bellwether_core::store::{Facts, JobPut};
+
 use super::*;
-use crate::job::Spec;
-use crate::job::testing::random_spec;
-use crate::rng::Rng;
-use crate::store::{Facts, JobPut};
 
 const HEAD: &str = r#"{"format":"bellwether-backup","version":1,"cluster":"5","index":3}"#;
 
@@ -70,7 +71,7 @@ fn names_beyond_ascii_are_restored_when_every_server_is_upgraded() {
 /// The lasting warnings are not among those that are counted.
 #[test]
 fn a_restore_remembers_the_mistakes_of_a_limited_number_of_jobs() {
-    use crate::api::backup::WARNED_MAX;
+    use crate::backup::WARNED_MAX;
     let jobs: Vec<String> = (0..=WARNED_MAX)
         .map(|number| job(&format!("job-{number:04}")).replace('}', r#","timout":5}"#))
         .collect();
@@ -99,7 +100,7 @@ fn a_backup_restores_jobs_and_their_counts_in_an_empty_cluster() {
             world.apply(Record::JobPut(JobPut {
                 name: spec.name.clone(),
                 spec: spec.to_bytes(),
-                timing: crate::schedule::timing(&spec),
+                timing: bellwether_core::schedule::timing(&spec),
                 facts: change::facts(&spec),
                 mark: Some(ahead(rng).max(start)),
                 anchor: Some(NOON.second().plus(-(rng.below(1 << 20) as i64))),
@@ -313,7 +314,7 @@ fn jobs_are_restored_however_their_file_was_saved() {
     let a = job("a");
     let b = job("b");
     let array = format!("[{a},\n{b}]\n");
-    let pretty = crate::job::pretty(a.as_bytes());
+    let pretty = bellwether_core::job::pretty(a.as_bytes());
     let pretty = String::from_utf8(pretty).unwrap();
     for text in [
         format!("{a}\n{b}\n"),
@@ -410,7 +411,7 @@ fn an_answer_names_a_limited_number_of_invalid_jobs() {
         let jobs: Vec<String> = (0..count).map(|n| format!("{{\"name\":\"j{n}\"}}")).collect();
         format!("[{},{}]", job("a"), jobs.join(","))
     };
-    let max = crate::api::backup::REFUSED_MAX;
+    let max = crate::backup::REFUSED_MAX;
     for (count, query, status, part) in [
         (max, "", 400, "job \\\"j999\\\": job 1001 (line 1): schedule: is missing"),
         (max + 3, "", 400, "1003 of 1004 jobs can't be restored, so none was: job "),

@@ -1,8 +1,9 @@
 //! The effect of each route, with each method and each role.
 
+use bellwether_http::Method;
+
 use super::routes::{ROLES, ROUTES, may, world};
 use super::*;
-use crate::http::Method;
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 

@@ -1,7 +1,7 @@
 //! Tests of all routes: methods, paths and roles.
 
 use super::*;
-use crate::api::router::{params, table};
+use crate::router::{params, table};
 
 /// All routes, each with a request, the role that it needs, the status of the response, and the
 /// methods of its path. The requests expect the job `a` with the execution `4-n1-1`.

@@ -1,7 +1,8 @@
 //! Tests of the list of the runs of all jobs.
 
+use bellwether_base::rng::Rng;
+
 use super::*;
-use crate::rng::Rng;
 
 const MINUTE_MS: i64 = 60_000;
 

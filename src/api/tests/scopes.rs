@@ -1,12 +1,13 @@
 //! Callers that may see only some jobs.
 
+use bellwether_core::job::fields::recipient::Recipient;
+use bellwether_core::job::{Draft, Mode, NotificationKind};
+
 use super::routes::ROUTES;
 use super::*;
-use crate::api::jobs::definition::context;
-use crate::api::router::route::Scoping;
-use crate::api::router::table;
-use crate::job::fields::recipient::Recipient;
-use crate::job::{Draft, Mode, NotificationKind};
+use crate::jobs::definition::context;
+use crate::router::route::Scoping;
+use crate::router::table;
 
 /// The keys of a job that is in all of [`scopes`], if its name is one letter.
 const MINE: &str = r#""run_as_user":"ann","tags":{"node":"n1"},"metadata":{"set":"s"}"#;

@@ -2,14 +2,15 @@
 
 use serde_json::{Value, json};
 
+use bellwether_core::job::Spec;
+use bellwether_core::store::{Facts, JobPut};
+
 use super::*;
-use crate::api::backup::plan::COMPARED_MAX;
-use crate::api::backup::settle::CHECKED_AT_ONCE;
-use crate::api::index::due_counter::WORK_MAX;
-use crate::api::index::metadata_counts::COUNTED_MAX;
-use crate::api::status::lanes::LANES_MAX;
-use crate::job::Spec;
-use crate::store::{Facts, JobPut};
+use crate::backup::plan::COMPARED_MAX;
+use crate::backup::settle::CHECKED_AT_ONCE;
+use crate::index::due_counter::WORK_MAX;
+use crate::index::metadata_counts::COUNTED_MAX;
+use crate::status::lanes::LANES_MAX;
 
 /// The name of a job. Names are in another order than ids.
 fn name(number: usize) -> String {
@@ -37,7 +38,7 @@ fn world_of(jobs: usize, spec: impl Fn(usize) -> Spec) -> World {
     world.zones.insert("Europe/Paris".into(), Zone::paris());
     for number in 0..jobs {
         let spec = Spec { name: name(number), ..spec(number) };
-        let timing = crate::schedule::timing(&spec);
+        let timing = bellwether_core::schedule::timing(&spec);
         let facts = Facts { keep: 10_000, ..Facts::default() };
         let put = JobPut {
             spec: spec.to_bytes(),
@@ -108,8 +109,9 @@ fn check(world: &mut World, target: &str, turns_min: usize) -> Value {
 fn due_times_of_millennia_are_counted_in_steps_and_once_for_each_schedule() {
     let mut world = world_of(1_000, |_| scheduled("30 2 * * *"));
     let until = "until=9999-01-01T12:00:00Z";
-    let days = crate::cron::civil::parse_rfc3339("9999-01-01T12:00:00Z").unwrap().ms_since(NOON)
-        / 86_400_000;
+    let days =
+        bellwether_core::cron::civil::parse_rfc3339("9999-01-01T12:00:00Z").unwrap().ms_since(NOON)
+            / 86_400_000;
     assert_eq!(check(&mut world, &format!("upcoming?{until}"), 8)[999]["count"], days);
     for (filter, jobs) in [("", 1_000), ("&job=j0-0", 1)] {
         let timeline = check(&mut world, &format!("timeline?{until}&step=2400000h{filter}"), 8);

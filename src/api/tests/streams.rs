@@ -1,7 +1,8 @@
 //! Tests of large responses that are produced in pieces while the state changes.
 
+use bellwether_base::rng::Rng;
+
 use super::*;
-use crate::rng::Rng;
 
 fn stream(world: &mut World, text: &str) -> Box<ResponseStream> {
     match handle(world.view(), &request(text), &world.peer) {

@@ -1,7 +1,8 @@
 //! Tests of the reasons why jobs did or did not run, and of the audit trail.
 
+use bellwether_core::store::{Interruption, InterruptionCause, Operation, Reason};
+
 use super::*;
-use crate::store::{Interruption, InterruptionCause, Operation, Reason};
 
 /// A cluster whose servers all keep the past. The clock shows noon.
 pub(super) fn world() -> World {

@@ -2,10 +2,12 @@
 
 use serde_json::Value;
 
+use bellwether_base::time::Wall;
+use bellwether_core::json::object::json_struct;
+use bellwether_core::json::rfc3339;
+
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};
-use crate::json::object::json_struct;
-use crate::time::Wall;
 
 json_struct! {
     /// The first line of a backup.
@@ -17,6 +19,7 @@ json_struct! {
         /// The journal index of the last change that the backup has.
         pub index: u64,
         /// When the backup was made.
+        #[serde(with = "rfc3339")]
         pub time: Wall,
         /// The version of the format.
         pub version: u64,
@@ -44,6 +47,7 @@ json_struct! {
         pub error: Option<JsonStr<'a>>,
         /// In a dry run: the next due time.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub next: Option<Option<Wall>>,
         /// What differs from the replaced job. Without dry-run, only the first 10,000 jobs have it.
         #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,8 +1,10 @@
 //! The response about the caller.
 
+use bellwether_base::time::Wall;
+use bellwether_core::json::object::{is_default, json_struct};
+use bellwether_core::json::rfc3339;
+
 use super::JsonStr;
-use crate::json::object::{is_default, json_struct};
-use crate::time::Wall;
 
 json_struct! {
     /// Who the caller is, and what it may do.
@@ -13,6 +15,7 @@ json_struct! {
         pub roles: Vec<CallerRole<'a>>,
         /// When the token expires, if it does.
         #[serde(skip_serializing_if = "is_default")]
+        #[serde(with = "rfc3339")]
         pub expires_at: Option<Wall>,
     }
 

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use bellwether_base::time::Wall;
+use bellwether_core::json::object::{JsonSchema, is_default, json_struct};
+use bellwether_core::json::rfc3339;
+
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};
-use crate::json::object::{JsonSchema, is_default, json_struct};
-use crate::time::Wall;
 
 json_struct! {
     /// The state of a node. All values inside its objects are strings, as in Dkron.
@@ -138,6 +140,7 @@ json_struct! {
         pub id: JsonStr<'a>,
         /// When it last responded. Only the leader shows this of other nodes.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub last_seen: Option<Wall>,
         /// leader, server or worker.
         pub role: Keyword<MemberRole>,
@@ -180,9 +183,11 @@ json_struct! {
         pub paused: bool,
         /// The last second whose due times still ran.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub since: Option<Option<Wall>>,
         /// When the pause ends by itself. The response to a change has this, too.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub until: Option<Wall>,
         /// Who requested the pause, if that is known.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
@@ -194,6 +199,7 @@ json_struct! {
         /// The version of the job after the change; the number of the change for others.
         pub version: u64,
         /// When the change was made.
+        #[serde(with = "rfc3339")]
         pub time: Wall,
         /// Who requested it: the name of a token, or the number of a user of the host.
         pub who: JsonStr<'a>,

@@ -2,11 +2,13 @@
 
 use serde_json::Value;
 
+use bellwether_base::time::Wall;
+use bellwether_core::audit::KeyChange;
+use bellwether_core::json::object::json_struct;
+use bellwether_core::json::rfc3339;
+
 use super::keyword::keywords;
 use super::{ExecutionState, JsonStr, Keyword};
-use crate::audit::KeyChange;
-use crate::json::object::json_struct;
-use crate::time::Wall;
 
 json_struct! {
     /// One version of a job, or its deletion.
@@ -14,6 +16,7 @@ json_struct! {
         /// The number of the version. Numbers increase, but not by one.
         pub version: u64,
         /// When it was stored.
+        #[serde(with = "rfc3339")]
         pub time: Wall,
         /// Who stored it; empty if that is no longer known.
         pub author: JsonStr<'static>,
@@ -38,12 +41,14 @@ json_struct! {
         /// How many due times are left out because they are lost, and may have succeeded.
         pub lost: u64,
         /// If the history has dropped failed runs: the time from which it is complete.
+        #[serde(with = "rfc3339")]
         pub complete_since: Option<Wall>,
     }
 
     /// A due time that can be rerun.
     pub struct FailedDueTime {
         /// The due time.
+        #[serde(with = "rfc3339")]
         pub scheduled_for: Wall,
         /// How its last run has ended.
         pub state: Keyword<ExecutionState>,
@@ -58,8 +63,10 @@ json_struct! {
         /// disabled or silenced.
         pub kind: Keyword<SuspensionKind>,
         /// When it began; null if that is no longer known.
+        #[serde(with = "rfc3339")]
         pub since: Option<Wall>,
         /// When it ends; null if it does not end by itself.
+        #[serde(with = "rfc3339")]
         pub until: Option<Wall>,
         /// Who requested it; empty if that is no longer known.
         pub author: JsonStr<'a>,

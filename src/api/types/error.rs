@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use bellwether_core::json::object::{JsonSchema, is_default, json_struct};
+
 use super::JsonStr;
-use crate::json::object::{JsonSchema, is_default, json_struct};
 
 json_struct! {
-    /// An [`ApiError`](crate::api::ApiError) in JSON. Older servers send only `error` and `code`.
+    /// An [`ApiError`](crate::ApiError) in JSON. Older servers send only `error` and `code`.
     pub struct ErrorBody {
         /// What is wrong, for people.
         pub error: JsonStr<'static>,

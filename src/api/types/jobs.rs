@@ -1,13 +1,15 @@
 //! The responses about one job.
 
+use bellwether_base::time::Wall;
+use bellwether_core::job::{RunTotals, Status};
+use bellwether_core::json::object::json_struct;
+use bellwether_core::json::rfc3339;
+
 use super::{JsonStr, Keyword};
-use crate::job::{RunTotals, Status};
-use crate::json::object::json_struct;
-use crate::time::Wall;
 
 json_struct! {
     /// The job object, as far as a client reads it by key. The server does not build this: it
-    /// copies the stored definition and appends the totals, see [`crate::job::render`].
+    /// copies the stored definition and appends the totals, see [`bellwether_core::job::render`].
     pub struct Job {
         #[serde(flatten)]
         /// The values that the cluster sets.
@@ -29,6 +31,7 @@ json_struct! {
         /// Why the job is disabled.
         pub disabled_reason: JsonStr<'static>,
         /// When the job is enabled again.
+        #[serde(with = "rfc3339")]
         pub disabled_until: Option<Wall>,
         /// Whether runs of the job may overlap.
         pub concurrency: JsonStr<'static>,
@@ -73,18 +76,21 @@ json_struct! {
         /// The job.
         pub job_name: JsonStr<'a>,
         /// The time that the response is about.
+        #[serde(with = "rfc3339")]
         pub at: Wall,
         /// The time zone of the times in the text.
         pub timezone: JsonStr<'a>,
         /// The schedule of the job at that time.
         pub schedule: Option<JsonStr<'a>>,
         /// When the cluster decided this.
+        #[serde(with = "rfc3339")]
         pub decided_at: Option<Wall>,
         /// What would have made the job run.
         pub advice: JsonStr<'a>,
         /// The ids of the executions.
         pub executions: Vec<JsonStr<'a>>,
         /// When the job is due next.
+        #[serde(with = "rfc3339")]
         pub next: Option<Wall>,
     }
 

@@ -33,7 +33,7 @@ pub use status::{
     NextJob, RunSpan, Summary, Timeline, TimelineStep, UpcomingJob,
 };
 
-pub use crate::json::string::JsonStr;
+pub use bellwether_core::json::string::JsonStr;
 
 #[cfg(test)]
 mod tests;

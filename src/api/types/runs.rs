@@ -3,11 +3,13 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use bellwether_base::time::Wall;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::json::object::{JsonSchema, is_default, json_struct};
+use bellwether_core::json::rfc3339;
+use bellwether_core::store::FinalState;
+
 use super::{JsonStr, Keyword};
-use crate::job::fields::value::Word;
-use crate::json::object::{JsonSchema, is_default, json_struct};
-use crate::store::FinalState;
-use crate::time::Wall;
 
 json_struct! {
     /// One run, or one range of skipped due times.
@@ -17,8 +19,10 @@ json_struct! {
         /// The name of the job.
         pub job_name: JsonStr<'a>,
         /// When the run started. If it never did, when that was decided.
+        #[serde(with = "rfc3339")]
         pub started_at: Wall,
         /// When the run ended; 0001-01-01T00:00:00Z while it is open.
+        #[serde(with = "rfc3339")]
         pub finished_at: Wall,
         /// Whether the run succeeded.
         pub success: bool,
@@ -35,6 +39,7 @@ json_struct! {
         /// Why the job ran: schedule, catchup, manual, parent, rerun or retry.
         pub trigger: JsonStr<'a>,
         /// The due time.
+        #[serde(with = "rfc3339")]
         pub scheduled_for: Wall,
         /// The exit code of the process.
         pub exit_code: Option<i32>,
@@ -63,12 +68,14 @@ json_struct! {
         pub errno: Option<i32>,
         /// The first of the due times that were skipped.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub skipped_from: Option<Wall>,
         /// How many due times were skipped.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub skipped_count: Option<SkippedCount>,
         /// Until when the run may go on that a user has killed. Then its process gets SIGKILL.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub kill_at: Option<Wall>,
         /// Whether the job was deleted while the run was open.
         #[serde(skip_serializing_if = "is_default")]
@@ -78,6 +85,7 @@ json_struct! {
         pub reachable: Option<bool>,
         /// When the node last responded, in the list of open runs.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub last_seen: Option<Wall>,
     }
 
@@ -88,8 +96,10 @@ json_struct! {
         /// The name of the job.
         pub job_name: JsonStr<'a>,
         /// When the run started.
+        #[serde(with = "rfc3339")]
         pub started_at: Wall,
         /// When the run ended.
+        #[serde(with = "rfc3339")]
         pub finished_at: Wall,
         /// The node that runs the job.
         pub node_name: JsonStr<'a>,
@@ -100,6 +110,7 @@ json_struct! {
         /// Why the job ran.
         pub trigger: JsonStr<'a>,
         /// The due time.
+        #[serde(with = "rfc3339")]
         pub scheduled_for: Wall,
         /// How long a run of the job usually takes.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -111,6 +122,7 @@ json_struct! {
         pub skipped_count: Option<SkippedCount>,
         /// When the process gets SIGKILL.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub kill_at: Option<Wall>,
     }
 }

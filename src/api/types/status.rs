@@ -1,9 +1,11 @@
 //! The responses about all jobs at once.
 
+use bellwether_base::time::Wall;
+use bellwether_core::job::UndeliveredNotification;
+use bellwether_core::json::object::{is_default, json_struct};
+use bellwether_core::json::rfc3339;
+
 use super::{BriefExecutions, ExecutionState, JsonStr, Keyword, PauseState};
-use crate::job::UndeliveredNotification;
-use crate::json::object::{is_default, json_struct};
-use crate::time::Wall;
 
 json_struct! {
     /// What needs attention, what runs, and what comes next.
@@ -45,21 +47,25 @@ json_struct! {
         pub job_name: JsonStr<'a>,
         /// When the first run failed after the last success, or that success if it is not known.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub failing_since: Option<Wall>,
         /// How many times the job has failed since then, if the history has all of them.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub failures_in_a_row: Option<u32>,
         /// Since when a success has been overdue.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub late_since: Option<Wall>,
         /// Since when an open run has been taking much longer than usual.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub long_since: Option<Wall>,
         /// The newest failed run of a failing job, or else the oldest run of one that runs long.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub execution_id: Option<JsonStr<'a>>,
         /// When the silence of the job ends, if it has one.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub silenced_until: Option<Wall>,
     }
 
@@ -70,6 +76,7 @@ json_struct! {
         /// The name of the node.
         pub node_name: JsonStr<'a>,
         /// When the run on this node was claimed.
+        #[serde(with = "rfc3339")]
         pub since: Wall,
         /// What the job waits for.
         pub reason: JsonStr<'a>,
@@ -82,6 +89,7 @@ json_struct! {
         /// The name of the job.
         pub job_name: JsonStr<'a>,
         /// The due time.
+        #[serde(with = "rfc3339")]
         pub next: Wall,
     }
 
@@ -90,6 +98,7 @@ json_struct! {
         /// The name of the job.
         pub job_name: JsonStr<'a>,
         /// The next due time.
+        #[serde(with = "rfc3339")]
         pub next: Wall,
         /// The number of due times until the end of the list.
         pub count: u64,
@@ -98,10 +107,12 @@ json_struct! {
     /// What ended and what is due in equal steps of time.
     pub struct Timeline {
         /// The beginning of the first step.
+        #[serde(with = "rfc3339")]
         pub from: Wall,
         /// The length of a step.
         pub step: JsonStr<'static>,
         /// The time since which all runs are counted. Before it, those in the histories are.
+        #[serde(with = "rfc3339")]
         pub complete_since: Option<Wall>,
         /// How many jobs run more often than hourly, in the timeline of all jobs.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -113,6 +124,7 @@ json_struct! {
     /// One step of a [`Timeline`].
     pub struct TimelineStep {
         /// The beginning of the step.
+        #[serde(with = "rfc3339")]
         pub at: Wall,
         /// Runs that started in it and succeeded.
         #[serde(skip_serializing_if = "is_default")]
@@ -143,8 +155,10 @@ json_struct! {
     /// The runs and due times of a period, job by job.
     pub struct Lanes {
         /// The beginning of the period.
+        #[serde(with = "rfc3339")]
         pub from: Wall,
         /// The end of the period.
+        #[serde(with = "rfc3339")]
         pub until: Wall,
         /// The number of jobs.
         pub jobs: usize,
@@ -166,6 +180,7 @@ json_struct! {
         pub disabled: bool,
         /// The time in the period before which the history may have dropped runs.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub complete_since: Option<Wall>,
         /// The runs, and the skipped and missed due times, oldest first.
         pub runs: Vec<RunSpan>,
@@ -180,9 +195,11 @@ json_struct! {
         /// The state of that execution.
         pub state: Keyword<ExecutionState>,
         /// The first start, or the first due time that was skipped or missed.
+        #[serde(with = "rfc3339")]
         pub start: Wall,
         /// The last end, or the last such due time; omitted while a run is open.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
         pub end: Option<Wall>,
         /// The number of runs and due times.
         pub count: u64,
@@ -191,8 +208,10 @@ json_struct! {
     /// One due time in a [`Lane`], or several that are close to each other.
     pub struct DueSpan {
         /// The first due time.
+        #[serde(with = "rfc3339")]
         pub start: Wall,
         /// None of the due times is later than this.
+        #[serde(with = "rfc3339")]
         pub end: Wall,
         /// The number of due times.
         pub count: u64,

@@ -1,10 +1,11 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use bellwether_base::time::Wall;
+use bellwether_core::job::{RunTotals, Spec, job_schema, render};
+use bellwether_core::json::object::ToJson;
+
 use super::*;
-use crate::job::{RunTotals, Spec, job_schema, render};
-use crate::json::object::ToJson;
-use crate::time::Wall;
 
 fn read<T: DeserializeOwned>(json: &Value) -> T {
     serde_json::from_slice(&json.to_json()).unwrap_or_else(|error| panic!("{json}: {error}"))

@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use bellwether_base::text::escape_control;
+use bellwether_core::settings::types::variable_name;
+
 use super::address::{Address, Url};
 use crate::agent::secrets::Reader;
 use crate::agent::{API_SOCKET, certificates};
 use crate::cli::command::{CA_FILE, CLIENT_CERT, CLIENT_KEY, CommandLine, Opt};
 use crate::config::{World, load};
-use crate::settings::types::variable_name;
-use crate::text::escape_control;
 use crate::tls::{self, Stream, Trusted};
 
 /// The socket of the packaged service, and that of an agent without settings in this directory.

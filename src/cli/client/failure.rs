@@ -3,11 +3,12 @@
 
 use std::io;
 
+use bellwether_api::{ApiError, ErrorCode, Remedy};
+use bellwether_base::text::escape_control;
+
 use super::http::{NoResponse, REFUSED};
-use crate::api::{ApiError, ErrorCode, Remedy};
 use crate::cli::USAGE;
 use crate::cli::command::CommandLine;
-use crate::text::escape_control;
 
 /// Why a command did not do what it was asked to.
 #[derive(Debug)]

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use bellwether_base::text::escape_control;
+use bellwether_http::HTTPS_REQUIRED;
+
 use super::address::Url;
 use super::connect::{Connector, Link, Place};
 use crate::agent::secrets;
 use crate::cli::command::CommandLine;
 use crate::config::World;
-use crate::http::HTTPS_REQUIRED;
-use crate::text::escape_control;
 
 /// How much of an error response is read to find its code.
 const ERROR_MAX_BYTES: u64 = 1024;

@@ -19,14 +19,15 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use crate::api::types::{Explanation, Job, Member};
-use crate::api::{ApiError, ErrorCode, STALE_FIELD};
+use bellwether_api::types::{Explanation, Job, Member};
+use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
+use bellwether_core::job::Draft;
+use bellwether_core::store::CONTROLS_SCHEMA;
+
 use crate::cli::command::{CommandLine, Effect};
 use crate::config::World;
-use crate::job::Draft;
-use crate::store::CONTROLS_SCHEMA;
-pub(super) use crate::text::percent_encoded as in_path;
-use crate::text::{escape_control, nearest, quoted};
+pub(super) use bellwether_base::text::percent_encoded as in_path;
+use bellwether_base::text::{escape_control, nearest, quoted};
 use connect::{Connector, Place};
 use failure::Failure;
 use http::{Client, ClientResponse, NO_RESPONSE, RequestBody};

@@ -2,12 +2,13 @@
 
 use std::process::ExitCode;
 
+use bellwether_base::text::quoted;
+
 use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::RequestBody;
 use crate::cli::context::Context;
 use crate::cli::format::table::copy;
-use crate::text::quoted;
 
 /// Sends the request and prints the body of the response, also that of an error.
 pub(in crate::cli) fn api(cx: &Context<'_>) -> Result<ExitCode, Failure> {

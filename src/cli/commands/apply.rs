@@ -8,15 +8,16 @@ use std::process::ExitCode;
 
 use serde_json::Value;
 
-use crate::api::ApiError;
-use crate::api::types::RestoredJob;
+use bellwether_api::ApiError;
+use bellwether_api::types::RestoredJob;
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
+
 use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
 use crate::cli::context::Context;
 use crate::cli::format::report::{Report, confirm_removals};
 use crate::cli::format::table::each;
-use crate::job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
-use crate::text::{escape_control, quoted};
 
 /// The name of a file for standard input.
 const STDIN: &str = "-";

@@ -7,14 +7,15 @@ use std::process::ExitCode;
 
 use tempfile::NamedTempFile;
 
-use crate::api::ApiError;
+use bellwether_api::ApiError;
+use bellwether_base::text::quoted;
+
 use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, RequestBody};
 use crate::cli::context::{Context, count_of_jobs};
 use crate::cli::format::report::{Report, confirm_removals};
 use crate::cli::format::table::{copy, each};
-use crate::text::quoted;
 
 /// The name of a file for standard input or output.
 const STANDARD: &str = "-";

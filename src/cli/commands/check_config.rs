@@ -6,16 +6,18 @@ use std::process::ExitCode;
 
 use log::warn;
 
+use bellwether_api::Role;
+use bellwether_base::exec::policy::UserState;
+use bellwether_base::key_value;
+use bellwether_base::text::escape_control;
+use bellwether_core::settings;
+use bellwether_launcher::{POLICY_KEYS, PolicyFile, parse_policy};
+use bellwether_sys::{clock, user};
+
 use crate::agent::Account;
 use crate::agent::secrets::{self, Reader};
-use crate::api::Role;
 use crate::cli::{UsageError, print};
 use crate::config::{World, load};
-use crate::exec::policy::UserState;
-use crate::launcher::{POLICY_KEYS, PolicyFile, parse_policy};
-use crate::sys::{clock, user};
-use crate::text::escape_control;
-use crate::{key_value, settings};
 
 /// The policy file of the packaged launcher.
 pub(super) const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";

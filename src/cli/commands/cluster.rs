@@ -2,14 +2,15 @@
 
 use std::process::ExitCode;
 
+use bellwether_api::ErrorCode;
+use bellwether_api::types::{Member, MemberStatus, PauseState, VoterList};
+use bellwether_base::ident::check_job_name;
+use bellwether_base::text::escape_control;
+
 use super::silence::{Ending, until};
-use crate::api::ErrorCode;
-use crate::api::types::{Member, MemberStatus, PauseState, VoterList};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, in_path};
 use crate::cli::context::Context;
-use crate::ident::check_job_name;
-use crate::text::escape_control;
 
 /// Words that follow `pause` in the belief that they are subcommands.
 const NO_NOTES: [&str; 8] = ["help", "status", "show", "list", "off", "stop", "end", "resume"];
@@ -34,7 +35,7 @@ pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
              to suspend all jobs: bellwether pause --note TEXT"
         )));
     }
-    if crate::cron::duration::parse_with_days(first).is_some() {
+    if bellwether_core::cron::duration::parse_with_days(first).is_some() {
         return Err(Failure::usage(format!(
             "pause takes \"{first}\" as its note, and would not end; nothing was changed\n\
              to pause for that time: bellwether pause --for {first}"

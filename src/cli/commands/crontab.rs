@@ -24,12 +24,13 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_sys::user;
+
 use super::check_config::POLICY_FILE;
 use crate::cli::command::CommandLine;
 use crate::cli::context::counted;
 use crate::config::World;
-use crate::sys::user;
-use crate::text::{escape_control, quoted};
 pub(in crate::cli) use files::{ignored_by_cron, package_of, spool_dir};
 pub(in crate::cli) use host::check_on_host;
 use names::JobNames;

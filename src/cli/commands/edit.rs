@@ -8,20 +8,21 @@ use std::process::{Command, ExitCode};
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
+use bellwether_api::types::{Job, JobDifference, RestoreResult, RestoredJob};
+use bellwether_api::{ApiError, ErrorCode};
+use bellwether_base::text::escape_control;
+use bellwether_core::job;
+use bellwether_core::job::format::file;
+use bellwether_core::job::{FIELDS, RunOn};
+
 use super::apply::{parse_file, place};
 use super::selection;
 use crate::agent::FileZones;
-use crate::api::types::{Job, JobDifference, RestoreResult, RestoredJob};
-use crate::api::{ApiError, ErrorCode};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path, with_definition};
 use crate::cli::context::Context;
 use crate::cli::format::report::Report;
 use crate::config::World;
-use crate::job;
-use crate::job::format::file;
-use crate::job::{FIELDS, RunOn};
-use crate::text::escape_control;
 
 /// The variables that name an editor, and the editor of a user without them.
 const VARIABLES: [&str; 2] = ["VISUAL", "EDITOR"];

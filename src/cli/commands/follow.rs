@@ -8,21 +8,22 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
+use bellwether_api::ErrorCode;
+use bellwether_api::NODE_UNREACHABLE;
+use bellwether_api::types::ExecutionState::{self, Ended};
+use bellwether_api::types::{self, Job};
+use bellwether_base::text::escape_control;
+use bellwether_core::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
+use bellwether_sys::file::wait_readable;
+use bellwether_sys::random;
+use bellwether_sys::signal::{Signal, SignalPipe};
+
 use super::selection;
-use crate::api::ErrorCode;
-use crate::api::NODE_UNREACHABLE;
-use crate::api::types::ExecutionState::{self, Ended};
-use crate::api::types::{self, Job};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
 use crate::cli::client::{Request, in_path, job_path, read_json};
 use crate::cli::context::Context;
 use crate::cli::format::table::{copy, took};
-use crate::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
-use crate::sys::file::wait_readable;
-use crate::sys::random;
-use crate::sys::signal::{Signal, SignalPipe};
-use crate::text::escape_control;
 
 type Execution = types::Execution<'static>;
 

@@ -5,20 +5,21 @@ use std::process::ExitCode;
 
 use serde_json::{Map, Value};
 
+use bellwether_api::ErrorCode;
+use bellwether_api::types::{Job, NotifyResult};
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::job::format::file;
+
 use super::edit::as_file;
 use super::lists::{cause, job_row};
 use super::selection::{self, Selected};
 use super::silence::{Ending, until};
-use crate::api::ErrorCode;
-use crate::api::types::{Job, NotifyResult};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, job_path};
 use crate::cli::command::{CommandLine, Kind};
 use crate::cli::context::{Context, named_jobs};
 use crate::cli::format::table::{Format, copy, each};
-use crate::job::format::file;
-use crate::text::{escape_control, quoted};
 
 pub(in crate::cli) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let job = definition(cx.line).map_err(Failure::usage)?;
@@ -239,9 +240,10 @@ pub(in crate::cli) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure>
 mod tests {
     use serde_json::json;
 
+    use bellwether_core::job::FIELDS;
+
     use super::*;
     use crate::cli::tests::command_line;
-    use crate::job::FIELDS;
 
     #[test]
     fn the_words_after_two_dashes_are_one_command() {

@@ -4,17 +4,18 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use bellwether_api::{self as api, Role, Scope, TokenRights};
+use bellwether_base::ident;
+use bellwether_base::text::quoted;
+use bellwether_base::time::Wall;
+use bellwether_consensus::mesh::seal::{KeyPurpose, generate};
+use bellwether_core::cron::Zone;
+use bellwether_core::cron::moment::{self, Direction};
+use bellwether_sys::{clock, random};
+
 use crate::agent::secrets;
-use crate::api::{self, Role, Scope, TokenRights};
 use crate::cli::command::CommandLine;
 use crate::cli::print;
-use crate::cron::Zone;
-use crate::cron::moment::{self, Direction};
-use crate::ident;
-use crate::mesh::seal::{KeyPurpose, generate};
-use crate::sys::{clock, random};
-use crate::text::quoted;
-use crate::time::Wall;
 
 /// The worker for which a key is derived, and the file with the server-key.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,19 +2,20 @@
 
 use std::process::ExitCode;
 
+use bellwether_api::ErrorCode;
+use bellwether_api::types::{Execution, Explanation, Job, Member, UpcomingJob};
+use bellwether_base::text::quoted;
+use bellwether_core::cron;
+use bellwether_core::job::Status;
+use bellwether_core::store::FinalState;
+
 use super::follow::run_with_id;
-use crate::api::ErrorCode;
-use crate::api::types::{Execution, Explanation, Job, Member, UpcomingJob};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::ClientResponse;
 use crate::cli::client::{in_path, job_path, read_json};
 use crate::cli::commands;
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, Rows, copy, each, names, took};
-use crate::cron;
-use crate::job::Status;
-use crate::store::FinalState;
-use crate::text::quoted;
 
 /// The keys of a job that the list needs.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\

@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-use crate::api::types::HeldLock;
+use bellwether_api::types::HeldLock;
+
 use crate::cli::client::failure::Failure;
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, Rows, copy, each};

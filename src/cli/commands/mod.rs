@@ -36,13 +36,14 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use bellwether_sys::clock;
+
 use super::client::ApiClient;
 use super::client::failure::Failure;
 use super::command::CommandLine;
 use super::context::Context;
 use super::format::color;
 use crate::config::World;
-use crate::sys::clock;
 
 /// How long the completion waits for the names of jobs.
 const NAMES_TIMEOUT: Duration = Duration::from_millis(200);

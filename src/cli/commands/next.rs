@@ -6,18 +6,19 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use crate::agent::{FileZones, system_zone};
-use crate::cli::USAGE;
-use crate::cli::command::CommandLine;
-use crate::cron::moment::{self, Direction};
-use crate::cron::{
+use bellwether_base::ident::check_job_name;
+use bellwether_base::text::{Diagnostic, escape_control};
+use bellwether_base::time::Second;
+use bellwether_core::cron::moment::{self, Direction};
+use bellwether_core::cron::{
     Explanation, Expression, JobTraits, SCHEDULE_MAX_BYTES, Zone, Zones, check_zone_name, civil,
     explain, parse,
 };
-use crate::ident::check_job_name;
-use crate::sys::clock;
-use crate::text::{Diagnostic, escape_control};
-use crate::time::Second;
+use bellwether_sys::clock;
+
+use crate::agent::{FileZones, system_zone};
+use crate::cli::USAGE;
+use crate::cli::command::CommandLine;
 
 /// How many due times are printed without `--count`.
 const COUNT_DEFAULT: u64 = 5;

@@ -10,15 +10,17 @@ use std::time::Duration;
 
 use log::{error, warn};
 
+use bellwether_base::codec::Codec;
+use bellwether_base::text::escape_control;
+use bellwether_launcher as launcher;
+use bellwether_launcher::ReloadReport;
+use bellwether_sys::file::{Dir, wait_readable};
+use bellwether_sys::process::{self, Pid};
+use bellwether_sys::{unix_socket, user};
+
+use crate::agent;
 use crate::cli::command::CommandLine;
 use crate::cli::print;
-use crate::codec::Codec;
-use crate::launcher::ReloadReport;
-use crate::sys::file::{Dir, wait_readable};
-use crate::sys::process::{self, Pid};
-use crate::sys::{unix_socket, user};
-use crate::text::escape_control;
-use crate::{agent, launcher};
 
 /// The data directory of the packaged services.
 pub(in crate::cli) const SERVICE_DATA_DIR: &str = "/var/lib/bellwether";

@@ -2,16 +2,17 @@
 
 use std::process::ExitCode;
 
+use bellwether_api::types::{FailedDueTime, RerunPlan};
+use bellwether_base::text::escape_control;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil;
+
 use super::follow::{conclude_start, run_with_id, start};
 use super::lists::with_times;
-use crate::api::types::{FailedDueTime, RerunPlan};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, REFUSED};
 use crate::cli::client::{Request, in_path, job_path};
 use crate::cli::context::{Context, counted};
-use crate::cron::civil;
-use crate::text::escape_control;
-use crate::time::Wall;
 
 pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let word = cx.line.arg(0);

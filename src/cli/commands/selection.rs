@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::api::ErrorCode;
-use crate::api::types::Job;
+use bellwether_api::ErrorCode;
+use bellwether_api::types::Job;
+use bellwether_base::text::quoted;
+
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, in_path};
 use crate::cli::context::Context;
 use crate::cli::format::table::each;
-use crate::text::quoted;
 
 /// An existing job.
 pub(super) struct Selected {

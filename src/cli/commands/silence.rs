@@ -4,13 +4,14 @@ use std::process::ExitCode;
 
 use serde_json::{Map, Value};
 
+use bellwether_api::types::Job;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil;
+
 use super::selection;
-use crate::api::types::Job;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, in_path, job_path, read_json};
 use crate::cli::context::Context;
-use crate::cron::civil;
-use crate::time::Wall;
 
 pub(in crate::cli) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if !cx.line.has("for") && !cx.line.has("until") {

@@ -4,24 +4,25 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::lists::last_failure;
-use super::voters;
-use crate::api::host::ProblemKind;
-use crate::api::types::{
+use bellwether_api::host::ProblemKind;
+use bellwether_api::types::{
     AgentStatus, AttentionItem, Execution, ExecutionState, JsonStr, Member, MemberRole,
     MemberStatus, NodeStatus, PauseState, Readiness, SkippedCount, Summary, Suspension,
     UpcomingJob, VoterList,
 };
-use crate::api::{ErrorCode, NODE_FAILED, REDUNDANCY_LOST, listed};
+use bellwether_api::{ErrorCode, NODE_FAILED, REDUNDANCY_LOST, listed};
+use bellwether_base::text::escape_control;
+use bellwether_base::time::Wall;
+use bellwether_core::job::UndeliveredNotification;
+use bellwether_core::store::FinalState;
+
+use super::lists::last_failure;
+use super::voters;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, read_json};
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, copy, length};
-use crate::job::UndeliveredNotification;
-use crate::store::FinalState;
-use crate::text::escape_control;
-use crate::time::Wall;
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -13,18 +13,19 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use bellwether_api::{ANSWER_FIELDS, HostRule, Role, SENT_FIELDS, TokenCheck};
+use bellwether_api::{check_origin, dashboard_page, read_tokens, token_line};
+use bellwether_base::ident::StreamId;
+use bellwether_http::{Body, Connection, ListenerSettings, Request, Response};
+use bellwether_sys::clock;
+
 use super::keygen::new_token;
-use crate::api::{ANSWER_FIELDS, HostRule, Role, SENT_FIELDS, TokenCheck};
-use crate::api::{check_origin, dashboard_page, read_tokens, token_line};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{Client, ClientResponse, RequestBody};
 use crate::cli::client::in_path;
 use crate::cli::command::CommandLine;
 use crate::cli::context::Context;
 use crate::config::World;
-use crate::http::{Body, Connection, ListenerSettings, Request, Response};
-use crate::ident::StreamId;
-use crate::sys::clock;
 
 /// Most connections at the same time, each of which has a thread. A browser opens six to a host,
 /// however many tabs it has.
@@ -37,7 +38,7 @@ const PIECE_BYTES: usize = 16 * 1024;
 const HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
 /// What the agent gets and sends in addition to [`SENT_FIELDS`] and [`ANSWER_FIELDS`].
 const MORE_SENT: &str = "Range";
-const MORE_ANSWERED: [&str; 3] = ["Accept-Ranges", "Content-Range", crate::api::STALE_FIELD];
+const MORE_ANSWERED: [&str; 3] = ["Accept-Ranges", "Content-Range", bellwether_api::STALE_FIELD];
 
 /// What all connections share.
 struct Gate<'a> {

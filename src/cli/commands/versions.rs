@@ -4,16 +4,17 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
+use bellwether_api::types::{Job, JobVersion, RestoreResult, RestoredJob};
+use bellwether_api::{ErrorCode, ROLLBACK_FIELD};
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::cron::civil;
+
 use super::edit::{as_file, changes};
-use crate::api::types::{Job, JobVersion, RestoreResult, RestoredJob};
-use crate::api::{ErrorCode, ROLLBACK_FIELD};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path, read_json, with_definition};
 use crate::cli::context::Context;
 use crate::cli::format::report::{Report, difference};
 use crate::cli::format::table::{Format, copy};
-use crate::cron::civil;
-use crate::text::{escape_control, quoted};
 
 /// Lists the versions of a job with their differences, or shows one as a job file.
 pub(in crate::cli) fn history(cx: &Context<'_>) -> Result<ExitCode, Failure> {

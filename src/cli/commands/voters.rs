@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use bellwether_api::Quorum;
+use bellwether_api::types::{JsonStr, Member, MemberRole, MemberStatus, VoterList};
+use bellwether_consensus::cluster::VOTERS_MAX;
+use bellwether_sys::clock;
+
 use super::follow::pause;
-use crate::api::Quorum;
-use crate::api::types::{JsonStr, Member, MemberRole, MemberStatus, VoterList};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, read_json};
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, Rows, copy};
-use crate::cluster::VOTERS_MAX;
-use crate::sys::clock;
 
 /// How long a command waits until its change of the voters is complete.
 const CHANGE_WAIT: Duration = Duration::from_secs(60);

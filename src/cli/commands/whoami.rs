@@ -2,13 +2,14 @@
 
 use std::process::ExitCode;
 
-use crate::api::ErrorCode;
-use crate::api::types::{CallerRole, Identity};
+use bellwether_api::ErrorCode;
+use bellwether_api::types::{CallerRole, Identity};
+use bellwether_core::cron::civil::format_in;
+
 use crate::cli::client::failure::Failure;
 use crate::cli::client::read_json;
 use crate::cli::context::Context;
 use crate::cli::format::table::{Format, copy};
-use crate::cron::civil::format_in;
 
 pub(in crate::cli) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let answer = cx.client.open("/v1/whoami").map_err(|failure| {

@@ -6,17 +6,18 @@ use std::process::ExitCode;
 
 use serde_json::{Map, Value, json};
 
-use super::inspect::{clause, kind_name, look_again, open, owner_of};
-use crate::codec::{Codec, Printed};
-use crate::cron::civil;
-use crate::job::Spec;
-use crate::journal::{
+use bellwether_base::codec::{Codec, Printed};
+use bellwether_base::text::escape_json;
+use bellwether_base::time::Wall;
+use bellwether_consensus::journal::{
     DirectoryOwner, FileSummary, HardFile, Inspection, JournalItem, OpenError, RunsLog, Storage,
 };
-use crate::run::runs_log::RunsRecord;
-use crate::store::{Entry, Replay};
-use crate::text::escape_json;
-use crate::time::Wall;
+use bellwether_core::cron::civil;
+use bellwether_core::job::Spec;
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::store::{Entry, Replay};
+
+use super::inspect::{clause, kind_name, look_again, open, owner_of};
 
 /// How much of a run's output is shown: at most its last 4,096 bytes.
 const TAIL_SHOWN_MAX_BYTES: usize = 4096;

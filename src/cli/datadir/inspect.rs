@@ -8,16 +8,17 @@ use std::process::ExitCode;
 
 use log::{error, info, warn};
 
-use crate::agent::{GENESIS, LOCK, ReadStorage, UNFINISHED};
-use crate::cluster::Voters;
-use crate::journal::{
+use bellwether_base::text::escape_control;
+use bellwether_consensus::cluster::Voters;
+use bellwether_consensus::journal::{
     DirectoryOwner, FileSummary, Hard, HardFile, Inspection, LogPosition, OpenError, RunsLog,
     Storage, owner_in,
 };
-use crate::run::runs_log::RunsRecord;
-use crate::store::{Record, Replay};
-use crate::sys::file::{self, Access, Dir};
-use crate::text::escape_control;
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::store::{Record, Replay};
+use bellwether_sys::file::{self, Access, Dir};
+
+use crate::agent::{GENESIS, LOCK, ReadStorage, UNFINISHED};
 
 /// How often a directory that an agent uses is read before an error is reported. While it was read,
 /// the agent may have appended to a file, or replaced or removed one.
@@ -202,7 +203,7 @@ fn survey_journal(
 ) -> Result<(), String> {
     let Survey { parts, replay, kinds, .. } = to;
     let mut inspection = Inspection::begin(storage, owner).map_err(|error| error.to_string())?;
-    let mut visit = |item: crate::journal::JournalItem<'_>| {
+    let mut visit = |item: bellwether_consensus::journal::JournalItem<'_>| {
         let Some(entry) = replay.take(item)? else { return Ok(()) };
         *kinds.entry(kind_name(&entry.record)).or_insert(0) += 1;
         replay.apply(entry)

@@ -9,14 +9,15 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
+use bellwether_base::text::escape_json;
+use bellwether_consensus::journal::{FileSummary, OpenError, Storage, StorageError};
+use bellwether_core::cron::civil;
+
 use super::inspect::{Survey, log_verdict, open, shown};
 use super::quarantine::Consent;
 use super::{dump, inspect, recover};
 use crate::cli::command::CommandLine;
 use crate::cli::print;
-use crate::cron::civil;
-use crate::journal::{FileSummary, OpenError, Storage, StorageError};
-use crate::text::escape_json;
 
 /// The command after `bellwether journal`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -112,7 +113,7 @@ fn stats_json(found: &Survey, torn_bytes: u64) -> Value {
     let bytes = |of: &dyn Fn(&str) -> bool| -> u64 {
         found.parts.iter().filter(|part| of(&part.file)).map(|part| part.bytes).sum()
     };
-    let runs = |job: &crate::store::Job| job.executions().count();
+    let runs = |job: &bellwether_core::store::Job| job.executions().count();
     let executions: usize = state.jobs_by_name().map(runs).sum();
     let hex = |number: u64| format!("{number:016x}");
     json!({
@@ -137,7 +138,7 @@ fn stats_json(found: &Survey, torn_bytes: u64) -> Value {
 }
 
 /// Total size of the files that hold incomplete groups.
-fn torn_bytes(dir: &crate::sys::file::Dir) -> Result<u64, String> {
+fn torn_bytes(dir: &bellwether_sys::file::Dir) -> Result<u64, String> {
     let storage = inspect::storage(dir)?;
     let names = storage.list().map_err(|error| error.to_string())?;
     let lengths = names.iter().filter(|name| name.starts_with("torn-")).map(|name| {

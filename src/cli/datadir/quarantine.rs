@@ -7,12 +7,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 
+use bellwether_sys::file::{self, Access, Dir};
+use bellwether_sys::{clock, user};
+
 use super::inspect::{is_in_use, open};
 use crate::agent::LOCK;
 use crate::cli::USAGE;
 use crate::cli::command::CommandLine;
-use crate::sys::file::{self, Access, Dir};
-use crate::sys::{clock, user};
 
 /// The names of an agent's files and directories, and of temporary files that a crash may leave.
 const OURS: [&str; 8] =

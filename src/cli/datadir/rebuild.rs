@@ -7,18 +7,19 @@
 use std::error::Error;
 use std::io::{self, Read};
 
-use super::inspect::Survey;
-use super::quarantine;
-use crate::agent::{AUDIT, FileStorage, UNFINISHED, hand_over_audit_log, journal_settings};
-use crate::ident::{ClusterId, Index, Lineage, NodeId, StoreId};
-use crate::journal::{
+use bellwether_base::ident::{ClusterId, Index, Lineage, NodeId, StoreId};
+use bellwether_consensus::journal::{
     Hard, HardFile, Journal, LogPosition, Outputs, RawRecord, RunsLog, SnapshotProgress,
     WriteError, in_groups,
 };
-use crate::node::Recovery;
-use crate::store::{Entry, State};
-use crate::sys::file::{Access, Dir};
-use crate::sys::random;
+use bellwether_core::store::{Entry, State};
+use bellwether_node::Recovery;
+use bellwether_sys::file::{Access, Dir};
+use bellwether_sys::random;
+
+use super::inspect::Survey;
+use super::quarantine;
+use crate::agent::{AUDIT, FileStorage, UNFINISHED, hand_over_audit_log, journal_settings};
 
 /// The directory in which the new files are built.
 pub(super) const BUILT: &str = "recovery.tmp";

@@ -9,16 +9,17 @@ use std::process::ExitCode;
 
 use log::{info, warn};
 
+use bellwether_base::ident::Index;
+use bellwether_consensus::journal::OpenError;
+use bellwether_core::store::Reason;
+use bellwether_node::Recovery;
+use bellwether_sys::clock;
+
 use super::inspect::{Survey, clause, shown, survey};
 use super::quarantine::Consent;
 use super::rebuild::node_before;
 use super::{quarantine, rebuild};
 use crate::agent::FileZones;
-use crate::ident::Index;
-use crate::journal::OpenError;
-use crate::node::Recovery;
-use crate::store::Reason;
-use crate::sys::clock;
 
 /// Logs what would be lost, and with `consent` recovers the directory. The exit code is 0, or 2
 /// if the consent is missing.
@@ -126,7 +127,7 @@ fn losses(found: &Survey) -> Vec<String> {
         sentences.push("no record is lost".to_owned());
     }
     sentences.push("the output of ended runs is lost".to_owned());
-    let newest = crate::cron::civil::format_utc(state.newest_wall());
+    let newest = bellwether_core::cron::civil::format_utc(state.newest_wall());
     sentences.push(format!(
         "all records up to index {kept} are kept, the last one from {newest}, with {} jobs; {} \
          open runs end as lost",

@@ -7,13 +7,14 @@ use std::process::ExitCode;
 
 use log::info;
 
+use bellwether_base::ident::{ClusterId, Index};
+use bellwether_sys::file::Dir;
+
 use super::inspect::{shown, survey};
 use super::quarantine::Consent;
 use super::{quarantine, rebuild};
 use crate::agent::{AGREED, AUDIT, GENESIS, UNFINISHED};
 use crate::cli::command::CommandLine;
-use crate::ident::{ClusterId, Index};
-use crate::sys::file::Dir;
 
 /// Which directory to reset, and how.
 #[derive(Clone, PartialEq, Eq, Debug)]

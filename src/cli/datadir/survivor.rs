@@ -9,6 +9,15 @@ use std::process::ExitCode;
 
 use log::{info, warn};
 
+use bellwether_base::ident::{Index, NodeId};
+use bellwether_base::text::abridged;
+use bellwether_consensus::journal::{Hard, LogPosition};
+use bellwether_consensus::mesh::successor;
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::store::{MemberState, Reason, State};
+use bellwether_node::Recovery;
+use bellwether_sys::clock;
+
 use super::inspect::{Survey, clause, shown, survey};
 use super::quarantine::Consent;
 use super::{quarantine, rebuild, recover};
@@ -16,14 +25,6 @@ use crate::agent::FileZones;
 use crate::cli::command::CommandLine;
 use crate::cli::commands::reload::SERVICE_DATA_DIR;
 use crate::cli::context::{confirm, count_of_jobs, is_interactive};
-use crate::cron::civil::format_utc;
-use crate::ident::{Index, NodeId};
-use crate::journal::{Hard, LogPosition};
-use crate::mesh::successor;
-use crate::node::Recovery;
-use crate::store::{MemberState, Reason, State};
-use crate::sys::clock;
-use crate::text::abridged;
 
 /// Most nodes that a message names.
 const NAMED_MAX: usize = 10;

@@ -1,10 +1,11 @@
 //! Marks and colours for the states of runs. A colour never stands alone: the mark and the word say
 //! the same. Both appear only on a terminal.
 
-use crate::api::types::ExecutionState::{Running, Starting, Terminating};
+use bellwether_api::types::ExecutionState::{Running, Starting, Terminating};
+use bellwether_core::store::FinalState::{Failed, Lost, Missed, Skipped, Succeeded, TimedOut};
+
 use crate::cli::context::Context;
 use crate::config::World;
-use crate::store::FinalState::{Failed, Lost, Missed, Skipped, Succeeded, TimedOut};
 
 const RED: &str = "31";
 const GREEN: &str = "32";

@@ -3,20 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Deserialize;
 use serde_json::Value;
 
+use bellwether_api::ErrorCode;
+use bellwether_api::types::RestoreResult::{self, Created, LeftOut, Removed, Replaced, Unchanged};
+use bellwether_api::types::RestoredJob;
+use bellwether_base::text::escape_control;
+use bellwether_core::job::FIELDS;
+use bellwether_core::job::fields::value::Word;
+use bellwether_core::json::rfc3339;
+
 use super::table::each;
-use crate::api::ErrorCode;
-use crate::api::types::RestoreResult::{self, Created, LeftOut, Removed, Replaced, Unchanged};
-use crate::api::types::RestoredJob;
 use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
 use crate::cli::context::{Context, named_jobs};
-use crate::job::FIELDS;
-use crate::job::fields::value::Word;
-use crate::text::escape_control;
-use crate::time::Wall;
 
 /// Collects the results of a restore while they arrive.
 pub(in crate::cli) struct Report<'a, 'b> {
@@ -61,7 +61,8 @@ impl<'a, 'b> Report<'a, 'b> {
         for change in changes {
             out += &match change.key.raw() {
                 "next" => {
-                    let time = |value: &Value| self.cx.time(Wall::deserialize(value).ok()).into();
+                    let time =
+                        |value: &Value| self.cx.time(rfc3339::deserialize(value).ok()).into();
                     difference("next run", &time(&change.old), &time(&change.new))
                 }
                 key => difference(key, &change.old, &change.new),

@@ -4,13 +4,13 @@ use std::fmt;
 
 use serde::de::{DeserializeOwned, Deserializer as _, SeqAccess, Visitor};
 
-use crate::api::types::{Execution, ExecutionState, JsonStr};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, NO_RESPONSE};
 use crate::cli::context::Context;
-use crate::cron::{civil, duration};
-use crate::sys::terminal_columns;
-use crate::time::Wall;
+use bellwether_api::types::{Execution, ExecutionState, JsonStr};
+use bellwether_base::time::Wall;
+use bellwether_core::cron::{civil, duration};
+use bellwether_sys::terminal_columns;
 use std::time::Duration;
 
 /// How many rows decide how wide the columns are. Later rows may be wider.

@@ -3,11 +3,12 @@
 
 use std::fmt::Write;
 
+use bellwether_core::settings;
+use bellwether_core::settings::types::{Setting, ValueKind};
+
 use crate::cli::command::{Command, Kind, Opt};
 use crate::cli::parser::{action_list, actions};
 use crate::cli::{commands, help, table};
-use crate::settings;
-use crate::settings::types::{Setting, ValueKind};
 
 /// A shell with a completion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

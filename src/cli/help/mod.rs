@@ -9,8 +9,8 @@ pub(super) mod usage;
 use std::fmt::Write;
 use std::time::Duration;
 
-use crate::settings;
-use crate::settings::types::{Fallback, Setting, Support, ValueKind};
+use bellwether_core::settings;
+use bellwether_core::settings::types::{Fallback, Setting, Support, ValueKind};
 
 /// Longest line of help, in characters.
 const COLUMNS: usize = 80;
@@ -116,7 +116,7 @@ fn example(setting: &Setting) -> &'static str {
         ValueKind::Variable => "LANG",
         ValueKind::Zone => "Europe/Paris",
         ValueKind::SocketRole => "group:adm read",
-        ValueKind::Notification(kind) => kind.example(),
+        ValueKind::Notification(kind) => crate::config::notify_value::example(*kind),
         ValueKind::Path if setting.name == "socket" => "/run/bellwether/api.sock",
         ValueKind::Path if setting.name == "token-file" => "/etc/bellwether/tokens",
         ValueKind::Path if setting.name == "cert-file" => "/etc/bellwether/tls.crt",
@@ -180,7 +180,7 @@ pub(super) fn man_launcher_options() -> String {
 /// The keys of a policy file as a list of mdoc(7), for bellwether(8).
 #[cfg(test)]
 pub(super) fn man_policy() -> String {
-    let rows = crate::launcher::POLICY_KEYS.iter().map(|key| {
+    let rows = bellwether_launcher::POLICY_KEYS.iter().map(|key| {
         let setting = Setting::new(key.name, key.placeholder, ValueKind::Text);
         setting.up_to(key.values_max).help(key.help)
     });
@@ -197,7 +197,7 @@ pub(super) fn man_keys() -> String {
 /// The keys of a job as a list of mdoc(7), for bellwether-job(5).
 #[cfg(test)]
 pub(super) fn man_job_keys() -> String {
-    let mut fields: Vec<_> = crate::job::FIELDS.iter().collect();
+    let mut fields: Vec<_> = bellwether_core::job::FIELDS.iter().collect();
     fields.sort_by_key(|field| field.key);
     let mut text = String::from(".Bl -tag -width Ds\n");
     for field in fields {

@@ -1,7 +1,8 @@
 //! From words to actions, and from actions to exit codes.
 
+use bellwether_api::{self as api, Role};
+
 use super::*;
-use crate::api::{self, Role};
 
 #[test]
 fn each_verb_has_its_action() {

@@ -4,10 +4,10 @@ use super::super::help;
 use super::*;
 use crate::cli::help::{completion, usage};
 use crate::config::load;
-use crate::job::testing::context;
-use crate::job::{Draft, FIELDS, Mode, RunTotals, render};
-use crate::settings::types;
-use crate::{json, settings};
+use bellwether_core::job::testing::context;
+use bellwether_core::job::{Draft, FIELDS, Mode, RunTotals, render};
+use bellwether_core::settings::types;
+use bellwether_core::{json, settings};
 use std::collections::BTreeSet;
 
 /// Set to write the man pages anew instead of comparing them.

@@ -1,9 +1,10 @@
 //! The grammar of the configuration file.
 
+use bellwether_base::key_value::{FILE_MAX_BYTES, LINE_MAX_BYTES, lines};
+use bellwether_base::rng::Rng;
+
 use crate::config::file::parse;
 use crate::config::given::GivenSetting;
-use crate::key_value::{FILE_MAX_BYTES, LINE_MAX_BYTES, lines};
-use crate::rng::Rng;
 
 /// `name=text@line:column` of each value, or the complaints.
 fn read(text: &[u8]) -> Result<String, Vec<String>> {

@@ -2,15 +2,16 @@
 
 use super::*;
 use crate::agent::Guests;
-use crate::api::{HostRule, Role, SocketRole};
 use crate::config::{file, load};
-use crate::job::RunOn;
-use crate::node::Level;
-use crate::notification::NotificationSettings;
-use crate::rng::Rng;
-use crate::settings::Settings;
-use crate::settings::types::{Setting, Support};
-use crate::{ident, settings};
+use bellwether_api::{HostRule, Role, SocketRole};
+use bellwether_base::ident;
+use bellwether_base::rng::Rng;
+use bellwether_core::job::RunOn;
+use bellwether_core::settings;
+use bellwether_core::settings::Settings;
+use bellwether_core::settings::types::{Setting, Support};
+use bellwether_node::Level;
+use bellwether_notification::NotificationSettings;
 use std::io::Write;
 use std::time::Duration;
 

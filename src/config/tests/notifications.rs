@@ -2,10 +2,11 @@
 
 use std::io::Write;
 
+use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_notification::{Heartbeat, MailServer, NotificationSettings, Template};
+
 use super::*;
 use crate::config::load;
-use crate::job::{NotificationKind, NotificationRule};
-use crate::notification::{Heartbeat, MailServer, NotificationSettings, Template};
 
 fn notifications(flags: &[&str]) -> NotificationSettings {
     load(flags, &[]).unwrap().notifications

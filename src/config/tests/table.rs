@@ -2,9 +2,10 @@
 
 use super::*;
 use crate::config::value::{Address, Value, read};
-use crate::settings::dkron;
-use crate::settings::types::{Fallback, Setting, Support, ValueKind};
-use crate::{launcher, settings};
+use bellwether_core::settings;
+use bellwether_core::settings::dkron;
+use bellwether_core::settings::types::{Fallback, Setting, Support, ValueKind};
+use bellwether_launcher as launcher;
 use std::collections::BTreeSet;
 
 #[test]
@@ -233,7 +234,7 @@ fn a_wrong_value_is_told_with_what_would_be_right() {
     ] {
         assert_eq!(read(kind(name), text), Err(error), "{name} {text:?}");
     }
-    let value = format!("a={}", "x".repeat(crate::job::spec::VALUE_MAX_BYTES + 1));
+    let value = format!("a={}", "x".repeat(bellwether_core::job::spec::VALUE_MAX_BYTES + 1));
     assert!(read(kind("tag"), &value[..value.len() - 1]).is_ok());
     assert!(read(kind("tag"), &value).is_err());
     let host = "x".repeat(254);

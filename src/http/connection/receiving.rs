@@ -1,10 +1,11 @@
 //! Receives requests, and enforces their time limits.
 
+use bellwether_base::time::{Mono, Now};
+
 use super::{Connection, ConnectionPhase, Exchange};
-use crate::http::error::HttpError;
-use crate::http::request::{Head, Method};
-use crate::http::upload::IncomingBody;
-use crate::time::{Mono, Now};
+use crate::error::HttpError;
+use crate::request::{Head, Method};
+use crate::upload::IncomingBody;
 
 impl Connection {
     /// Parses received bytes until a request is complete, no bytes are left, or an answer must be

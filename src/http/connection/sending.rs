@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use bellwether_base::time::Now;
+
 use super::{Connection, ConnectionPhase, Exchange};
-use crate::http::error::HttpError;
-use crate::http::head::HeadScanner;
-use crate::http::response::{self, Body, Framing, Response};
-use crate::time::Now;
+use crate::error::HttpError;
+use crate::head::HeadScanner;
+use crate::response::{self, Body, Framing, Response};
 
 /// Approximate size of the head of an answer, in bytes.
 const HEAD_BYTES: usize = 256;

@@ -1,7 +1,7 @@
 //! Which bytes are a request, and which are refused.
 
 use super::*;
-use crate::http::error::HttpError;
+use crate::error::HttpError;
 
 /// The status and code with which `input` is refused, however it is cut.
 #[track_caller]

@@ -1,14 +1,15 @@
-use super::*;
-use crate::buffer::KEEP_MAX_BYTES;
-use crate::exec::ProcessLimits;
-use crate::exec::order::{
+use bellwether_base::buffer::KEEP_MAX_BYTES;
+use bellwether_base::exec::ProcessLimits;
+use bellwether_base::exec::order::{
     EndCause, Exit, ExitStatus, Process, Program, SpawnExtras, SpawnOrder, StartFailure,
     StartStage, TAIL_MAX_BYTES,
 };
-use crate::ident::BootId;
-use crate::launcher::testing::{order, run};
-use crate::rng::Rng;
-use crate::time::Wall;
+use bellwether_base::ident::BootId;
+use bellwether_base::rng::Rng;
+use bellwether_base::time::Wall;
+
+use super::*;
+use crate::testing::{order, run};
 
 const SPAWN: u8 = 2;
 const KILL: u8 = 3;
@@ -30,8 +31,11 @@ fn commands() -> Vec<LauncherCommand> {
             output_limit: Some(5),
             user: "www-data".into(),
             limits: ProcessLimits { nice: Some(1), ..ProcessLimits::default() },
-            run_limits: crate::exec::RunLimits { tasks: Some(2), ..Default::default() },
-            secrets: vec![crate::exec::secret::SecretRequest { name: "a".into(), variable: None }],
+            run_limits: bellwether_base::exec::RunLimits { tasks: Some(2), ..Default::default() },
+            secrets: vec![bellwether_base::exec::secret::SecretRequest {
+                name: "a".into(),
+                variable: None,
+            }],
         }),
         ..order(2, Program::Shell("exit 1".into()))
     };
@@ -255,7 +259,7 @@ fn a_reader_gives_its_memory_back() {
 
 #[test]
 fn an_older_launcher_gets_plain_curl_for_a_request() {
-    use crate::exec::{CURL, REQUEST};
+    use bellwether_base::exec::{CURL, REQUEST};
     let frame = |words: &[&str], version| {
         let mut out = Vec::new();
         let command = LauncherCommand::Spawn(order(1, Program::of(words)));

@@ -3,14 +3,15 @@
 //! An order that waits is not in the table. Like one that is still in the socket, it is dropped
 //! with the connection, and the agent then sees that its run has not started.
 
+use bellwether_base::exec::order::LauncherCommand;
+use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_sys::clock;
+
 use super::super::RELOAD_SOCKET;
 use super::super::protocol::LauncherReply;
 use super::super::reload::ReloadReport;
 use super::super::table::RUNS_MAX;
 use super::{COMMANDS_PER_TURN, Service};
-use crate::exec::order::LauncherCommand;
-use crate::exec::policy::PolicyStatus;
-use crate::sys::clock;
 
 impl Service {
     /// Passes a command to the table, unless it is an order that must wait.

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use bellwether_base::time::Mono;
+use bellwether_sys::clock;
+
 use super::super::table::STOP_GRACE_MAX;
 use super::super::{IDLE_EXIT, ends};
 use super::Service;
-use crate::sys::clock;
-use crate::time::Mono;
 
 /// How long a launcher that is to stop waits for killed processes, beyond the grace period.
 const KILL_WAIT: Duration = Duration::from_secs(5);

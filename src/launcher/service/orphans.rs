@@ -6,16 +6,17 @@
 use std::io;
 use std::time::Duration;
 
+use bellwether_base::exec::order::Process;
+use bellwether_base::ident::RunId;
+use bellwether_base::time::Mono;
+use bellwether_sys::clock::{self, UNKNOWN_BOOT};
+use bellwether_sys::process::{self, Pid};
+use bellwether_sys::signal::FatalSignal;
+
 use super::super::tracker::TrackedRun;
 use super::super::tree::ProcessList;
 use super::super::users::LOOKUP_TIMEOUT;
 use super::Service;
-use crate::exec::order::Process;
-use crate::ident::RunId;
-use crate::sys::clock::{self, UNKNOWN_BOOT};
-use crate::sys::process::{self, Pid};
-use crate::sys::signal::FatalSignal;
-use crate::time::Mono;
 
 /// The time between SIGTERM and SIGKILL.
 const ORPHAN_GRACE: Duration = Duration::from_secs(10);

@@ -11,16 +11,17 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bellwether_base::time::Mono;
+use bellwether_sys::file::{FileVersion, check_of_root};
+use bellwether_sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
+use bellwether_sys::spawn::{Image, SpawnReport, spawn};
+use bellwether_sys::{clock, limits, signal};
+
 use super::super::table::Table;
 use super::super::users::LOOKUP_TIMEOUT;
 use super::super::{RELOAD_SOCKET, ReloadReport};
 use super::Service;
-use crate::launcher::upgrade_state::UpgradeState;
-use crate::sys::file::{FileVersion, check_of_root};
-use crate::sys::process::{Pid, ProcessEnd, execute, number, set_inherited};
-use crate::sys::spawn::{Image, SpawnReport, spawn};
-use crate::sys::{clock, limits, signal};
-use crate::time::Mono;
+use crate::upgrade_state::UpgradeState;
 
 /// The option that makes a launcher take over, with the number of the descriptor of the state.
 const OPTION: &str = "--resume=";

@@ -5,13 +5,14 @@ use std::os::fd::{AsFd, AsRawFd};
 use mio::unix::SourceFd;
 use mio::{Interest, Token};
 
+use bellwether_base::exec::order::{SpawnOrder, StartStage};
+use bellwether_sys::clock;
+use bellwether_sys::spawn::{Containment, SpawnProgress};
+
 use super::super::child::{Child, SpawnError, stage_of};
 use super::super::explain::explain;
 use super::super::tracker::{TrackedRun, label_of};
 use super::{CHILDREN, Service};
-use crate::exec::order::{SpawnOrder, StartStage};
-use crate::sys::clock;
-use crate::sys::spawn::{Containment, SpawnProgress};
 
 impl Service {
     /// Starts the process of `order`.

@@ -2,15 +2,16 @@
 
 use std::io;
 
+use bellwether_base::exec::order::{ExitStatus, StartStage};
+use bellwether_base::ident::RunId;
+use bellwether_sys::cgroup::Cgroup;
+use bellwether_sys::clock;
+use bellwether_sys::process::{self, Pid};
+
 use super::super::slot::{LeaderExit, Usage};
 use super::super::tracker::{TrackedRun, list_processes};
 use super::super::tree::ProcessList;
 use super::Service;
-use crate::exec::order::{ExitStatus, StartStage};
-use crate::ident::RunId;
-use crate::sys::cgroup::Cgroup;
-use crate::sys::clock;
-use crate::sys::process::{self, Pid};
 
 impl Service {
     /// Does what is due for the processes of runs.

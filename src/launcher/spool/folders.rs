@@ -10,9 +10,10 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
+use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_sys::file::{Access, Dir};
+
 use super::layout::SpoolFile;
-use crate::ident::{Index, NodeId, RunId};
-use crate::sys::file::{Access, Dir};
 
 /// The name of the usual folder in the data directory.
 pub(super) const DIRECTORY: &str = "spool";
@@ -158,7 +159,7 @@ pub(super) fn link(data: &Dir, folder: Option<&PathBuf>) -> io::Result<()> {
 ///
 /// # Errors
 /// If it is not as it should be.
-pub(in crate::launcher) fn prepare_of_root(folder: &Path, gid: u32) -> io::Result<()> {
+pub(crate) fn prepare_of_root(folder: &Path, gid: u32) -> io::Result<()> {
     match DirBuilder::new().mode(0o700).create(folder) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         Ok(()) | Err(_) => {}
@@ -187,7 +188,7 @@ fn existing<T>(opened: io::Result<T>) -> io::Result<Option<T>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::launcher::testing::run;
+    use crate::testing::run;
 
     #[test]
     fn names_are_read_as_they_are_written_and_others_are_ignored() {

@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::ident::RunId;
+use bellwether_base::ident::RunId;
 
 /// The length of a full file. Each file ends at the next multiple of this or earlier.
 pub(super) const FILE_BYTES: u64 = 1024 * 1024;
@@ -229,9 +229,10 @@ fn remove_middle(files: &mut Vec<SpoolFile>) -> SpoolFile {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::rng::Rng;
+
     use super::*;
-    use crate::launcher::testing::run;
-    use crate::rng::Rng;
+    use crate::testing::run;
 
     const MIB: u64 = FILE_BYTES;
 

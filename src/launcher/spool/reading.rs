@@ -5,12 +5,13 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
+use bellwether_base::exec::order::TAIL_MAX_BYTES;
+use bellwether_base::exec::output::{OutputPart, PIECE_BYTES, RANGES_MAX};
+use bellwether_base::ident::RunId;
+use bellwether_sys::file::{Access, Dir};
+
 use super::folders::{SpoolFolders, file_name};
 use super::layout::FILE_BYTES;
-use crate::exec::order::TAIL_MAX_BYTES;
-use crate::exec::output::{OutputPart, PIECE_BYTES, RANGES_MAX};
-use crate::ident::RunId;
-use crate::sys::file::{Access, Dir};
 
 /// Reads the output of `run` from `offset` on, at most [`PIECE_BYTES`]. If there is nothing at this
 /// offset, the answer is empty; if `looks_around`, it then has what follows later, and it always
@@ -119,7 +120,7 @@ fn read_some(file: &File, at: u64, max: usize) -> io::Result<Vec<u8>> {
 mod tests {
     use super::super::folders::DIRECTORY;
     use super::*;
-    use crate::launcher::testing::run;
+    use crate::testing::run;
 
     /// Each row has the question, the answer, and the number of kept ranges.
     #[test]

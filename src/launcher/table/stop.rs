@@ -3,19 +3,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use bellwether_base::exec::order::{EndCause, ListedRun, StartFailure, StartStage};
+use bellwether_base::ident::{Instance, RunId};
+use bellwether_base::time::{Mono, Now};
+
 use super::super::protocol::LauncherReply;
 use super::super::slot::{RunSlot, SlotState};
 use super::{RUNS_MAX, Table};
-use crate::exec::order::{EndCause, ListedRun, StartFailure, StartStage};
-use crate::ident::{Instance, RunId};
-use crate::time::{Mono, Now};
 
 /// The longest grace period of a run when the launcher is stopped.
-pub(in crate::launcher) const STOP_GRACE_MAX: Duration = Duration::from_secs(60);
+pub(crate) const STOP_GRACE_MAX: Duration = Duration::from_secs(60);
 
 impl Table {
     /// The table of a launcher that continues with these runs.
-    pub(in crate::launcher) fn resumed(instance: Instance, slots: Vec<(RunId, RunSlot)>) -> Self {
+    pub(crate) fn resumed(instance: Instance, slots: Vec<(RunId, RunSlot)>) -> Self {
         let mut table = Self::new(instance);
         for (run, slot) in slots {
             table.tails_bytes += slot.kept_bytes();
@@ -29,22 +30,22 @@ impl Table {
     }
 
     /// The identity of the launcher.
-    pub(in crate::launcher) fn instance(&self) -> Instance {
+    pub(crate) fn instance(&self) -> Instance {
         self.instance
     }
 
     /// A copy of all runs.
-    pub(in crate::launcher) fn slots(&self) -> Vec<(RunId, RunSlot)> {
+    pub(crate) fn slots(&self) -> Vec<(RunId, RunSlot)> {
         self.slots.iter().map(|(run, slot)| (*run, slot.clone())).collect()
     }
 
     /// The runs that have not ended.
-    pub(in crate::launcher) fn open_runs(&self) -> BTreeSet<RunId> {
+    pub(crate) fn open_runs(&self) -> BTreeSet<RunId> {
         self.slots.iter().filter(|(_, slot)| !slot.is_over()).map(|(run, _)| *run).collect()
     }
 
     /// The runs whose processes are being ended, and whether their grace period has passed.
-    pub(in crate::launcher) fn ending(&self) -> Vec<(RunId, bool)> {
+    pub(crate) fn ending(&self) -> Vec<(RunId, bool)> {
         let ending = self.slots.iter().filter_map(|(run, slot)| match slot.state {
             SlotState::Terminating(_) | SlotState::Lingering(..) => Some((*run, false)),
             SlotState::Killed(_) => Some((*run, true)),
@@ -55,7 +56,7 @@ impl Table {
 
     /// Adds a run that has ended under an earlier launcher, and no agent has acknowledged. Ignores
     /// a run that had not ended.
-    pub(in crate::launcher) fn restore(&mut self, run: RunId, entry: ListedRun, now: Now) {
+    pub(crate) fn restore(&mut self, run: RunId, entry: ListedRun, now: Now) {
         if let Some(slot) = RunSlot::restored(entry, now).filter(|_| self.slots.len() < RUNS_MAX) {
             self.tails_bytes += slot.kept_bytes();
             self.slots.insert(run, slot);
@@ -63,13 +64,13 @@ impl Table {
     }
 
     /// Whether a run has ended and the agent has not acknowledged that.
-    pub(in crate::launcher) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.slots.len() > self.alive
     }
 
     /// Ends all runs, because the launcher is to stop. Orders that arrive from now on are refused
     /// by [`Table::refuse_unwanted`].
-    pub(in crate::launcher) fn stop(&mut self, now: Now) {
+    pub(crate) fn stop(&mut self, now: Now) {
         self.unwanted.get_or_insert_default();
         let latest = now.mono + STOP_GRACE_MAX;
         for run in self.slots.keys().copied().collect::<Vec<_>>() {
@@ -97,7 +98,7 @@ impl Table {
     }
 
     /// Ends the grace period of all runs that [`Table::stop`] has terminated.
-    pub(in crate::launcher) fn kill_at_once(&mut self, now: Mono) {
+    pub(crate) fn kill_at_once(&mut self, now: Mono) {
         for (run, _) in self.ending().into_iter().filter(|(_, is_killed)| !is_killed) {
             self.arm(run, now);
         }
@@ -106,7 +107,7 @@ impl Table {
     /// Refuses the orders that have arrived since [`Table::stop`], so that their runs can start
     /// under another launcher, and accepts orders again. Call this when the launcher has stopped:
     /// the agent repeats the orders at once.
-    pub(in crate::launcher) fn refuse_unwanted(&mut self) {
+    pub(crate) fn refuse_unwanted(&mut self) {
         let unwanted = self.unwanted.take().unwrap_or_default().into_iter();
         self.answers.extend(unwanted.map(LauncherReply::Refused));
     }

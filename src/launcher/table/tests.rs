@@ -1,11 +1,12 @@
 use std::cell::RefCell;
 
+use bellwether_base::exec::order::{ExitStatus, Program};
+use bellwether_base::ident::BootId;
+use bellwether_base::rng::Rng;
+use bellwether_base::time::Wall;
+
 use super::*;
-use crate::exec::order::{ExitStatus, Program};
-use crate::ident::BootId;
-use crate::launcher::testing::{order, run};
-use crate::rng::Rng;
-use crate::time::Wall;
+use crate::testing::{order, run};
 
 const INSTANCE: Instance = Instance(9);
 

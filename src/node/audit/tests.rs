@@ -1,9 +1,10 @@
+use bellwether_api::CallerOrigin;
+use bellwether_core::audit::Refusal;
+use bellwether_http::Method;
+
 use super::*;
-use crate::api::CallerOrigin;
-use crate::audit::Refusal;
-use crate::http::Method;
-use crate::node::testing::{answered, ask, at, every_second, node_after, records_of, sync};
-use crate::node::{Input, Node};
+use crate::testing::{answered, ask, at, every_second, node_after, records_of, sync};
+use crate::{Input, Node};
 
 fn node() -> Node {
     let mut node = node_after(records_of(&every_second()), 0);
@@ -65,7 +66,7 @@ fn a_request_is_remembered_until_its_response_and_only_a_refusal_is_logged() {
         method: Method::Delete,
         path: "/".repeat(2 * PATH_MAX_BYTES),
         query: vec![("token".into(), "secret".into())],
-        headers: crate::http::Headers::default(),
+        headers: bellwether_http::Headers::default(),
         body: Vec::new(),
         host: None,
         version_10: false,

@@ -10,15 +10,16 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bellwether_api::{self as api, ApiAction, LEADER_WAIT};
+use bellwether_base::ident::Index;
+use bellwether_base::time::Mono;
+use bellwether_core::store::{Entry, Record};
+use bellwether_http::Response;
+
 use super::{Effects, FORWARDS_MAX, Forwards, READS_AT_ONCE, Sent, is_read, no_leader};
-use crate::api::{self, ApiAction, LEADER_WAIT};
-use crate::http::Response;
-use crate::ident::Index;
-use crate::node::leader::Leader;
-use crate::node::unavailable::overloaded_by;
-use crate::node::{ClientRequest, Core, Level};
-use crate::store::{Entry, Record};
-use crate::time::Mono;
+use crate::leader::Leader;
+use crate::unavailable::overloaded_by;
+use crate::{ClientRequest, Core, Level};
 
 /// Most waiting requests that are handled in one turn, because each may take a step of work.
 const RESUMED_AT_ONCE: usize = 8;
@@ -59,12 +60,12 @@ impl Failover {
 
 impl Forwards {
     /// Whether the leader was lost a moment ago, so that requests wait for the next one.
-    pub(in crate::node) fn awaits_leader(&self) -> bool {
+    pub(crate) fn awaits_leader(&self) -> bool {
         matches!(self.failover.leadership, Leadership::Awaited(_))
     }
 
     /// Notes which forwarded changes may have caused `entry`, which is about to be applied.
-    pub(in crate::node) fn compare(&mut self, entry: &Entry) {
+    pub(crate) fn compare(&mut self, entry: &Entry) {
         self.note_applied(Index(entry.index.0.saturating_sub(1)));
         self.failover.compared = entry.index;
         for sent in self.sent.values_mut().filter(|sent| sent.effects == Effects::NoRecord) {
@@ -91,7 +92,7 @@ impl Forwards {
 
 impl Core {
     /// Lets a request wait for the next leader, or for its turn to be forwarded.
-    pub(in crate::node) fn wait_for_leader(&mut self, asked: ClientRequest) {
+    pub(crate) fn wait_for_leader(&mut self, asked: ClientRequest) {
         if self.forwards.failover.waiting.len() >= FORWARDS_MAX {
             return self.reply(asked.id, overloaded_by("too many requests wait for the leader"));
         }
@@ -99,7 +100,7 @@ impl Core {
     }
 
     /// Settles the requests whose leader is replaced, lost or late, and resumes those that wait.
-    pub(in crate::node) fn settle_forwarded(&mut self, leader: Option<&mut Leader>) {
+    pub(crate) fn settle_forwarded(&mut self, leader: Option<&mut Leader>) {
         let now = self.now.mono;
         let epoch = self.state.epoch();
         let known = self.known_leader(leader.as_deref());

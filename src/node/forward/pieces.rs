@@ -9,14 +9,15 @@
 
 use std::time::Duration;
 
+use bellwether_api as api;
+use bellwether_base::ident::{Epoch, Index, NodeId, RequestId, StreamId};
+use bellwether_base::time::Mono;
+use bellwether_http::{Body, BodyPiece, Response};
+
 use super::{ForwardedRequest, STEPPED_DOWN, WHOLE_MAX_BYTES, no_leader};
-use crate::api;
-use crate::http::{Body, BodyPiece, Response};
-use crate::ident::{Epoch, Index, NodeId, RequestId, StreamId};
-use crate::node::effect::{Effect, Level, PeerMessage, Produced};
-use crate::node::unavailable::overloaded_by;
-use crate::node::{ClientRequest, Core, Node, OUTCOME_WAIT, PIECE_WAIT};
-use crate::time::Mono;
+use crate::effect::{Effect, Level, PeerMessage, Produced};
+use crate::unavailable::overloaded_by;
+use crate::{ClientRequest, Core, Node, OUTCOME_WAIT, PIECE_WAIT};
 
 /// The longest piece of results, and the most that a node asks for at once. Together they stay well
 /// below what a stream between nodes may hold.
@@ -115,7 +116,7 @@ impl PassedBodies {
 
 impl Core {
     /// Forwards a client's restore to the leader, or refuses it if there is none.
-    pub(in crate::node) fn forward_streamed(&mut self, asked: ClientRequest) {
+    pub(crate) fn forward_streamed(&mut self, asked: ClientRequest) {
         // The body of a request with an unusual spelling of the path is complete.
         let request = asked.id;
         let is_whole = !asked.request.body.is_empty();
@@ -128,13 +129,13 @@ impl Core {
 
     /// The node that has forwarded this request, and its number for it. `None` if the request is
     /// from a client of this node.
-    pub(in crate::node) fn forwarder(&self, id: RequestId) -> Option<(NodeId, u64)> {
+    pub(crate) fn forwarder(&self, id: RequestId) -> Option<(NodeId, u64)> {
         self.forwards.received.get(&id).copied()
     }
 
     /// Asks for the piece with the number `at` of the body of a restore: either the client, or the
     /// node that has forwarded the request.
-    pub(in crate::node) fn read_body(&mut self, id: RequestId, at: u64) {
+    pub(crate) fn read_body(&mut self, id: RequestId, at: u64) {
         match self.forwarder(id) {
             Some((to, number)) => self.send(to, PeerMessage::BodyWanted(number, at)),
             None => self.effects.push_back(Effect::ReadBody(id)),
@@ -142,7 +143,7 @@ impl Core {
     }
 
     /// Handles the leader's question for a piece of a body.
-    pub(in crate::node) fn body_wanted(&mut self, (from, number): (NodeId, u64), at: u64) {
+    pub(crate) fn body_wanted(&mut self, (from, number): (NodeId, u64), at: u64) {
         let is_meant = |sent: &&mut SentRestore| {
             (sent.leader.0, sent.number, sent.pieces) == (from, number, at)
         };
@@ -157,7 +158,7 @@ impl Core {
     }
 
     /// Sends the next piece of a body to the leader; `None` if the client is gone.
-    pub(in crate::node) fn pass_body(&mut self, id: RequestId, piece: Option<BodyPiece>) {
+    pub(crate) fn pass_body(&mut self, id: RequestId, piece: Option<BodyPiece>) {
         let mut all = self.forwards.bodies.sent.iter_mut();
         let Some(sent) = all.find(|sent| sent.request == id) else { return };
         let (to, _) = sent.leader;
@@ -240,7 +241,7 @@ impl Core {
     }
 
     /// Handles the leader's next piece of the results.
-    pub(in crate::node) fn results_received(
+    pub(crate) fn results_received(
         &mut self,
         from: (NodeId, u64),
         at: u64,
@@ -259,11 +260,7 @@ impl Core {
 
     /// Appends the next piece of the results to `buf`, or asks the leader for it. `None` if the
     /// stream is from this node.
-    pub(in crate::node) fn pass_results(
-        &mut self,
-        stream: StreamId,
-        buf: &mut Vec<u8>,
-    ) -> Option<Produced> {
+    pub(crate) fn pass_results(&mut self, stream: StreamId, buf: &mut Vec<u8>) -> Option<Produced> {
         let mut all = self.forwards.bodies.passed.iter_mut();
         let passed = all.find(|passed| passed.stream == stream)?;
         let produced = match std::mem::replace(&mut passed.next, NextPiece::NotWanted) {
@@ -307,7 +304,7 @@ impl Core {
     }
 
     /// Forgets the results that a client no longer wants.
-    pub(in crate::node) fn drop_results(&mut self, stream: StreamId) {
+    pub(crate) fn drop_results(&mut self, stream: StreamId) {
         let all = &mut self.forwards.bodies.passed;
         let Some(at) = all.iter().position(|passed| passed.stream == stream) else { return };
         let (leader, number) = all.remove(at).from;
@@ -360,7 +357,7 @@ impl Core {
 
 impl Node {
     /// Handles the question of another node for the piece `at` of the results of its request.
-    pub(in crate::node) fn results_wanted(&mut self, to: (NodeId, u64), at: u64) {
+    pub(crate) fn results_wanted(&mut self, to: (NodeId, u64), at: u64) {
         let all = &mut self.core.forwards.bodies.kept;
         let place = all.iter().position(|kept| kept.to == to);
         match place.map(|place| all.remove(place)) {
@@ -370,7 +367,7 @@ impl Node {
     }
 
     /// Sends the pieces that have waited for outputs from the disk.
-    pub(in crate::node) fn continue_results(&mut self) {
+    pub(crate) fn continue_results(&mut self) {
         let wanted = self.core.forwards.bodies.kept.extract_if(.., |kept| kept.is_wanted);
         for kept in wanted.collect::<Vec<_>>() {
             self.send_piece(kept);

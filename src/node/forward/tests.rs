@@ -1,16 +1,17 @@
 mod reads;
 
+use bellwether_api::Role;
+use bellwether_base::ident::Epoch;
+use bellwether_consensus::cluster::wire::FRAME_MAX_BYTES;
+use bellwether_consensus::cluster::{Append, Envelope, Message};
+use bellwether_consensus::journal::RawRecord;
+use bellwether_core::job::Spec;
+use bellwether_core::store::{Member, Record};
+use bellwether_http::{BodyPiece, Headers, Method};
+
 use super::*;
-use crate::api::Role;
-use crate::cluster::wire::FRAME_MAX_BYTES;
-use crate::cluster::{Append, Envelope, Message};
-use crate::http::{BodyPiece, Headers, Method};
-use crate::ident::Epoch;
-use crate::job::Spec;
-use crate::journal::RawRecord;
-use crate::node::testing::{ask, at, every_second, node_after, node_id, records_of, sync, wired};
-use crate::node::{Durable, Effect, Input, Node, Produced};
-use crate::store::{Member, Record};
+use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync, wired};
+use crate::{Durable, Effect, Input, Node, Produced};
 
 fn other() -> NodeId {
     NodeId::new(3).expect("not 0")
@@ -398,7 +399,7 @@ fn a_leader_refuses_a_request_that_was_meant_for_another_epoch() {
 fn a_change_is_repeated_only_if_it_has_certainly_had_no_effect() {
     let new = api::FORWARD_SCHEMA;
     let old = api::FORWARD_SCHEMA - 1;
-    let unpause = || vec![Record::Operation(crate::store::Operation::Unpause)];
+    let unpause = || vec![Record::Operation(bellwether_core::store::Operation::Unpause)];
     // The schema of the leader, the request, and the records of the same client after it.
     for (schema, path, records, is_repeated) in [
         (new, "/v1/pause", Vec::new(), true),

@@ -4,14 +4,17 @@
 //! previous one. A request waits while a record that affects its job is not applied yet. After
 //! that, the request is handled from the beginning.
 
+use bellwether_api::{
+    self as api, ChangeLock, ChangeRequest, OnApplied, RunOnce, Scope, StoredJobResponse,
+};
+use bellwether_base::ident::{Index, JobId, RequestId};
+use bellwether_base::time::Mono;
+use bellwether_core::store::{Job, Operation, Record, RequestKey, SCHEMA, StateChange};
+use bellwether_http::Response;
+
 use super::Leader;
-use crate::api::{self, ChangeLock, ChangeRequest, OnApplied, RunOnce, Scope, StoredJobResponse};
-use crate::http::Response;
-use crate::ident::{Index, JobId, RequestId};
-use crate::node::unavailable::{clock_untrusted, disk_full, not_upgraded, overloaded};
-use crate::node::{BY_SCHEDULER, ClientRequest, Core, OUTCOME_WAIT, rules};
-use crate::store::{Job, Operation, Record, RequestKey, SCHEMA, StateChange};
-use crate::time::Mono;
+use crate::unavailable::{clock_untrusted, disk_full, not_upgraded, overloaded};
+use crate::{BY_SCHEDULER, ClientRequest, Core, OUTCOME_WAIT, rules};
 
 /// Most requests that wait for another change.
 const WAITING_MAX: usize = 1_024;
@@ -37,7 +40,7 @@ pub(super) struct PendingChange {
 
 impl Leader {
     /// Makes a change, or lets it wait.
-    pub(in crate::node) fn make_change(
+    pub(crate) fn make_change(
         &mut self,
         core: &mut Core,
         asked: ClientRequest,
@@ -136,7 +139,7 @@ impl Leader {
 
     /// Lets a request wait if it has the `Idempotency-Key` of a change that is being made: it gets
     /// the same answer. Returns all other requests.
-    pub(in crate::node) fn let_repeated_wait(
+    pub(crate) fn let_repeated_wait(
         &mut self,
         core: &mut Core,
         asked: ClientRequest,
@@ -160,7 +163,7 @@ impl Leader {
     }
 
     /// Handles the requests that no longer have to wait for another change.
-    pub(in crate::node) fn retry_waiting(&mut self, core: &mut Core) {
+    pub(crate) fn retry_waiting(&mut self, core: &mut Core) {
         for (lock, asked) in std::mem::take(&mut self.waiting) {
             let is_unsettled = |job: &Job| !core.log.is_settled(job.id, &core.state);
             if self.is_locked(&lock) || lock.job(&core.state).is_some_and(is_unsettled) {
@@ -230,7 +233,7 @@ impl Leader {
 
     /// Answers that the outcome is unknown, if a change has waited too long. Its job and its key
     /// stay locked, because it may still be applied.
-    pub(in crate::node) fn respond_late(&mut self, core: &mut Core) {
+    pub(crate) fn respond_late(&mut self, core: &mut Core) {
         let now = core.now.mono;
         let late = self.pending.values_mut().take_while(|pending| pending.late_at <= now);
         for pending in late.filter(|pending| pending.request.is_some()) {
@@ -273,15 +276,14 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
-    use crate::http::Method;
-    use crate::ident::{ClusterId, NodeId};
-    use crate::job::{Catchup, Spec};
-    use crate::node::Input;
-    use crate::node::testing::{
-        ask, at, every_second, node_after, node_id, records_of, sync, sync_one,
-    };
-    use crate::store::{Member, Record, SCHEMA, Servers};
-    use crate::time::Second;
+    use bellwether_base::ident::{ClusterId, NodeId};
+    use bellwether_base::time::Second;
+    use bellwether_core::job::{Catchup, Spec};
+    use bellwether_core::store::{Member, Record, SCHEMA, Servers};
+    use bellwether_http::Method;
+
+    use crate::Input;
+    use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync, sync_one};
 
     /// A job was edited right after a start, when it had more undecided due times than are claimed
     /// at once. The edit skipped the others, and they were not recorded.
@@ -323,7 +325,9 @@ mod tests {
         ] {
             let mut node = node_after(records_of(&all), 0);
             sync(&mut node);
-            let time = |since| format!("?since={}", crate::cron::civil::format_utc(at(since).wall));
+            let time = |since| {
+                format!("?since={}", bellwether_core::cron::civil::format_utc(at(since).wall))
+            };
             let enable = format!("/v1/jobs/a/enable{}", since.map_or_else(String::new, time));
             let pause = [(4, "/v1/pause"), (6, "/v1/unpause")].into_iter().filter(|_| pauses);
             let requests = [(2, "/v1/jobs/a/disable")].into_iter().chain(pause);
@@ -350,7 +354,7 @@ mod tests {
         ask(&mut node, Method::Post, "/v1/jobs/b?dry-run", "");
         let index = node.state().applied().0;
         let answers = sync(&mut node);
-        let unchanged = |answer: &crate::http::Response| {
+        let unchanged = |answer: &bellwether_http::Response| {
             answer.headers.iter().any(|(name, _)| *name == "X-Unchanged")
         };
         let shown: Vec<_> =

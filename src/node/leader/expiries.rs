@@ -3,20 +3,21 @@
 //! These times are in the state, so a new leader finds them. The due times from then on are owed
 //! even if the record is late, and are caught up as after any outage.
 
+use bellwether_base::ident::JobId;
+use bellwether_base::time::Second;
+use bellwether_core::job::Spec;
+use bellwether_core::store::{Facts, Job, JobPut, Operation, Record};
+
 use super::Leader;
-use crate::ident::JobId;
-use crate::job::Spec;
-use crate::node::effect::Level;
-use crate::node::{BY_SCHEDULER, Core};
-use crate::store::{Facts, Job, JobPut, Operation, Record};
-use crate::time::Second;
+use crate::effect::Level;
+use crate::{BY_SCHEDULER, Core};
 
 /// Most jobs that one turn looks at.
 const ENABLED_AT_ONCE: usize = 256;
 
 impl Leader {
     /// Appends the records for what has expired.
-    pub(in crate::node) fn end_expired(&mut self, core: &mut Core) {
+    pub(crate) fn end_expired(&mut self, core: &mut Core) {
         let now = core.now.wall.second();
         if !core.may_decide() || self.is_restoring() {
             return;
@@ -33,7 +34,7 @@ impl Leader {
 
     /// When [`Leader::end_expired`] must be called. What has expired already waits for records or
     /// for the scheduler, which both cause another turn.
-    pub(in crate::node) fn expiry_alarm(&self, core: &Core) -> Option<Second> {
+    pub(crate) fn expiry_alarm(&self, core: &Core) -> Option<Second> {
         let now = core.now.wall.second();
         let job = self.disabled_jobs(core).next().map(|(until, _)| until);
         [job, pause_end(core)].into_iter().flatten().filter(|&until| until > now).min()
@@ -85,12 +86,13 @@ fn enabling(job: &Job, until: Second) -> Option<Record> {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_core::job::Catchup;
+    use bellwether_core::store::{Member, SCHEMA};
+    use bellwether_http::Method;
+
     use super::*;
-    use crate::http::Method;
-    use crate::job::Catchup;
-    use crate::node::testing::{ask, at, every_second, node_after, records_of, sync};
-    use crate::node::{Input, Node};
-    use crate::store::{Member, SCHEMA};
+    use crate::testing::{ask, at, every_second, node_after, records_of, sync};
+    use crate::{Input, Node};
 
     fn records(spec: &Spec) -> Vec<Record> {
         let mut records = records_of(spec);
@@ -145,7 +147,7 @@ mod tests {
         let manual = Spec { schedule: "@manually".into(), ..spec };
         records.extend((0..ENABLED_AT_ONCE).map(|number| {
             let name = format!("j{number}");
-            let timing = crate::schedule::timing(&manual);
+            let timing = bellwether_core::schedule::timing(&manual);
             Record::JobPut(JobPut { name, spec: manual.to_bytes(), timing, ..first.clone() })
         }));
         records.push(Record::JobPut(first));

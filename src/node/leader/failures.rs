@@ -3,24 +3,25 @@
 //!
 //! The log limits how often each of these messages is written, and counts those that it leaves out.
 
-use super::Leader;
-use crate::api;
-use crate::cron::civil::format_utc;
-use crate::ident::{Index, NodeId, RunId};
-use crate::job::Spec;
-use crate::node::Core;
-use crate::node::effect::{Effect, Level, LogRecord};
-use crate::node::run_ends::{RunEnds, cause_fields, headline};
-use crate::run::launch::{execution_id, node_name};
-use crate::schedule::why_no_node;
-use crate::store::{
+use bellwether_api as api;
+use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::job::Spec;
+use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::schedule::why_no_node;
+use bellwether_core::store::{
     Ending, Entry, FinalState, Finished, Job, Operation, Reason, Record, RunState, SkipReason,
     State, StateChange,
 };
 
+use super::Leader;
+use crate::Core;
+use crate::effect::{Effect, Level, LogRecord};
+use crate::run_ends::{RunEnds, cause_fields, headline};
+
 /// The notes about the runs that `entry` ends without success. Call this before the entry is
 /// applied. If it then changes nothing or adds a skip, the notes are wrong.
-pub(in crate::node) fn of_entry(state: &State, entry: &Entry, own: &RunEnds) -> Vec<LogRecord> {
+pub(crate) fn of_entry(state: &State, entry: &Entry, own: &RunEnds) -> Vec<LogRecord> {
     let lost = |node: NodeId, reason| -> Vec<LogRecord> {
         let runs = state.open_runs().filter(|(run, _)| run.node == node);
         let note = |(run, job)| {
@@ -130,12 +131,13 @@ fn note(state: &State, job: &Job, run: RunId, ending: &Ending, tail: &[u8]) -> O
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::ident::JobId;
+    use bellwether_core::store::{Claim, FireTrigger, Member, Overlap, Skip};
+
     use super::*;
-    use crate::ident::JobId;
-    use crate::node::run_ends::LAST_LINE_MAX_CHARS;
-    use crate::node::testing::{at, every_second, node_after, node_id, records_of, sync};
-    use crate::node::{Durable, Input, Node};
-    use crate::store::{Claim, FireTrigger, Member, Overlap, Skip};
+    use crate::run_ends::LAST_LINE_MAX_CHARS;
+    use crate::testing::{at, every_second, node_after, node_id, records_of, sync};
+    use crate::{Durable, Input, Node};
 
     const JOB: JobId = JobId(4);
 

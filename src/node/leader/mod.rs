@@ -12,17 +12,18 @@ mod workers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bellwether_api::{self as api, ChangeLock};
+use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
+use bellwether_base::time::Mono;
+use bellwether_core::metrics::LeaderMetrics;
+use bellwether_core::run::dispatch::{Dispatch, DispatchTask};
+use bellwether_core::run::launch::execution_id;
+use bellwether_core::run::session::Sessions;
+use bellwether_core::run::table::WorkerTask;
+use bellwether_core::store::StateChange;
+
 use super::effect::{DiskSpace, Level, PeerMessage};
 use super::{BY_NODE, BY_SCHEDULER, ClientRequest, Core, Leaving};
-use crate::api::{self, ChangeLock};
-use crate::ident::{Epoch, Index, JobId, NodeId};
-use crate::metrics::LeaderMetrics;
-use crate::run::dispatch::{Dispatch, DispatchTask};
-use crate::run::launch::execution_id;
-use crate::run::session::Sessions;
-use crate::run::table::WorkerTask;
-use crate::store::StateChange;
-use crate::time::Mono;
 
 use changes::PendingChange;
 use notifications::Notifier;
@@ -190,7 +191,7 @@ impl Leader {
 
     /// How many runs may be claimed now, because their nodes can soon start them. `None` if all due
     /// times must be decided, because a restore waits for that.
-    pub(in crate::node) fn room(&self, core: &Core) -> Option<usize> {
+    pub(crate) fn room(&self, core: &Core) -> Option<usize> {
         let room = self.dispatch.room(core.settings.waiting_per_node);
         (!self.is_restoring()).then_some(room.saturating_sub(core.log.due_runs()))
     }
@@ -277,12 +278,13 @@ fn report_unplanned(core: &mut Core) {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::exec::order::{LauncherCommand, LauncherEvent};
+    use bellwether_base::ident::{Instance, RunId, StoreId};
+    use bellwether_core::store::{Claim, FinalState, FireTrigger, JobPut, Record, RunState};
+
     use super::*;
-    use crate::exec::order::{LauncherCommand, LauncherEvent};
-    use crate::ident::{Instance, RunId, StoreId};
-    use crate::node::testing::{at, every_second, node_id, node_of_store, records_of};
-    use crate::node::{Durable, Effect, Input};
-    use crate::store::{Claim, FinalState, FireTrigger, JobPut, Record, RunState};
+    use crate::testing::{at, every_second, node_id, node_of_store, records_of};
+    use crate::{Durable, Effect, Input};
 
     #[test]
     fn the_log_names_jobs_whose_time_zone_is_missing() {

@@ -4,27 +4,28 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Leader;
-use crate::api::{DeliveryTools, LeaderView, Quorum};
-use crate::exec::is_delivery;
-use crate::exec::order::{
+use bellwether_api::{DeliveryTools, LeaderView, Quorum};
+use bellwether_base::exec::is_delivery;
+use bellwether_base::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
-use crate::ident::{Index, NodeId, RunId, StreamId};
-use crate::job::fields::notify::REPORTS_SCHEMA;
-use crate::node::effect::{Effect, Level};
-use crate::node::{BY_NODE, Core, Node};
-use crate::notification;
-use crate::notification::{
-    Caveat, Delivery, DeliveryStep, DropCause, MESSAGE_MAX, MessageContext, OpenMessage, Outbox,
-    Recipient, Watch,
-};
-use crate::store::{
+use bellwether_base::ident::{Index, NodeId, RunId, StreamId};
+use bellwether_base::text::abridged;
+use bellwether_base::time::{Mono, Second, Wall};
+use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
+use bellwether_core::store::{
     NODE_ALERTS_SCHEMA, NOTIFICATIONS_SCHEMA, Notification, NotificationChanges, Record,
     SettledNotifications, StateChange,
 };
-use crate::text::abridged;
-use crate::time::{Mono, Second, Wall};
+use bellwether_notification as notification;
+use bellwether_notification::{
+    Caveat, Delivery, DeliveryStep, DropCause, MESSAGE_MAX, MessageContext, OpenMessage, Outbox,
+    Recipient, Watch,
+};
+
+use super::Leader;
+use crate::effect::{Effect, Level};
+use crate::{BY_NODE, Core, Node};
 
 /// How long a process may take to deliver a message, and then to end after SIGTERM.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,9 +55,9 @@ pub(super) struct ClusterHealth {
 }
 
 /// What a leader keeps for its notifications.
-pub(in crate::node) struct Notifier {
+pub(crate) struct Notifier {
     watch: Watch,
-    pub(in crate::node) outbox: Outbox,
+    pub(crate) outbox: Outbox,
     /// The record about notifications that is not applied yet, and the messages that it settles.
     /// The next one is decided after it, because it says what recipients know.
     pending: Option<(Index, Vec<SettledNotifications>)>,
@@ -102,7 +103,7 @@ impl Leader {
     }
 
     /// Decides notifications, and begins and ends the delivery of messages.
-    pub(in crate::node) fn send_notifications(&mut self, core: &mut Core) {
+    pub(crate) fn send_notifications(&mut self, core: &mut Core) {
         if self.has_no_notifications(core) {
             return;
         }
@@ -193,7 +194,7 @@ impl Leader {
     }
 
     /// When a job may become late or a run take too long, so that somebody must be told.
-    pub(in crate::node) fn notifications_alarm(&self) -> Option<Second> {
+    pub(crate) fn notifications_alarm(&self) -> Option<Second> {
         self.notifier.watch.next_deadline().filter(|_| self.notifier.pending.is_none())
     }
 
@@ -341,7 +342,7 @@ impl Leader {
 
     /// Starts the process for the message that has waited for these outputs. Returns whether there
     /// is such a message.
-    pub(in crate::node) fn notification_outputs(
+    pub(crate) fn notification_outputs(
         &mut self,
         core: &mut Core,
         stream: StreamId,
@@ -439,17 +440,14 @@ impl Node {
 }
 
 impl Core {
-    pub(in crate::node) fn delivery_tools(&self) -> DeliveryTools<'_> {
+    pub(crate) fn delivery_tools(&self) -> DeliveryTools<'_> {
         let has_mail_server = self.settings.notifications.mail_server.is_some();
         DeliveryTools { has_mail_server, is_missing: &*self.is_missing }
     }
 
     /// Keeps what the launcher says about the processes that deliver messages, and returns the
     /// rest, which concerns runs.
-    pub(in crate::node) fn take_deliveries(
-        &mut self,
-        event: LauncherEvent,
-    ) -> Option<LauncherEvent> {
+    pub(crate) fn take_deliveries(&mut self, event: LauncherEvent) -> Option<LauncherEvent> {
         match event {
             LauncherEvent::Welcome { instance, table } => {
                 let (deliveries, table) = table.into_iter().partition(|(run, _)| is_delivery(*run));
@@ -471,7 +469,7 @@ impl Core {
     }
 
     /// Lets the launcher forget the ended processes that no message of `outbox` needs.
-    pub(in crate::node) fn forget_old_deliveries(&mut self, outbox: &mut Outbox) {
+    pub(crate) fn forget_old_deliveries(&mut self, outbox: &mut Outbox) {
         if self.deliveries.is_empty() {
             return;
         }

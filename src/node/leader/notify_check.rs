@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
+use bellwether_api::{NotificationTest, NotificationTestResult};
+use bellwether_base::ident::{NotificationId, RequestId, RunId};
+use bellwether_base::time::Mono;
+use bellwether_core::job::NotificationKind;
+use bellwether_core::store::Notification;
+use bellwether_notification as notification;
+use bellwether_notification::{Caveat, Recipient};
+
 use super::Leader;
-use crate::api::{NotificationTest, NotificationTestResult};
-use crate::ident::{NotificationId, RequestId, RunId};
-use crate::job::NotificationKind;
-use crate::node::Core;
-use crate::node::unavailable::overloaded_by;
-use crate::notification;
-use crate::notification::{Caveat, Recipient};
-use crate::store::Notification;
-use crate::time::Mono;
+use crate::Core;
+use crate::unavailable::overloaded_by;
 
 /// Most tests that run at the same time.
 const TESTS_MAX: usize = 16;
@@ -41,7 +42,7 @@ struct RunningTest {
 
 impl Leader {
     /// Sends the messages of a test.
-    pub(in crate::node) fn test_notifications(
+    pub(crate) fn test_notifications(
         &mut self,
         core: &mut Core,
         request: RequestId,

@@ -8,15 +8,16 @@
 
 use std::rc::Rc;
 
+use bellwether_api::{self as api, ReadStep, Restore};
+use bellwether_base::ident::{Index, JobId, NodeId, RequestId};
+use bellwether_base::time::Mono;
+use bellwether_core::store::{Record, RestoreCommit, Restored, StateChange};
+use bellwether_http::{BodyPiece, Response};
+
 use super::Leader;
-use crate::api::{self, ReadStep, Restore};
-use crate::http::{BodyPiece, Response};
-use crate::ident::{Index, JobId, NodeId, RequestId};
-use crate::node::effect::{DiskSpace, Level};
-use crate::node::unavailable::{clock_untrusted, disk_full, overloaded_by, stopping};
-use crate::node::{Core, Leaving, PIECE_WAIT};
-use crate::store::{Record, RestoreCommit, Restored, StateChange};
-use crate::time::Mono;
+use crate::effect::{DiskSpace, Level};
+use crate::unavailable::{clock_untrusted, disk_full, overloaded_by, stopping};
+use crate::{Core, Leaving, PIECE_WAIT};
 
 /// Bytes of jobs that are staged in one turn, not counting the last job. This takes one or two
 /// milliseconds. Each turn waits for the disk, so shorter ones cost more.
@@ -102,7 +103,7 @@ impl Restoring {
 impl Leader {
     /// Begins a restore, unless another one is under way. `body` is empty if the body arrives in
     /// pieces, and otherwise complete.
-    pub(in crate::node) fn begin_restore(
+    pub(crate) fn begin_restore(
         &mut self,
         core: &mut Core,
         request: RequestId,
@@ -126,13 +127,13 @@ impl Leader {
     }
 
     /// Whether the restore that is under way is this request.
-    pub(in crate::node) fn restores(&self, request: RequestId) -> bool {
+    pub(crate) fn restores(&self, request: RequestId) -> bool {
         self.restoring.as_ref().is_some_and(|restoring| restoring.request == request)
     }
 
     /// Handles the piece with the number `at` of a body that another node passes on. `sender` is
     /// that node, and its number for the restore.
-    pub(in crate::node) fn receive_forwarded_piece(
+    pub(crate) fn receive_forwarded_piece(
         &mut self,
         core: &mut Core,
         sender: (NodeId, u64),
@@ -147,7 +148,7 @@ impl Leader {
     }
 
     /// Handles the next piece of the body, or `None` if the client has disconnected.
-    pub(in crate::node) fn receive_restore_piece(
+    pub(crate) fn receive_restore_piece(
         &mut self,
         core: &mut Core,
         request: RequestId,
@@ -197,7 +198,7 @@ impl Leader {
 
     /// Continues the restore that is under way. It reads more only if `may_read` says that a turn
     /// of the event loop has begun, as one turn may bring many inputs.
-    pub(in crate::node) fn continue_restore(&mut self, core: &mut Core, may_read: bool) {
+    pub(crate) fn continue_restore(&mut self, core: &mut Core, may_read: bool) {
         let may_read = may_read && core.handover.is_none() && self.can_read_restore(core);
         let Some(mut restoring) = self.restoring.take() else { return };
         match self.restore_step(core, &mut restoring, may_read) {
@@ -319,14 +320,13 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_api::Caller;
+    use bellwether_core::job::{Catchup, Spec};
+    use bellwether_http::{Method, Request};
+
     use super::*;
-    use crate::api::Caller;
-    use crate::http::{Method, Request};
-    use crate::job::{Catchup, Spec};
-    use crate::node::testing::{
-        ask, at, every_second, get, node_after, records_of, sync, sync_one,
-    };
-    use crate::node::{Effect, Input, Node};
+    use crate::testing::{ask, at, every_second, get, node_after, records_of, sync, sync_one};
+    use crate::{Effect, Input, Node};
 
     fn leading(spec: &Spec, owed: i64) -> Node {
         let mut node = node_after(records_of(spec), owed);
@@ -611,7 +611,7 @@ mod tests {
             method: Method::Post,
             path: "/v1/restore".into(),
             query: Vec::new(),
-            headers: crate::http::Headers::default(),
+            headers: bellwether_http::Headers::default(),
             body: Vec::new(),
             host: None,
             version_10: false,
@@ -754,7 +754,7 @@ mod tests {
                 }
             }
             assert_eq!(statuses(&found), [status], "{what}");
-            let crate::http::Body::Bytes(body) = &found[0].body else { panic!("{found:?}") };
+            let bellwether_http::Body::Bytes(body) = &found[0].body else { panic!("{found:?}") };
             assert!(String::from_utf8_lossy(body).contains(part), "{found:?}");
         }
     }

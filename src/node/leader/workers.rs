@@ -4,14 +4,15 @@
 
 use std::time::Duration;
 
+use bellwether_base::ident::NodeId;
+use bellwether_consensus::journal::CHUNK_MAX_BYTES;
+use bellwether_core::run::session::{SESSIONS_MAX, SessionBody, SessionMessage};
+use bellwether_core::run::wire::MEMBER_MAX_BYTES;
+use bellwether_core::store::{Member, MemberState, Record};
+
 use super::Leader;
-use crate::ident::NodeId;
-use crate::journal::CHUNK_MAX_BYTES;
-use crate::node::effect::Level;
-use crate::node::{BY_NODE, Core};
-use crate::run::session::{SESSIONS_MAX, SessionBody, SessionMessage};
-use crate::run::wire::MEMBER_MAX_BYTES;
-use crate::store::{Member, MemberState, Record};
+use crate::effect::Level;
+use crate::{BY_NODE, Core};
 
 /// Most nodes in the registry, including those that have left.
 const MEMBERS_MAX: usize = 1_200;
@@ -23,7 +24,7 @@ const TAKE_OVER_AFTER: Duration = Duration::from_secs(60);
 
 impl Leader {
     /// Announces this leader, ends the sessions of silent nodes, and continues with the runs.
-    pub(in crate::node) fn maintain_sessions(&mut self, core: &mut Core) {
+    pub(crate) fn maintain_sessions(&mut self, core: &mut Core) {
         self.announce(core);
         if self.sessions.poll_timeout().is_some_and(|at| at <= core.now.mono) {
             let (beats, silent) = self.sessions.tick(core.now.mono);
@@ -42,7 +43,7 @@ impl Leader {
 
     /// Ends the session of a node whose connection has closed. An order that is sent to a dead node
     /// stays open for hours, because the node may have received it.
-    pub(in crate::node) fn disconnected(&mut self, core: &mut Core, node: NodeId) {
+    pub(crate) fn disconnected(&mut self, core: &mut Core, node: NodeId) {
         if self.sessions.is_open(node) {
             self.end_session(core, node, None);
         }
@@ -50,7 +51,7 @@ impl Leader {
 
     /// Acts on a change of the registry: opens the sessions of nodes that are registered now, and
     /// ends those of removed nodes.
-    pub(in crate::node) fn members_changed(&mut self, core: &mut Core) {
+    pub(crate) fn members_changed(&mut self, core: &mut Core) {
         self.servers = core.servers();
         self.dispatch.members_changed(&core.state, core.now);
         let is_gone = |node: &NodeId| core.state.member(*node).is_none();
@@ -70,12 +71,7 @@ impl Leader {
     }
 
     /// Handles a message of a session from the node `from`.
-    pub(in crate::node) fn receive(
-        &mut self,
-        core: &mut Core,
-        from: NodeId,
-        mut message: SessionMessage,
-    ) {
+    pub(crate) fn receive(&mut self, core: &mut Core, from: NodeId, mut message: SessionMessage) {
         let now = core.now;
         if let SessionBody::Greeting(member) = &mut message.body {
             // Ignore what the node claims about itself here; only peers can report a refused start.
@@ -228,12 +224,13 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_base::ident::{Boot, ClusterId, JobId, Lineage, StoreId};
+    use bellwether_consensus::mesh::seal;
+    use bellwether_core::store::{Claim, FireTrigger, SCHEMA};
+
     use super::*;
-    use crate::ident::{Boot, ClusterId, JobId, Lineage, StoreId};
-    use crate::mesh::seal;
-    use crate::node::testing::{at, every_second, node_after, records_of, sync, sync_one};
-    use crate::node::{Effect, Input, Node, PeerMessage};
-    use crate::store::{Claim, FireTrigger, SCHEMA};
+    use crate::testing::{at, every_second, node_after, records_of, sync, sync_one};
+    use crate::{Effect, Input, Node, PeerMessage};
 
     fn member(id: usize) -> Member {
         Member {

@@ -1,16 +1,17 @@
 use std::collections::BTreeMap;
 
-use super::SCRAPES_MAX;
-use crate::http::{Body, Method, Response};
-use crate::ident::{Index, JobId, RunId, StreamId};
-use crate::job::Spec;
-use crate::metrics::SystemMeasures;
-use crate::node::testing::{ask, at, every_second, node_after, node_id, records_of, sync};
-use crate::node::{Effect, Input, Node, Produced};
-use crate::store::{
+use bellwether_base::ident::{Index, JobId, RunId, StreamId};
+use bellwether_base::time::Wall;
+use bellwether_core::job::Spec;
+use bellwether_core::metrics::SystemMeasures;
+use bellwether_core::store::{
     Claim, Ending, FinalState, Finished, FireTrigger, JobPut, Reason, Record, Skip, SkipReason,
 };
-use crate::time::Wall;
+use bellwether_http::{Body, Method, Response};
+
+use super::SCRAPES_MAX;
+use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync};
+use crate::{Effect, Input, Node, Produced};
 
 /// The samples of one response, by name with labels.
 type Samples = BTreeMap<String, f64>;
@@ -289,8 +290,8 @@ fn a_caller_with_a_scope_gets_only_the_metrics_of_its_jobs() {
     {
         let mut node = leader(failed.clone(), 10);
         node.core.settings.values.metrics_jobs = max;
-        let scope = crate::api::Scope::default().with_jobs(patterns).unwrap();
-        node.core.begin_scoped_scrape(true, crate::ident::RequestId(1), scope);
+        let scope = bellwether_api::Scope::default().with_jobs(patterns).unwrap();
+        node.core.begin_scoped_scrape(true, bellwether_base::ident::RequestId(1), scope);
         let stream = StreamId(node.core.next_stream);
         let mut text = Vec::new();
         while node.produce(stream, &mut text) == Produced::More {}

@@ -1,12 +1,15 @@
+use bellwether_api::{Caller, CallerOrigin, Role};
+use bellwether_base::ident::{Boot, Index, RunId, StoreId};
+use bellwether_base::time::{Now, Wall};
+use bellwether_core::job::Spec;
+use bellwether_core::store::{
+    Claim, Ending, FinalState, Finished, FireTrigger, Member, Record, SCHEMA,
+};
+use bellwether_http::{Headers, Method, Request};
+
 use super::*;
-use crate::api::{Caller, CallerOrigin, Role};
-use crate::http::{Headers, Method, Request};
-use crate::ident::{Boot, Index, RunId, StoreId};
-use crate::job::Spec;
-use crate::node::testing::{at, every_second, node_after, node_id, records_of, sync, wired};
-use crate::node::{Input, Node};
-use crate::store::{Claim, Ending, FinalState, Finished, FireTrigger, Member, Record, SCHEMA};
-use crate::time::{Now, Wall};
+use crate::testing::{at, every_second, node_after, node_id, records_of, sync, wired};
+use crate::{Input, Node};
 
 /// The whole output of the run in these tests.
 const WHOLE: &str = "ab\ncdefgh\nij";
@@ -54,7 +57,7 @@ fn leader(of: NodeId, schema: u16) -> Node {
     let name = "other".into();
     records.push(Record::Node(Member { id, name, schema, store: StoreId(3), boot: Boot(3), ..me }));
     records.push(Record::Claim(Claim {
-        job: crate::ident::JobId(4),
+        job: bellwether_base::ident::JobId(4),
         version: 4,
         due: None,
         clock_era: 0,
@@ -74,7 +77,7 @@ fn end(node: &mut Node, of: NodeId, total: usize) {
 fn end_as(end: FinalState, node: &mut Node, of: NodeId, total: usize) {
     let ending = Ending {
         output_bytes: total as u64,
-        ..Ending::decided(end, crate::store::Reason::Killed, Wall(0))
+        ..Ending::decided(end, bellwether_core::store::Reason::Killed, Wall(0))
     };
     let finished = Finished { run: run_on(of), ending, tail: Vec::new() };
     node.core.append(Record::Finished(finished), "test");

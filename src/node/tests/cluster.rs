@@ -25,8 +25,8 @@ mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use crate::fault::Injection;
-use crate::job::NotificationRule;
+use bellwether_base::fault::Injection;
+use bellwether_core::job::NotificationRule;
 use world::World;
 
 /// Number of simulations in an ordinary test run.

@@ -9,17 +9,18 @@
 
 use std::collections::VecDeque;
 
-use crate::cluster::{EntryId, Promise};
-use crate::ident::{Boot, Digest, Epoch, Index, Lineage, NodeId, StoreId, StreamId};
-use crate::journal::RawRecord;
-use crate::journal::{Hard, LogPosition};
-use crate::node::{
+use bellwether_base::ident::{Boot, Digest, Epoch, Index, Lineage, NodeId, StoreId, StreamId};
+use bellwether_base::rng::{Rng, stable_hash};
+use bellwether_consensus::cluster::{EntryId, Promise};
+use bellwether_consensus::journal::RawRecord;
+use bellwether_consensus::journal::{Hard, LogPosition};
+use bellwether_core::run::runs_log::{self, RunsRecord};
+use bellwether_core::store::{Entry, SCHEMA, SnapshotLoader, State, output_in};
+
+use crate::{
     Batch, DirectoryIdentity, DiskSpace, Durable, Input, RecoveredData, SnapshotNews, SnapshotPart,
     SnapshotWork,
 };
-use crate::rng::{Rng, stable_hash};
-use crate::run::runs_log::{self, RunsRecord};
-use crate::store::{Entry, SCHEMA, SnapshotLoader, State, output_in};
 
 /// The size of a record of the runs log in this model. It is so large that the log is rewritten
 /// from time to time.
@@ -327,7 +328,7 @@ impl Disk {
     }
 
     /// The newest durable record of the runs log about a run.
-    pub(super) fn promised(&self, run: crate::ident::RunId) -> Option<&RunsRecord> {
+    pub(super) fn promised(&self, run: bellwether_base::ident::RunId) -> Option<&RunsRecord> {
         self.runs.iter().rev().find(|record| match record {
             RunsRecord::Epoch(_) => false,
             RunsRecord::Accepted { run: own, .. }

@@ -5,14 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::exec::is_delivery;
-use crate::exec::order::{
+use bellwether_base::exec::is_delivery;
+use bellwether_base::exec::order::{
     EndCause, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, OrphanEnd, Process,
     SpawnOrder, StartFailure, StartStage,
 };
-use crate::ident::{BootId, Instance, NodeId, RunId};
-use crate::rng::Rng;
-use crate::time::{Mono, Now, Wall};
+use bellwether_base::ident::{BootId, Instance, NodeId, RunId};
+use bellwether_base::rng::Rng;
+use bellwether_base::time::{Mono, Now, Wall};
 
 pub(super) struct Launcher {
     /// The launcher that is running, if there is one.

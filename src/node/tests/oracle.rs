@@ -8,19 +8,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::launcher::{Launcher, Launchers};
-use super::slots::Slots;
-use super::turns::{Admission, Turns};
-use crate::cron::{self, JobTraits, Schedule, Zone};
-use crate::exec::order::{EndCause, ExitStatus, ListedRun as Known};
-use crate::ident::{Index, JobId, NodeId, RunId};
-use crate::job::spec::RETRY_WAIT_MAX;
-use crate::job::{Concurrency, Spec};
-use crate::store::{
+use bellwether_base::exec::order::{EndCause, ExitStatus, ListedRun as Known};
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::{self, JobTraits, Schedule, Zone};
+use bellwether_core::job::spec::RETRY_WAIT_MAX;
+use bellwether_core::job::{Concurrency, Spec};
+use bellwether_core::store::{
     CHAINED_MAX, Claim, Ending, Entry, FinalState, Finished, FireTrigger, Job, JobPut, Member,
     Operation, Queue, Reason, Record, Restored, Retry, SetBack, Skip, State, StateChange,
 };
-use crate::time::{Second, Wall};
+
+use super::launcher::{Launcher, Launchers};
+use super::slots::Slots;
+use super::turns::{Admission, Turns};
 
 /// How long a job waits at most, in seconds, after the clock was set back.
 const SET_BACK_WAIT_MAX: i64 = 3 * 3_600;

@@ -3,21 +3,22 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::api::{Caller, HostRule, Role};
-use crate::cluster::Promise;
-use crate::cron::Zone;
-use crate::http::{Headers, Method, Request};
-use crate::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId, RequestId, StoreId};
-use crate::journal::LogPosition;
-use crate::journal::RawRecord;
-use crate::node::testing::wired;
-use crate::node::{
+use bellwether_api::{Caller, HostRule, Role};
+use bellwether_base::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId, RequestId, StoreId};
+use bellwether_base::time::{Mono, Now};
+use bellwether_consensus::cluster::Promise;
+use bellwether_consensus::journal::LogPosition;
+use bellwether_consensus::journal::RawRecord;
+use bellwether_core::cron::Zone;
+use bellwether_core::settings::Settings;
+use bellwether_core::store::{Entry, Record, SCHEMA, Servers, State};
+use bellwether_http::{Headers, Method, Request};
+
+use crate::testing::wired;
+use crate::{
     DirectoryIdentity, Durable, Effect, Input, Node, NodeSettings, PeerMessage, RELEASE,
     RecoveredData, SnapshotNews, SnapshotPart, SnapshotWork,
 };
-use crate::settings::Settings;
-use crate::store::{Entry, Record, SCHEMA, Servers, State};
-use crate::time::{Mono, Now};
 
 /// Chunks in a part.
 const PART: usize = 2;
@@ -96,7 +97,7 @@ fn server(me: u32, now: Now) -> Server {
         restored_at_once: 2,
         seed: u64::from(me),
         warnings: Vec::new(),
-        notifications: crate::notification::NotificationSettings::default(),
+        notifications: bellwether_notification::NotificationSettings::default(),
         encrypted: false,
     };
     let zones = BTreeMap::from([("UTC".to_owned(), Zone::utc())]);
@@ -205,7 +206,7 @@ impl Group {
         let host = None;
         let version_10 = false;
         let request = Box::new(Request { method, path, query, headers, body, host, version_10 });
-        let peer = Caller::new(Some(Role::Admin), "test", crate::api::CallerOrigin::UnixSocket);
+        let peer = Caller::new(Some(Role::Admin), "test", bellwether_api::CallerOrigin::UnixSocket);
         let input = Input::Request { id: RequestId(1), peer, request };
         self.servers.get_mut(&id(of)).unwrap().inbox.push_back(input);
         self.pass(10);

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ident::{Index, RunId};
-use crate::job::{Lock, LockScope, Spec};
-use crate::store::{Queue, State};
-use crate::time::Wall;
+use bellwether_base::ident::{Index, RunId};
+use bellwether_base::time::Wall;
+use bellwether_core::job::{Lock, LockScope, Spec};
+use bellwether_core::store::{Queue, State};
 
 #[derive(Default)]
 pub(super) struct Slots {

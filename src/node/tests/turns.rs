@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::ident::{Index, JobId, NodeId, RunId};
-use crate::job::{Concurrency, Spec};
-use crate::store::{Claim, FireTrigger};
-use crate::time::Wall;
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::Wall;
+use bellwether_core::job::{Concurrency, Spec};
+use bellwether_core::store::{Claim, FireTrigger};
 
 /// The unfinished targets of a job's fires, in order of claim.
 type Targets = Vec<Target>;

@@ -7,22 +7,23 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bellwether_api::{Caller, HostRule, Role};
+use bellwether_base::exec::order::{LauncherCommand, SpawnOrder};
+use bellwether_base::ident::{ClusterId, Epoch, Index, NodeId, RequestId, StoreId, StreamId};
+use bellwether_base::rng::{Rng, stable_hash};
+use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_consensus::journal::RawRecord;
+use bellwether_core::cron::{Zone, Zones};
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::settings::Settings;
+use bellwether_core::store::{Record, SCHEMA, Servers};
+use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
+
 use super::disk::{self, Disk, Work};
 use super::jobs::random_job;
 use super::launcher::Launcher;
 use super::oracle::Oracle;
-use crate::api::{Caller, HostRule, Role};
-use crate::cron::{Zone, Zones};
-use crate::exec::order::{LauncherCommand, SpawnOrder};
-use crate::http::{Body, BodyPiece, Headers, Method, Request, Response};
-use crate::ident::{ClusterId, Epoch, Index, NodeId, RequestId, StoreId, StreamId};
-use crate::journal::RawRecord;
-use crate::node::{Batch, CLOCK_TIMEOUT, DiskSpace, Effect, Input, Node, NodeSettings, Produced};
-use crate::rng::{Rng, stable_hash};
-use crate::run::runs_log::RunsRecord;
-use crate::settings::Settings;
-use crate::store::{Record, SCHEMA, Servers};
-use crate::time::{Mono, Now, Wall};
+use crate::{Batch, CLOCK_TIMEOUT, DiskSpace, Effect, Input, Node, NodeSettings, Produced};
 
 /// 2026-06-01T00:00:00Z, the beginning of each simulation.
 pub(super) const BEGIN: i64 = 1_780_272_000_000;
@@ -383,7 +384,7 @@ impl World {
             restored_at_once: 2,
             seed: self.rng.next_u64(),
             warnings: Vec::new(),
-            notifications: crate::notification::NotificationSettings::default(),
+            notifications: bellwether_notification::NotificationSettings::default(),
             encrypted: false,
         };
         let found = self.disk.open();
@@ -587,8 +588,11 @@ impl World {
             host: Some("localhost".into()),
             version_10: false,
         };
-        let peer =
-            Caller::new(Some(Role::Admin), format!("r{id}"), crate::api::CallerOrigin::UnixSocket);
+        let peer = Caller::new(
+            Some(Role::Admin),
+            format!("r{id}"),
+            bellwether_api::CallerOrigin::UnixSocket,
+        );
         let id = RequestId(id);
         let request = Box::new(request);
         self.input(Input::Request { id, peer, request });
@@ -780,6 +784,6 @@ impl World {
             Effect::Audit(_) => 2,
             Effect::Exit => 1,
         };
-        self.trace = crate::rng::mix(self.trace ^ word ^ self.mono.rotate_left(32));
+        self.trace = bellwether_base::rng::mix(self.trace ^ word ^ self.mono.rotate_left(32));
     }
 }

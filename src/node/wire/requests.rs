@@ -3,10 +3,10 @@
 //! Methods and the names of header fields are sent as positions in fixed lists. So a peer can't add
 //! a name of its own to the header of a response.
 
-use crate::api::{ANSWER_FIELDS, Caller, CallerOrigin, Role, SENT_FIELDS, Scope};
-use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
-use crate::http::{Body, Headers, Method, Request, Response};
-use crate::store::ACTOR_MAX_BYTES;
+use bellwether_api::{ANSWER_FIELDS, Caller, CallerOrigin, Role, SENT_FIELDS, Scope};
+use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder};
+use bellwether_core::store::ACTOR_MAX_BYTES;
+use bellwether_http::{Body, Headers, Method, Request, Response};
 
 /// Most pairs in the query of a forwarded request, and most header fields.
 const PAIRS_MAX: usize = 1_024;
@@ -28,23 +28,27 @@ const SCOPED: u8 = 0x80;
 
 /// The origin is sent as a boolean: false if a browser may have sent the request over the network.
 /// Forwarded requests are decoded with the origin `Forwarded`.
-impl Codec for Caller {
-    fn encode(&self, out: &mut Encoder) {
-        out.option(self.role, |out, role| {
-            if self.scope.is_limited() {
-                out.u8(place_of(&ROLES, &role) | SCOPED).put(&self.scope);
+pub(super) mod sent_caller {
+    use super::{
+        Caller, CallerOrigin, Decoded, Decoder, Encoder, ROLES, SCOPED, decode_role, place_of,
+    };
+
+    pub(crate) fn encode(caller: &Caller, out: &mut Encoder) {
+        out.option(caller.role, |out, role| {
+            if caller.scope.is_limited() {
+                out.u8(place_of(&ROLES, &role) | SCOPED).put(&caller.scope);
             } else {
                 out.u8(place_of(&ROLES, &role));
             }
         });
-        out.put(&self.who).bool(self.origin != CallerOrigin::Network);
+        out.put(&caller.who).bool(caller.origin != CallerOrigin::Network);
     }
 
-    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+    pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Caller> {
         let (role, scope) = input.option(decode_role)?.unzip();
         let who: String = input.get()?;
         let origin = if input.bool()? { CallerOrigin::Forwarded } else { CallerOrigin::Network };
-        Ok(Self { scope: scope.unwrap_or_default(), ..Self::new(role, who, origin) })
+        Ok(Caller { scope: scope.unwrap_or_default(), ..Caller::new(role, who, origin) })
     }
 }
 
@@ -102,7 +106,7 @@ pub(super) mod sent_request {
         Decoded, Decoder, Encoder, Headers, METHODS, Request, SENT_FIELDS, at_place, place_of,
     };
 
-    pub(in super::super) fn encode(request: &Request, out: &mut Encoder) {
+    pub(crate) fn encode(request: &Request, out: &mut Encoder) {
         out.u8(place_of(&METHODS, &request.method)).put(&request.path).put(&request.query);
         let headers = request.headers.iter();
         let headers =
@@ -110,7 +114,7 @@ pub(super) mod sent_request {
         out.put(&headers.collect::<Vec<(u8, String)>>()).put(&request.body);
     }
 
-    pub(in super::super) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<Request>> {
+    pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<Request>> {
         let method = at_place(&METHODS, input, "method")?;
         let (path, query) = input.get()?;
         let mut headers = Headers::default();
@@ -130,7 +134,7 @@ pub(super) mod sent_request {
 pub(super) mod sent_response {
     use super::{ANSWER_FIELDS, Body, Decoded, Decoder, Encoder, Response, at_place, place_of};
 
-    pub(in super::super) fn encode(response: &Response, out: &mut Encoder) {
+    pub(crate) fn encode(response: &Response, out: &mut Encoder) {
         out.u16(response.status).list(response.headers.iter(), |out, (name, value)| {
             out.u8(place_of(&ANSWER_FIELDS, name)).put(value);
         });
@@ -143,7 +147,7 @@ pub(super) mod sent_response {
         });
     }
 
-    pub(in super::super) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<Response>> {
+    pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<Response>> {
         let status = input.u16()?;
         let headers = input.list(|input| {
             Ok((at_place(&ANSWER_FIELDS, input, "header field of a response")?, input.get()?))

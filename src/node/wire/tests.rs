@@ -1,26 +1,28 @@
 use std::time::Duration;
 
-use super::*;
-use crate::api::{Caller, Role};
-use crate::audit::{Excerpt, Gap, LogName};
-use crate::cluster::Message;
-use crate::codec::Codec;
-use crate::exec::order::{
+use bellwether_api::{Caller, Role};
+use bellwether_base::codec::Codec;
+use bellwether_base::exec::order::{
     INPUT_MAX_BYTES, LauncherCommand, LauncherEvent, Program, SpawnExtras, SpawnOrder,
     TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
 };
-use crate::exec::output::{
+use bellwether_base::exec::output::{
     LABEL_MAX_BYTES, LoggedRun, OutputPart, OutputQuestion, PIECE_BYTES, RANGES_MAX,
 };
-use crate::http::{Body, Headers, Method, Request, Response};
-use crate::ident::{Boot, Instance, RunId, StoreId, StreamId};
-use crate::node::testing::{every_second, node_after, records_of, sync};
-use crate::node::{Effect, Input, Node};
-use crate::rng::Rng;
-use crate::run::session::{Order, RunReport, SessionBody};
-use crate::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
-use crate::store::{ACTOR_MAX_BYTES, Ending, FinalState, Member, MemberState, Reason};
-use crate::time::{Mono, Wall};
+use bellwether_base::ident::{Boot, Instance, RunId, StoreId, StreamId};
+use bellwether_base::rng::Rng;
+use bellwether_base::time::{Mono, Wall};
+use bellwether_consensus::cluster::Message;
+use bellwether_consensus::journal::LogPosition;
+use bellwether_core::audit::{Excerpt, Gap, LogName};
+use bellwether_core::run::session::{Order, RunReport, SessionBody};
+use bellwether_core::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
+use bellwether_core::store::{ACTOR_MAX_BYTES, Ending, FinalState, Member, MemberState, Reason};
+use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
+
+use super::*;
+use crate::testing::{every_second, node_after, records_of, sync};
+use crate::{Effect, Input, Node};
 
 fn node(id: u32) -> NodeId {
     NodeId::new(id).unwrap()
@@ -75,7 +77,7 @@ fn said(said: SessionBody) -> PeerMessage {
 }
 
 fn peer() -> Caller {
-    Caller::new(Some(Role::Write), "uid 0", crate::api::CallerOrigin::Forwarded)
+    Caller::new(Some(Role::Write), "uid 0", bellwether_api::CallerOrigin::Forwarded)
 }
 
 fn request() -> Request {
@@ -627,7 +629,7 @@ fn only_listed_header_names_are_forwarded() {
     }
 }
 
-const HEADER: usize = crate::cluster::wire::HEADER_BYTES;
+const HEADER: usize = bellwether_consensus::cluster::wire::HEADER_BYTES;
 
 #[test]
 fn a_body_that_is_too_long_is_refused_with_its_length() {
@@ -681,7 +683,7 @@ fn hear(leader: &mut Node, input: Input) -> Heard {
                 let lengths = batch.records.iter().map(|raw| raw.payload.len());
                 messages.longest_record = lengths.max().unwrap_or(0).max(messages.longest_record);
                 let ticket = batch.ticket;
-                let durable = crate::node::Durable { ticket, ..crate::node::Durable::default() };
+                let durable = crate::Durable { ticket, ..crate::Durable::default() };
                 leader.handle(Input::Durable(durable), now);
             }
             Effect::Send(_, message) => {
@@ -726,13 +728,16 @@ fn the_largest_job_fits_in_all_messages() {
     let chunks = leader.state().snapshot();
     let chunk = chunks.iter().map(Vec::len).max().unwrap();
     let spec = leader.state().job_named(&"x".repeat(128)).unwrap().spec.len();
-    assert!(spec > crate::job::spec::SPEC_MAX_BYTES - 100, "{spec} bytes are not the most");
+    assert!(
+        spec > bellwether_core::job::spec::SPEC_MAX_BYTES - 100,
+        "{spec} bytes are not the most"
+    );
     for answer in stored.answers.iter().chain(&ran.answers) {
         let Body::Bytes(body) = &answer.body else { panic!("{answer:?}") };
         assert!(answer.status < 300 && body.len() > spec, "{}", answer.status);
     }
     // None of it comes near its limit.
-    assert!(stored.longest_record < crate::journal::PAYLOAD_MAX_BYTES / 4);
+    assert!(stored.longest_record < bellwether_consensus::journal::PAYLOAD_MAX_BYTES / 4);
     assert!(chunk < CHUNK_MAX_BYTES / 2);
     let [spawn] = &ran.orders[..] else { panic!("it is ordered once") };
     let spawn = spawn.clone();
@@ -765,15 +770,18 @@ fn each_message_has_only_one_encoding() {
 /// Released versions refuse a message in which the number of the role is above 3.
 #[test]
 fn a_caller_with_a_scope_has_a_role_that_no_released_version_knows() {
-    use crate::codec::Codec as _;
-    let scope = crate::api::Scope::default().with_jobs("a*,b").and_then(|it| it.with_user("ann"));
+    let decode = |bytes: &[u8]| sent_caller::decode(&mut Decoder::new(bytes));
+    let scope =
+        bellwether_api::Scope::default().with_jobs("a*,b").and_then(|it| it.with_user("ann"));
     let scope = scope.and_then(|it| it.with_node("n1")).unwrap();
     for role in Role::ALL {
         let caller = Caller { role: Some(role), scope: scope.clone(), ..peer() };
-        let bytes = caller.to_bytes();
+        let mut out = Encoder::new();
+        sent_caller::encode(&caller, &mut out);
+        let bytes = out.into_bytes();
         assert!(bytes[0] == 1 && bytes[1] > 3, "{bytes:?}");
-        assert_eq!(Caller::from_bytes(&bytes), Ok(caller));
+        assert_eq!(decode(&bytes), Ok(caller));
     }
     let without_limits = [1, 0x80, 0, 0, 0, 0, 0, 0, 0, 1];
-    assert_eq!(Caller::from_bytes(&without_limits), Err(DecodeError::Invalid("scope")));
+    assert_eq!(decode(&without_limits), Err(DecodeError::Invalid("scope")));
 }

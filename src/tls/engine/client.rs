@@ -7,9 +7,10 @@ use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig, ClientConnection, Error};
 
+use bellwether_base::text::{abridged, escape_control, quoted};
+
 use super::trust::{self, TrustedServers};
 use super::{PROVIDER, pem};
-use crate::text::{abridged, escape_control, quoted};
 use crate::tls::{Client, Identity, Stream, Trusted};
 
 /// Most names of a certificate in a message.

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use rustls::{Error, ServerConfig, ServerConnection};
 
+use bellwether_base::time::Wall;
+
 use super::trust::{self, TrustedClients};
 use super::{PROVIDER, pem};
-use crate::time::Wall;
 use crate::tls::{Identity, Pem, Server, Session, Validity};
 
 /// A server that proves itself with `identity`. With `client_cas`, it requires a certificate of

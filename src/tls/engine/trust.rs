@@ -18,10 +18,11 @@ use rustls::{
     SignatureScheme,
 };
 
+use bellwether_base::text::escape_control;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil::format_utc;
+
 use super::{PROVIDER, pem, x509};
-use crate::cron::civil::format_utc;
-use crate::text::escape_control;
-use crate::time::Wall;
 use crate::tls::{Pem, Trusted};
 
 /// The servers that a client accepts.

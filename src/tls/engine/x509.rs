@@ -1,7 +1,8 @@
 //! Reads the fields of a certificate that rustls does not tell (RFC 5280, section 4.1).
 
-use crate::cron::civil::parse_rfc3339;
-use crate::time::Wall;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil::parse_rfc3339;
+
 use crate::tls::Validity;
 
 const SEQUENCE: u8 = 0x30;
@@ -69,8 +70,9 @@ fn time(input: &mut &[u8]) -> Option<Wall> {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_core::cron::civil::format_utc;
+
     use super::*;
-    use crate::cron::civil::format_utc;
 
     fn wrapped(tag: u8, content: &[u8]) -> Vec<u8> {
         let length = u16::try_from(content.len()).unwrap().to_be_bytes();

@@ -1,13 +1,11 @@
 //! A data directory with anything in its files.
 
-#[path = "../../../src/journal/sim.rs"]
-mod sim;
-
 use bellwether::exec::order::Process;
 use bellwether::ident::{
     Boot, BootId, ClusterId, Epoch, Index, Instance, JobId, Lineage, NodeId, RunId, StoreId,
 };
 use bellwether::job::Spec;
+use bellwether::journal::sim::SimStorage;
 use bellwether::journal::{
     DirectoryOwner, Hard, HardFile, Inspection, Journal, JournalItem, JournalSettings, Outputs,
     RawRecord, RunsLog, SEGMENT_BYTES_DEFAULT, SnapshotProgress, Storage, TAILS_MAX_BYTES,
@@ -20,7 +18,6 @@ use bellwether::store::{
     SnapshotLoader, State,
 };
 use bellwether::time::{Second, Wall};
-use sim::SimStorage;
 
 const SEGMENT: &str = "journal/0000000000000001";
 const FILES: [&str; 5] = [SEGMENT, "hard", "runs", "snapshot", "journal/0000000000000003"];

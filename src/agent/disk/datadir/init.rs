@@ -6,21 +6,22 @@
 //! durable. An interrupted creation is therefore completed as planned, with the same identity, and
 //! a directory that has lost a file is never mistaken for an empty one.
 
-use super::{BootError, journal_settings};
-use crate::cluster::Voters;
-use crate::codec::{Codec, DecodeError, Decoder, Encoder};
-use crate::ident::{ClusterId, Epoch, Index, Lineage, NodeId, StoreId};
-use crate::journal::hard::HARD_FILE;
-use crate::journal::runs_log::RUNS_FILE;
-use crate::journal::snapshot::SNAPSHOT_FILE;
-use crate::journal::storage::{remove_if_there, replace};
-use crate::journal::{
+use bellwether_base::codec::{Codec, DecodeError, Decoder, Encoder};
+use bellwether_base::ident::{ClusterId, Epoch, Index, Lineage, NodeId, StoreId};
+use bellwether_base::time::Wall;
+use bellwether_consensus::cluster::Voters;
+use bellwether_consensus::journal::hard::HARD_FILE;
+use bellwether_consensus::journal::runs_log::RUNS_FILE;
+use bellwether_consensus::journal::snapshot::SNAPSHOT_FILE;
+use bellwether_consensus::journal::storage::{remove_if_there, replace};
+use bellwether_consensus::journal::{
     Damage, Hard, HardFile, Journal, OpenError, RawRecord, RunsLog, Storage, StorageError,
 };
-use crate::mesh::Beginning;
-use crate::mesh::genesis::Genesis;
-use crate::store;
-use crate::time::Wall;
+use bellwether_consensus::mesh::Beginning;
+use bellwether_consensus::mesh::genesis::Genesis;
+use bellwether_core::store;
+
+use super::{BootError, journal_settings};
 
 /// The file with the plan, which exists while a directory is being created.
 pub(crate) const GENESIS: &str = "genesis";

@@ -1,7 +1,7 @@
 //! Recognizes the data directory of a cluster of one node, which the package creates on each host.
 
-use crate::node::RecoveredData;
-use crate::store::Record;
+use bellwether_core::store::Record;
+use bellwether_node::RecoveredData;
 
 /// What a node would lose if it joined another cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

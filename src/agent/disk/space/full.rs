@@ -2,17 +2,18 @@
 //! no room and the ballast that is there once more, a crash loses nothing that was acknowledged,
 //! and what is left starts again.
 
+use bellwether_base::ident::{ClusterId, Epoch, Index, Lineage, NodeId, StoreId, Ticket};
+use bellwether_consensus::cluster::Promise;
+use bellwether_consensus::journal::sim::{DiskFault, SimStorage, Survival};
+use bellwether_consensus::journal::{Hard, HardFile, Journal, RawRecord, RunsLog, WriteError};
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::store::{Facts, JobPut};
+use bellwether_node::Batch;
+
 use super::*;
 use crate::agent::disk::datadir;
 use crate::agent::disk::datadir::{BootError, Contents, Files};
 use crate::agent::disk::group_commit::WriteGroup;
-use crate::cluster::Promise;
-use crate::ident::{ClusterId, Epoch, Index, Lineage, NodeId, StoreId, Ticket};
-use crate::journal::sim::{DiskFault, SimStorage, Survival};
-use crate::journal::{Hard, HardFile, Journal, RawRecord, RunsLog, WriteError};
-use crate::node::Batch;
-use crate::run::runs_log::RunsRecord;
-use crate::store::{Facts, JobPut};
 
 /// The ballast, which is more than a start takes; what is left beside it at first, which is, too;
 /// and what a record takes.
@@ -61,10 +62,13 @@ fn born() -> SimStorage {
     };
     let settings = datadir::journal_settings(hard.owner());
     let mut journal = Journal::create(&mut disk, settings).unwrap();
-    let config = crate::store::Record::Config(crate::store::Servers::of(hard.cluster, vec![me()]));
-    let payload = config.encode(crate::time::Wall(1), "genesis");
+    let config = bellwether_core::store::Record::Config(bellwether_core::store::Servers::of(
+        hard.cluster,
+        vec![me()],
+    ));
+    let payload = config.encode(bellwether_base::time::Wall(1), "genesis");
     let kind = config.kind();
-    let schema = crate::store::SCHEMA;
+    let schema = bellwether_core::store::SCHEMA;
     let first = RawRecord { index: Index(1), epoch: Epoch(0), kind, schema, payload };
     journal.append_group(&mut disk, &[first.borrowed()]).unwrap();
     RunsLog::create(&mut disk, hard.store).unwrap();
@@ -87,13 +91,13 @@ fn batch(index: u64, epoch: u64) -> Batch {
     let put = JobPut {
         name: "a".into(),
         spec: vec![b'x'; SPEC_BYTES],
-        timing: crate::schedule::timing(&crate::job::Spec::default()),
+        timing: bellwether_core::schedule::timing(&bellwether_core::job::Spec::default()),
         facts: Facts { per_node: true, keep: 1, ..Facts::default() },
         mark: None,
         anchor: None,
     };
-    let record = crate::store::Record::JobPut(put);
-    let payload = record.encode(crate::time::Wall(index as i64), "test");
+    let record = bellwether_core::store::Record::JobPut(put);
+    let payload = record.encode(bellwether_base::time::Wall(index as i64), "test");
     Batch {
         ticket: Ticket(index),
         promise: Some(Promise { epoch: Epoch(epoch), to: Some(me()) }),
@@ -102,7 +106,7 @@ fn batch(index: u64, epoch: u64) -> Batch {
             index: Index(index),
             epoch: Epoch(epoch),
             kind: record.kind(),
-            schema: crate::store::SCHEMA,
+            schema: bellwether_core::store::SCHEMA,
             payload,
         }],
         runs: vec![RunsRecord::Epoch(Epoch(epoch))],

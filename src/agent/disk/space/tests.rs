@@ -1,9 +1,10 @@
 //! The ballast on a real disk, and how much room is enough.
 
+use bellwether_sys::file::{Access, Dir};
+
 use super::*;
 use crate::agent::disk::storage::FileStorage;
 use crate::cli::tests::logged;
-use crate::sys::file::{Access, Dir};
 
 const MIB: u64 = 1024 * 1024;
 

@@ -1,11 +1,12 @@
 //! What an explanation says about reruns, versions, silences and the holders of locks.
 
+use bellwether_base::ident::RunId;
+use bellwether_base::time::Wall;
+use bellwether_core::job::Lock;
+use bellwether_core::store::{Execution, FireTrigger, Job, RunState};
+
 use super::{Explained, WhyQuestion};
-use crate::api::runs::holders::{awaited, holder_name};
-use crate::ident::RunId;
-use crate::job::Lock;
-use crate::store::{Execution, FireTrigger, Job, RunState};
-use crate::time::Wall;
+use crate::runs::holders::{awaited, holder_name};
 
 /// Most jobs of a lock, and most runs of each, that are searched for a former holder.
 const SEARCHED_MAX: usize = 200;

@@ -2,19 +2,19 @@
 
 use super::reply::with_cause;
 use super::{Explained, WhyQuestion};
-use crate::api::runs::history::newest_first;
-use crate::api::runs::reason;
-use crate::api::runs::reason::Cause;
-use crate::api::runs::render::Shown;
-use crate::api::types::ExecutionState;
-use crate::cron::duration;
-use crate::job::{Catchup, Spec};
-use crate::run::blocked::advice;
-use crate::run::launch::{execution_id, node_name};
-use crate::store::{
+use crate::runs::history::newest_first;
+use crate::runs::reason;
+use crate::runs::reason::Cause;
+use crate::runs::render::Shown;
+use crate::types::ExecutionState;
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::duration;
+use bellwether_core::job::{Catchup, Spec};
+use bellwether_core::run::blocked::advice;
+use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::store::{
     Ending, Execution, FinalState, InterruptionCause, Job, Reason, RunState, Skip, SkipReason,
 };
-use crate::time::{Second, Wall};
 use std::ops::RangeBounds;
 use std::time::Duration;
 

@@ -1,13 +1,14 @@
 //! The job, the time and the schedule that a question is about.
 
-use crate::api::router::params::AT;
-use crate::api::runs::render::Shown;
-use crate::api::runs::{find_named, group_in};
-use crate::api::{ApiError, ApiView, Call};
-use crate::cron::moment::{self, Direction, Form, Moment};
-use crate::cron::{self, JobTraits, Schedule, Zone, civil};
-use crate::store::{Job, JobTiming};
-use crate::time::Second;
+use bellwether_base::time::Second;
+use bellwether_core::cron::moment::{self, Direction, Form, Moment};
+use bellwether_core::cron::{self, JobTraits, Schedule, Zone, civil};
+use bellwether_core::store::{Job, JobTiming};
+
+use crate::router::params::AT;
+use crate::runs::render::Shown;
+use crate::runs::{find_named, group_in};
+use crate::{ApiError, ApiView, Call};
 
 /// How far back the last due time is searched, in seconds: a leap year has one due time at least.
 const BACK_MAX: i64 = 4 * 366 * 86_400;
@@ -63,7 +64,7 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
 }
 
 /// The schedule of a job and its time zone; `None` if one of them can't be read on this node.
-pub(in crate::api) fn schedule(view: &ApiView<'_>, timing: &JobTiming) -> Option<(Schedule, Zone)> {
+pub(crate) fn schedule(view: &ApiView<'_>, timing: &JobTiming) -> Option<(Schedule, Zone)> {
     let expression = cron::parse(&timing.schedule).ok()?;
     let zone = view.zones.zone(expression.zone.as_deref().unwrap_or(&timing.timezone))?;
     Some((expression.schedule, zone))

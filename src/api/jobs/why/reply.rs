@@ -1,11 +1,12 @@
 //! The response that says why a job did or did not run. It owns its data, because it may have to
 //! wait until the output of a run is read.
 
-use crate::api::runs::reason::Cause;
-use crate::api::types::{Explanation, JsonStr};
-use crate::ident::Index;
-use crate::json::object::ToJson;
-use crate::time::Wall;
+use bellwether_base::ident::Index;
+use bellwether_base::time::Wall;
+use bellwether_core::json::object::ToJson;
+
+use crate::runs::reason::Cause;
+use crate::types::{Explanation, JsonStr};
 
 /// The reason why a job did or did not run.
 #[derive(Debug)]
@@ -35,7 +36,7 @@ impl Explained {
 
 /// The answer to a question.
 #[derive(Debug)]
-pub(in crate::api) struct WhyReply {
+pub(crate) struct WhyReply {
     pub(super) explained: Explained,
     pub(super) job_name: String,
     pub(super) at: Wall,
@@ -46,7 +47,7 @@ pub(in crate::api) struct WhyReply {
 
 impl WhyReply {
     /// Appends the JSON object. `output` is that of the explained run; `None` if it was dropped.
-    pub(in crate::api) fn write(mut self, output: Option<&[u8]>, out: &mut Vec<u8>) {
+    pub(crate) fn write(mut self, output: Option<&[u8]>, out: &mut Vec<u8>) {
         if let Some((cause, _)) = &self.explained.pending {
             self.explained.text = with_cause(&self.explained.text, cause, output);
         }

@@ -2,8 +2,9 @@
 
 use std::io::Read as _;
 
-use crate::api::{ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD};
-use crate::audit::{Bound, LogName, PAGE_BYTES};
+use bellwether_api::{ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD};
+use bellwether_core::audit::{Bound, LogName, PAGE_BYTES};
+
 use crate::cli::client::Request;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::NO_RESPONSE;

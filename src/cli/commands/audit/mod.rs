@@ -13,16 +13,18 @@ use std::process::ExitCode;
 use serde_json::Value;
 
 use super::follow::pause;
-use crate::audit::{Bound, KeyChange, LogEntry, LogName, Position, Positions, PositionsKind};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::NO_RESPONSE;
 use crate::cli::context::Context;
 use crate::cli::format::table::Format;
 use crate::cli::replace::replace;
-use crate::cron::civil;
-use crate::sys::user;
-use crate::text::{escape_control, quoted};
-use crate::time::Wall;
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_base::time::Wall;
+use bellwether_core::audit::{
+    Bound, KeyChange, LogEntry, LogName, Position, Positions, PositionsKind,
+};
+use bellwether_core::cron::civil;
+use bellwether_sys::user;
 use feed::Page;
 
 /// How many entries are shown unless the command line says otherwise, and at most with `--count`.

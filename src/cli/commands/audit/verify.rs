@@ -4,12 +4,13 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::process::ExitCode;
 
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::audit::{Bound, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier};
+use bellwether_core::cron::civil;
+
 use super::{PAGE_ENTRIES, feed, read_positions};
-use crate::audit::{Bound, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier};
 use crate::cli::client::failure::Failure;
 use crate::cli::context::Context;
-use crate::cron::civil;
-use crate::text::{escape_control, quoted};
 
 pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let logs = feed::selected(cx);

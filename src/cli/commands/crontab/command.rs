@@ -1,8 +1,9 @@
 //! The command of a line and its standard input.
 
+use bellwether_base::text::{character, quoted};
+use bellwether_core::job::shell_words::command_words;
+
 use super::types::Dialect;
-use crate::job::shell_words::command_words;
-use crate::text::{character, quoted};
 
 /// The directories whose scripts the system's own crontab runs.
 const PERIODS: [&str; 5] = ["hourly", "daily", "weekly", "monthly", "yearly"];
@@ -49,7 +50,8 @@ impl CronCommand {
         let mut words = self.script.split_ascii_whitespace();
         let Some(first) = words.next() else { return Some("it has no command".into()) };
         let is_field = first.chars().all(|c| c.is_ascii_digit() || "*?,-/".contains(c))
-            || words.next().is_some() && crate::cron::parse(&format!("* * * * {first}")).is_ok();
+            || words.next().is_some()
+                && bellwether_core::cron::parse(&format!("* * * * {first}")).is_ok();
         let hint = match first.starts_with('-') {
             true => "",
             false if is_field => "; cron has no field for seconds, years or anacron's delay",

@@ -8,10 +8,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use bellwether_base::text::quoted;
+use bellwether_sys::user::{self, User};
+
 use super::read::{FILE_MAX_BYTES, users};
 use super::types::{CrontabKind, Dialect, ImportRules};
-use crate::sys::user::{self, User};
-use crate::text::quoted;
 
 impl Dialect {
     /// The cron of the system below `root`; without one, that of its distribution.

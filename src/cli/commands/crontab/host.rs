@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::path::Path;
 
+use bellwether_base::text::{abridged, quoted};
+use bellwether_sys::clock;
+use bellwether_sys::user::{self, User};
+
 use super::files::account;
 use super::session::Session;
 use super::types::{Crontab, Dialect, ImportRules, ImportedJob};
 use super::variables::has_session;
 use crate::config::World;
-use crate::sys::clock;
-use crate::sys::user::{self, User};
-use crate::text::{abridged, quoted};
 
 /// Users of system crontabs that the importing host may lack.
 const USUAL_USERS: [&str; 5] = ["root", "www-data", "apache", "nginx", "postgres"];

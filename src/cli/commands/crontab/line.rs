@@ -1,8 +1,9 @@
 //! The syntax of one line of a crontab, as Debian's cron and cronie have it.
 
+use bellwether_base::text::{character, is_invisible, quoted};
+
 use super::schedule::{self, CronSchedule};
 use super::types::{Dialect, ImportRules};
-use crate::text::{character, is_invisible, quoted};
 
 /// Longest command that Debian's cron accepts, and the length to which it cuts a line that sets a
 /// variable, in bytes.
@@ -66,7 +67,7 @@ pub(super) fn parse<'a>(line: &'a str, rules: &ImportRules) -> Line<'a> {
 
 fn variable(whole: &str, dialect: Dialect) -> Option<Variable<'_>> {
     let line = match dialect {
-        Dialect::Debian => crate::text::shortened(whole, DEBIAN_TEXT_MAX_BYTES),
+        Dialect::Debian => bellwether_base::text::shortened(whole, DEBIAN_TEXT_MAX_BYTES),
         Dialect::Cronie => whole,
     };
     let (name, value) = line.split_once('=')?;
@@ -162,7 +163,7 @@ pub(super) fn intended(line: &str, has_user: bool) -> Option<Entry<'_>> {
     if !text.starts_with(|c: char| c.is_ascii_digit() || "*@~".contains(c)) {
         return None;
     }
-    crate::cron::parse(&text).ok()?;
+    bellwether_core::cron::parse(&text).ok()?;
     let mut user = "";
     if has_user {
         (user, command) = command.split_once(char::is_whitespace)?;

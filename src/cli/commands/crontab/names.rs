@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_base::rng::stable_hash;
+use bellwether_base::text::is_invisible;
+
 use super::types::ImportedJob;
-use crate::rng::stable_hash;
-use crate::text::is_invisible;
 
 /// Longest name from a command or a comment, in characters.
 const NAME_MAX_CHARS: usize = 60;

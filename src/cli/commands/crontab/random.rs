@@ -6,8 +6,8 @@
 
 use std::ops::Range;
 
-use crate::cron::{self, JobTraits, Zone};
-use crate::time::Second;
+use bellwether_base::time::Second;
+use bellwether_core::cron::{self, JobTraits, Zone};
 
 const MINUTE: i64 = 60;
 const HOUR: i64 = 3_600;

@@ -7,6 +7,13 @@ use std::borrow::Cow;
 
 use serde_json::Map;
 
+use bellwether_base::text::{self, escape_control};
+use bellwether_base::time::Second;
+use bellwether_core::cron::{Zone, Zones, check_zone_name};
+use bellwether_core::job::format::file;
+use bellwether_core::job::spec::NOTE_MAX_BYTES;
+use bellwether_core::job::{Context, Draft, Mode, RunOn};
+
 use super::command::CronCommand;
 use super::line::{self, Entry, Line};
 use super::names::{name_in_comment, name_of};
@@ -14,12 +21,6 @@ use super::random::RandomTimes;
 use super::schedule::{self, REBOOT};
 use super::types::{Crontab, Dialect, ImportRules, ImportedJob};
 use super::variables::{Keys, Variables};
-use crate::cron::{Zone, Zones, check_zone_name};
-use crate::job::format::file;
-use crate::job::spec::NOTE_MAX_BYTES;
-use crate::job::{Context, Draft, Mode, RunOn};
-use crate::text::{self, escape_control};
-use crate::time::Second;
 
 /// Largest crontab that is read, in bytes.
 pub(in crate::cli) const FILE_MAX_BYTES: u64 = 16 << 20;

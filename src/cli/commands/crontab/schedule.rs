@@ -3,10 +3,11 @@
 //! Jobs have a larger grammar than either cron, and give some texts another meaning. A field is
 //! kept as it is if both agree. Otherwise it is replaced by the values that cron takes from it.
 
+use bellwether_base::text::{deceptive, quoted};
+use bellwether_base::time::Second;
+use bellwether_core::cron::{self, Zone};
+
 use super::types::Dialect;
-use crate::cron::{self, Zone};
-use crate::text::{deceptive, quoted};
-use crate::time::Second;
 
 /// Clocks are changed at night: no later hour is skipped or repeated.
 const CLOCK_CHANGE_HOUR_MAX: u32 = 3;

@@ -5,9 +5,10 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use bellwether_base::text::quoted;
+
 use super::files::{ignored_name, inner_spool, kind_of_dir};
 use super::{CrontabKind, ImportRules, ignored_by_cron, package_of};
-use crate::text::quoted;
 
 /// The argument for standard input.
 pub(super) const STDIN: &str = "-";

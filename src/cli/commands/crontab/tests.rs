@@ -2,10 +2,11 @@
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 
+use bellwether_core::job::format::file;
+
 use super::read::{CRONIE_MAX, DEBIAN_LINES_MAX, JOBS_MAX_BYTES, LINES_MAX};
 use super::*;
 use crate::cli::tests::command_line;
-use crate::job::format::file;
 
 fn debian() -> ImportRules {
     ImportRules::new(Dialect::Debian)

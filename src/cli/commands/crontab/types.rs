@@ -1,8 +1,9 @@
 //! How a crontab is read, and what is found in it.
 
+use bellwether_base::text::escape_control;
+use bellwether_core::job::format::file::entry;
+
 use super::random::RandomTimes;
-use crate::job::format::file::entry;
-use crate::text::escape_control;
 
 /// An implementation of cron.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

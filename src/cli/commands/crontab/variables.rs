@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_base::text::quoted;
+use bellwether_core::job::fields::notify::addresses;
+use bellwether_core::job::spec::SPEC_MAX_BYTES;
+
 use super::line::{DEBIAN_TEXT_MAX_BYTES, Variable};
 use super::types::{Dialect, ImportRules};
-use crate::job::fields::notify::addresses;
-use crate::job::spec::SPEC_MAX_BYTES;
-use crate::text::quoted;
 
 const STANDARD_SHELL: &str = "/bin/sh";
 

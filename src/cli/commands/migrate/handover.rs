@@ -8,10 +8,11 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use bellwether_base::time::{Second, Wall};
+
 use super::marker;
 use super::plan::{Direction, JobState, MovedJob, NewJob, Plan};
 use crate::cli::client::failure::Failure;
-use crate::time::{Second, Wall};
 
 /// The seconds of a minute in which a handover begins. A busy cron wakes a few seconds late.
 const BEGIN_SECONDS: RangeInclusive<i64> = 10..=45;

@@ -5,15 +5,16 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use bellwether_api::types::{Execution, Member, MemberStatus, NodeStatus, PauseState};
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::schedule::NODE_TAG;
+use bellwether_sys::user;
+
 use crate::agent::{FileZones, zone_of_files};
-use crate::api::types::{Execution, Member, MemberStatus, NodeStatus, PauseState};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
 use crate::cli::context::Context;
 use crate::cli::datadir::shown;
-use crate::schedule::NODE_TAG;
-use crate::sys::user;
-use crate::text::{escape_control, quoted};
 
 /// Where root's copies of crontabs go.
 const SAVE_DIR: &str = "/var/backups/bellwether";

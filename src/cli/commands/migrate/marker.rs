@@ -9,9 +9,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::cron::civil;
-use crate::ident::check_job_name;
-use crate::time::Wall;
+use bellwether_base::ident::check_job_name;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil;
 
 const PREFIX: &str = "#bellwether ";
 

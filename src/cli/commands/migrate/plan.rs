@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_base::rng::stable_hash;
+use bellwether_base::time::Second;
+
 use super::marker;
 use crate::cli::commands::crontab::ImportedJob;
-use crate::rng::stable_hash;
-use crate::time::Second;
 
 /// A stored job that was made from a line of the crontab.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -8,12 +8,18 @@ use std::path::PathBuf;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use bellwether_api::ErrorCode;
+use bellwether_api::types::RestoredJob;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::schedule::NODE_TAG;
+use bellwether_sys::signal::{self, Blocked};
+use bellwether_sys::{clock, user};
+
 use super::handover::Site;
 use super::host::Host;
 use super::plan::{JobState, MovedJob, NewJob};
 use super::source::Source;
-use crate::api::ErrorCode;
-use crate::api::types::RestoredJob;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{NO_RESPONSE, UNKNOWN};
 use crate::cli::client::{Request, in_path, job_path};
@@ -23,11 +29,6 @@ use crate::cli::context::Context;
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
 use crate::cli::replace::replace;
-use crate::cron::civil::format_utc;
-use crate::schedule::NODE_TAG;
-use crate::sys::signal::{self, Blocked};
-use crate::sys::{clock, user};
-use crate::time::Wall;
 
 /// The `disabled_reason` of a staged job.
 const STAGED: &str = "bellwether migrate cron has not finished; repeat it";

@@ -6,13 +6,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use bellwether_base::text::escape_control;
+
 use crate::cli::commands::crontab::{
     CrontabKind, Dialect, FILE_MAX_BYTES, ignored_by_cron, package_of, spool_dir,
 };
 use crate::cli::datadir::shown;
 use crate::cli::replace::replace;
 use crate::config::World;
-use crate::text::escape_control;
 
 const SYSTEM_FILE: &str = "/etc/crontab";
 const SYSTEM_DIR: &str = "/etc/cron.d";
@@ -95,7 +96,7 @@ impl Source {
             Self::System(path) => (path.clone(), CrontabKind::System),
         };
         let is_hidden =
-            kind == CrontabKind::Spool && (crate::sys::user::uid() != 0 || !path.exists());
+            kind == CrontabKind::Spool && (bellwether_sys::user::uid() != 0 || !path.exists());
         if is_hidden { None } else { ignored_by_cron(&path, kind, dialect) }
     }
 

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_base::time::{Second, Wall};
+
 use super::handover::{Site, hand_over, stranded};
 use super::marker;
 use super::plan::{Direction, JobState, MovedJob, NewJob, Plan};
 use crate::cli::client::failure::Failure;
 use crate::cli::commands::crontab::ImportedJob;
-use crate::time::{Second, Wall};
 
 /// Each line is due every minute.
 const CRONTAB: &[u8] = b"# two lines\n* * * * * a\n* * * * * b\n";

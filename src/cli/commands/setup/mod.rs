@@ -14,12 +14,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::api::types::{Member, MemberRole, MemberStatus, NodeStatus};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, read_json};
 use crate::cli::context::{Context, count_of_jobs};
-use crate::settings::PEERS_PORT;
-use crate::text::{escape_control, quoted};
+use bellwether_api::types::{Member, MemberRole, MemberStatus, NodeStatus};
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_core::settings::PEERS_PORT;
 use service::Installation;
 
 /// How long a server may take to accept the connection with which its address is checked.

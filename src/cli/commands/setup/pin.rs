@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use bellwether_core::job::spec::split_tag;
+use bellwether_core::schedule::{NODE_TAG, is_common_tag};
+
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
 use crate::cli::context::{Context, ask, is_interactive, named_jobs};
 use crate::cli::format::table::each;
-use crate::job::spec::split_tag;
-use crate::schedule::{NODE_TAG, is_common_tag};
 
 /// Where a job would run after other nodes have joined.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

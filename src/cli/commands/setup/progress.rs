@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use bellwether_api::host::ProblemKind;
+use bellwether_api::types::{Member, Readiness, VoterList};
+use bellwether_consensus::cluster::VOTERS_MAX;
+use bellwether_sys::clock;
+
 use super::LocalNode;
-use crate::api::host::ProblemKind;
-use crate::api::types::{Member, Readiness, VoterList};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, read_json};
 use crate::cli::commands::follow::pause;
 use crate::cli::context::Context;
-use crate::cluster::VOTERS_MAX;
-use crate::sys::clock;
 
 /// How long one state may last. The name of a lost node is free after 60 seconds.
 const STATE_TIMEOUT: Duration = Duration::from_secs(90);
@@ -97,7 +98,7 @@ pub(super) fn become_voter(cx: &Context<'_>, node: &LocalNode) -> Result<(), Fai
         if self::voters(cx).is_ok_and(|(voters, list)| !list.under_way && is_among(node, &voters)) {
             return Ok(Step::Done(()));
         }
-        let status: Result<crate::api::types::NodeStatus<'_>, _> = cx.client.get("/v1/");
+        let status: Result<bellwether_api::types::NodeStatus<'_>, _> = cx.client.get("/v1/");
         let index = status.map(|status| status.agent.journal_index.to_string()).unwrap_or_default();
         Ok(Step::Waits(format!(
             "this node to get its vote; it has the journal up to record {index}"

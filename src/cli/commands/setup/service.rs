@@ -7,6 +7,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use bellwether_base::key_value::FILE_MAX_BYTES;
+use bellwether_base::text::escape_control;
+use bellwether_consensus::mesh::seal::{KeyPurpose, Keys};
+use bellwether_core::settings::{CONFIG_FILE, PEERS_PORT};
+use bellwether_sys::user;
+
 use super::settings_file::SettingsFile;
 use crate::agent::Peers;
 use crate::agent::secrets::Reader;
@@ -17,11 +23,6 @@ use crate::cli::context::Context;
 use crate::cli::datadir::shown;
 use crate::cli::replace::replace;
 use crate::config::load;
-use crate::key_value::FILE_MAX_BYTES;
-use crate::mesh::seal::{KeyPurpose, Keys};
-use crate::settings::{CONFIG_FILE, PEERS_PORT};
-use crate::sys::user;
-use crate::text::escape_control;
 
 const UNIT: &str = "bellwether.service";
 /// The name of the file with the key, beside the configuration file.

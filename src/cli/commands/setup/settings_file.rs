@@ -1,8 +1,9 @@
 //! Changes settings in the text of a configuration file, and keeps its comments and other lines.
 
+use bellwether_base::key_value;
+
 use crate::config::file;
 use crate::config::given::SettingSource;
-use crate::key_value;
 
 /// The text of a configuration file.
 #[derive(Clone, PartialEq, Eq, Debug)]

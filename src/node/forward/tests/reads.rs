@@ -1,9 +1,10 @@
 //! Reads on a server that does not lead.
 
+use bellwether_base::ident::{ClusterId, StreamId};
+use bellwether_core::store::Servers;
+
 use super::*;
-use crate::ident::{ClusterId, StreamId};
-use crate::node::testing;
-use crate::store::Servers;
+use crate::testing;
 
 /// What the node does with a read: `forwarded`, or the status and why the answer is stale.
 fn fate(node: &mut Node, path: &str) -> String {

@@ -2,20 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use super::*;
-use crate::exec::order::{EndCause, Exit, ExitStatus, Program};
-use crate::http::Method;
-use crate::ident::{Instance, NodeId};
-use crate::job::fields::notify::RULES_MAX;
-use crate::job::{NotificationKind, NotificationRule, Spec};
-use crate::journal::PAYLOAD_MAX_BYTES;
-use crate::node::testing::{answered, ask, at, every_second, node_after, node_id, records_of};
-use crate::node::{Durable, Input, Node};
-use crate::store::{
+use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, Program};
+use bellwether_base::ident::{Instance, NodeId};
+use bellwether_base::time::Wall;
+use bellwether_consensus::journal::PAYLOAD_MAX_BYTES;
+use bellwether_core::job::fields::notify::RULES_MAX;
+use bellwether_core::job::{NotificationKind, NotificationRule, Spec};
+use bellwether_core::store::{
     Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, JobPut, Member, Operation,
     Reason, SCHEMA, Skip, SkipReason,
 };
-use crate::time::Wall;
+use bellwether_http::Method;
+
+use super::*;
+use crate::testing::{answered, ask, at, every_second, node_after, node_id, records_of};
+use crate::{Durable, Input, Node};
 
 mod addresses;
 mod reports;
@@ -82,7 +83,7 @@ impl Office {
         let Some(Record::Node(member)) = records.pop() else { panic!("a registration") };
         records.push(Record::Node(Member { schema: SCHEMA, ..member }));
         records.extend(jobs.iter().map(|spec| {
-            let timing = crate::schedule::timing(spec);
+            let timing = bellwether_core::schedule::timing(spec);
             let keep = spec.keep as u16;
             let retries = spec.retries as u8;
             let facts = Facts { keep, retries, ..put.facts };

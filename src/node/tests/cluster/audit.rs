@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::audit::{Archive, ArchiveStatus, AuditNews, AuditTask, Retention};
-use crate::journal::Storage;
-use crate::journal::sim::SimStorage;
-use crate::store::AuditCounts;
+use bellwether_consensus::journal::Storage;
+use bellwether_consensus::journal::sim::SimStorage;
+use bellwether_core::audit::{Archive, ArchiveStatus, AuditNews, AuditTask, Retention};
+use bellwether_core::store::AuditCounts;
 
 /// An archive that writes as late as the agent's may: a crash loses the newest entries.
 pub(super) struct AuditLog {

@@ -4,14 +4,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use bellwether_base::ident::NodeId;
+use bellwether_base::rng::Rng;
+use bellwether_core::store::{Job, SkipReason};
+use bellwether_http::Method;
+
 use super::machine::{MS, NEVER, SECOND};
 use super::plan::{Fault, Plan};
 use super::scenarios::ask;
 use super::world::{Crew, World};
-use crate::http::Method;
-use crate::ident::NodeId;
-use crate::rng::Rng;
-use crate::store::{Job, SkipReason};
 
 /// When the jobs of these worlds are due.
 const DUE: u64 = 60 * SECOND;

@@ -3,15 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_api::{Caller, Role};
+use bellwether_base::ident::{Index, RequestId};
+use bellwether_base::rng::{Rng, mix};
+use bellwether_core::run::launch::execution_id;
+use bellwether_http::{Body, Headers, Method, Request, Response};
+
 use super::super::jobs::random_job;
 use super::controls;
 use super::world::World;
-use crate::api::{Caller, Role};
-use crate::http::{Body, Headers, Method, Request, Response};
-use crate::ident::{Index, RequestId};
-use crate::node::Input;
-use crate::rng::{Rng, mix};
-use crate::run::launch::execution_id;
+use crate::Input;
 
 use super::machine::{MS, NEVER, SECOND};
 
@@ -267,7 +268,7 @@ impl World {
             version_10: false,
         };
         let who = wish.who.clone();
-        let peer = Caller::new(Some(Role::Admin), who, crate::api::CallerOrigin::UnixSocket);
+        let peer = Caller::new(Some(Role::Admin), who, bellwether_api::CallerOrigin::UnixSocket);
         self.clients.asked.insert(id, SentRequest { machine, wish, at: t, sees });
         let request = Box::new(request);
         self.input(machine, Input::Request { id: RequestId(id), peer, request });

@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
+use bellwether_base::rng::Rng;
+use bellwether_core::run::launch::execution_id;
+use bellwether_core::store::State;
+
 use super::super::jobs::random_job;
-use crate::rng::Rng;
-use crate::run::launch::execution_id;
-use crate::store::State;
 
 /// The body of a request with a random job, which usually has one of few locks.
 pub(super) fn job_with_lock(rng: &mut Rng, name: &str, wall: i64) -> String {

@@ -1,12 +1,13 @@
 //! A thousand workers and three servers.
 
+use bellwether_base::ident::RunId;
+use bellwether_http::Method;
+
 use super::choices::with_workers;
 use super::machine::SECOND;
 use super::plan::Fault;
 use super::scenarios::ask;
 use super::world::World;
-use crate::http::Method;
-use crate::ident::RunId;
 
 const WORKERS: usize = 1_000;
 

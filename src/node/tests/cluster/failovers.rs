@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_http::Method;
+
 use super::machine::{MS, SECOND};
 use super::plan::Fault;
 use super::scenarios::{ask, calm};
 use super::world::World;
-use crate::http::Method;
 
 const JOB: &str = r#"{"name":"a","schedule":"@manually","command":"true","run_on":"any"}"#;
 /// The leader is lost at each of so many moments, a millisecond apart.

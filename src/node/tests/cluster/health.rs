@@ -2,16 +2,17 @@
 
 use serde_json::Value;
 
+use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::store::{Record, node_subject};
+use bellwether_http::Method;
+
 use super::super::disk::decode;
 use super::machine::{MS, SECOND};
 use super::plan::Fault;
 use super::scenarios::{ask, calm, calm_with};
 use super::world::{Crew, World};
-use crate::http::Method;
-use crate::job::{NotificationKind, NotificationRule};
-use crate::node::Input;
-use crate::node::testing::get;
-use crate::store::{Record, node_subject};
+use crate::Input;
+use crate::testing::get;
 
 const WORKER: usize = 3;
 

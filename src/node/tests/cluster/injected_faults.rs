@@ -1,9 +1,10 @@
 //! The simulations must detect each rule that is broken on purpose. Random faults reveal some
 //! faults too rarely; these have their own scenarios.
 
+use bellwether_base::fault::{InjectedFault, Injection};
+
 use super::live;
 use super::world::World;
-use crate::fault::{InjectedFault, Injection};
 
 /// The faults, and the first seed with which each one is tested.
 const FAULTS: [(InjectedFault, u64); 10] = [

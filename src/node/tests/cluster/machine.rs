@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_base::ident::{ClusterId, Epoch, NodeId, RunId, StoreId};
+use bellwether_base::rng::Rng;
+use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_consensus::journal::RawRecord;
+use bellwether_consensus::journal::sim::SimStorage;
+use bellwether_consensus::mesh::seal;
+use bellwether_core::store::SCHEMA;
+
 use super::super::disk::Disk;
 use super::super::launcher::{Launcher, Launchers};
 use super::super::world::BEGIN;
 use super::audit::AuditLog;
-use crate::ident::{ClusterId, Epoch, NodeId, RunId, StoreId};
-use crate::journal::RawRecord;
-use crate::journal::sim::SimStorage;
-use crate::mesh::seal;
-use crate::node::{DirectoryIdentity, Node};
-use crate::rng::Rng;
-use crate::store::SCHEMA;
-use crate::time::{Mono, Now, Wall};
+use crate::{DirectoryIdentity, Node};
 
 pub(super) const MS: u64 = 1_000_000;
 pub(super) const SECOND: u64 = 1_000 * MS;

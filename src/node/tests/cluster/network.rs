@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use bellwether_base::rng::Rng;
+
 use super::machine::{MS, NEVER, SECOND};
-use crate::node::PeerMessage;
-use crate::rng::Rng;
+use crate::PeerMessage;
 
 /// Most messages that wait in a connection. If there are more, the connection breaks.
 const STREAM_MAX: usize = 4_000;

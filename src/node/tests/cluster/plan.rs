@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_base::rng::Rng;
+
 use super::machine::{MS, SECOND};
 use super::network::Weather;
-use crate::node::DiskSpace;
-use crate::rng::Rng;
+use crate::DiskSpace;
 
 /// A fault. All durations are in nanoseconds.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -6,21 +6,22 @@
 use std::collections::BTreeSet;
 use std::panic::catch_unwind;
 
+use bellwether_base::fault::{InjectedFault, Injection};
+use bellwether_base::ident::{ClusterId, Index, JobId, Lineage, StoreId};
+use bellwether_base::rng::Rng;
+use bellwether_base::time::{Second, Wall};
+use bellwether_consensus::journal::{Hard, RawRecord};
+use bellwether_core::store::{Entry, Reason, Record};
+use bellwether_http::Method;
+
 use super::super::disk::{Disk, decode};
 use super::super::world::Utc;
 use super::machine::{MS, SECOND};
 use super::plan::{Fault, Plan};
 use super::scenarios::{ask, calm};
 use super::world::{Crew, World};
-use crate::fault::{InjectedFault, Injection};
-use crate::http::Method;
-use crate::ident::{ClusterId, Index, JobId, Lineage, StoreId};
-use crate::journal::{Hard, RawRecord};
-use crate::node::testing::get;
-use crate::node::{Input, Recovery};
-use crate::rng::Rng;
-use crate::store::{Entry, Reason, Record};
-use crate::time::{Second, Wall};
+use crate::testing::get;
+use crate::{Input, Recovery};
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 24;

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_base::ident::{RequestId, StreamId};
+use bellwether_http::{BodyPiece, Method};
+
 use super::machine::{MS, SECOND};
 use super::plan::Fault;
 use super::scenarios::{ask, calm};
 use super::world::World;
-use crate::http::{BodyPiece, Method};
-use crate::ident::{RequestId, StreamId};
-use crate::node::{Input, Produced};
+use crate::{Input, Produced};
 
 /// Bytes of a body in one piece.
 const PIECE: usize = 1_000;

@@ -3,21 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bellwether_base::fault::{InjectedFault, Injection};
+use bellwether_base::ident::RunId;
+use bellwether_base::rng::Rng;
+use bellwether_consensus::journal::RawRecord;
+use bellwether_consensus::transcript::{self, Transcript};
+use bellwether_core::cron::{Zone, Zones};
+use bellwether_core::job::NotificationRule;
+use bellwether_core::store::{FinalState, MemberState, Reason, Record, RunState, SCHEMA};
+use bellwether_http::Method;
+
 use super::super::disk::decode;
 use super::machine::{MS, Machine, NEVER, SECOND};
 use super::plan::{Fault, Plan};
 use super::world::{Crew, World};
-use crate::cluster::tests::transcript::{self, Transcript};
-use crate::cron::{Zone, Zones};
-use crate::fault::{InjectedFault, Injection};
-use crate::http::Method;
-use crate::ident::RunId;
-use crate::job::NotificationRule;
-use crate::journal::RawRecord;
-use crate::node::testing::get;
-use crate::node::{DiskSpace, Input};
-use crate::rng::Rng;
-use crate::store::{FinalState, MemberState, Reason, Record, RunState, SCHEMA};
+use crate::testing::get;
+use crate::{DiskSpace, Input};
 
 /// A cluster of this many nodes with a leader and without random faults.
 pub(super) fn calm(count: usize, seed: u64) -> World {

@@ -2,14 +2,15 @@
 //! and messages about runs. They omit elections and beats, which are in the transcripts of the
 //! consensus.
 
+use bellwether_consensus::transcript;
+use bellwether_core::cron::civil;
+use bellwether_core::run::session::{RunReport, SessionBody};
+use bellwether_core::store::{Entry, MemberState, Record, SetBack};
+
 use super::machine::SECOND;
 use super::plan::Fault;
 use super::world::World;
-use crate::cluster::tests::transcript;
-use crate::cron::civil;
-use crate::node::PeerMessage;
-use crate::run::session::{RunReport, SessionBody};
-use crate::store::{Entry, MemberState, Record, SetBack};
+use crate::PeerMessage;
 
 impl World {
     /// Adds a line, unless it repeats the last one.

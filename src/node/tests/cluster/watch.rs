@@ -7,17 +7,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bellwether_base::exec::order::SpawnOrder;
+use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RunId};
+use bellwether_base::rng::{mix, stable_hash};
+use bellwether_base::time::Wall;
+use bellwether_consensus::journal::RawRecord;
+use bellwether_core::job::Spec;
+use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_core::store::{
+    Ending, Entry, FinalState, Overlap, Reason, Record, State, StateChange,
+};
+
 use super::super::disk;
 use super::super::oracle::Oracle;
 use super::machine::Machine;
-use crate::exec::order::SpawnOrder;
-use crate::ident::{Epoch, Index, JobId, NodeId, RunId};
-use crate::job::Spec;
-use crate::journal::RawRecord;
-use crate::rng::{mix, stable_hash};
-use crate::run::runs_log::RunsRecord;
-use crate::store::{Ending, Entry, FinalState, Overlap, Reason, Record, State, StateChange};
-use crate::time::Wall;
 
 /// How long a run stays open if its node is silent.
 const LOST_AFTER: Duration = Duration::from_secs(6 * 3_600);

@@ -6,6 +6,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_api::HostRule;
+use bellwether_base::exec::is_delivery;
+use bellwether_base::exec::order::{LauncherCommand, LauncherEvent, ListedRun as Ended};
+use bellwether_base::ident::{ClusterId, Epoch, Index, NodeId};
+use bellwether_base::rng::{Rng, mix, stable_hash};
+use bellwether_base::time::{Now, Wall};
+use bellwether_consensus::journal::RawRecord;
+use bellwether_consensus::transcript::{self, Transcript};
+use bellwether_core::run::session::SessionBody;
+use bellwether_core::schedule::RecentRuns;
+use bellwether_core::settings::Settings;
+use bellwether_core::store::{NOTIFICATIONS_SCHEMA, Record, Servers};
+use bellwether_http::Method;
+use bellwether_notification::NotificationSettings;
+
 use super::super::disk::{self, Work};
 use super::super::jobs::random_job;
 use super::super::world::{BEGIN, Utc};
@@ -15,22 +30,8 @@ use super::network::Network;
 use super::plan::{Fault, Plan};
 use super::restores::Uploads;
 use super::watch::Watch;
-use crate::api::HostRule;
-use crate::cluster::tests::transcript::{self, Transcript};
-use crate::exec::is_delivery;
-use crate::exec::order::{LauncherCommand, LauncherEvent, ListedRun as Ended};
-use crate::http::Method;
-use crate::ident::{ClusterId, Epoch, Index, NodeId};
-use crate::journal::RawRecord;
-use crate::node::testing::wired;
-use crate::node::{DiskSpace, Effect, Input, Node, NodeSettings, PeerMessage};
-use crate::notification::NotificationSettings;
-use crate::rng::{Rng, mix, stable_hash};
-use crate::run::session::SessionBody;
-use crate::schedule::RecentRuns;
-use crate::settings::Settings;
-use crate::store::{NOTIFICATIONS_SCHEMA, Record, Servers};
-use crate::time::{Now, Wall};
+use crate::testing::wired;
+use crate::{DiskSpace, Effect, Input, Node, NodeSettings, PeerMessage};
 
 /// The longest time between two turns of a node's loop while it has work.
 const TURN: u64 = MS / 20;

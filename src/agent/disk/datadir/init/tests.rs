@@ -1,10 +1,11 @@
 //! Births on a disk that loses power at any step: what is found is a newcomer or a member, with the
 //! identity that it has told others, and never something between.
 
+use bellwether_consensus::journal::sim::{DiskFault, SimStorage, Survival};
+
 use super::*;
 use crate::agent::disk::datadir;
 use crate::agent::disk::datadir::Contents;
-use crate::journal::sim::{DiskFault, SimStorage, Survival};
 
 /// What is left of what was not yet durable; `None` when the process alone has ended.
 const SURVIVALS: [Option<Survival>; 7] = [

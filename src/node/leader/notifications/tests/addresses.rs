@@ -2,9 +2,9 @@
 
 use super::reports::{plain, sorted};
 use super::*;
-use crate::notification::MailServer;
-use crate::store::DELETED_MAX;
 use FinalState::{Failed, Succeeded};
+use bellwether_core::store::DELETED_MAX;
+use bellwether_notification::MailServer;
 
 impl Office {
     fn run_all(&mut self, jobs: &[Spec], end: FinalState) {
@@ -35,7 +35,7 @@ impl Office {
 
     /// What `GET /v1/summary` lists as undelivered.
     fn undelivered(&self) -> Vec<String> {
-        let all = crate::api::undelivered(&self.node.core.view(None), usize::MAX);
+        let all = bellwether_api::undelivered(&self.node.core.view(None), usize::MAX);
         all.iter().map(|one| format!("{} {}", one.job_name, one.to)).collect()
     }
 }

@@ -3,11 +3,11 @@
 use serde_json::Value;
 
 use super::*;
-use crate::job::NotificationKind::{Failure, Output, Recovery, Start, Success};
-use crate::job::fields::notify::REPORTS_SCHEMA;
-use crate::notification::WebhookFormat;
-use crate::store::{RUNS_WAITING_MAX, Retry};
 use FinalState::{Failed, Succeeded};
+use bellwether_core::job::NotificationKind::{Failure, Output, Recovery, Start, Success};
+use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
+use bellwether_core::store::{RUNS_WAITING_MAX, Retry};
+use bellwether_notification::WebhookFormat;
 
 const PRE: &str = "http://pre/";
 const POST: &str = "http://post/";

@@ -1,8 +1,8 @@
 //! What recipients are told during a silence, and after it.
 
 use super::*;
-use crate::job::NotificationKind::{Failure, Recovery, Success};
 use FinalState::{Failed, Succeeded};
+use bellwether_core::job::NotificationKind::{Failure, Recovery, Success};
 
 impl Office {
     fn silence(&mut self, seconds: i64) {

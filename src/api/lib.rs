@@ -1,0 +1,502 @@
+//! The REST API. Each route has a handler, which turns a request into a response or into a change
+//! that must be committed before the response is sent.
+//!
+//! This module reads the state but never changes it. For a change, the handler returns a record;
+//! the node commits the record and then sends the response. Authorisation depends on the route that
+//! is found, never on the text of the path. The API follows Dkron's REST API 0.7.2, and v4 where
+//! 0.7.2 specifies nothing.
+//!
+//! `router` finds the handler, and `auth` decides whether the client may call it. The handlers are
+//! in `jobs`, `runs`, `status`, `cluster`, `backup` and `dashboard`. They read lists from the
+//! `index`, and share `response` and `error`. Every change of a job goes through `change`.
+#![forbid(unsafe_code)]
+
+mod auth;
+mod backup;
+mod change;
+mod cluster;
+mod dashboard;
+mod error;
+pub mod host;
+mod index;
+mod jobs;
+mod response;
+mod router;
+mod runs;
+mod status;
+pub mod types;
+
+pub use auth::authorize::{
+    ANSWER_FIELDS, EPOCH_FIELD, ForeignPage, HostRule, SENT_FIELDS, check_origin, for_older_leader,
+    forwarded,
+};
+pub use auth::caller::{Caller, CallerOrigin, TokenError};
+pub use auth::role::{Role, SocketRole};
+pub use auth::scope::Scope;
+pub use auth::tokens::{
+    ApiToken, TokenCheck, TokenFileError, TokenRights, read_tokens, token_line,
+};
+pub use backup::reader::{ObjectReader, ReadStep};
+pub use backup::settle::unlinked;
+pub use backup::{Restore, streamed};
+pub use cluster::audit::{LAST_FIELD, NEXT_FIELD, PENDING_FIELD, audit_page};
+pub use cluster::health::{NODE_FAILED, Quorum, REDUNDANCY_LOST, listed};
+pub use cluster::members_by_status;
+pub use dashboard::dashboard_page;
+pub use error::{ApiError, ErrorCode, Remedy};
+pub use host::HostStatus;
+pub use index::Overview;
+pub use jobs::definition::{ROLLBACK_FIELD, RunOnce, StoredJobResponse};
+pub use jobs::notify::{NotificationTest, NotificationTestResult};
+pub use jobs::recipients::DeliveryTools;
+pub use jobs::render::JobStyle;
+pub use jobs::render::undelivered;
+pub use jobs::trigger::{RunWait, group_of, runs_of_group};
+pub use response::search::Search;
+pub use response::stream::{ResponseStream, StreamProgress};
+pub use router::idempotency::{add_key, key_text};
+pub use router::source::{FORWARD_SCHEMA, LEADER_WAIT, STALE_FIELD};
+pub use runs::output::{OutputRequest, output_head};
+pub use runs::reason::{
+    Cause, NODE_UNREACHABLE, is_failed_start, of_run as why_ended, of_skip as why_skipped,
+    of_start as why_not_started,
+};
+pub use runs::render::execution_object;
+
+use core::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use router::route::ReplyBody;
+
+use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
+use bellwether_base::time::{Mono, Now};
+use bellwether_core::audit::AuditQuery;
+use bellwether_core::cron::Zones;
+use bellwether_core::job::NotificationRule;
+use bellwether_core::run::dispatch::Dispatch;
+use bellwether_core::run::session::Sessions;
+use bellwether_core::schedule::Scheduler;
+use bellwether_core::settings::Settings;
+use bellwether_core::store::{Job, KeyedRecord, Record, RequestKey, State, Unapplied};
+use bellwether_http::{Body, Request, Response};
+
+use auth::authorize;
+use cluster::voters;
+use jobs::{dry_run, render as job_object, trigger};
+use router::call::Call;
+use router::{idempotency, params, source, table, upgrade};
+
+/// The code in [`ApiView::not_ready`] of a node that has not yet applied its journal after a
+/// restart. Such a node must not show its state, which may be older than in its responses before
+/// the restart.
+pub const STARTING: &str = "starting";
+
+/// The error code for a full disk: changes are refused, or the node is not ready.
+pub const DISK_FULL: &str = "disk_full";
+
+/// The query key with which a client requests a response that includes all changes already
+/// confirmed to any client.
+pub const CONSISTENT: &str = "consistent";
+
+/// The query key with which a client that runs a job waits for its end.
+pub const WAIT: &str = "wait";
+
+/// What only the leader knows.
+#[derive(Clone, Copy)]
+pub struct LeaderView<'a> {
+    /// What nodes have reported about open runs.
+    pub dispatch: &'a Dispatch,
+    /// The connections to the other nodes.
+    pub sessions: &'a Sessions,
+}
+
+/// The data that a handler may read.
+#[derive(Clone)]
+pub struct ApiView<'a> {
+    /// The jobs that the caller may see. [`handle`] sets it.
+    pub scope: Scope,
+    /// The applied state, with the jobs outside the scope. Find jobs with the view's own methods.
+    pub state: &'a State,
+    /// The records of the journal that follow. They may never be committed.
+    pub unapplied: &'a Unapplied,
+    /// What was read from the state for the latest requests.
+    pub overview: &'a Overview,
+    /// The leader's schedule.
+    pub scheduler: &'a Scheduler,
+    /// What this node knows if it is the established leader. Only that node may change the state.
+    pub leads: Option<LeaderView<'a>>,
+    /// Time zones.
+    pub zones: &'a dyn Zones,
+    /// The time zone of jobs that don't set one.
+    pub default_zone: &'a str,
+    /// The settings that stand by themselves.
+    pub settings: &'a Settings,
+    /// The recipients of notifications about jobs that have no rules of their own.
+    pub notification_rules: &'a [NotificationRule],
+    /// What this node has to deliver notifications with.
+    pub delivery: DeliveryTools<'a>,
+    /// This node.
+    pub me: NodeId,
+    /// The name of this node.
+    pub node_name: &'a str,
+    /// The TCP address of the API on this node, if it has one.
+    pub api_address: Option<SocketAddr>,
+    /// Whether this node is a server, which keeps the journal. A worker has no state to show.
+    pub is_server: bool,
+    /// The leader and its epoch; `None` while no leader is known.
+    pub leader: Option<(NodeId, Epoch)>,
+    /// Whether the leader was lost a moment ago, so that requests wait for the next one.
+    pub awaits_leader: bool,
+    /// The other nodes that this node believes to be alive.
+    pub live: &'a BTreeSet<NodeId>,
+    /// Until when servers count as responding, because they have taken part in the consensus.
+    pub heard_until: &'a BTreeMap<NodeId, Mono>,
+    /// The other servers that this node believes to be alive, with their names.
+    pub live_servers: &'a [(NodeId, String)],
+    /// How many runs have a process on this node.
+    pub processes: usize,
+    /// Whether the nodes encrypt their messages to each other.
+    pub encrypted: bool,
+    /// The reasons why this node is not ready, as codes. Empty if it is ready.
+    pub not_ready: Vec<&'static str>,
+    /// How long the oldest of the runs has been waiting that this node is to start.
+    pub behind: Duration,
+    /// Warnings that don't make the node unready, as codes.
+    pub warnings: &'a [&'static str],
+    /// How long the node has been up.
+    pub uptime: Duration,
+    /// The current time.
+    pub now: Now,
+    /// The names that requests may contain in addition to those of this node itself.
+    pub hosts: &'a HostRule,
+    /// The state of this node's launcher and configuration files.
+    pub host: &'a HostStatus,
+}
+
+/// The result of a handler.
+#[derive(Debug)]
+pub enum ApiAction {
+    /// A response that can be sent at once.
+    Now(Response),
+    /// A large response: the head without a body, and the stream that produces the body in pieces.
+    Stream(Response, Box<ResponseStream>),
+    /// The output of a run, which the node has to read first. See [`output_head`].
+    Output(OutputRequest),
+    /// A page of the audit log, which the node has to search first. See [`audit_page`].
+    Audit(Box<AuditQuery>),
+    /// The metrics of this node, which the node has to collect first.
+    Metrics,
+    /// The metrics of the leader, which is another node.
+    LeaderMetrics,
+    /// A change that must be committed first.
+    Change(Box<ChangeRequest>),
+    /// A restore, which reads the body of the request in pieces. Only the leader can carry it out.
+    Restore(Box<Restore>),
+    /// This node must leave the cluster and then respond.
+    Leave,
+    /// This node, the leader, must hand over to the given voter. With `None` it hands over to the
+    /// voter whose journal is the most complete.
+    Transfer(Option<NodeId>),
+    /// The leader must send a test to each recipient of a job, and then respond.
+    TestNotifications(NotificationTest),
+    /// The response must include every change that was confirmed before the request arrived. When
+    /// that is certain, the caller passes the request to [`handle`] again, without [`CONSISTENT`].
+    Consistent,
+    /// A restore is only partly applied, and no client may see the jobs in that state. The caller
+    /// passes the request to [`handle`] again when the restore is complete.
+    Later,
+    /// The response takes more than one turn. The caller continues the [`Search`] until it ends.
+    Search(Box<Search>),
+    /// The client waits for the end of the run that it starts. The caller passes the request to
+    /// [`handle`] again, without [`WAIT`], and responds with [`runs_of_group`].
+    Wait(Box<RunWait>),
+    /// Only the leader can handle the request. The client is authorised, so the node may forward
+    /// it. While [`ApiView::awaits_leader`] holds, the node passes it to [`handle`] again later.
+    Forward,
+    /// The same for a change that no record shows, so that the node must never repeat it.
+    ForwardOnce,
+}
+
+/// The object of a change. Changes of the same object are made one after another, so that each sees
+/// the result of the previous one.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum ChangeLock {
+    /// The job of this name, or one of its runs.
+    Job(String),
+    /// The members of the cluster, including the voters.
+    Members,
+    /// Whether the cluster is paused.
+    Pause,
+}
+
+impl ChangeLock {
+    /// The job that is changed; `None` if it does not exist or the change is not about one job.
+    pub fn job<'s>(&self, state: &'s State) -> Option<&'s Job> {
+        match self {
+            Self::Job(name) => state.job_named(name),
+            Self::Members | Self::Pause => None,
+        }
+    }
+
+    /// The name of the job that is changed; empty if the change is not about one job.
+    fn name(&self) -> &str {
+        match self {
+            Self::Job(name) => name,
+            Self::Members | Self::Pause => "",
+        }
+    }
+}
+
+/// A change of one job, of one run, or of the cluster.
+#[derive(Debug)]
+pub struct ChangeRequest {
+    /// The object that is changed.
+    pub lock: ChangeLock,
+    /// The job whose undecided due times must be decided before this change.
+    pub settle: Option<JobId>,
+    /// The record to commit. The claim for [`RunOnce::Wanted`] is a separate record.
+    pub record: Record,
+    /// The response if nothing is to be committed: this is a dry run, or the job is already as the
+    /// request wants it.
+    pub instead: Option<Response>,
+    /// The name of the caller, for the journal.
+    pub actor: String,
+    /// The scope of the caller, for the view that [`applied`] gets.
+    pub scope: Scope,
+    /// The client's idempotency key. [`keyed`] adds it to the last record of the change.
+    pub key: Option<RequestKey>,
+    /// The response to send when the change is applied.
+    pub then: OnApplied,
+}
+
+/// The kind of response to an applied change.
+#[derive(Debug)]
+pub enum OnApplied {
+    /// The stored job as JSON.
+    Stored(StoredJobResponse),
+    /// The job as JSON, with the journal index of the claim in a header.
+    Claimed {
+        /// How the client gets the job.
+        style: JobStyle,
+    },
+    /// A response that was prepared before the change.
+    Fixed(Response),
+    /// The voters as JSON.
+    Voters {
+        /// Whether the JSON is indented for people (`?pretty`).
+        pretty: bool,
+    },
+}
+
+/// Handles one request of `peer`.
+pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAction {
+    view.scope = peer.scope.clone();
+    let bound = view.api_address;
+    view.api_address = bound.and_then(|bound| authorize::called_address(bound, request));
+    let handled = match dashboard_page(request) {
+        Some(page) => authorize::check_host(&view, request, peer)
+            .map(|()| ApiAction::Now(page))
+            .map_err(Into::into),
+        None => {
+            let request = &*authorize::received(request, peer);
+            table::find(request).and_then(|found| Ok(answer(&view, request, peer, &found)?))
+        }
+    };
+    match handled {
+        Ok(answer) => answer,
+        Err(mut refused) => {
+            if let (Body::Bytes(body), true) = (&mut refused.body, wants_pretty(request)) {
+                *body = bellwether_core::job::pretty(body);
+            }
+            ApiAction::Now(refused)
+        }
+    }
+}
+
+/// `peer` with the first of its roles that allows `request`. Only local users have several.
+pub fn caller_for(peer: &Caller, request: &Request) -> Caller {
+    let needed = (!peer.others.is_empty()).then(|| table::find(request).ok()?.route.role).flatten();
+    needed.map_or_else(|| peer.clone(), |role| peer.acting_as(role))
+}
+
+/// Why the answer of this server to a read may differ from the leader's; `None` if it does not.
+pub fn staleness(view: &ApiView<'_>, request: &Request) -> Option<ErrorCode> {
+    source::staleness(view, table::find(request).ok()?.route)
+}
+
+/// Adds the idempotency key, if there is one, to the last record of a change.
+pub fn keyed(record: Record, key: Option<RequestKey>) -> Record {
+    match key {
+        Some(key) => Record::Keyed(Box::new(KeyedRecord { key, record })),
+        None => record,
+    }
+}
+
+/// The response to a change of `lock` that is applied. `group` is the journal index of its record.
+pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: Index) -> Response {
+    match (then, lock.job(view.state).filter(|job| view.scope.contains(job))) {
+        (OnApplied::Fixed(response), _) => response,
+        (OnApplied::Voters { pretty }, _) => {
+            let body = voters::shown(view);
+            Response::json(200, if pretty { bellwether_core::job::pretty(&body) } else { body })
+        }
+        (OnApplied::Stored(stored), Some(job)) => {
+            // Whoever may store a job may see its secrets.
+            let style = JobStyle { pretty: false, secrets: true };
+            let body = job_object::job(view, job, stored.warnings.clone(), style);
+            let response = stored.response(view, &job.name, body);
+            match stored.run_once {
+                RunOnce::Done => response.header("X-Execution-Group", group.to_string()),
+                RunOnce::No | RunOnce::Wanted => response,
+            }
+        }
+        (OnApplied::Claimed { style }, Some(job)) => {
+            let body = job_object::job(view, job, Vec::new(), style);
+            Response::json(200, body).header("X-Execution-Group", group.to_string())
+        }
+        (OnApplied::Stored(_) | OnApplied::Claimed { .. }, None) => overtaken(),
+    }
+}
+
+/// The record that claims a manual run of `job`.
+///
+/// # Errors
+/// A message that says why the job can't run at the moment.
+pub fn claim_manually(view: &ApiView<'_>, job: &Job) -> Result<Record, String> {
+    trigger::claim_manually(view, job, false).map(Record::Claim).map_err(|error| error.message)
+}
+
+/// The response of a node that has left the cluster: the members as this node last knew them.
+pub fn left(view: &ApiView<'_>) -> Response {
+    Response::json(200, cluster::members_json(view))
+}
+
+/// The response to a transfer of leadership, when another node has become the leader.
+pub fn handed_over(view: &ApiView<'_>) -> Response {
+    Response::json(200, cluster::leader_json(view).unwrap_or_else(|| b"{}".to_vec()))
+}
+
+/// The response to a change whose record was no longer valid when it was applied.
+pub fn overtaken() -> Response {
+    conflict("the job was changed concurrently; nothing was done").into()
+}
+
+/// The 503 response of a node that can't handle the request at the moment.
+pub fn unavailable(code: ErrorCode, message: &str) -> Response {
+    debug_assert_eq!(code.status(), 503);
+    ApiError::new(code, message).into()
+}
+
+/// The 409 response to a request that the current state does not allow.
+fn conflict(sentence: &str) -> ApiError {
+    ApiError::new(ErrorCode::Conflict, sentence)
+}
+
+/// The 504 response when it is unknown whether the change was made.
+pub fn outcome_unknown() -> Response {
+    let sentence = "timed out waiting for the commit: a disk is full, or the leader is \
+                    unreachable; check whether the change was made, or retry with the same \
+                    Idempotency-Key";
+    ApiError::new(ErrorCode::OutcomeUnknown, sentence).into()
+}
+
+fn answer(
+    view: &ApiView<'_>,
+    request: &Request,
+    peer: &Caller,
+    found: &table::RouteMatch,
+) -> Handled {
+    authorize::admit(view, request, peer, found.route)?;
+    if !view.is_server && !found.route.on_worker {
+        let sentence = "this node is a worker, which keeps no jobs; send the request to a server";
+        return Err(ApiError::new(ErrorCode::NotAServer, sentence));
+    }
+    // Even "not found" could contradict a response that this node sent before its restart. Only the
+    // leader has metrics of jobs.
+    let shows_jobs = found.route.role.is_some() && !matches!(found.route.reply, ReplyBody::Metrics);
+    let is_starting = view.not_ready.contains(&STARTING);
+    if shows_jobs && is_starting && !source::is_last_resort(view, found.route) {
+        let sentence = "this node does not yet know all of its journal; try again";
+        return Err(ApiError::new(ErrorCode::Starting, view.host.obstacle().unwrap_or(sentence)));
+    }
+    upgrade::check(view, found.route, request)?;
+    let is_dry = found.route.changes && authorize::is_dry_run(request);
+    let key = if found.route.changes && !is_dry {
+        idempotency::key_of(request, &peer.scope, &found.object(), found.route.is_streamed)?
+    } else {
+        None
+    };
+    let call = Call::new(view, peer, request, (&found.route.query, &found.segments));
+    if let Some(wait) = trigger::wait(&call)?.filter(|_| !is_dry) {
+        return Ok(ApiAction::Wait(Box::new(wait)));
+    }
+    let repeat = key.as_ref().and_then(|key| idempotency::repeat(view, key, call.job_style()));
+    // A repeated restore can only be recognised after its whole body is read.
+    if let Some(response) = repeat.filter(|_| !found.route.is_streamed) {
+        return Ok(ApiAction::Now(response));
+    }
+    // The node must know that a request is a restore, to forward its body in pieces.
+    let is_forwarded = !found.route.is_local && !found.route.is_streamed;
+    if found.route.changes && view.leads.is_none() && is_forwarded {
+        let is_once = found.route.is_unrecorded;
+        return Ok(if is_once { ApiAction::ForwardOnce } else { ApiAction::Forward });
+    }
+    let consistent = request.query.iter().any(|(key, _)| key == CONSISTENT);
+    if consistent && !found.route.changes && !found.route.on_worker {
+        return Ok(ApiAction::Consistent);
+    }
+    if source::is_forwarded(view, found.route) {
+        return Ok(ApiAction::Forward);
+    }
+    if found.route.role.is_some() && view.state.is_half_restored() {
+        return Ok(ApiAction::Later);
+    }
+    let mut answer = (found.route.handler)(&call)?;
+    if let ApiAction::Stream(_, stream) = &mut answer {
+        stream.limit_to(&peer.scope);
+    }
+    if is_dry {
+        return Ok(dry_run::planned(view, answer));
+    }
+    attach_key(&mut answer, key);
+    Ok(answer)
+}
+
+/// Gives a change the idempotency key of its request.
+fn attach_key(action: &mut ApiAction, key: Option<RequestKey>) {
+    match action {
+        // Repeating these decisions of an operator is harmless, so they need no idempotency key.
+        ApiAction::Change(change) if idempotency::is_decision(&change.record) => {}
+        ApiAction::Change(change) => {
+            let status = idempotency::status_of(&change.then);
+            change.key = key.map(|key| RequestKey { status, ..key });
+        }
+        ApiAction::Restore(restore) => restore.key = key,
+        ApiAction::Now(_)
+        | ApiAction::Stream(..)
+        | ApiAction::Output(_)
+        | ApiAction::Audit(_)
+        | ApiAction::Metrics
+        | ApiAction::LeaderMetrics
+        | ApiAction::Leave
+        | ApiAction::Transfer(_)
+        | ApiAction::TestNotifications(_)
+        | ApiAction::Consistent
+        | ApiAction::Later
+        | ApiAction::Search(_)
+        | ApiAction::Wait(_)
+        | ApiAction::Forward
+        | ApiAction::ForwardOnce => {}
+    }
+}
+
+fn wants_pretty(request: &Request) -> bool {
+    request.query.iter().any(|(key, _)| key == params::PRETTY.key)
+}
+
+/// The result of a handler: a response, or an error response that ends the handler early.
+type Handled = Result<ApiAction, ApiError>;
+
+#[cfg(test)]
+mod tests;

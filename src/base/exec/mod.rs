@@ -1,0 +1,92 @@
+//! What an agent and its launcher share: the orders to start processes, the reports about them,
+//! their output, and the state of the launcher's policy.
+//!
+//! The launcher may run as root and imports this module, so keep it small and free of jobs,
+//! schedules and JSON.
+
+pub mod order;
+pub mod output;
+pub mod policy;
+pub mod secret;
+
+use crate::codec::{fields, variants};
+use crate::ident::RunId;
+
+/// The lowest priority of a process.
+pub const NICE_MAX: u64 = 19;
+/// The variable with the path of the file that gets a copy of the output of a run.
+pub const OUTPUT_FILE: &str = "BELLWETHER_OUTPUT_FILE";
+/// Marks the ids of the processes that deliver notifications. No record has such a high index.
+pub const DELIVERY: u64 = 1 << 63;
+/// curl, with its options on the standard input. `-q` ignores the file with a user's own options.
+pub const CURL: [&str; 4] = ["curl", "-q", "-K", "-"];
+/// The launcher's own program as a wrapper of [`CURL`], with the same input.
+pub const REQUEST: [&str; 2] = ["/proc/self/exe", "job-request"];
+/// Commands that only a shell has. On some systems a few of them are also programs, but these can't
+/// change the shell that the author of the command has in mind.
+pub const SHELL_COMMANDS: [&str; 38] = [
+    "!", ".", ":", "[[", "alias", "bg", "break", "case", "cd", "command", "continue", "declare",
+    "eval", "exec", "exit", "export", "fg", "for", "function", "if", "jobs", "local", "popd",
+    "pushd", "read", "readonly", "return", "set", "shift", "source", "trap", "type", "ulimit",
+    "umask", "unset", "until", "while", "{",
+];
+
+/// Limits of each process of a run. `None` means that the process has the same limit as the
+/// launcher.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ProcessLimits {
+    /// The size of its own data in memory, in bytes.
+    pub memory: Option<u64>,
+    /// Processor time in seconds.
+    pub cpu_seconds: Option<u64>,
+    /// The number of open file descriptors.
+    pub open_files: Option<u64>,
+    /// The number of processes of its user.
+    pub processes: Option<u64>,
+    /// The niceness, 0-19.
+    pub nice: Option<u64>,
+}
+
+fields!(ProcessLimits { memory, cpu_seconds, open_files, processes, nice });
+
+/// Limits of all processes of a run together. `None` means no limit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct RunLimits {
+    /// Memory in use, in bytes.
+    pub memory: Option<u64>,
+    /// Processor time, in percent of one processor.
+    pub cpu_percent: Option<u64>,
+    /// The number of processes and threads.
+    pub tasks: Option<u64>,
+}
+
+fields!(RunLimits { memory, cpu_percent, tasks });
+
+impl RunLimits {
+    /// The key of a limit that only a cgroup can enforce, if one is set.
+    pub fn needs_cgroup(self) -> Option<&'static str> {
+        self.cpu_percent.map(|_| "cpu_percent").or(self.tasks.map(|_| "tasks"))
+    }
+}
+
+/// How a launcher finds the processes of a run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Tracking {
+    /// Each run has a cgroup.
+    Cgroup,
+    /// It searches /proc for the session of the run and for its descendants.
+    Session,
+    /// It knows only the process group: launchers before version 5 of the protocol.
+    ProcessGroup,
+}
+
+variants!(Tracking "method of tracking" {
+    Cgroup = 0 "cgroup",
+    Session = 1 "session",
+    ProcessGroup = 2 "process-group",
+});
+
+/// Whether `run` is the id of a process that delivers notifications.
+pub fn is_delivery(run: RunId) -> bool {
+    run.group.0 & DELIVERY != 0
+}

@@ -1,0 +1,546 @@
+//! The messages about processes between an agent and its launcher.
+//!
+//! The launcher owns the processes and decides nothing. So a [`SpawnOrder`] contains everything
+//! that a start depends on, and an [`Exit`] contains everything that is known about the end of a
+//! process.
+
+use std::time::Duration;
+
+use super::secret::SecretRequest;
+use super::{ProcessLimits, RunLimits};
+use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
+use crate::ident::{BootId, Instance, RunId};
+use crate::time::{Mono, Wall};
+
+/// Most words in the command line of an order.
+pub const WORDS_MAX: usize = 4_096;
+/// Most variables in the environment of an order.
+pub const VARIABLES_MAX: usize = 4_096;
+/// Most bytes of [`SpawnExtras::input`].
+pub const INPUT_MAX_BYTES: usize = 64 * 1024;
+/// How many bytes of the output of a run stay on its node, unless the order says another number.
+pub const OUTPUT_KEPT_BYTES: u64 = 16 * 1024 * 1024;
+/// Most bytes of output that an [`Exit`] carries.
+pub const TAIL_MAX_BYTES: usize = 16 * 1024;
+
+/// The program to execute.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Program {
+    /// A program, looked up in the order's `PATH` unless it holds a slash, and its arguments.
+    Words(Vec<String>),
+    /// A text for `/bin/sh -c`.
+    Shell(String),
+}
+
+impl Program {
+    /// The program with these words.
+    pub fn of(words: &[&str]) -> Self {
+        Self::Words(words.iter().map(|word| (*word).to_owned()).collect())
+    }
+
+    /// Whether it is one of the programs of an HTTP job.
+    pub fn sends_request(&self) -> bool {
+        self.wraps_curl() || matches!(self, Self::Words(words) if *words == super::CURL)
+    }
+
+    /// Whether it is [`REQUEST`](super::REQUEST), which older versions lack.
+    pub fn wraps_curl(&self) -> bool {
+        matches!(self, Self::Words(words) if *words == super::REQUEST)
+    }
+}
+
+/// One process to start.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SpawnOrder {
+    /// The run. If the launcher has it in its table, it responds with its state and starts nothing.
+    pub run: RunId,
+    /// The launcher that may carry out the order. Any other launcher refuses it.
+    pub instance: Instance,
+    /// The program to execute.
+    pub program: Program,
+    /// The environment. The launcher adds `PATH`, `HOME`, `USER`, `LOGNAME`, `SHELL` and `LANG` if
+    /// they are missing, and the variables of [`SpawnExtras::secrets`].
+    pub env: Vec<(String, String)>,
+    /// The working directory; the home directory of the user if `None`.
+    pub cwd: Option<String>,
+    /// How long it may run before it is terminated, in milliseconds; 0 means no limit.
+    pub timeout_ms: u64,
+    /// The time from SIGTERM to SIGKILL, in milliseconds.
+    pub kill_grace_ms: u64,
+    /// How many of the last bytes of output to keep, at most [`TAIL_MAX_BYTES`].
+    pub tail_max_bytes: u32,
+    /// Further properties of the process.
+    pub extras: Box<SpawnExtras>,
+}
+
+impl SpawnOrder {
+    /// How long the process may run; `None` means no limit.
+    pub fn timeout(&self) -> Option<Duration> {
+        (self.timeout_ms > 0).then(|| Duration::from_millis(self.timeout_ms))
+    }
+
+    /// The value that the order gives the variable `name`. Of several, the last applies.
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        self.env.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+}
+
+/// Properties of a process that version 0.1.0 does not know: see [`SpawnExtras::schema`].
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SpawnExtras {
+    /// The standard input, at most [`INPUT_MAX_BYTES`].
+    pub input: String,
+    /// How many bytes of its output stay on the node, if not [`OUTPUT_KEPT_BYTES`]. Leave this out
+    /// for nodes and launchers that don't know it.
+    pub output_limit: Option<u64>,
+    /// Limits of the process. The niceness is at most [`NICE_MAX`](super::NICE_MAX).
+    pub limits: ProcessLimits,
+    /// The user of the process; if empty, the launcher chooses it.
+    pub user: String,
+    /// Limits of all processes together.
+    pub run_limits: RunLimits,
+    /// The secrets without which it must not start, at most
+    /// [`SECRETS_MAX`](super::secret::SECRETS_MAX).
+    pub secrets: Vec<SecretRequest>,
+}
+
+impl SpawnExtras {
+    /// Whether there is none of these properties.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The oldest version of the launcher protocol that has these properties.
+    pub fn version(&self) -> u16 {
+        match self {
+            Self { run_limits, .. } if *run_limits != RunLimits::default() => 5,
+            Self { secrets, .. } if !secrets.is_empty() => 5,
+            Self { user, .. } if !user.is_empty() => 3,
+            extras if !extras.is_empty() => 2,
+            _ => 1,
+        }
+    }
+
+    /// The oldest schema of records whose nodes can read an order with these properties.
+    pub fn schema(&self) -> u16 {
+        match self.version() {
+            5 => 7,
+            same => same,
+        }
+    }
+}
+
+/// A process, and the data that distinguish it from later processes with the same number.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct Process {
+    /// The process id, also that of its session and group.
+    pub pid: u32,
+    /// When it started, in clock ticks since the system booted (field 22 of proc_pid_stat(5)).
+    pub start_ticks: u64,
+    /// The boot of the system during which both numbers are valid.
+    pub boot: BootId,
+}
+
+impl Process {
+    /// When it started, to a hundredth of a second. `None` if /proc hides that.
+    pub fn started(&self) -> Option<Mono> {
+        // Linux has 100 of these ticks in a second on all processors that this program supports.
+        (self.start_ticks > 0).then(|| Mono(self.start_ticks.saturating_mul(10_000_000)))
+    }
+}
+
+/// How a process ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ExitStatus {
+    /// It exited with this code.
+    Code(i32),
+    /// This signal ended it.
+    Signal(i32),
+}
+
+/// Why a process has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum EndCause {
+    /// It ended by itself.
+    Own,
+    /// The launcher terminated it when its timeout had passed.
+    TimedOut,
+    /// The launcher killed it because the agent requested that.
+    Killed,
+}
+
+/// Everything that is known about a process that has ended.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Exit {
+    /// How it ended.
+    pub status: ExitStatus,
+    /// Why it ended.
+    pub cause: EndCause,
+    /// When it was started, by the launcher's wall clock.
+    pub started: Wall,
+    /// When it ended, by the launcher's wall clock.
+    pub finished: Wall,
+    /// How long it ran, by the monotonic clock, in milliseconds.
+    pub duration_ms: u64,
+    /// User and system processor time in milliseconds: of the cgroup of the run, or else of the
+    /// process and its reaped children.
+    pub cpu_ms: u64,
+    /// The largest resident set in bytes: of one process, or of all together if that was sampled.
+    /// It is at least that of the launcher.
+    pub max_rss_bytes: u64,
+    /// The total number of bytes of output.
+    pub output_bytes: u64,
+    /// The last bytes of output.
+    pub tail: Vec<u8>,
+}
+
+/// What is known about the end of a process whose launcher is gone.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OrphanEnd {
+    /// How it ended.
+    pub status: ExitStatus,
+    /// How many bytes of output the launcher has read.
+    pub output_bytes: u64,
+    /// The last of these bytes, at most [`TAIL_MAX_BYTES`].
+    pub tail: Vec<u8>,
+}
+
+/// The step that failed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum StartStage {
+    /// Making pipes for output and errors.
+    Pipe,
+    /// fork(2).
+    Fork,
+    /// Creating a session.
+    Session,
+    /// Standard input, output and error.
+    Descriptors,
+    /// Resource limits.
+    Limits,
+    /// Supplementary groups, group or user.
+    User,
+    /// The working directory.
+    Directory,
+    /// execve(2).
+    Exec,
+    /// The launcher's table is full, the order breaks one of its limits, or it lacks a secret.
+    Refused,
+    /// The end of a run: the launcher may not send signals to its processes.
+    Signal,
+    /// The launcher was stopped, and has therefore ended the run.
+    Stop,
+    /// The processes of the run have reached [`RunLimits::memory`], and were killed.
+    MemoryLimit,
+    /// The kernel has killed a process of the run, because the machine or the service had no
+    /// memory.
+    OutOfMemory,
+}
+
+impl StartStage {
+    /// Whether this is about the end of a run whose program has been executed.
+    pub fn is_end(self) -> bool {
+        matches!(self, Self::Signal | Self::Stop) || self.is_memory()
+    }
+
+    /// Whether a process was killed for lack of memory.
+    pub fn is_memory(self) -> bool {
+        matches!(self, Self::MemoryLimit | Self::OutOfMemory)
+    }
+}
+
+/// Why a process could not be started, or not be ended as usual.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StartFailure {
+    /// The step.
+    pub stage: StartStage,
+    /// The errno(3) of the failure; 0 if there is none.
+    pub errno: i32,
+    /// When it failed, by the launcher's wall clock.
+    pub at: Wall,
+}
+
+/// One run in a launcher's table.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ListedRun {
+    /// A process that has not been reaped, and when it was started.
+    Running(Process, Wall),
+    /// Ended, and not yet acknowledged by the agent.
+    Ended(Exit),
+    /// Never started, and not yet acknowledged by the agent.
+    Failed(StartFailure),
+    /// Like `Failed`, with a message that says what was wrong and what would be right.
+    Explained(StartFailure, Vec<u8>),
+    /// Like `Ended`, but something has gone wrong with the end.
+    Disturbed(Exit, StartFailure),
+}
+
+/// A message from an agent to its launcher.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum LauncherCommand {
+    /// Start this process.
+    Spawn(SpawnOrder),
+    /// Terminate a run: send SIGTERM to its processes, then SIGKILL after the grace period of its
+    /// order.
+    Kill(RunId),
+    /// Forget this run, because the agent has its end on disk.
+    Ack(RunId),
+    /// Terminate this process with its descendants, which a launcher that is gone has started.
+    /// Agents send this to launchers before version 5 of the protocol.
+    EndOrphan(Process),
+    /// Like `EndOrphan`, for all processes of the run. [`LauncherEvent::OrphanEnded`] follows.
+    KillOrphan(RunId, Process),
+}
+
+/// A message from a launcher to its agent.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum LauncherEvent {
+    /// The first message of a connection: the identity of the launcher, and the runs in its table.
+    Welcome {
+        /// The launcher process.
+        instance: Instance,
+        /// Its table, sorted by run.
+        table: Vec<(RunId, ListedRun)>,
+    },
+    /// A run has changed, or was ordered again.
+    Run(RunId, ListedRun),
+    /// The order named another instance.
+    Refused(RunId),
+    /// Whoever may change jobs may let them run as these users. Nobody else if this does not come.
+    AnyWriter(Vec<String>),
+    /// No process is left of the run of a [`LauncherCommand::KillOrphan`].
+    OrphanEnded(RunId),
+    /// The connection has ended.
+    Gone,
+}
+
+// An order is always the last part of a message.
+fields!(SpawnOrder {
+    run,
+    instance,
+    program,
+    env,
+    cwd,
+    timeout_ms,
+    kill_grace_ms,
+    tail_max_bytes,
+    extras: IfAny
+});
+
+/// Each version appends its fields, and an order has only those that its version needs.
+impl Codec for SpawnExtras {
+    fn encode(&self, out: &mut Encoder) {
+        out.put(&self.input).put(&self.output_limit).put(&self.limits);
+        if self.version() >= 3 {
+            out.put(&self.user);
+        }
+        if self.version() >= 5 {
+            out.put(&self.run_limits);
+        }
+        if !self.secrets.is_empty() {
+            out.put(&self.secrets);
+        }
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (text, output_limit, limits) = input.get()?;
+        let mut extras = Self { input: text, output_limit, limits, ..Self::default() };
+        let mut version = 1;
+        if input.remaining() > 0 {
+            (extras.user, version) = (input.get()?, 3);
+        }
+        if input.remaining() > 0 {
+            (extras.run_limits, version) = (input.get()?, 5);
+        }
+        let has_secrets = input.remaining() > 0;
+        if has_secrets {
+            extras.secrets = input.get()?;
+        }
+        if extras.version() < version || has_secrets && extras.secrets.is_empty() {
+            Err(DecodeError::Invalid("last extra"))
+        } else {
+            Ok(extras)
+        }
+    }
+}
+
+/// Encodes nothing if there are no extras.
+enum IfAny {}
+
+impl IfAny {
+    fn encode(extras: &SpawnExtras, out: &mut Encoder) {
+        if !extras.is_empty() {
+            out.put(extras);
+        }
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Box<SpawnExtras>> {
+        if input.remaining() == 0 {
+            return Ok(Box::default());
+        }
+        let extras: SpawnExtras = input.get()?;
+        if extras.is_empty() {
+            Err(DecodeError::Invalid("list of extras"))
+        } else {
+            Ok(Box::new(extras))
+        }
+    }
+}
+
+variants!(Program "program" { Words = 0 (words), Shell = 1 (text) });
+
+fields!(Process { pid, start_ticks as _, boot as _ });
+
+fields!(Exit {
+    status,
+    cause,
+    started,
+    finished,
+    duration_ms,
+    cpu_ms,
+    max_rss_bytes,
+    output_bytes,
+    tail: OutputTail
+});
+
+variants!(ExitStatus "exit status" { Code = 0 (code), Signal = 1 (signal) });
+variants!(EndCause "cause of an exit" { Own = 0, TimedOut = 1, Killed = 2 });
+
+/// The last output of a run, at most [`TAIL_MAX_BYTES`].
+pub enum OutputTail {}
+
+impl OutputTail {
+    /// Encodes a tail.
+    pub fn encode(tail: &Vec<u8>, out: &mut Encoder) {
+        out.put(tail);
+    }
+
+    /// Decodes a tail.
+    ///
+    /// # Errors
+    /// If it is too long.
+    pub fn decode(input: &mut Decoder<'_>) -> Decoded<Vec<u8>> {
+        let tail: Vec<u8> = input.get()?;
+        if tail.len() <= TAIL_MAX_BYTES {
+            Ok(tail)
+        } else {
+            Err(DecodeError::Invalid("length of an output tail"))
+        }
+    }
+}
+
+variants!(ListedRun "entry" {
+    Running = 0 (process, started),
+    Ended = 1 (exit),
+    Failed = 2 (failure),
+    Explained = 3 (failure, text: OutputTail),
+    Disturbed = 4 (exit, failure),
+});
+variants!(LauncherCommand "kind" {
+    Spawn = 2 (order),
+    Kill = 3 (run),
+    Ack = 4 (run),
+    EndOrphan = 8 (process),
+    KillOrphan = 9 (run, process),
+});
+
+fields!(StartFailure { stage, errno, at });
+
+variants!(StartStage "stage" {
+    Pipe = 0,
+    Fork = 1,
+    Session = 2,
+    Descriptors = 3,
+    Limits = 4,
+    User = 5,
+    Directory = 6,
+    Exec = 7,
+    Refused = 8,
+    Signal = 9,
+    Stop = 10,
+    MemoryLimit = 11,
+    OutOfMemory = 12,
+});
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_on_disk_are_decoded_as_they_were_encoded() {
+        for (status, cause) in [
+            (ExitStatus::Code(0), EndCause::Own),
+            (ExitStatus::Code(255), EndCause::TimedOut),
+            (ExitStatus::Signal(9), EndCause::Killed),
+        ] {
+            let exit = Exit {
+                status,
+                cause,
+                started: Wall(5),
+                finished: Wall(-7),
+                duration_ms: 1,
+                cpu_ms: 2,
+                max_rss_bytes: 3,
+                output_bytes: 4,
+                tail: b"bye\n".to_vec(),
+            };
+            assert_eq!(Exit::from_bytes(&exit.to_bytes()), Ok(exit));
+        }
+    }
+
+    /// Version 2 of the launcher's protocol knows all properties but the user.
+    #[test]
+    fn properties_without_a_user_have_the_bytes_of_version_2() {
+        let limits = ProcessLimits { nice: Some(7), ..ProcessLimits::default() };
+        let old = SpawnExtras {
+            input: "a".into(),
+            output_limit: Some(5),
+            limits,
+            ..SpawnExtras::default()
+        };
+        let bytes = [
+            &[1, 0, 0, 0, b'a', 1, 5, 0, 0, 0, 0, 0, 0, 0][..],
+            &[0, 0, 0, 0, 1, 7, 0, 0, 0, 0, 0, 0, 0],
+        ]
+        .concat();
+        assert_eq!(old.to_bytes(), bytes);
+        let new = SpawnExtras { user: "b".into(), ..old.clone() };
+        assert_eq!(new.to_bytes(), [&bytes[..], &[1, 0, 0, 0, b'b']].concat());
+        let only_user = SpawnExtras { user: "b".into(), ..SpawnExtras::default() };
+        let run_limits = RunLimits { tasks: Some(9), ..RunLimits::default() };
+        let limited = SpawnExtras { run_limits, ..SpawnExtras::default() };
+        assert!(SpawnExtras::from_bytes(&[limited.to_bytes(), vec![0; 4]].concat()).is_err());
+        let secrets = vec![SecretRequest { name: "a".into(), variable: None }];
+        let secret = SpawnExtras { secrets, ..SpawnExtras::default() };
+        for (extras, version) in [
+            (SpawnExtras::default(), 1),
+            (old, 2),
+            (new, 3),
+            (only_user, 3),
+            (limited, 5),
+            (secret, 5),
+        ] {
+            assert_eq!(SpawnExtras::from_bytes(&extras.to_bytes()).as_ref(), Ok(&extras));
+            assert_eq!(extras.version(), version);
+        }
+        assert!(SpawnExtras::from_bytes(&[&bytes[..], &[0; 4]].concat()).is_err());
+    }
+
+    #[test]
+    fn a_tail_above_its_limit_is_refused() {
+        let exit = |length| Exit {
+            status: ExitStatus::Code(0),
+            cause: EndCause::Own,
+            started: Wall(0),
+            finished: Wall(0),
+            duration_ms: 0,
+            cpu_ms: 0,
+            max_rss_bytes: 0,
+            output_bytes: 0,
+            tail: vec![b'x'; length],
+        };
+        for (length, fits) in [(TAIL_MAX_BYTES, true), (TAIL_MAX_BYTES + 1, false)] {
+            assert_eq!(Exit::from_bytes(&exit(length).to_bytes()).is_ok(), fits, "{length}");
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Injected faults, one for each rule that the safety of a cluster depends on.
+//!
+//! A test can switch one on. The simulation must then fail; if it does not, the simulation is too
+//! weak. In the released program [`is_injected`] is a constant and costs nothing.
+
+/// A rule that is broken on purpose.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum InjectedFault {
+    /// The number of a node decides elections, not its journal.
+    PlainBully,
+    /// Journals are compared by their length, not by the epoch of the last record first.
+    IndexOnly,
+    /// A majority of the nodes that seem alive elects leaders and commits records.
+    GossipQuorum,
+    /// Records of an earlier epoch are committed by counting copies.
+    OldEpochCount,
+    /// A follower acknowledges records that are not on its disk yet.
+    AckBeforeFsync,
+    /// A leader or candidate counts itself before its disk has answered.
+    SelfBeforeFsync,
+    /// A vote is sent before the promise is on disk.
+    VoteBeforeFsync,
+    /// Promises are not written to disk.
+    NoPromiseDisk,
+    /// Two candidates get a vote in the same epoch.
+    VoteTwice,
+    /// The promised epoch is taken for the epoch of the last record.
+    EpochMarkerAheadOfLog,
+    /// A node still obeys a leader with a lower epoch.
+    NoFence,
+    /// A node supports a candidate with a higher epoch although a leader is alive.
+    StickyVoid,
+    /// A short append message truncates a longer journal that agrees with it.
+    TruncOnShort,
+    /// A disk write that was completed before a truncation counts after it.
+    StaleCompletion,
+    /// A second change of voters begins before the first is committed.
+    TwoConfigChanges,
+    /// A leader answers a read without asking whether it still leads.
+    ReadWithoutRound,
+    /// A datagram is accepted each time that it arrives.
+    ReplayWindowOff,
+    /// Records are written in the newest schema that the leader reads, whoever else reads them.
+    NewestSchema,
+    /// A run is ordered before its claim is committed.
+    StartBeforeCommit,
+    /// A process is started before the accepted order is on disk.
+    AcceptedNotFsynced,
+    /// An order that arrives twice starts two processes.
+    NoWorkerDedup,
+    /// A node obeys an order from a leader whose epoch is over.
+    LowEpochObeyed,
+    /// A new leader continues from the current time, not from where the last one stopped.
+    ResumeFromNow,
+    /// A change of the schedule does not move the mark up to which a job is decided.
+    MarkNotResetOnEdit,
+    /// Only the first target of a claim is ordered.
+    SecondTargetRefused,
+    /// After the clock is set back a little, due times are decided again.
+    BackStepRefires,
+    /// After the clock was far ahead once, nothing is due until that time.
+    FutureClockBlocks,
+    /// A run whose outcome is unknown is started again.
+    LostIsRetried,
+    /// A new leader forgets the retries that are due.
+    RetryLostOnFailover,
+    /// A new leader forgets the jobs that are due because their parent succeeded.
+    ChildLostOnFailover,
+    /// A new leader forgets which runs are to be killed.
+    KillLostOnFailover,
+    /// What would have been due during a pause is caught up after it.
+    PauseIsOwed,
+    /// Due times are skipped without a record.
+    SkipWithoutRecord,
+    /// A target that cannot be reached at once is given up.
+    NoSessionMeansSkip,
+    /// A run that may have started is recorded as missed.
+    MissedWrittenForStarted,
+    /// A snapshot leaves out the open runs.
+    SnapshotWithoutOpenRuns,
+    /// The effect of a record depends on the clock of the node that applies it.
+    ApplyReadsClock,
+    /// A server whose disk was wiped is taken for the old one.
+    WipedSameId,
+    /// A server whose disk was restored from an older copy is taken for the current one.
+    RolledBackDisk,
+    /// A recovered cluster catches up the due times that the lost majority may have run.
+    RecoveryCatchesUp,
+    /// A retry starts without the lock of its job.
+    RetrySkipsLock,
+    /// A free lock is not given to the run that waits for it.
+    LockWaiterForgotten,
+}
+
+#[cfg(not(any(test, feature = "testing")))]
+pub use off::{clock, is_injected};
+#[cfg(any(test, feature = "testing"))]
+pub use on::{Injection, clock, is_injected};
+
+#[cfg(not(any(test, feature = "testing")))]
+mod off {
+    use super::InjectedFault;
+
+    /// Whether the fault is injected: never, outside tests.
+    #[inline(always)]
+    pub const fn is_injected(_: InjectedFault) -> bool {
+        false
+    }
+
+    /// The clock for [`InjectedFault::ApplyReadsClock`].
+    #[inline(always)]
+    pub const fn clock() -> i64 {
+        0
+    }
+}
+
+#[cfg(any(test, feature = "testing"))]
+mod on {
+    use super::InjectedFault;
+    use std::cell::Cell;
+
+    thread_local! {
+        static INJECTED: Cell<Option<InjectedFault>> = const { Cell::new(None) };
+        static CLOCK: Cell<i64> = const { Cell::new(0) };
+    }
+
+    /// Whether the fault is injected in this thread.
+    pub fn is_injected(fault: InjectedFault) -> bool {
+        INJECTED.with(|injected| injected.get() == Some(fault))
+    }
+
+    /// A clock that shows a different time at each call.
+    pub fn clock() -> i64 {
+        CLOCK.with(|clock| {
+            clock.set(clock.get() + 1);
+            clock.get()
+        })
+    }
+
+    /// Injects a fault in this thread until it is dropped.
+    pub struct Injection;
+
+    impl Injection {
+        /// Injects `fault`, if there is one.
+        pub fn new(fault: Option<InjectedFault>) -> Self {
+            INJECTED.with(|injected| injected.set(fault));
+            Self
+        }
+    }
+
+    impl Drop for Injection {
+        fn drop(&mut self) {
+            INJECTED.with(|injected| injected.set(None));
+        }
+    }
+}

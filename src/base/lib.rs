@@ -1,0 +1,14 @@
+//! The vocabulary of all other crates. It uses only the standard library, and no clock, file,
+//! socket, thread or random source. The launcher may run it as root, so it knows no job.
+#![forbid(unsafe_code)]
+
+pub mod buffer;
+pub mod codec;
+pub mod exec;
+pub mod fault;
+pub mod ident;
+pub mod key_value;
+pub mod rng;
+pub mod text;
+pub mod time;
+pub mod timer;

@@ -1,0 +1,244 @@
+//! Changes of the voters and of the leader.
+//!
+//! The node names the voters that it wants in the end. The leader reaches that configuration in
+//! steps. Each step adds or removes one voter, and begins only after the previous step and a record
+//! of the leader's own epoch are committed (Raft's dissertation, section 4.1). A new voter is a
+//! learner first. The leader does not take a step that would leave it without a reachable majority.
+
+use bellwether_base::ident::{Index, NodeId};
+
+use super::consensus::Consensus;
+use super::message::{ConsensusAction, Envelope, Message};
+use super::voters::{Config, VOTERS_MAX, Voters};
+
+/// Most learners at a time.
+pub const LEARNERS_MAX: usize = 2;
+/// A learner can become a voter if it lacks at most this many records.
+pub const LAG_MAX: u64 = 1_000;
+
+impl Config {
+    /// The next step towards a configuration where the nodes `wanted` vote, and other `servers`
+    /// learn. `None` if no step is left, or none is possible now. The leader `me` is removed last.
+    /// `is_reachable` says whether a node has answered lately, `is_near` whether it lacks few
+    /// records.
+    pub(super) fn step(
+        &self,
+        wanted: &[NodeId],
+        servers: &[NodeId],
+        me: NodeId,
+        is_reachable: impl Fn(NodeId) -> bool,
+        is_near: impl Fn(NodeId) -> bool,
+    ) -> Option<Self> {
+        let voters = self.voters.nodes();
+        let missing = wanted.iter().copied().filter(|&node| !self.voters.contains(node));
+        let missing: Vec<NodeId> = missing.collect();
+        let is_full = voters.len() >= VOTERS_MAX;
+        let is_carried = |next: &Self| next.voters.carried(&is_reachable);
+        let is_ready = |node: &&NodeId| self.learners.contains(node) && is_near(**node);
+        if let Some(&node) = missing.iter().find(is_ready).filter(|_| !is_full) {
+            return self.with(node).filter(is_carried);
+        }
+        if missing.is_empty() || is_full {
+            let surplus = voters.iter().filter(|node| !wanted.contains(node));
+            if let Some(&node) = surplus.min_by_key(|&&node| node == me) {
+                return self.without(node).filter(is_carried);
+            }
+        }
+        let learners = self.next_learners(&missing, servers);
+        (learners != self.learners).then(|| Self { voters: self.voters.clone(), learners })
+    }
+
+    fn with(&self, node: NodeId) -> Option<Self> {
+        let voters = self.voters.nodes().iter().copied().chain([node]).collect();
+        let learners = self.learners.iter().copied().filter(|&other| other != node).collect();
+        Some(Self { voters: Voters::new(voters)?, learners })
+    }
+
+    fn without(&self, node: NodeId) -> Option<Self> {
+        let others = self.voters.nodes().iter().copied().filter(|&other| other != node).collect();
+        Some(Self { voters: Voters::new(others)?, learners: self.learners.clone() })
+    }
+
+    /// The nodes that should vote come first, then the present learners, then other servers.
+    fn next_learners(&self, missing: &[NodeId], servers: &[NodeId]) -> Vec<NodeId> {
+        let mut learners = Vec::new();
+        for &node in missing.iter().chain(&self.learners).chain(servers) {
+            let is_new = !learners.contains(&node) && !self.voters.contains(node);
+            if is_new && learners.len() < LEARNERS_MAX && servers.contains(&node) {
+                learners.push(node);
+            }
+        }
+        learners.sort_unstable();
+        learners
+    }
+}
+
+impl Consensus {
+    /// Whether the voters may be changed now: this node leads, and no other change is under way.
+    pub fn may_change_voters(&self) -> bool {
+        self.log.is_established() && self.configs.newest_at() <= self.log.committed
+    }
+
+    /// The configuration to append next, so that in the end the nodes `wanted` vote, and other
+    /// `servers` learn. `None` if there is none, or none is possible now.
+    pub fn next_config(&self, wanted: &[NodeId], servers: &[NodeId]) -> Option<Config> {
+        let config = self.configs.newest().filter(|_| self.may_change_voters())?;
+        let is_reachable = |node| node == self.me || self.is_heard(node);
+        let last = self.log.shape.last().index;
+        let is_near = |node| {
+            let matched = self.matched(node).unwrap_or_default();
+            is_reachable(node) && matched.0 + LAG_MAX >= last.0
+        };
+        config.step(wanted, servers, self.me, is_reachable, is_near)
+    }
+
+    /// The voter that this leader should hand over to: of those that have answered lately, the one
+    /// with the most records. `None` if this node does not lead, or there is no such voter.
+    pub fn transfer_target(&self) -> Option<NodeId> {
+        let leadership = self.log.leadership.as_ref()?;
+        let voters = self.configs.voters()?;
+        let is_able = |node: &NodeId| voters.contains(*node) && self.is_heard(*node);
+        let able = leadership.followers.iter().filter(|(node, _)| is_able(node));
+        able.max_by_key(|(node, peer)| (peer.matched, **node)).map(|(&node, _)| node)
+    }
+
+    /// The next voter after this leader, in the order of ids, that has answered lately.
+    pub fn next_voter(&self) -> Option<NodeId> {
+        let others = self.configs.voters()?.nodes().iter().copied();
+        let able = others.filter(|&node| node != self.me && self.is_heard(node));
+        able.min_by_key(|&node| (node < self.me, node))
+    }
+
+    /// Begins to hand over to `to`. Returns false if this node does not lead, or `to` is no voter
+    /// or lacks records.
+    pub fn transfer(&mut self, to: NodeId) -> bool {
+        let last = self.log.shape.last().index;
+        let until = self.now.mono + super::election::CANDIDACY;
+        let votes = self.configs.voters().is_some_and(|voters| voters.contains(to));
+        let Some(leadership) = self.log.leadership.as_mut().filter(|_| votes) else { return false };
+        if leadership.followers.get(&to).is_none_or(|peer| peer.matched < last) {
+            return false;
+        }
+        leadership.transfer = Some((to, until));
+        let envelope = Envelope { epoch: leadership.epoch, message: Message::Transfer };
+        self.out.push_back(ConsensusAction::Send(to, envelope));
+        true
+    }
+
+    /// Handles a restart of `node`. Its earlier acknowledgements no longer count, because its data
+    /// directory may have been replaced with an older copy.
+    pub fn began_anew(&mut self, node: NodeId) {
+        let leadership = self.log.leadership.as_mut();
+        if let Some(peer) = leadership.and_then(|leadership| leadership.followers.get_mut(&node)) {
+            peer.began_anew();
+        }
+    }
+
+    /// Whether this leader is handing over. Meanwhile, nothing new should be appended.
+    pub fn is_handing_over(&self) -> bool {
+        self.log.leadership.as_ref().is_some_and(|leadership| leadership.transfer.is_some())
+    }
+
+    /// The last record that is known to be on the disk of a follower; `None` unless this node leads
+    /// and sends it the journal.
+    pub fn matched(&self, node: NodeId) -> Option<Index> {
+        let leadership = self.log.leadership.as_ref()?;
+        leadership.followers.get(&node).map(|peer| peer.matched)
+    }
+
+    /// Whether this node leads, and a follower has answered lately.
+    pub fn is_heard(&self, node: NodeId) -> bool {
+        let leadership = self.log.leadership.as_ref();
+        leadership.is_some_and(|leadership| leadership.has_heard(node, self.now.mono))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nodes(text: &str) -> Vec<NodeId> {
+        let numbers = text.split(',').filter(|text| !text.is_empty());
+        numbers.map(|text| NodeId::new(text.parse().unwrap()).unwrap()).collect()
+    }
+
+    fn config(text: &str) -> Config {
+        let (voters, learners) = text.split_once('+').unwrap();
+        Config { voters: Voters::new(nodes(voters)).unwrap(), learners: nodes(learners) }
+    }
+
+    #[test]
+    fn each_step_keeps_a_reachable_majority() {
+        let all = "1,2,3,4,5,6,7,8,9";
+        for (why, from, wanted, servers, there, near, next) in [
+            ("nothing is wanted", "1+", "1", "1", all, "", None),
+            ("a new server learns", "1+", "1", "1,2", all, "", Some("1+2")),
+            ("two learn at a time", "1+", "1", "1,2,3,4", all, "", Some("1+2,3")),
+            ("a learner remains", "1+3,4", "1", "1,2,3,4", all, all, None),
+            ("a future voter learns first", "1+3,4", "1,5", "1,3,4,5", all, "", Some("1+3,5")),
+            ("a removed server stops learning", "1+2", "1", "1", all, all, Some("1+")),
+            ("a learner that is behind waits", "1+2", "1,2", "1,2", all, "", None),
+            ("an up-to-date learner votes", "1+2,3", "1,2", "1,2,3", all, "2", Some("1,2+3")),
+            ("one voter at a time", "1+2,3", "1,2,3", "1,2,3", all, all, Some("1,2+3")),
+            ("no new voter without a majority", "1+2", "1,2", "1,2", "1", all, None),
+            ("one voter is removed", "1,2,3+", "1,2", "1,2,3", all, "", Some("1,2+")),
+            ("the leader is removed last", "1,2,3+", "3", "1,2,3", all, "", Some("1,3+")),
+            ("then the leader is removed", "1,2+", "2", "1,2", all, "", Some("2+")),
+            ("no majority that needs a dead voter", "1,2,3+", "1,2", "1,2,3", "1,3", "", None),
+            ("a dead voter is removed", "1,2,3+", "1,2", "1,2,3", "1,2", "", Some("1,2+")),
+            ("add before removing", "1,2,3+4", "1,2,4", all, all, "4", Some("1,2,3,4+")),
+            ("then remove", "1,2,3,4+", "1,2,4", "1,2,3,4", all, "", Some("1,2,4+")),
+            (
+                "remove first at the limit",
+                "1,2,3,4,5,6,7+8",
+                "1,2,3,4,5,6,8",
+                all,
+                all,
+                "8",
+                Some("1,2,3,4,5,6+8"),
+            ),
+        ] {
+            let there = nodes(there);
+            let near = nodes(near);
+            let is_reachable = |node| there.contains(&node);
+            let is_near = |node| near.contains(&node);
+            let wanted = nodes(wanted);
+            let servers = nodes(servers);
+            let me = NodeId::new(1).unwrap();
+            let step = config(from).step(&wanted, &servers, me, is_reachable, is_near);
+            assert_eq!(step, next.map(config), "{why}");
+            if let Some(step) = step {
+                assert!(config(from).may_become(&step), "{why}");
+            }
+        }
+    }
+
+    /// Whichever nodes are reachable in the meantime, the steps end at the wanted configuration, if
+    /// all nodes are reachable in the end.
+    #[test]
+    fn the_steps_end_at_the_wanted_configuration() {
+        let mut rng = bellwether_base::rng::Rng::new(11);
+        let all = nodes("1,2,3,4,5,6,7,8,9");
+        let some = |rng: &mut bellwether_base::rng::Rng| {
+            let picked: Vec<NodeId> = all.iter().copied().filter(|_| rng.chance(1, 2)).collect();
+            if picked.is_empty() { nodes("4") } else { picked.into_iter().take(7).collect() }
+        };
+        for round in 0..2_000 {
+            let mut at = Config::of(Voters::new(some(&mut rng)).unwrap());
+            let wanted = some(&mut rng);
+            let me = at.voters.nodes()[0];
+            for turn in 0..60 {
+                let there = if turn < 20 { some(&mut rng) } else { all.clone() };
+                let near = if turn < 40 { some(&mut rng) } else { all.clone() };
+                let there = |node| there.contains(&node);
+                let near = |node| near.contains(&node);
+                if let Some(next) = at.step(&wanted, &all, me, there, near) {
+                    assert!(at.may_become(&next) && next.learners.len() <= LEARNERS_MAX);
+                    at = next;
+                }
+            }
+            assert_eq!(at.voters.nodes(), wanted, "round {round}");
+            assert_eq!(at.learners.len(), LEARNERS_MAX, "round {round}");
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! What a leader keeps for its epoch: the followers, the heartbeat rounds, and reads that wait.
+//!
+//! Only nodes that still follow the leader answer a round. So if a majority has answered a round,
+//! there was no other leader when the round began (Raft's dissertation, section 6.4).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use bellwether_base::ident::{Epoch, Index, NodeId};
+use bellwether_base::time::Mono;
+
+use super::election::HEARTBEAT;
+use super::follower::Follower;
+use super::message::ConsensusAction;
+use super::voters::{Config, Voters};
+
+/// A leader steps down if no majority has answered for this time. A follower counts as reachable if
+/// it has answered within this time.
+pub(super) const QUORUM: Duration = Duration::from_millis(1_500);
+/// A leader steps down if its disk has written nothing for this time, and a majority could elect
+/// another leader.
+pub(super) const STALLED: Duration = Duration::from_millis(10_000);
+/// If a follower has been silent for this time, the leader repeats the records that may have been
+/// lost.
+const RESEND: Duration = Duration::from_millis(1_000);
+
+/// Most reads that wait for a round. Further ones fail.
+pub const READS_MAX: usize = 1_024;
+/// Most unanswered rounds that are remembered.
+const ROUNDS_MAX: usize = 64;
+
+/// The state of a leader in one epoch.
+#[derive(Debug)]
+pub(super) struct Leadership {
+    pub(super) epoch: Epoch,
+    /// The first record of the epoch.
+    pub(super) first: Index,
+    pub(super) followers: BTreeMap<NodeId, Follower>,
+    /// The newest heartbeat round. `unanswered` contains the start time of each unanswered round.
+    pub(super) round: u64,
+    unanswered: VecDeque<(u64, Mono)>,
+    /// When the newest round that a majority has answered began.
+    pub(super) confirmed: Mono,
+    heartbeat_at: Mono,
+    /// The waiting reads. Each has its number, the round that must be answered first, and the
+    /// commit index at its arrival.
+    reads: VecDeque<(u64, u64, Index)>,
+    /// The last durable record of this node, and when it changed or there was nothing to write.
+    pub(super) written: (Index, Mono),
+    /// The voter that this leader hands over to, and the deadline of the handover.
+    pub(super) transfer: Option<(NodeId, Mono)>,
+}
+
+impl Leadership {
+    /// The state at the beginning of `epoch`, whose first record is at `first`.
+    pub(super) fn new(epoch: Epoch, first: Index, durable: Index, now: Mono) -> Self {
+        Self {
+            epoch,
+            first,
+            followers: BTreeMap::new(),
+            round: 0,
+            unanswered: VecDeque::new(),
+            confirmed: now,
+            heartbeat_at: now,
+            reads: VecDeque::new(),
+            written: (durable, now),
+            transfer: None,
+        }
+    }
+
+    /// Sends the journal to the nodes of `config` from now on, and to no others.
+    pub(super) fn configured(&mut self, config: &Config, me: NodeId, next: Index) {
+        self.followers.retain(|&node, _| config.contains(node));
+        for node in config.nodes().filter(|&node| node != me) {
+            self.followers.entry(node).or_insert_with(|| Follower::new(next));
+        }
+    }
+
+    /// When [`Leadership::tick`] must be called at the latest; `None` without followers.
+    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+        if self.followers.is_empty() {
+            return None;
+        }
+        let transfer = self.transfer.map(|(_, until)| until);
+        let deadlines = [Some(self.heartbeat_at), Some(self.confirmed + QUORUM), transfer];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Begins a heartbeat round and gives up a transfer, if it is time.
+    pub(super) fn tick(&mut self, now: Mono) {
+        self.transfer = self.transfer.filter(|(_, until)| *until > now);
+        if now < self.heartbeat_at || self.followers.is_empty() {
+            return;
+        }
+        self.begin_round(now);
+        for peer in self.followers.values_mut() {
+            peer.has_probed = false;
+            if peer.heard.is_none_or(|at| now.since(at) > RESEND) {
+                peer.restart();
+            }
+        }
+    }
+
+    /// Lets a read wait for a round that begins now. Returns false if too many reads wait.
+    pub(super) fn read(&mut self, id: u64, committed: Index, now: Mono) -> bool {
+        if self.reads.len() >= READS_MAX {
+            return false;
+        }
+        // Reads that arrive at the same time share a round.
+        if self.unanswered.back().is_none_or(|&(_, at)| at < now) {
+            self.begin_round(now);
+        }
+        self.reads.push_back((id, self.round, committed));
+        true
+    }
+
+    /// Removes and returns all waiting reads, because this node stops leading.
+    pub(super) fn end_reads(&mut self) -> impl Iterator<Item = u64> + '_ {
+        self.reads.drain(..).map(|(id, ..)| id)
+    }
+
+    /// Checks which rounds a majority has answered, and answers the reads that have waited for
+    /// them.
+    pub(super) fn count_rounds(
+        &mut self,
+        me: NodeId,
+        voters: &Voters,
+        out: &mut VecDeque<ConsensusAction>,
+    ) {
+        let answered = |node| {
+            if node == me {
+                Index(self.round)
+            } else {
+                Index(self.followers.get(&node).map_or(0, |peer| peer.round))
+            }
+        };
+        let round = voters.durable_on_majority(answered).0;
+        while let Some(&(_, at)) = self.unanswered.front().filter(|(begun, _)| *begun <= round) {
+            self.confirmed = self.confirmed.max(at);
+            self.unanswered.pop_front();
+        }
+        while let Some(&(id, _, index)) = self.reads.front().filter(|(_, of, _)| *of <= round) {
+            self.reads.pop_front();
+            out.push_back(ConsensusAction::ReadReady(id, index));
+        }
+    }
+
+    /// Whether a follower has answered lately.
+    pub(super) fn has_heard(&self, node: NodeId, now: Mono) -> bool {
+        let heard = self.followers.get(&node).and_then(|peer| peer.heard);
+        heard.is_some_and(|at| now.since(at) <= QUORUM)
+    }
+
+    /// Whether a majority has answered lately.
+    pub(super) fn is_confirmed(&self, now: Mono) -> bool {
+        self.followers.is_empty() || now.since(self.confirmed) < QUORUM
+    }
+
+    fn begin_round(&mut self, now: Mono) {
+        self.round += 1;
+        self.heartbeat_at = now + HEARTBEAT;
+        // If there are too many, the oldest ones are kept: they will be answered first.
+        if self.unanswered.len() < ROUNDS_MAX {
+            self.unanswered.push_back((self.round, now));
+        }
+        for peer in self.followers.values_mut() {
+            peer.heartbeat_due = true;
+        }
+    }
+}

@@ -1,0 +1,386 @@
+//! A log file: a segment of the journal, or the runs log. It consists of a [`super::header`] and of
+//! the records in [`super::frame`], without gaps.
+//!
+//! The first invalid place of a log file is either a *tear* or damage. It is a tear of the last
+//! group if it looks like an interrupted write, and nothing after it was written later. Such a
+//! group was never acknowledged. Everything else is damage. The distinction follows Alagappan et
+//! al., "Protocol-aware recovery for consensus-based storage" (FAST 2018).
+//!
+//! A failed sync is never repeated: the kernel reports the error only once and then treats the lost
+//! pages as clean. Writing can only continue after a full disk.
+
+use bellwether_base::ident::{Epoch, Index};
+
+use super::error::{Damage, OpenError, Poison, WriteError};
+use super::frame::{
+    GROUP_MAX_BYTES, LogPosition, RECORD_HEADER_BYTES, RawRecord, RecordHeader, encode_group,
+    frames, in_groups,
+};
+use super::header::{DirectoryOwner, FILE_HEADER_BYTES, FileHeader, Magic, seal};
+use super::reader::GroupReader;
+use super::storage::{Storage, StorageError, Stored, copy, replace};
+
+/// The temporary name of a file with the bytes of a torn group.
+pub(crate) const TORN_BESIDE: &str = "torn.tmp";
+
+/// Distance between two marks, in bytes. A read at an index skips at most this and one group.
+const MARK_BYTES: u64 = 64 * 1024;
+const GROUP_RECORDS_MAX: u64 = (GROUP_MAX_BYTES / RECORD_HEADER_BYTES) as u64;
+
+/// The type of a log file.
+#[derive(Debug)]
+pub(crate) struct LogType {
+    pub(crate) magic: Magic,
+    /// The temporary name of a new file.
+    pub(crate) beside: &'static str,
+}
+
+/// Receives the offset, the header and the payload of each record. An error ends the reading.
+type RecordVisit<'v> = dyn FnMut(u64, &RecordHeader, &[u8]) -> Result<(), OpenError> + 'v;
+
+/// What is kept in memory about a log file.
+#[derive(Debug)]
+pub(crate) struct LogFile {
+    log_type: &'static LogType,
+    pub(crate) name: String,
+    /// The position that the first record continues.
+    pub(crate) before: LogPosition,
+    /// The position after the last record.
+    pub(crate) end: LogPosition,
+    /// The length of the valid part, in bytes. Only the remains of a failed write can follow it.
+    pub(crate) length: u64,
+    /// The epoch of the first record.
+    first_epoch: Epoch,
+    /// Index and offset of some groups, in order. The first group is always included.
+    marks: Vec<(Index, u64)>,
+    /// The bytes of a torn group after the valid part.
+    torn: Vec<u8>,
+}
+
+/// A group that was cut off because its write had been interrupted.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Torn {
+    /// The index that the first record of the group had or would have had.
+    pub index: Index,
+    /// The file that the group was in.
+    pub file: String,
+    /// The offset of the group in that file, in bytes.
+    pub offset: u64,
+    /// The length of the incomplete group, in bytes.
+    pub bytes: u64,
+    /// The file that contains these bytes.
+    pub kept_as: String,
+}
+
+/// The result of checking one file.
+#[derive(Debug)]
+pub struct FileSummary {
+    /// The name of the file.
+    pub file: String,
+    /// The length of the file, in bytes.
+    pub bytes: u64,
+    /// The number of valid records, or of chunks in a snapshot.
+    pub records: u64,
+    /// The first and the last record that the file contains or, for a snapshot, includes.
+    pub indexes: Option<(Index, Index)>,
+    /// The epochs of those two records.
+    pub epochs: Option<(Epoch, Epoch)>,
+    /// The offset of a group whose write was interrupted, in bytes.
+    pub torn: Option<u64>,
+    /// Why the file is invalid.
+    pub wrong: Option<OpenError>,
+}
+
+impl FileSummary {
+    /// A file of which only the length is known.
+    pub(crate) fn new(storage: &dyn Storage, file: &str) -> Self {
+        let (file, bytes) = (file.to_owned(), storage.length(file).unwrap_or(0));
+        Self { file, bytes, records: 0, indexes: None, epochs: None, torn: None, wrong: None }
+    }
+}
+
+impl LogFile {
+    /// A log file whose records are not read yet. The first one continues `before`.
+    pub(crate) fn new(log_type: &'static LogType, name: String, before: LogPosition) -> Self {
+        Self {
+            log_type,
+            name,
+            before,
+            end: before,
+            length: FILE_HEADER_BYTES as u64,
+            first_epoch: before.epoch,
+            marks: Vec::new(),
+            torn: Vec::new(),
+        }
+    }
+
+    /// Reads the header of a log file.
+    ///
+    /// # Errors
+    /// Those of [`FileHeader::read`].
+    pub(crate) fn open(
+        storage: &dyn Storage,
+        log_type: &'static LogType,
+        name: String,
+        owner: DirectoryOwner,
+    ) -> Result<Self, OpenError> {
+        let header = FileHeader::read(storage, &name, log_type.magic, Some(owner))?;
+        Ok(Self::new(log_type, name, header.before_log()))
+    }
+
+    /// Durably creates the file with `records`, or replaces it. The first record continues
+    /// `before`.
+    pub(crate) fn create(
+        mut self,
+        storage: &mut dyn Storage,
+        owner: DirectoryOwner,
+        records: &[RawRecord<&[u8]>],
+    ) -> Stored<Self> {
+        let beside = self.log_type.beside;
+        let name = self.name.clone();
+        let header = seal(self.log_type.magic, &FileHeader::of_log(owner, self.before));
+        replace(storage, beside, &name, &mut |storage| {
+            storage.append(beside, &header)?;
+            for records in in_groups(records, RawRecord::frame_bytes) {
+                let group = encode_group(self.end, records);
+                storage.append(beside, &group)?;
+                self.add_group(&group);
+            }
+            Ok(())
+        })?;
+        Ok(self)
+    }
+
+    /// Makes `records` durable as one group, with one write and one sync.
+    ///
+    /// # Errors
+    /// A [`WriteError`]; then none of the records was appended.
+    ///
+    /// # Panics
+    /// As [`encode_group`].
+    pub(crate) fn append(
+        &mut self,
+        storage: &mut dyn Storage,
+        poison: &mut Poison,
+        records: &[RawRecord<&[u8]>],
+    ) -> Result<(), WriteError> {
+        poison.check()?;
+        let group = encode_group(self.end, records);
+        let written = storage.append(&self.name, &group);
+        match written.and_then(|()| storage.sync_data(&self.name)) {
+            Ok(()) => {
+                self.add_group(&group);
+                Ok(())
+            }
+            Err(StorageError::NoSpace) => {
+                // Sync the cut before anything is appended, because a crash must not mix sectors of
+                // this group with those of the next one.
+                let cut = storage.truncate(&self.name, self.length);
+                let cut = cut.and_then(|()| storage.sync_data(&self.name));
+                Err(cut.map_or_else(|error| poison.fail(error), |()| WriteError::NoSpace))
+            }
+            Err(error) => Err(poison.fail(error)),
+        }
+    }
+
+    /// Verifies the file and passes its records to `visit`, with their offsets. Stops at the first
+    /// error. The records before it count as read. If `may_be_torn`, a torn group is no error.
+    ///
+    /// # Errors
+    /// An [`OpenError`], or that of `visit`.
+    pub(crate) fn read(
+        &mut self,
+        storage: &dyn Storage,
+        may_be_torn: bool,
+        visit: &mut RecordVisit<'_>,
+    ) -> Result<(), OpenError> {
+        let name = self.name.clone();
+        let length = storage.length(&self.name)?;
+        let mut reader = GroupReader::new(storage, &name, length, self.length, Some(self.end));
+        loop {
+            match reader.next() {
+                Ok(true) => {}
+                Ok(false) => return Ok(()),
+                Err(OpenError::Damaged(damage)) if may_be_torn && reader.is_cut_short => {
+                    self.torn = self.torn_group(storage, length, damage)?;
+                    return Ok(());
+                }
+                Err(error) => return Err(error),
+            }
+            for (header, payload) in reader.frames()? {
+                visit(self.length, &header, payload)?;
+                self.add(&header);
+            }
+        }
+    }
+
+    /// A reader for the groups from `offset` on, which were verified before.
+    pub(crate) fn groups<'s>(&'s self, storage: &'s dyn Storage, offset: u64) -> GroupReader<'s> {
+        GroupReader::new(storage, &self.name, self.length, offset, None)
+    }
+
+    /// The offset of a group that starts at or before `index`.
+    pub(crate) fn offset_before(&self, index: Index) -> u64 {
+        let after = self.marks.partition_point(|&(first, _)| first <= index);
+        let mark = after.checked_sub(1).and_then(|at| self.marks.get(at));
+        mark.map_or(FILE_HEADER_BYTES as u64, |&(_, offset)| offset)
+    }
+
+    /// What was read, and what is wrong with the rest.
+    pub(crate) fn summary(&self, storage: &dyn Storage, wrong: Option<OpenError>) -> FileSummary {
+        let first = self.before.next();
+        let last = self.end;
+        let has_records = last.index >= first;
+        FileSummary {
+            records: last.index.0 - self.before.index.0,
+            indexes: has_records.then_some((first, last.index)),
+            epochs: has_records.then_some((self.first_epoch, last.epoch)),
+            torn: (!self.torn.is_empty()).then_some(self.length),
+            wrong,
+            ..FileSummary::new(storage, &self.name)
+        }
+    }
+
+    /// Durably replaces the file by a copy of its valid part. If a torn group follows, first saves
+    /// its bytes in the file `kept_as`.
+    ///
+    /// The copy is needed because bytes that are read at a start may exist only in the page cache,
+    /// and the kernel does not report a failed fsync of an earlier process again. Only data that
+    /// this process has synced is known to be on the disk.
+    pub(crate) fn repair(
+        &mut self,
+        storage: &mut dyn Storage,
+        kept_as: String,
+    ) -> Stored<Option<Torn>> {
+        let torn = std::mem::take(&mut self.torn);
+        if !torn.is_empty() {
+            replace(storage, TORN_BESIDE, &kept_as, &mut |storage| {
+                storage.append(TORN_BESIDE, &torn)
+            })?;
+        }
+        self.replace_by_start(storage, &[])?;
+        let index = self.end.next();
+        let file = self.name.clone();
+        let offset = self.length;
+        let bytes = torn.len() as u64;
+        Ok((bytes > 0).then_some(Torn { index, file, offset, bytes, kept_as }))
+    }
+
+    /// Durably removes the record at `index` and all later ones. If this cuts a group, the rest of
+    /// it becomes a complete group, or the next start would take it for torn.
+    pub(crate) fn cut(&self, storage: &mut dyn Storage, index: Index) -> Result<Self, OpenError> {
+        let mut shorter = Self::new(self.log_type, self.name.clone(), self.before);
+        let mut rest = Vec::new();
+        let start = FILE_HEADER_BYTES as u64;
+        let before = Some(self.before);
+        let mut reader = GroupReader::new(storage, &self.name, self.length, start, before);
+        while rest.is_empty() && shorter.end.next() < index && reader.next()? {
+            let group = reader.frames()?.take_while(|(header, _)| header.index < index);
+            let group: Vec<_> = group.collect();
+            if group.last().is_some_and(|(header, _)| header.last) {
+                group.iter().for_each(|(header, _)| shorter.add(header));
+            } else {
+                let records: Vec<_> = group.iter().map(|(header, p)| header.record(p)).collect();
+                rest = encode_group(shorter.end, &records);
+            }
+        }
+        shorter.replace_by_start(storage, &rest)?;
+        shorter.add_group(&rest);
+        Ok(shorter)
+    }
+
+    /// Durably replaces the file by a copy of its valid part and `rest`.
+    fn replace_by_start(&self, storage: &mut dyn Storage, rest: &[u8]) -> Stored<()> {
+        let beside = self.log_type.beside;
+        replace(storage, beside, &self.name, &mut |storage| {
+            copy(storage, &self.name, beside, self.length)?;
+            if rest.is_empty() { Ok(()) } else { storage.append(beside, rest) }
+        })
+    }
+
+    fn add_group(&mut self, group: &[u8]) {
+        frames(group).for_each(|(header, _)| self.add(&header));
+    }
+
+    fn add(&mut self, header: &RecordHeader) {
+        if self.marks.is_empty() {
+            self.first_epoch = header.epoch;
+        }
+        let is_due = self.marks.last().is_none_or(|&(_, at)| self.length >= at + MARK_BYTES);
+        if header.group == header.index && is_due {
+            self.marks.push((header.index, self.length));
+        }
+        self.end = header.position();
+        self.length += header.frame_bytes() as u64;
+    }
+
+    /// The bytes after the valid part, if they are a torn group. `damage` is the first invalid
+    /// place in them.
+    ///
+    /// # Errors
+    /// [`OpenError::Damaged`] when they are not.
+    fn torn_group(
+        &self,
+        storage: &dyn Storage,
+        length: u64,
+        damage: Damage,
+    ) -> Result<Vec<u8>, OpenError> {
+        let rest = length.saturating_sub(self.length);
+        if rest > GROUP_MAX_BYTES as u64 {
+            return Err(damage.into());
+        }
+        let mut bytes = vec![0; rest as usize];
+        let read = storage.read_at(&self.name, self.length, &mut bytes)?;
+        bytes.truncate(read);
+        let behind = bytes.get((damage.offset - self.length) as usize..).unwrap_or_default();
+        if was_followed(behind, self.end.next()) { Err(damage.into()) } else { Ok(bytes) }
+    }
+}
+
+/// Whether `bytes` prove that something was written after `group`, so that `group` was already
+/// durable. The proof is a complete record of a later group, or the last record of `group` with
+/// more bytes after it.
+fn was_followed(bytes: &[u8], group: Index) -> bool {
+    let records_max = (bytes.len() / RECORD_HEADER_BYTES) as u64 + 1;
+    (0..bytes.len()).any(|at| {
+        let rest = bytes.get(at..).unwrap_or_default();
+        // This cheap check rules out nearly all offsets before a checksum is computed.
+        let Some(&index) = rest.get(16..).and_then(|field| field.first_chunk::<8>()) else {
+            return false;
+        };
+        let distance = u64::from_le_bytes(index).checked_sub(group.0);
+        if distance.is_none_or(|distance| distance > records_max + GROUP_RECORDS_MAX) {
+            return false;
+        }
+        let Some(header) = RecordHeader::read(rest) else { return false };
+        let frame = rest.get(RECORD_HEADER_BYTES..header.frame_bytes());
+        frame.is_some_and(|payload| {
+            let is_whole = crc32fast::hash(payload) == header.payload_crc;
+            let ends_early = header.last && header.frame_bytes() < rest.len();
+            is_whole && (header.group > group || (header.group == group && ends_early))
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marks_are_spaced_out_and_lead_to_a_group_before_the_index() {
+        const LOG: LogType = LogType { magic: *b"bwjournl", beside: "beside" };
+        let before = LogPosition { index: Index(9), ..LogPosition::default() };
+        let mut log = LogFile::new(&LOG, "log".to_owned(), before);
+        assert_eq!(log.offset_before(Index(10)), 64);
+        let payload = [0; 30_000 - RECORD_HEADER_BYTES];
+        for _ in 0..10 {
+            let record =
+                RawRecord { index: log.end.next(), payload: &payload[..], ..RawRecord::default() };
+            log.add_group(&encode_group(log.end, &[record]));
+        }
+        assert_eq!(log.marks.len(), 4);
+        assert_eq!(log.offset_before(Index(12)), 64);
+        assert_eq!(log.offset_before(Index(13)), 64 + 90_000);
+        assert_eq!(log.offset_before(Index(u64::MAX)), 64 + 270_000);
+    }
+}

@@ -1,0 +1,158 @@
+//! The runs log of one node: the file `runs`, which has the same record format as the journal but
+//! is not replicated.
+//!
+//! The runs log has its own indexes and a single file. [`RunsLog::compact`] rewrites the file with
+//! only the records that the caller still needs; the log itself does not interpret records. A torn
+//! end is cut off by the same rule as in the journal. If the file is missing or damaged, the caller
+//! must report it: a run whose `Accepted` record is lost could start twice.
+
+use bellwether_base::ident::{ClusterId, Index, StoreId};
+
+use super::error::{OpenError, Poison, WriteError};
+use super::frame::{LogPosition, RawRecord};
+use super::header::DirectoryOwner;
+use super::log_file::{FileSummary, LogFile, LogType, Torn};
+use super::storage::{Storage, StorageError, remove_if_there};
+
+/// The name of the file.
+pub const RUNS_FILE: &str = "runs";
+
+const RUNS: LogType = LogType { magic: *b"bwrunlog", beside: "runs.tmp" };
+const TORN_FILE: &str = "torn-runs";
+
+/// Receives the records in order. An error ends the reading, as with [`super::Visit`].
+pub type RunsVisit<'v> = dyn FnMut(RawRecord<&[u8]>) -> Result<(), String> + 'v;
+
+/// A runs log that is open for appending.
+#[derive(Debug)]
+pub struct RunsLog {
+    owner: DirectoryOwner,
+    log: LogFile,
+    poison: Poison,
+}
+
+impl RunsLog {
+    /// Creates an empty runs log for the data directory `store`.
+    ///
+    /// # Errors
+    /// [`OpenError::Exists`] when there is one already, else [`OpenError::Storage`].
+    pub fn create(storage: &mut dyn Storage, store: StoreId) -> Result<Self, OpenError> {
+        match storage.length(RUNS_FILE) {
+            Err(StorageError::NotFound) => {}
+            Ok(_) => return Err(OpenError::Exists { file: RUNS_FILE.to_owned() }),
+            Err(error) => return Err(error.into()),
+        }
+        let owner = owner_of(store);
+        let log = LogFile::new(&RUNS, RUNS_FILE.to_owned(), LogPosition::default());
+        let log = log.create(storage, owner, &[])?;
+        Ok(Self { owner, log, poison: Poison::default() })
+    }
+
+    /// Verifies the file and passes its records to `visit`. Then cuts off a torn end and makes the
+    /// rest durable. If `visit` refuses a record, the file is not changed. The caller must not rely
+    /// on the records before this function has returned.
+    ///
+    /// # Errors
+    /// [`OpenError::Missing`] when the file does not exist, or another [`OpenError`].
+    pub fn open(
+        storage: &mut dyn Storage,
+        store: StoreId,
+        visit: &mut RunsVisit<'_>,
+    ) -> Result<(Self, Option<Torn>), OpenError> {
+        let owner = owner_of(store);
+        let mut log = open_file(storage, owner)?;
+        read(&mut log, storage, visit)?;
+        remove_if_there(storage, RUNS.beside)?;
+        let torn = log.repair(storage, TORN_FILE.to_owned())?;
+        Ok((Self { owner, log, poison: Poison::default() }, torn))
+    }
+
+    /// Verifies the file and passes its records to `visit`, up to the first damage. Changes
+    /// nothing.
+    pub fn inspect(
+        storage: &dyn Storage,
+        store: StoreId,
+        visit: &mut RunsVisit<'_>,
+    ) -> FileSummary {
+        match open_file(storage, owner_of(store)) {
+            Ok(mut log) => {
+                let wrong = read(&mut log, storage, visit).err();
+                FileSummary { epochs: None, ..log.summary(storage, wrong) }
+            }
+            Err(error) => {
+                FileSummary { wrong: Some(error), ..FileSummary::new(storage, RUNS_FILE) }
+            }
+        }
+    }
+
+    /// Makes `records` durable, either all of them or none, with one write and one sync.
+    ///
+    /// # Errors
+    /// A [`WriteError`]; after [`WriteError::NoSpace`] the call may be repeated.
+    ///
+    /// # Panics
+    /// When `records` is empty or exceeds a limit.
+    pub fn append_group(
+        &mut self,
+        storage: &mut dyn Storage,
+        records: &[RawRecord<&[u8]>],
+    ) -> Result<(), WriteError> {
+        let records = self.numbered(records);
+        self.log.append(storage, &mut self.poison, &records)
+    }
+
+    /// Replaces the file by one that contains only the records `live`, in that order.
+    ///
+    /// # Errors
+    /// A [`WriteError`]; after [`WriteError::NoSpace`] the old file stays in use.
+    ///
+    /// # Panics
+    /// When a record exceeds a limit.
+    pub fn compact(
+        &mut self,
+        storage: &mut dyn Storage,
+        live: &[RawRecord<&[u8]>],
+    ) -> Result<(), WriteError> {
+        self.poison.check()?;
+        let log = LogFile::new(&RUNS, RUNS_FILE.to_owned(), self.log.end);
+        let created = log.create(storage, self.owner, &self.numbered(live));
+        let undo = |error| self.poison.undo(storage, &[RUNS.beside], OpenError::Storage(error));
+        self.log = created.map_err(undo)?;
+        Ok(())
+    }
+
+    /// The length of the file, in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.log.length
+    }
+
+    /// Numbers `records` with the indexes after the last record.
+    fn numbered<'a>(&self, records: &[RawRecord<&'a [u8]>]) -> Vec<RawRecord<&'a [u8]>> {
+        let indexes = (self.log.end.next().0..).map(Index);
+        indexes.zip(records).map(|(index, &record)| RawRecord { index, ..record }).collect()
+    }
+}
+
+fn owner_of(store: StoreId) -> DirectoryOwner {
+    DirectoryOwner { cluster: ClusterId(0), store }
+}
+
+fn open_file(storage: &dyn Storage, owner: DirectoryOwner) -> Result<LogFile, OpenError> {
+    match LogFile::open(storage, &RUNS, RUNS_FILE.to_owned(), owner) {
+        Err(OpenError::Storage(StorageError::NotFound)) => {
+            Err(OpenError::Missing { file: RUNS_FILE })
+        }
+        opened => opened,
+    }
+}
+
+fn read(
+    log: &mut LogFile,
+    storage: &dyn Storage,
+    visit: &mut RunsVisit<'_>,
+) -> Result<(), OpenError> {
+    log.read(storage, true, &mut |offset, header, payload| {
+        let refused = |what| OpenError::Unread { file: RUNS_FILE.to_owned(), offset, what };
+        visit(header.record(payload)).map_err(refused)
+    })
+}

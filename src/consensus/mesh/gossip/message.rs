@@ -1,0 +1,253 @@
+//! The messages of the gossip protocol, and their encoding. A decoded message is always encoded to
+//! the same bytes again.
+
+use super::meta::{DESCRIPTION_MAX_BYTES, Description};
+use super::update::{MemberStatus, UPDATE_BYTES, Update};
+use super::{MEMBERS_MAX, PAYLOAD_BYTES_MAX};
+use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
+use bellwether_base::ident::{ClusterId, Epoch, NodeId};
+use core::net::SocketAddr;
+
+/// The version of these messages. Other versions are ignored.
+pub const VERSION: u8 = 1;
+
+/// The length of a message before its body: version, kind, and [`GossipHeader`].
+pub const HEADER_BYTES: usize = 1 + 1 + 8 + UPDATE_BYTES + 8 + 4;
+
+/// Maximum number of members whose descriptions are requested in one datagram.
+pub const QUERY_MAX: usize = 32;
+
+/// Maximum size of a list, in bytes. The longest possible list fits, so lists are never split.
+pub const LIST_BYTES_MAX: usize = 1 << 20;
+
+/// Maximum number of entries of a list: all members, and the sender.
+pub const LIST_MAX: usize = MEMBERS_MAX + 1;
+
+const LIST_ENTRY_BYTES_MAX: usize = UPDATE_BYTES + 1 + DESCRIPTION_MAX_BYTES;
+const _: () = assert!(HEADER_BYTES + 4 + LIST_MAX * LIST_ENTRY_BYTES_MAX <= LIST_BYTES_MAX);
+
+/// The kinds of lists. Lower kinds are those of [`GossipBody`].
+const LIST: u8 = 7;
+const LIST_ANSWER: u8 = 8;
+
+/// The beginning of every message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct GossipHeader {
+    /// The cluster of the sender; 0 before it has joined one.
+    pub cluster: ClusterId,
+    /// The sender's claim about itself: that it is alive or that it is leaving.
+    pub sender: Update,
+    /// This field is not used. The sender sets it to `None`, and the receiver ignores it.
+    pub leader: Option<(Epoch, NodeId)>,
+}
+
+fields!(GossipHeader { cluster, sender, leader: leader });
+
+/// An epoch and a node number; both are 0 for `None`.
+mod leader {
+    use super::{DecodeError, Decoded, Decoder, Encoder, Epoch, NodeId};
+
+    pub(super) fn encode(leader: &Option<(Epoch, NodeId)>, out: &mut Encoder) {
+        let (epoch, node) = leader.map_or((0, 0), |(epoch, node)| (epoch.0, node.get()));
+        out.u64(epoch).u32(node);
+    }
+
+    pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<Option<(Epoch, NodeId)>> {
+        let (epoch, node): (Epoch, u32) = input.get()?;
+        match NodeId::new(node) {
+            None if epoch != Epoch(0) => Err(DecodeError::Invalid("leader")),
+            node => Ok(node.map(|node| (epoch, node))),
+        }
+    }
+}
+
+/// The purpose of a datagram.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum GossipBody {
+    /// Answer with [`GossipBody::Ack`].
+    Ping {
+        /// The sequence number of the ping, to be returned in the answer.
+        seq: u32,
+        /// The node that must answer. Another node may have taken over its address.
+        target: NodeId,
+        /// The node that waits for the answer.
+        origin: NodeId,
+    },
+    /// Ping `target` for the sender (SWIM, section 3.1: ping-req).
+    PingRequest {
+        /// As in [`GossipBody::Ping`].
+        seq: u32,
+        /// The node to ping.
+        target: NodeId,
+    },
+    /// The answer to a ping.
+    Ack {
+        /// As in [`GossipBody::Ping`].
+        seq: u32,
+        /// The node that has answered.
+        subject: NodeId,
+        /// The node that waits for the answer.
+        origin: NodeId,
+    },
+    /// Send the descriptions of these members, at most [`QUERY_MAX`].
+    Query(Vec<NodeId>),
+    /// Descriptions of members.
+    Descriptions(Vec<Description>),
+    /// The datagram has no purpose beyond its updates.
+    Updates,
+}
+
+variants!(GossipBody "kind" {
+    Ping = 1 { seq, target, origin },
+    PingRequest = 2 { seq, target },
+    Ack = 3 { seq, subject, origin },
+    Query = 4 (nodes: short_list),
+    Descriptions = 5 (descriptions: short_list),
+    Updates = 6,
+});
+
+/// A count of one byte, at most [`QUERY_MAX`], and the values.
+mod short_list {
+    use super::{Codec, DecodeError, Decoded, Decoder, Encoder, QUERY_MAX};
+
+    pub(super) fn encode<T: Codec>(values: &[T], out: &mut Encoder) {
+        T::encode_all(values, out.u8(values.len() as u8));
+    }
+
+    pub(super) fn decode<T: Codec>(input: &mut Decoder<'_>) -> Decoded<Vec<T>> {
+        match usize::from(input.u8()?) {
+            count if count > QUERY_MAX => Err(DecodeError::Invalid("count")),
+            count => T::decode_all(count, input),
+        }
+    }
+}
+
+impl GossipBody {
+    /// The member that the message is about, if it is neither the sender nor the receiver.
+    pub(super) fn subject(&self) -> Option<NodeId> {
+        match self {
+            Self::PingRequest { target, .. } => Some(*target),
+            Self::Ack { subject, .. } => Some(*subject),
+            Self::Ping { .. } | Self::Query(_) | Self::Descriptions(_) | Self::Updates => None,
+        }
+    }
+}
+
+/// A datagram: at most [`PAYLOAD_BYTES_MAX`] before it is sealed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Datagram {
+    /// The sender.
+    pub header: GossipHeader,
+    /// The purpose.
+    pub body: GossipBody,
+    /// Updates about members, as many as fit.
+    pub updates: Vec<Update>,
+}
+
+/// A list of all members that a node knows: at most [`LIST_BYTES_MAX`], sent over a stream.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct List {
+    /// The sender.
+    pub header: GossipHeader,
+    /// Whether it is the answer to another list.
+    pub is_answer: bool,
+    /// The members, with dead ones and those that have left. An answer contains the descriptions
+    /// that the receiver lacks, see [`Update::version`].
+    pub entries: Vec<(Update, Option<Description>)>,
+}
+
+fn begin(kind: u8, header: &GossipHeader) -> Encoder {
+    let mut out = Encoder::with_capacity(PAYLOAD_BYTES_MAX);
+    out.u8(VERSION).u8(kind).put(header);
+    out
+}
+
+/// Reads the kind and the header of a message of at most `max` bytes.
+fn read_header<'a>(bytes: &'a [u8], max: usize) -> Decoded<(u8, GossipHeader, Decoder<'a>)> {
+    let mut input = Decoder::new(bytes);
+    let (version, kind, header): (u8, u8, GossipHeader) = input.get()?;
+    let is_possible = matches!(header.sender.state, MemberStatus::Alive | MemberStatus::Left);
+    match (version, is_possible) {
+        _ if bytes.len() > max => Err(DecodeError::Invalid("length")),
+        (VERSION, true) => Ok((kind, header, input)),
+        (VERSION, false) => Err(DecodeError::Invalid("sender")),
+        _ => Err(DecodeError::Invalid("version")),
+    }
+}
+
+impl Datagram {
+    /// The bytes, before they are sealed.
+    ///
+    /// # Panics
+    /// When the datagram has too many updates, see [`updates_that_fit`].
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = begin(self.body.kind(), &self.header);
+        self.body.encode_fields(&mut out);
+        Update::encode_all(&self.updates, &mut out);
+        assert!(out.len() <= PAYLOAD_BYTES_MAX, "no more updates are added than fit");
+        out.into_bytes()
+    }
+
+    /// Reads a datagram.
+    ///
+    /// # Errors
+    /// When it is longer than [`PAYLOAD_BYTES_MAX`], or invalid.
+    pub fn decode(bytes: &[u8]) -> Decoded<Self> {
+        let (kind, header, mut input) = read_header(bytes, PAYLOAD_BYTES_MAX)?;
+        let body = GossipBody::decode_fields(kind, &mut input)?;
+        if let GossipBody::Descriptions(descriptions) = &body {
+            descriptions.iter().try_for_each(Description::check)?;
+        }
+        let updates = Update::decode_all(input.remaining().div_ceil(UPDATE_BYTES), &mut input)?;
+        Ok(Self { header, body, updates })
+    }
+}
+
+/// How many updates fit in a datagram with this body.
+pub fn updates_that_fit(body: &GossipBody) -> usize {
+    let mut out = Encoder::new();
+    body.encode_fields(&mut out);
+    (PAYLOAD_BYTES_MAX - HEADER_BYTES - out.len()) / UPDATE_BYTES
+}
+
+impl List {
+    /// The address on which the sender listens. The stream itself comes from another port.
+    pub fn sender_address(&self) -> Option<SocketAddr> {
+        let mut descriptions = self.entries.iter().filter_map(|(_, one)| one.as_ref());
+        let own = descriptions.find(|one| one.node == self.header.sender.node);
+        own.map(|own| own.meta.address)
+    }
+
+    /// The bytes, before they are sealed.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = begin(if self.is_answer { LIST_ANSWER } else { LIST }, &self.header);
+        out.put(&self.entries);
+        assert!(out.len() <= LIST_BYTES_MAX, "the longest list fits");
+        out.into_bytes()
+    }
+
+    /// Reads a list.
+    ///
+    /// # Errors
+    /// When it is longer than [`LIST_BYTES_MAX`], has more than [`LIST_MAX`] entries, or is
+    /// invalid.
+    pub fn decode(bytes: &[u8]) -> Decoded<Self> {
+        let (kind, header, mut input) = read_header(bytes, LIST_BYTES_MAX)?;
+        if !matches!(kind, LIST | LIST_ANSWER) {
+            return Err(DecodeError::Invalid("kind"));
+        }
+        let entries: Vec<(Update, Option<Description>)> = input.get()?;
+        input.finish()?;
+        if entries.len() > LIST_MAX {
+            return Err(DecodeError::Invalid("count"));
+        }
+        for (update, description) in &entries {
+            let Some(description) = description else { continue };
+            description.check()?;
+            if (description.node, description.boot) != (update.node, update.boot) {
+                return Err(DecodeError::Invalid("description"));
+            }
+        }
+        Ok(Self { header, is_answer: kind == LIST_ANSWER, entries })
+    }
+}

@@ -1,0 +1,489 @@
+//! Opens and closes the streams of a node, and handles the frames that arrive over them.
+//!
+//! The first frame of a stream states its purpose. Either node may open a stream to the other. Each
+//! of them sends all its frames over one stream, so that they arrive in order. Workers, and nodes
+//! that have not joined a cluster, keep a stream to each server, because servers do not open
+//! streams to them.
+
+use core::net::SocketAddr;
+use std::time::Duration;
+
+use bellwether_base::ident::{ClusterId, Epoch, Index, NodeId};
+use bellwether_base::time::{Mono, Now};
+
+use super::link::{LinkStage, PeerLink, StreamPurpose, Taken};
+use super::{Lane, LinkId, Mesh, MeshAction, NodeIdentity, ProvenRole};
+use crate::cluster::wire::FrameHeader;
+use crate::mesh::gossip::Meta;
+use crate::mesh::seal::{Handshake, Proof, RANDOM_BYTES};
+
+/// The kinds of frames that this module handles itself. Frames with lower kinds are passed on
+/// unread.
+const TALK: u8 = 48;
+const BULK: u8 = 49;
+const LIST: u8 = 50;
+const LIST_ANSWER: u8 = 51;
+pub(super) const GENESIS: u8 = 52;
+/// Contains the reason why the sender refuses streams with the receiver.
+const REFUSAL: u8 = 53;
+
+/// How long the handshake of a stream may take. For a stream that exchanges member lists, this
+/// limit applies to the whole exchange.
+pub(super) const OPEN_WITHIN: Duration = Duration::from_secs(3);
+const LIST_WITHIN: Duration = Duration::from_secs(10);
+/// The least time between two attempts to open a stream to a node.
+const TRY_EVERY: Duration = Duration::from_millis(250);
+/// How often a stream is opened again that a server has closed, and the wait after the first try,
+/// which doubles with each further one.
+const REOPEN_TRIES: u32 = 6;
+const REOPEN_AFTER: Duration = Duration::from_millis(10);
+/// How often this node tries to open missing streams to servers.
+const CONNECT_EVERY: Duration = Duration::from_secs(1);
+/// Maximum number of bytes of a refusal that are logged.
+const REFUSAL_MAX_BYTES: usize = 512;
+/// Maximum number of streams that another node may open to this one. The oldest is closed for a new
+/// one.
+const PER_NODE_MAX: usize = 4;
+/// Maximum number of accepted streams whose handshake is not complete. The oldest is closed for a
+/// new one, so half-open streams never block others.
+pub(super) const UNPROVED_MAX: usize = 64;
+/// Maximum total number of streams. This is enough for 1,200 nodes, and for streams that are about
+/// to close.
+pub(super) const LINKS_MAX: usize = 4_096;
+
+impl Mesh {
+    /// Sends `frame` to a node. If `role` is given, the node must have proved that it has it.
+    /// `known` is its registered address, which is used if the gossip does not know the node. The
+    /// frame is lost if it can't be sent soon.
+    pub fn send(
+        &mut self,
+        to: NodeId,
+        lane: Lane,
+        frame: Vec<u8>,
+        (role, known): (Option<&ProvenRole>, Option<SocketAddr>),
+        now: Mono,
+    ) {
+        self.registered
+            .extend(known.filter(|_| role == Some(&ProvenRole::Server)).map(|at| (to, at)));
+        let mut current = self.current.get(&(to, lane)).copied();
+        if let Some(id) = current.filter(|&id| !self.has_role(id, role)) {
+            let why = "its key is that of another worker than the node whose number it uses";
+            self.refuse(id, why.into(), now);
+            current = self.current.get(&(to, lane)).copied().filter(|&id| self.has_role(id, role));
+        }
+        if let Some(id) = current.or_else(|| self.open(to, lane, known, now)) {
+            self.send_over(id, frame);
+        }
+    }
+
+    /// Handles a stream that another node has opened. `random` must never have been used before.
+    /// Returns `None` if there are too many streams, or this node is superseded.
+    pub fn accepted(
+        &mut self,
+        from: SocketAddr,
+        random: [u8; RANDOM_BYTES],
+        now: Mono,
+    ) -> Option<LinkId> {
+        if self.links.len() >= LINKS_MAX || self.is_superseded {
+            return None;
+        }
+        let id = self.add(from, StreamPurpose::Accepted);
+        if let Some(link) = self.links.get_mut(&id) {
+            link.stage = LinkStage::Proving(Handshake::accept(self.me, random));
+        }
+        self.unproved.push_back((now + OPEN_WITHIN, id));
+        if self.unproved.len() > UNPROVED_MAX {
+            self.close(self.unproved[0].1);
+        }
+        Some(id)
+    }
+
+    /// Notes that the stream of [`MeshAction::Connect`] is open. `random` must never have been used
+    /// before.
+    pub fn connected(&mut self, id: LinkId, random: [u8; RANDOM_BYTES], now: Mono) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        let (expected, proof) = match link.purpose {
+            StreamPurpose::Frames(_, node) => (Some(node), self.ring.best(&self.name)),
+            StreamPurpose::List if self.ring.is_empty() => (None, Proof::Clear),
+            StreamPurpose::List => (None, Proof::Gossip),
+            StreamPurpose::Accepted => return,
+        };
+        let ring = &self.ring;
+        let out = link.output.end();
+        match Handshake::initiate(self.me, expected, proof, ring, random, out) {
+            Ok(handshake) => {
+                link.stage = LinkStage::Proving(handshake);
+                self.actions.push_back(MeshAction::Write(id));
+            }
+            Err(error) => {
+                let address = link.address;
+                self.refused(address, format!("a stream to it is {error}"), now);
+                self.close(id);
+            }
+        }
+    }
+
+    /// Handles bytes that have arrived over a stream.
+    pub fn received(&mut self, id: LinkId, mut bytes: &[u8], now: Now) {
+        while let Some(link) = self.links.get_mut(&id) {
+            let taken = link.take(&self.ring, &mut bytes);
+            let address = link.address;
+            let has_output = !link.output.is_empty();
+            if has_output {
+                self.actions.push_back(MeshAction::Write(id));
+            }
+            match taken {
+                Ok(Taken::Part) => return,
+                Ok(Taken::Proved) => self.proved(id, now.mono),
+                Ok(Taken::Frame(frame)) => self.frame(id, frame, now),
+                Err(error) => {
+                    // This node opens a stream for frames with its best key.
+                    let is_of_server = matches!(link.purpose, StreamPurpose::Frames(..))
+                        || self.ring.server.is_none() && self.ring.worker.is_none();
+                    self.unsealable((address, "a stream"), &error, is_of_server, now.mono);
+                    return self.close(id);
+                }
+            }
+        }
+    }
+
+    /// Notes that the peer has closed a stream, or that a stream could not be opened.
+    pub fn ended(&mut self, id: LinkId) {
+        let Some(link) = self.links.get(&id) else { return };
+        let lost = match (link.session(), &link.purpose) {
+            (Some(session), _) if !link.is_refused && link.lane == Some(Lane::Talk) => {
+                let node = session.peer.node;
+                self.lost.insert(node, (0, Mono(0)));
+                Some(node)
+            }
+            (None, StreamPurpose::Frames(_, node)) => Some(*node),
+            _ => None,
+        };
+        let is_reopened = lost.is_some_and(|node| self.lost.contains_key(&node));
+        if !link.is_accepted() && !is_reopened && matches!(link.stage, LinkStage::Proving(_)) {
+            self.hung_up.push(link.address);
+        }
+        let peer = lost.filter(|_| link.session().is_some());
+        self.remove(id);
+        let last = peer.filter(|&node| !self.current.contains_key(&(node, Lane::Talk)));
+        self.actions.extend(last.map(MeshAction::Disconnected));
+    }
+
+    /// Notes that the machine of the peer has refused a stream: no process listens at its address.
+    pub fn connection_refused(&mut self, id: LinkId) {
+        if let Some(StreamPurpose::Frames(_, node)) = self.links.get(&id).map(|link| &link.purpose)
+        {
+            self.lost.remove(node);
+            self.registered.remove(node);
+            self.actions.push_back(MeshAction::Gone(*node));
+        }
+        self.ended(id);
+    }
+
+    /// Refuses all streams with a node, for this reason.
+    pub fn turn_away(&mut self, node: NodeId, why: &str, now: Mono) {
+        let is_with = |link: &PeerLink| {
+            !link.is_refused && link.session().is_some_and(|own| own.peer.node == node)
+        };
+        let streams = self.links.iter().filter(|(_, link)| is_with(link));
+        for id in streams.map(|(&id, _)| id).collect::<Vec<_>>() {
+            self.refuse(id, format!("node {node}: {why}"), now);
+        }
+    }
+
+    /// The bytes to send over a stream.
+    pub fn output(&self, id: LinkId) -> &[u8] {
+        self.links.get(&id).map(|link| link.output.rest()).unwrap_or_default()
+    }
+
+    /// Notes that the first `count` bytes of [`Mesh::output`] have been sent.
+    pub fn sent(&mut self, id: LinkId, count: usize) {
+        if let Some(link) = self.links.get_mut(&id) {
+            link.output.consume(count);
+        }
+    }
+
+    /// Closes the streams that have taken too long.
+    pub(super) fn close_late_streams(&mut self, now: Mono) {
+        while let Some(&(_, id)) = self.unproved.front().filter(|(deadline, _)| *deadline <= now) {
+            self.close(id);
+        }
+        while let Some((_, id)) = self.deadlines.pop_due(now) {
+            let is_late = |link: &PeerLink| {
+                link.session().is_none() || link.purpose == StreamPurpose::List || link.is_refused
+            };
+            if self.links.get(&id).is_some_and(is_late) {
+                self.close(id);
+            }
+        }
+    }
+
+    /// Opens streams again that servers have closed. If the process of a server has ended, its
+    /// machine refuses the stream, so this node learns it at once. While the process is ending, the
+    /// machine may still accept a stream, so this takes several tries.
+    fn reopen(&mut self, now: Mono) {
+        let current = &self.current;
+        self.lost.retain(|_, (tries, _)| *tries < REOPEN_TRIES);
+        let lost =
+            self.lost.iter().filter(|(node, _)| !current.contains_key(&(**node, Lane::Talk)));
+        let lost: Vec<_> = lost.map(|(&node, &(tries, at))| (node, tries, at)).collect();
+        for (node, tries, at) in lost {
+            if at > now {
+                self.connect_at = Some(self.connect_at.map_or(at, |other| other.min(at)));
+                continue;
+            }
+            let described = self.gossip.member(node).and_then(|member| member.meta);
+            let known = self.registered.get(&node).copied();
+            if described.map_or(known.is_some(), |meta| meta.server) {
+                self.tried.remove(&(node, Lane::Talk));
+                self.open(node, Lane::Talk, known, now);
+            }
+            self.lost.insert(node, (tries + 1, now + REOPEN_AFTER * 2u32.pow(tries)));
+        }
+    }
+
+    /// Opens the missing streams to servers. A server of a cluster opens only those again that were
+    /// closed.
+    pub(super) fn connect_to_servers(&mut self, now: Mono) {
+        self.connect_at = None;
+        self.reopen(now);
+        let mine = self.me.cluster;
+        let is_server = self.gossip.me().meta.is_some_and(|m| m.server);
+        if is_server && mine != ClusterId(0) {
+            return;
+        }
+        let is_wanted = |meta: &Meta| {
+            meta.server
+                && meta.cluster != ClusterId(0)
+                && (mine == ClusterId(0) || meta.cluster == mine)
+        };
+        for node in self.live_nodes(is_wanted) {
+            if !self.current.contains_key(&(node, Lane::Talk)) {
+                self.open(node, Lane::Talk, None, now);
+                self.connect_at = Some(now + CONNECT_EVERY);
+            }
+        }
+    }
+
+    /// Exchanges member lists with the node at `address`.
+    pub(super) fn exchange(&mut self, address: SocketAddr, list: Vec<u8>, now: Mono) {
+        if self.is_superseded {
+            return;
+        }
+        let frame = self.own_frame(LIST, &list);
+        let id = self.connect(address, StreamPurpose::List, now + LIST_WITHIN);
+        self.send_over(id, frame);
+    }
+
+    /// Encodes a frame that this module handles itself.
+    pub(super) fn own_frame(&self, kind: u8, body: &[u8]) -> Vec<u8> {
+        let header = FrameHeader { kind, from: self.me.node, epoch: Epoch(0), config: Index(0) };
+        let frame = header.frame(|out| {
+            out.raw(body);
+        });
+        // This never fails: the longest frame is a list, which fits.
+        frame.unwrap_or_default()
+    }
+
+    fn add(&mut self, address: SocketAddr, purpose: StreamPurpose) -> LinkId {
+        self.next_link += 1;
+        let id = LinkId(self.next_link);
+        self.links.insert(id, PeerLink::new(address, purpose));
+        id
+    }
+
+    /// Opens a stream, which is closed if it is not ready at `deadline`.
+    fn connect(&mut self, to: SocketAddr, purpose: StreamPurpose, deadline: Mono) -> LinkId {
+        let id = self.add(to, purpose);
+        self.deadlines.arm(deadline, id);
+        self.actions.push_back(MeshAction::Connect(id, to));
+        id
+    }
+
+    /// Opens a stream to a node, unless the last attempt was less than [`TRY_EVERY`] ago.
+    fn open(
+        &mut self,
+        node: NodeId,
+        lane: Lane,
+        known: Option<SocketAddr>,
+        now: Mono,
+    ) -> Option<LinkId> {
+        self.tried.retain(|_, at| now.since(*at) < TRY_EVERY);
+        let is_full = self.links.len() >= LINKS_MAX;
+        if self.tried.contains_key(&(node, lane)) || is_full || self.is_superseded {
+            return None;
+        }
+        let described = self.gossip.member(node).and_then(|member| member.meta);
+        // Workers can't check the key of a server, so they open the streams.
+        if self.ring.server.is_some() && described.is_some_and(|meta| !meta.server) {
+            return None;
+        }
+        let address = described.map(|meta| meta.address).or(known)?;
+        self.tried.insert((node, lane), now);
+        let id = self.connect(address, StreamPurpose::Frames(lane, node), now + OPEN_WITHIN);
+        self.current.insert((node, lane), id);
+        let first = self.own_frame(if lane == Lane::Talk { TALK } else { BULK }, &[]);
+        self.send_over(id, first);
+        Some(id)
+    }
+
+    pub(super) fn send_over(&mut self, id: LinkId, frame: Vec<u8>) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        let had_output = !link.output.is_empty();
+        if link.send(frame).is_err() {
+            return self.close(id);
+        }
+        if !had_output && link.session().is_some() {
+            self.actions.push_back(MeshAction::Write(id));
+        }
+    }
+
+    /// Handles a complete handshake. Refuses the stream if another start of the same node still has
+    /// a stream: a node stops before it starts again, so its data directory must have been copied.
+    /// Only nodes with the same role are compared, because any node can claim any number.
+    fn proved(&mut self, id: LinkId, now: Mono) {
+        self.unproved.retain(|(_, other)| *other != id);
+        let Some((peer, role)) = self.peer(id) else { return };
+        self.lost.remove(&peer.node);
+        let mut theirs = Vec::new();
+        for (&other, link) in self.links.iter().filter(|(_, link)| !link.is_refused) {
+            let of_peer = link.session().filter(|session| session.peer.node == peer.node);
+            let alike = of_peer.filter(|_| self.peer(other).is_some_and(|(_, is)| is == role));
+            let Some(session) = alike else { continue };
+            if session.peer.boot != peer.boot {
+                let node = peer.node;
+                let first = link.address.ip();
+                let why = format!(
+                    "node {node} runs already, at {first}, and this is another start of it with a \
+                     copy of its data directory; stop one of the two, and give it a number of its \
+                     own: bellwether reset --rejoin DIR"
+                );
+                return self.refuse(id, why, now);
+            }
+            theirs.extend(Some(other).filter(|_| link.is_accepted()));
+        }
+        let too_many = theirs.len().saturating_sub(PER_NODE_MAX);
+        theirs.into_iter().take(too_many).for_each(|oldest| self.close(oldest));
+        self.met(&peer, &role);
+    }
+
+    /// Whether frames for a node with the role `wanted` may be sent over a stream. A server may get
+    /// all frames.
+    fn has_role(&self, id: LinkId, wanted: Option<&ProvenRole>) -> bool {
+        match self.peer(id) {
+            None | Some((_, ProvenRole::Server)) => true,
+            Some((_, role)) => wanted.is_none_or(|wanted| *wanted == role),
+        }
+    }
+
+    /// Refuses a stream: sends the reason to the peer, and waits until the peer closes the stream.
+    fn refuse(&mut self, id: LinkId, why: String, now: Mono) {
+        let frame = self.own_frame(REFUSAL, why.as_bytes());
+        self.send_over(id, frame);
+        let Some(link) = self.links.get_mut(&id) else { return };
+        (link.is_refused, link.lane) = (true, None);
+        let address = link.address;
+        self.deadlines.arm(now + OPEN_WITHIN, id);
+        self.replace_current(id);
+        self.refused(address, why, now);
+    }
+
+    /// The node at the other end of a stream, and its role.
+    fn peer(&self, id: LinkId) -> Option<(NodeIdentity, ProvenRole)> {
+        let link = self.links.get(&id)?;
+        let session = link.session()?;
+        let has_better = self.ring.server.is_some() || self.ring.worker.is_some();
+        let role = match &session.proof {
+            Proof::Server => ProvenRole::Server,
+            Proof::Worker(name) if link.is_accepted() => ProvenRole::Worker(name.clone()),
+            Proof::Worker(_) => ProvenRole::Server,
+            Proof::Gossip | Proof::Clear if has_better => ProvenRole::Stranger,
+            Proof::Gossip | Proof::Clear => ProvenRole::Server,
+        };
+        Some((session.peer, role))
+    }
+
+    fn frame(&mut self, id: LinkId, frame: Vec<u8>, now: Now) {
+        let Some((peer, role)) = self.peer(id) else { return };
+        let read = FrameHeader::read(&frame).ok().filter(|(header, _)| header.from == peer.node);
+        let Some((header, body)) = read else { return self.close(id) };
+        let Some(link) = self.links.get(&id) else { return };
+        let address = link.address;
+        let accepted = link.is_accepted();
+        let is_list = matches!(header.kind, LIST | LIST_ANSWER);
+        match header.kind {
+            _ if link.is_refused => {}
+            REFUSAL => {
+                let why = String::from_utf8_lossy(&body[..body.len().min(REFUSAL_MAX_BYTES)]);
+                self.refused(address, format!("it rejects this node: {why}"), now.mono);
+                self.close(id);
+            }
+            _ if role == ProvenRole::Stranger && !is_list => {
+                let why = "a node has the key of gossip alone; a server needs server-key, too, and \
+                           a worker worker-key";
+                self.refuse(id, why.into(), now.mono);
+            }
+            TALK if accepted => self.set_lane(id, peer.node, Lane::Talk),
+            BULK if accepted => self.set_lane(id, peer.node, Lane::Bulk),
+            LIST if accepted => {
+                if let Some(answer) = self.gossip.list_requested(address, body, now.mono) {
+                    let answer = self.own_frame(LIST_ANSWER, &answer);
+                    self.send_over(id, answer);
+                }
+                self.run_gossip(None, now);
+            }
+            LIST_ANSWER if link.purpose == StreamPurpose::List => {
+                self.gossip.list_answered(address, body, now.mono);
+                self.close(id);
+                self.run_gossip(None, now);
+            }
+            GENESIS if role == ProvenRole::Server => self.receive_genesis(peer.node, body, now),
+            TALK..=REFUSAL => self.close(id),
+            _ if link.lane.is_none() => self.close(id),
+            _ if peer.cluster == self.me.cluster && peer.cluster != ClusterId(0) => {
+                self.actions.push_back(MeshAction::Frame(peer, role, frame));
+            }
+            // One of the two nodes has not joined the cluster.
+            _ => {}
+        }
+    }
+
+    /// Handles a stream that a peer has opened for this lane. This node also uses it for its own
+    /// frames to the peer, unless it already uses another stream: a change of the stream could
+    /// reorder the frames.
+    fn set_lane(&mut self, id: LinkId, node: NodeId, lane: Lane) {
+        if let Some(link) = self.links.get_mut(&id) {
+            link.lane = Some(lane);
+        }
+        self.current.entry((node, lane)).or_insert(id);
+    }
+
+    /// Forgets a stream.
+    fn remove(&mut self, id: LinkId) {
+        self.unproved.retain(|(_, other)| *other != id);
+        self.links.remove(&id);
+        self.replace_current(id);
+    }
+
+    /// If this stream carries the frames for its peer, selects another stream for the next frames.
+    fn replace_current(&mut self, id: LinkId) {
+        let current = self.current.iter().find(|(_, current)| **current == id);
+        let Some((&(node, lane), _)) = current else { return };
+        let other = self.links.iter().find(|(_, link)| {
+            link.lane == Some(lane) && link.session().is_some_and(|own| own.peer.node == node)
+        });
+        match other.map(|(&id, _)| id) {
+            Some(other) => self.current.insert((node, lane), other),
+            None => self.current.remove(&(node, lane)),
+        };
+        self.connect_at = Some(Mono(0));
+    }
+
+    /// Closes a stream.
+    pub(super) fn close(&mut self, id: LinkId) {
+        if self.links.contains_key(&id) {
+            self.actions.push_back(MeshAction::Close(id));
+            self.remove(id);
+        }
+    }
+}

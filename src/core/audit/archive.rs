@@ -1,0 +1,254 @@
+//! The three logs of one node. The node sends tasks, and a thread of the agent carries them out.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use bellwether_base::codec::{fields, variants};
+use bellwether_base::ident::{NodeId, RequestId};
+use bellwether_base::time::Wall;
+use bellwether_consensus::journal::storage::{Storage, Stored};
+
+use super::entry::{AuditedChange, EXPIRED, LOST, LogEntry};
+use super::files::{Body, Log, Retention, lines, parse};
+use super::read::{AuditFilter, AuditPage, AuditQuery, Bound};
+use super::{LogName, Refusal};
+use crate::store::AuditCounts;
+
+/// The audit log of one node.
+#[derive(Debug)]
+pub struct Archive {
+    logs: [Log; 3],
+    retention: Retention,
+    node: String,
+}
+
+/// What a node wants from its archive.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum AuditTask {
+    /// Add the entry of a change, unless it is there already.
+    Append(Box<AuditedChange>),
+    /// Add an entry for refused requests.
+    Refuse(Refusal),
+    /// The state has come from a snapshot, and these entries exist.
+    Expect(AuditCounts),
+    /// Respond with [`AuditNews::Page`].
+    Search(RequestId, Box<AuditQuery>),
+    /// Respond with [`AuditNews::Excerpt`].
+    Share(Reader),
+    /// Add the missing entries after this number from what other servers have said.
+    Fill(LogName, u64, Excerpt),
+}
+
+/// Another server that asks for the entries of a log after a number.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Reader {
+    /// The server.
+    pub node: NodeId,
+    /// The log.
+    pub log: LogName,
+    /// The last entry that it has.
+    pub after: u64,
+}
+
+/// What a server has after the last entry of another one.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Excerpt {
+    /// The next lines, without a gap.
+    Lines(Vec<u8>),
+    /// Nothing up to some number.
+    Gap(Gap),
+}
+
+/// Entries that a server does not have.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Gap {
+    /// The last of them.
+    pub last: u64,
+    /// Whether the server has removed them because of their age or the size of the log.
+    pub is_expired: bool,
+}
+
+fields!(Gap { last, is_expired });
+variants!(Excerpt "excerpt" { Lines = 0 (lines), Gap = 1 (gap) });
+
+/// What an archive reports to its node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum AuditNews {
+    /// The result of a search, or why the files cannot be read.
+    Page(RequestId, Result<AuditPage, String>),
+    /// What to send to another server; `None` if this one cannot tell yet.
+    Excerpt(Reader, Option<Excerpt>),
+    /// The status has changed.
+    Status(Box<ArchiveStatus>),
+}
+
+/// What keeps an archive from being complete.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ArchiveStatus {
+    /// The entries that must come from other servers before more can be written.
+    pub missing: Vec<(LogName, RangeInclusive<u64>)>,
+    /// The logs that have lost entries before their age, because of their size.
+    pub overflowed: BTreeSet<LogName>,
+    /// Why the files cannot be written.
+    pub error: Option<String>,
+}
+
+impl Archive {
+    /// An archive whose files are not read yet. `node` is the name of its node.
+    pub fn new(node: String, retention: Retention) -> Self {
+        Self { logs: LogName::ALL.map(Log::new), retention, node }
+    }
+
+    /// The numbers of the newest entries in the files.
+    ///
+    /// # Errors
+    /// Those of `storage`.
+    pub fn counts(storage: &mut dyn Storage) -> Stored<AuditCounts> {
+        let mut last = |name| {
+            let mut log = Log::new(name);
+            log.load(storage).map(|()| log.tip.number)
+        };
+        Ok(AuditCounts { changes: last(LogName::Changes)?, runs: last(LogName::Runs)? })
+    }
+
+    /// Carries out a task. New entries stay in memory until [`Archive::flush`]. `storage` is an
+    /// error if the directory cannot be opened.
+    pub fn handle(&mut self, task: AuditTask, storage: Stored<&dyn Storage>) -> Option<AuditNews> {
+        match task {
+            AuditTask::Append(change) => {
+                let log = self.log_mut(change.log());
+                let number = change.number;
+                if log.announce(number) {
+                    log.add(number, Body::of(&change.into_entry()));
+                }
+            }
+            AuditTask::Refuse(refusal) => self.refuse(refusal),
+            AuditTask::Expect(AuditCounts { changes, runs }) => {
+                self.log_mut(LogName::Changes).announce(changes);
+                self.log_mut(LogName::Runs).announce(runs);
+            }
+            AuditTask::Search(id, query) => {
+                let page = storage.and_then(|storage| self.log(query.log).search(storage, &query));
+                return Some(AuditNews::Page(id, page.map_err(|error| error.to_string())));
+            }
+            AuditTask::Share(reader) => {
+                let excerpt = storage.ok().and_then(|storage| self.excerpt(storage, reader));
+                return Some(AuditNews::Excerpt(reader, excerpt));
+            }
+            AuditTask::Fill(log, after, excerpt) => fill(self.log_mut(log), after, &excerpt),
+        }
+        None
+    }
+
+    /// Makes all entries durable that continue their chains.
+    ///
+    /// # Errors
+    /// The first error of `storage`. The entries stay in memory, and the call may be repeated.
+    pub fn flush(&mut self, storage: &mut dyn Storage) -> Stored<()> {
+        let results = self.logs.each_mut().map(|log| log.flush(storage, self.retention));
+        results.into_iter().collect()
+    }
+
+    /// Removes the oldest segment of each log if its entries are old enough at `now`.
+    ///
+    /// # Errors
+    /// Those of `storage`.
+    pub fn expire(&mut self, storage: &mut dyn Storage, now: Wall) -> Stored<()> {
+        self.logs.iter_mut().try_for_each(|log| log.expire(storage, self.retention.age, now))
+    }
+
+    /// Whether [`Archive::flush`] has something to do.
+    pub fn can_write(&self) -> bool {
+        self.logs.iter().any(Log::can_write)
+    }
+
+    /// Bytes of the entries that are only in memory.
+    pub fn waiting_bytes(&self) -> usize {
+        self.logs.iter().map(Log::waiting_bytes).sum()
+    }
+
+    /// Whether the entries of all changes so far are durable, so that the journal may drop them.
+    pub fn is_complete(&self) -> bool {
+        let mut logs = self.logs.iter().filter(|log| log.name != LogName::Refusals);
+        logs.all(|log| log.tip.number >= log.expected)
+    }
+
+    /// The status after a flush that has ended with `error`.
+    pub fn status(&self, error: Option<String>) -> ArchiveStatus {
+        let logs = self.logs.iter();
+        ArchiveStatus {
+            missing: logs.clone().filter_map(|log| Some((log.name, log.missing()?))).collect(),
+            overflowed: logs.filter(|log| log.has_overflowed).map(|log| log.name).collect(),
+            error,
+        }
+    }
+
+    fn refuse(&mut self, refusal: Refusal) {
+        let node = self.node.clone();
+        let log = self.log_mut(LogName::Refusals);
+        let Some(number) = log.next_number() else { return };
+        if log.announce(number) {
+            log.add(number, Body::of(&refusal.into_entry(number, node)));
+        }
+    }
+
+    fn excerpt(&self, storage: &dyn Storage, Reader { log, after, .. }: Reader) -> Option<Excerpt> {
+        let bound = Bound::After(after);
+        let filter = AuditFilter::default();
+        let query = AuditQuery { log, bound, count: usize::MAX, filter };
+        let page = self.log(log).search(storage, &query).ok()?;
+        let mut shared = Vec::new();
+        for line in lines(&page.lines) {
+            let entry = parse(line)?;
+            if entry.is_gap() && shared.is_empty() {
+                let is_expired = entry.reason == EXPIRED;
+                return Some(Excerpt::Gap(Gap { last: entry.number, is_expired }));
+            } else if entry.is_gap() {
+                break;
+            }
+            shared.extend(line.iter().chain(b"\n"));
+        }
+        if !shared.is_empty() {
+            return Some(Excerpt::Lines(shared));
+        }
+        let missing = self.log(log).missing().filter(|missing| *missing.end() > after)?;
+        Some(Excerpt::Gap(Gap { last: *missing.end(), is_expired: false }))
+    }
+
+    fn log(&self, name: LogName) -> &Log {
+        &self.logs[usize::from(name.kind())]
+    }
+
+    fn log_mut(&mut self, name: LogName) -> &mut Log {
+        &mut self.logs[usize::from(name.kind())]
+    }
+}
+
+/// Adds what `excerpt` says about the entries after `after`, if `log` still misses them.
+fn fill(log: &mut Log, after: u64, excerpt: &Excerpt) {
+    let Some(missing) = log.missing().filter(|missing| missing.start() - 1 == after) else {
+        return;
+    };
+    match excerpt {
+        Excerpt::Lines(bytes) => {
+            for (number, line) in missing.zip(lines(bytes)) {
+                let is_next = |entry: &LogEntry| {
+                    (entry.first(), entry.number) == (number, number)
+                        && entry.log == log.name.name()
+                };
+                let entry = parse(line).filter(is_next);
+                let Some(body) = entry.and_then(|entry| Body::copied(&entry, line)) else { return };
+                log.add(number, body);
+            }
+        }
+        Excerpt::Gap(gap) => {
+            let first = after + 1;
+            let last = gap.last.clamp(after + 1, *missing.end());
+            if !(gap.is_expired && log.begin_after(last)) {
+                let reason = if gap.is_expired { EXPIRED } else { LOST };
+                let entry = LogEntry::gap(log.name, first, last, reason);
+                log.add(first, Body::of(&LogEntry { time: log.tip.time, ..entry }));
+            }
+        }
+    }
+}

@@ -1,0 +1,274 @@
+//! One entry of the audit log, and how a change becomes one.
+//!
+//! Servers of different versions must write the same bytes for the same change, or their hashes
+//! differ. Therefore a new key may appear only in entries of a new record schema.
+
+use core::net::IpAddr;
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value};
+
+use bellwether_base::time::{Second, Wall};
+
+use super::LogName;
+use crate::job::fields::value::MASK;
+use crate::job::{FIELDS, Spec};
+use crate::json::object::{is_default, json_struct};
+use crate::json::rfc3339;
+use crate::json::string::JsonStr;
+use crate::store::{AuditDetails, AuditEntry, AuditEvent};
+
+/// The action of an entry that stands for entries that are not there.
+pub const GAP: &str = "gap";
+/// The action of a refused request.
+pub const REFUSE: &str = "refuse";
+
+/// The reasons for a gap.
+pub(super) const EXPIRED: &str = "expired";
+pub(super) const LOST: &str = "lost";
+pub(super) const DAMAGED: &str = "damaged";
+
+json_struct! {
+    /// One line of the audit log.
+    pub struct LogEntry {
+        /// The number of the entry in its log, from 1. A gap has the last number that it covers.
+        pub number: u64,
+        /// changes, runs or refusals.
+        pub log: JsonStr<'static>,
+        /// When it happened. A gap has the time of the entry before it, if that is known.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub time: Option<Wall>,
+        /// The name of the local user or of the token.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub user: JsonStr<'static>,
+        /// The ID of a local user.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub uid: Option<u32>,
+        /// The address that the request came from; missing for a Unix socket.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub from: JsonStr<'static>,
+        /// What was done, refuse, or gap.
+        pub action: JsonStr<'static>,
+        /// The job, the job and its run, the node, or the note of a pause.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub name: JsonStr<'static>,
+        /// The version of the job after the change; the journal index for other changes.
+        #[serde(skip_serializing_if = "is_default")]
+        pub version: u64,
+        /// The keys of the job that have changed.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub changes: Vec<KeyChange>,
+        /// The version that a rollback has stored again.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub rolled_back_to: Option<u64>,
+        /// The due time that a rerun repeats.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub scheduled_for: Option<Wall>,
+        /// When a pause or a silence ends.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub until: Option<Wall>,
+        /// The note of a silence.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub note: JsonStr<'static>,
+        /// The node that has refused the request.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub node: JsonStr<'static>,
+        /// The method and the path of a refused request; missing if there were various ones.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub request: JsonStr<'static>,
+        /// The status of the response to a refused request.
+        #[serde(skip_serializing_if = "is_default")]
+        pub status: u16,
+        /// How many requests were refused, or how many entries a gap covers.
+        #[serde(skip_serializing_if = "is_default")]
+        pub count: u64,
+        /// Why there is a gap: expired, lost or damaged.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub reason: JsonStr<'static>,
+        /// The SHA-256 of the line before this one. A gap that is not stored has none.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub previous: JsonStr<'static>,
+    }
+
+    /// A key of a job that has changed. The strings in `old` and `new` are not escaped.
+    pub struct KeyChange {
+        /// The key, or a part of it such as env.PATH.
+        pub key: JsonStr<'static>,
+        /// The value before the change; null for the default.
+        pub old: Value,
+        /// The value after the change; null for the default.
+        pub new: Value,
+    }
+}
+
+/// A change on its way to the archive. Unlike an [`AuditEvent`], another thread can own it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AuditedChange {
+    /// The number of its entry.
+    pub number: u64,
+    /// Who has done what.
+    pub entry: AuditEntry,
+    /// The canonical definition of the job before the change; empty if there is none.
+    pub before: Vec<u8>,
+    /// The same after the change.
+    pub after: Vec<u8>,
+    /// The other values of the request.
+    pub details: AuditDetails,
+}
+
+/// The parts of the author of a record: `uid 1000 (ann) from 192.0.2.7`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Actor<'a> {
+    /// The name of a token, `uid 1000`, or the address of an anonymous client.
+    pub who: &'a str,
+    /// The name of the local user or of the token; `who` if the user has no name, and empty for an
+    /// anonymous client.
+    pub user: &'a str,
+    /// The address after the caller's name; empty if there is none.
+    pub from: &'a str,
+}
+
+impl<'a> Actor<'a> {
+    /// Splits the author of a record.
+    pub fn of(actor: &'a str) -> Self {
+        let (caller, from) = actor.rsplit_once(" from ").unwrap_or((actor, ""));
+        match caller.strip_suffix(')').and_then(|caller| caller.split_once(" (")) {
+            Some((who, user)) if who.starts_with("uid ") => Self { who, user, from },
+            _ if from.is_empty() && caller.parse::<IpAddr>().is_ok() => {
+                Self { who: caller, user: "", from }
+            }
+            _ => Self { who: caller, user: caller, from },
+        }
+    }
+}
+
+impl From<AuditEvent> for AuditedChange {
+    fn from(AuditEvent { number, entry, before, after, details }: AuditEvent) -> Self {
+        let bytes = |spec: Option<std::rc::Rc<[u8]>>| spec.as_deref().unwrap_or_default().to_vec();
+        Self {
+            number,
+            entry: (*entry).clone(),
+            before: bytes(before),
+            after: bytes(after),
+            details,
+        }
+    }
+}
+
+impl AuditedChange {
+    /// The log that the change belongs to.
+    pub fn log(&self) -> LogName {
+        if self.entry.action.is_about_run() { LogName::Runs } else { LogName::Changes }
+    }
+
+    pub(super) fn into_entry(self) -> LogEntry {
+        let log = self.log();
+        let AuditEntry { index, wall, actor, action, subject } = self.entry;
+        LogEntry {
+            action: action.name().into(),
+            name: subject.into(),
+            version: index.0,
+            changes: changes(&self.before, &self.after),
+            rolled_back_to: self.details.rolled_back_to,
+            scheduled_for: self.details.due.map(Second::wall),
+            until: self.details.until.map(Second::wall),
+            note: self.details.note.into(),
+            ..LogEntry::by(&actor, log, self.number, wall)
+        }
+    }
+}
+
+impl LogEntry {
+    /// An entry without an action.
+    pub(super) fn by(actor: &str, log: LogName, number: u64, time: Wall) -> Self {
+        let Actor { who, user, from } = Actor::of(actor);
+        Self {
+            number,
+            log: log.name().into(),
+            time: Some(time),
+            user: user.to_owned().into(),
+            uid: who.strip_prefix("uid ").and_then(|uid| uid.parse().ok()),
+            from: (if user.is_empty() { who } else { from }).to_owned().into(),
+            ..Self::default()
+        }
+    }
+
+    /// The entry that stands for the entries from `first` to `last`.
+    pub(super) fn gap(log: LogName, first: u64, last: u64, reason: &'static str) -> Self {
+        Self {
+            number: last,
+            log: log.name().into(),
+            action: GAP.into(),
+            count: last - first + 1,
+            reason: reason.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether the entry stands for entries that are not there.
+    pub fn is_gap(&self) -> bool {
+        self.action == GAP
+    }
+
+    /// The first number that the entry covers.
+    pub fn first(&self) -> u64 {
+        let others = if self.is_gap() { self.count.saturating_sub(1) } else { 0 };
+        self.number.saturating_sub(others)
+    }
+}
+
+/// The keys in which two canonical definitions differ. A secret that has changed is listed, with
+/// its values masked.
+pub fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
+    let old = object(before);
+    let new = object(after);
+    let mut masked = None;
+    let mut found = Vec::new();
+    for field in FIELDS.iter().filter(|field| field.key != "name") {
+        let values = [&old, &new].map(|job| job.get(field.key).unwrap_or(&Value::Null));
+        if values[0] == values[1] {
+            continue;
+        }
+        let shown = if field.is_secret {
+            let jobs = masked.get_or_insert_with(|| [before, after].map(without_secrets));
+            jobs.each_ref().map(|job| job.get(field.key).unwrap_or(&Value::Null))
+        } else {
+            values
+        };
+        found.extend(parts(field.key, values, shown));
+    }
+    found
+}
+
+/// One change for a value, or one for each changed part of an object.
+fn parts(key: &str, values: [&Value; 2], shown: [&Value; 2]) -> Vec<KeyChange> {
+    let change = |key: String, values: [&Value; 2], shown: [&Value; 2]| {
+        // A definition that cannot be read cannot be masked either.
+        let [old, new] = [0, 1].map(|at| match shown[at] {
+            Value::Null if !values[at].is_null() => MASK.into(),
+            shown => shown.clone(),
+        });
+        KeyChange { key: key.into(), old, new }
+    };
+    if !values.iter().all(|value| value.is_object() || value.is_null()) {
+        return vec![change(key.to_owned(), values, shown)];
+    }
+    let names: BTreeSet<&String> =
+        values.iter().filter_map(|value| value.as_object()).flat_map(Map::keys).collect();
+    let changed = names.into_iter().filter(|name| values[0][name] != values[1][name]);
+    let part = |name: &String| {
+        change(format!("{key}.{name}"), values.map(|all| &all[name]), shown.map(|all| &all[name]))
+    };
+    changed.map(part).collect()
+}
+
+fn object(definition: &[u8]) -> Map<String, Value> {
+    serde_json::from_slice(definition).unwrap_or_default()
+}
+
+fn without_secrets(definition: &[u8]) -> Map<String, Value> {
+    Spec::from_bytes(definition).map(|spec| object(&spec.masked().to_bytes())).unwrap_or_default()
+}

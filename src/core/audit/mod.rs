@@ -1,0 +1,58 @@
+//! The audit log: numbered entries in append-only files, each with the hash of the one before it.
+//!
+//! The replicated state numbers the changes. Each server turns them into the same lines, and writes
+//! these to its [`Archive`]. The journal keeps a change until its line is durable. A server that
+//! has skipped records copies the lines from another one. The rules are in `docs/audit.md`.
+//!
+//! `entry` defines a line, and `chain` its hash. `archive`, `files` and `read` write and search the
+//! files. `refusals` limits the entries of refused requests, and `verify` checks a chain.
+
+mod archive;
+mod chain;
+mod entry;
+mod files;
+mod positions;
+mod read;
+mod refusals;
+mod verify;
+
+pub use archive::{Archive, ArchiveStatus, AuditNews, AuditTask, Excerpt, Gap, Reader};
+pub use entry::{Actor, AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes};
+pub use files::Retention;
+pub use positions::{Position, Positions, PositionsKind};
+pub use read::{AuditFilter, AuditPage, AuditQuery, Bound, PAGE_BYTES};
+pub use refusals::{Refusal, Refusals};
+pub use verify::{Finding, Verifier};
+
+use bellwether_base::codec::variants;
+
+/// A part of the audit log. Each has its own numbers, files and limits, so that no entry of one
+/// displaces an entry of another.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum LogName {
+    /// Changes of jobs and of the cluster. All servers have the same entries.
+    Changes,
+    /// Runs that a client has started or killed. All servers have the same entries.
+    Runs,
+    /// Requests that this node has refused.
+    Refusals,
+}
+
+variants!(LogName "audit log" {
+    Changes = 0 "changes",
+    Runs = 1 "runs",
+    Refusals = 2 "refusals",
+});
+
+impl LogName {
+    /// All logs.
+    pub const ALL: [Self; 3] = [Self::Changes, Self::Runs, Self::Refusals];
+
+    /// The log with this name; `None` if there is none.
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|log| log.name() == name)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,93 @@
+//! Limits the entries for refused requests, which anyone can cause.
+//!
+//! Within a window, the first request of each kind gets an entry at once. Repetitions are counted,
+//! and get one entry when the window ends. Every refused request is part of exactly one `count`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bellwether_base::time::{Mono, Now, Wall};
+
+use super::LogName;
+use super::entry::{LogEntry, REFUSE};
+
+/// The length of a window.
+pub(super) const WINDOW: Duration = Duration::from_secs(60);
+/// Most callers that are told apart in one window.
+pub(super) const CALLERS_MAX: usize = 100;
+/// Most kinds of requests of one caller that are told apart in one window.
+pub(super) const REQUESTS_MAX: usize = 10;
+
+/// Refused requests that share an entry.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Refusal {
+    /// When the entry was made.
+    pub wall: Wall,
+    /// The caller, as the journal would name it; empty for various callers.
+    pub actor: String,
+    /// The method and the path; empty for various requests.
+    pub request: String,
+    /// The status of the response; 0 for various requests.
+    pub status: u16,
+    /// The number of requests.
+    pub count: u64,
+}
+
+/// The refused requests of the current window.
+#[derive(Debug, Default)]
+pub struct Refusals {
+    ends: Option<Mono>,
+    /// How many requests have no entry yet, by caller, request and status.
+    counted: BTreeMap<String, BTreeMap<(String, u16), u64>>,
+}
+
+impl Refusals {
+    /// Notes a refused request, and returns its entry if it gets one at once.
+    pub fn add(&mut self, actor: &str, request: &str, status: u16, now: Now) -> Option<Refusal> {
+        self.ends.get_or_insert(now.mono + WINDOW);
+        let is_known = self.counted.len() < CALLERS_MAX || self.counted.contains_key(actor);
+        let requests = self.counted.entry(if is_known { actor } else { "" }.into()).or_default();
+        let kind = (request.to_owned(), status);
+        if let Some(count) = requests.get_mut(&kind) {
+            *count += 1;
+            return None;
+        }
+        if !is_known || requests.len() >= REQUESTS_MAX {
+            *requests.entry((String::new(), 0)).or_default() += 1;
+            return None;
+        }
+        requests.insert(kind, 0);
+        let actor = actor.to_owned();
+        let request = request.to_owned();
+        Some(Refusal { wall: now.wall, actor, request, status, count: 1 })
+    }
+
+    /// When [`Refusals::end_window`] is due; `None` if nothing was refused.
+    pub fn poll_timeout(&self) -> Option<Mono> {
+        self.ends
+    }
+
+    /// Ends the window, and returns the entries for the requests that were only counted.
+    pub fn end_window(&mut self, wall: Wall) -> Vec<Refusal> {
+        let mut all = Vec::new();
+        for (actor, requests) in std::mem::take(self).counted {
+            for ((request, status), count) in requests.into_iter().filter(|(_, count)| *count > 0) {
+                all.push(Refusal { wall, actor: actor.clone(), request, status, count });
+            }
+        }
+        all
+    }
+}
+
+impl Refusal {
+    pub(super) fn into_entry(self, number: u64, node: String) -> LogEntry {
+        LogEntry {
+            action: REFUSE.into(),
+            node: node.into(),
+            request: self.request.into(),
+            status: self.status,
+            count: self.count,
+            ..LogEntry::by(&self.actor, LogName::Refusals, number, self.wall)
+        }
+    }
+}

@@ -1,0 +1,249 @@
+//! Reads and writes dates and times in RFC 3339 format.
+//!
+//! The format can only represent the years 0001 to 9999. Earlier and later times are replaced by
+//! the first or last time of that range.
+
+use super::Zone;
+use bellwether_base::time::{MS_PER_SECOND, Second, Wall};
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime, Time};
+
+/// 0001-01-01T00:00:00Z, the first second that the format can represent.
+pub const FIRST: Second = Second(-62_135_596_800);
+
+/// 9999-12-31T23:59:59Z, the last second that the format can represent.
+pub const LAST: Second = Second(253_402_300_799);
+
+/// The length of the longest time in UTC.
+pub const UTC_MAX_BYTES: usize = "2026-01-02T03:04:05.006Z".len();
+
+const EPOCH: DateTime = Date::constant(1970, 1, 1).to_datetime(Time::MIN);
+
+/// Formats a time in UTC: `2026-01-02T03:04:05Z`. Milliseconds (`.006`) are only written if they
+/// are not 0.
+pub fn format_utc(at: Wall) -> String {
+    String::from_utf8_lossy(utc_in(at, &mut [0; UTC_MAX_BYTES])).into_owned()
+}
+
+/// Like [`format_utc`], but without allocating: returns the part of `buffer` that has the time.
+pub fn utc_in(at: Wall, buffer: &mut [u8; UTC_MAX_BYTES]) -> &[u8] {
+    let last = Wall(LAST.wall().0 + MS_PER_SECOND - 1);
+    let at = at.clamp(FIRST.wall(), last);
+    let (seconds, rest) = buffer.split_at_mut(19);
+    seconds.copy_from_slice(&digits_of(date_time(at.second().0)));
+    let ms = at.0.rem_euclid(MS_PER_SECOND);
+    if ms == 0 {
+        rest[0] = b'Z';
+        return &buffer[..20];
+    }
+    let ms = [ms / 100, ms / 10 % 10, ms % 10].map(|digit| b'0' + digit as u8);
+    rest.copy_from_slice(&[b'.', ms[0], ms[1], ms[2], b'Z']);
+    buffer
+}
+
+/// Formats a time as the local time of `zone` with its offset from UTC:
+/// `2026-01-02T04:04:05+01:00`. Before zones were standardised, some offsets had odd seconds. Such
+/// an offset is cut to whole minutes and the local time is adjusted, so that the text still means
+/// the same instant.
+pub fn format_in(at: Second, zone: &Zone) -> String {
+    let at = at.clamp(FIRST, LAST);
+    let minutes = zone.span_at(at.0).offset / 60;
+    let local = date_time(at.0 + minutes * 60);
+    let sign = if minutes < 0 { '-' } else { '+' };
+    let minutes = minutes.abs();
+    let local = digits_of(local);
+    let local = String::from_utf8_lossy(&local);
+    format!("{local}{sign}{:02}:{:02}", minutes / 60, minutes % 60)
+}
+
+/// Parses an RFC 3339 time, also with a space for `T` and with an offset such as `+0100` or `+01`,
+/// which may follow a space. Digits after the milliseconds are ignored. `None` for any other text,
+/// for a text without an offset, and for the leap second 60.
+pub fn parse_rfc3339(text: &str) -> Option<Wall> {
+    let bytes = text.as_bytes();
+    let (stamp, rest) = bytes.split_at_checked("2026-01-02T03:04:05".len())?;
+    let [y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1, b'T' | b't' | b' ', time @ ..] = stamp else {
+        return None;
+    };
+    let [h0, h1, b':', n0, n1, b':', s0, s1] = time else {
+        return None;
+    };
+    let year = number(&[*y0, *y1, *y2, *y3])?;
+    let month = number(&[*m0, *m1])?;
+    let date = Date::new(year, i8::try_from(month).ok()?, two(*d0, *d1)?).ok()?;
+    let time = Time::new(two(*h0, *h1)?, two(*n0, *n1)?, two(*s0, *s1)?, 0).ok()?;
+    let local = date.to_datetime(time).duration_since(EPOCH).as_secs();
+    let (ms, offset) = fraction(rest)?;
+    let second = Second(local - offset_seconds(offset.strip_prefix(b" ").unwrap_or(offset))?);
+    (FIRST..=LAST).contains(&second).then(|| Wall(second.wall().0 + ms))
+}
+
+/// Like [`parse_rfc3339`], but only for the grammar of the RFC. Text that is stored as it was sent
+/// must pass this, because clients and older servers read it.
+pub fn parse_rfc3339_strict(text: &str) -> Option<Wall> {
+    let has_full_offset = matches!(text.as_bytes(), [.., b'Z' | b'z'] | [.., b':', _, _]);
+    parse_rfc3339(text).filter(|_| has_full_offset && !text.contains(' '))
+}
+
+/// Converts seconds since 1970 to a date and time on the same clock.
+pub(super) fn date_time(seconds: i64) -> DateTime {
+    let seconds = seconds.clamp(FIRST.0, LAST.0);
+    EPOCH.saturating_add(SignedDuration::from_secs(seconds))
+}
+
+/// The date and time without the offset, as ASCII. It is made digit by digit because API responses
+/// have many times, and a format string takes ten times as long.
+fn digits_of(local: DateTime) -> [u8; 19] {
+    let mut text = *b"0000-00-00T00:00:00";
+    let date = local.date();
+    let time = local.time();
+    for (at, number) in [
+        (0, (date.year() / 100).unsigned_abs() as u8),
+        (2, (date.year() % 100).unsigned_abs() as u8),
+        (5, date.month().unsigned_abs()),
+        (8, date.day().unsigned_abs()),
+        (11, time.hour().unsigned_abs()),
+        (14, time.minute().unsigned_abs()),
+        (17, time.second().unsigned_abs()),
+    ] {
+        text[at] += number / 10;
+        text[at + 1] += number % 10;
+    }
+    text
+}
+
+/// Parses an optional fraction such as `.123` to milliseconds. Also returns the rest of the text.
+fn fraction(bytes: &[u8]) -> Option<(i64, &[u8])> {
+    let Some(digits) = bytes.strip_prefix(b".") else {
+        return Some((0, bytes));
+    };
+    let len = digits.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let (digits, rest) = digits.split_at_checked(len)?;
+    let digit = |at: usize| digits.get(at).map_or(0, |byte| i64::from(byte - b'0'));
+    let ms = digit(0) * 100 + digit(1) * 10 + digit(2);
+    (len > 0).then_some((ms, rest))
+}
+
+/// Parses `Z`, `+01:00`, `+0100` or `+01` to seconds ahead of UTC.
+pub(super) fn offset_seconds(bytes: &[u8]) -> Option<i64> {
+    let (sign, digits) = match bytes {
+        [b'Z' | b'z'] => return Some(0),
+        [b'+', digits @ ..] => (1, digits),
+        [b'-', digits @ ..] => (-1, digits),
+        _ => return None,
+    };
+    let (hours, minutes) = match *digits {
+        [h0, h1] => (two(h0, h1)?, 0),
+        [h0, h1, m0, m1] | [h0, h1, b':', m0, m1] => (two(h0, h1)?, two(m0, m1)?),
+        _ => return None,
+    };
+    (hours < 24 && minutes < 60).then(|| sign * (i64::from(hours) * 60 + i64::from(minutes)) * 60)
+}
+
+fn two(tens: u8, ones: u8) -> Option<i8> {
+    i8::try_from(number(&[tens, ones])?).ok()
+}
+
+fn number(digits: &[u8]) -> Option<i16> {
+    digits.iter().try_fold(0, |sum: i16, &byte| {
+        let digit = char::from(byte).to_digit(10)?;
+        sum.checked_mul(10)?.checked_add(i16::try_from(digit).ok()?)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_has_the_times_of_the_api() {
+        let days = (0..150_000).map(|day| day * 86_399_999);
+        for at in days.chain([1, 1_000, 951_782_400_000, 253_402_300_799_999]).map(Wall) {
+            assert_eq!(at.rfc3339(), format_utc(at));
+        }
+    }
+
+    #[test]
+    fn only_rfc_3339_times_are_accepted() {
+        for (text, ms) in [
+            ("1970-01-01T00:00:00Z", Some(0)),
+            ("2026-01-02T03:04:05Z", Some(1_767_323_045_000)),
+            ("2026-01-02t03:04:05z", Some(1_767_323_045_000)),
+            ("2026-01-02T03:04:05.6Z", Some(1_767_323_045_600)),
+            ("2026-01-02T03:04:05.6789999Z", Some(1_767_323_045_678)),
+            ("2026-01-02T04:34:05+01:30", Some(1_767_323_045_000)),
+            ("2026-01-01T21:34:05-05:30", Some(1_767_323_045_000)),
+            ("2026-01-02T03:04:05-00:00", Some(1_767_323_045_000)),
+            ("2024-02-29T00:00:00Z", Some(1_709_164_800_000)),
+            ("1969-12-31T23:59:59.999Z", Some(-1)),
+            ("0001-01-01T00:00:00Z", Some(-62_135_596_800_000)),
+            ("9999-12-31T23:59:59.999Z", Some(253_402_300_799_999)),
+            ("", None),
+            ("2026-01-02", None),
+            ("2026-01-02T03:04:05", None),
+            ("2026-01-02T03:04Z", None),
+            ("2026-01-02 03:04:05Z", None),
+            ("2026-01-02T03:04:60Z", None),
+            ("2026-01-02T24:00:00Z", None),
+            ("2026-02-29T00:00:00Z", None),
+            ("2026-13-01T00:00:00Z", None),
+            ("2026-00-01T00:00:00Z", None),
+            ("0000-12-31T23:59:59Z", None),
+            ("0001-01-01T00:00:00+00:01", None),
+            ("9999-12-31T23:59:59-00:01", None),
+            ("2026-01-02T03:04:05.Z", None),
+            ("2026-01-02T03:04:05,6Z", None),
+            ("2026-01-02T03:04:05+0130", None),
+            ("2026-01-02T03:04:05+24:00", None),
+            ("2026-01-02T03:04:05+01:60", None),
+            ("2026-01-02T03:04:05ZZ", None),
+            (" 2026-01-02T03:04:05Z", None),
+            ("+026-01-02T03:04:05Z", None),
+            ("2026-01-02T03:04:0éZ", None),
+        ] {
+            assert_eq!(parse_rfc3339_strict(text), ms.map(Wall), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_space_and_a_short_offset_are_accepted_but_not_strictly() {
+        for text in [
+            "2026-01-02 03:04:05Z",
+            "2026-01-02T04:34:05+0130",
+            "2026-01-02T02:04:05-01",
+            "2026-01-02 04:04:05 +01:00",
+        ] {
+            assert_eq!(parse_rfc3339(text), Some(Wall(1_767_323_045_000)), "{text}");
+            assert_eq!(parse_rfc3339_strict(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn every_formatted_time_is_parsed_to_the_same_time() {
+        let mut rng = bellwether_base::rng::Rng::new(0x0C1D);
+        let zone = Zone::utc();
+        for _ in 0..2_000 {
+            let span = LAST.wall().0.abs_diff(FIRST.wall().0);
+            let at = Wall(FIRST.wall().0 + i64::try_from(rng.below(span)).unwrap());
+            assert_eq!(parse_rfc3339(&format_utc(at)), Some(at), "{at:?}");
+            let second = at.second();
+            let written = format_in(second, &zone);
+            assert_eq!(parse_rfc3339(&written), Some(second.wall()), "{written}");
+        }
+    }
+
+    #[test]
+    fn times_outside_the_years_1_to_9999_are_clamped() {
+        for (ms, text) in [
+            (0, "1970-01-01T00:00:00Z"),
+            (7, "1970-01-01T00:00:00.007Z"),
+            (-1, "1969-12-31T23:59:59.999Z"),
+            (i64::MIN, "0001-01-01T00:00:00Z"),
+            (i64::MAX, "9999-12-31T23:59:59.999Z"),
+        ] {
+            assert_eq!(format_utc(Wall(ms)), text);
+        }
+        assert_eq!(format_in(Second(i64::MIN), &Zone::utc()), "0001-01-01T00:00:00+00:00");
+        assert_eq!(format_in(Second(i64::MAX), &Zone::utc()), "9999-12-31T23:59:59+00:00");
+    }
+}

@@ -1,0 +1,112 @@
+//! Parses schedules that begin with `@`.
+
+use super::ExpressionKind;
+use super::civil::parse_rfc3339_strict;
+use super::duration::{self, DurationError};
+use super::field::{Token, parse_fields, split};
+use bellwether_base::text::{Diagnostic, escape_control, nearest};
+use std::num::NonZeroU64;
+
+/// Keywords that are short for five fields.
+const CALENDARS: [(&str, &str); 8] = [
+    ("@yearly", "0 0 1 1 *"),
+    ("@annually", "0 0 1 1 *"),
+    ("@monthly", "0 0 1 * *"),
+    ("@weekly", "0 0 * * 0"),
+    ("@daily", "0 0 * * *"),
+    ("@midnight", "0 0 * * *"),
+    ("@hourly", "0 * * * *"),
+    ("@minutely", "* * * * *"),
+];
+
+/// The other keywords.
+const OTHERS: [&str; 3] = ["@every", "@at", "@manually"];
+
+/// Parses the keyword `word` with its arguments. Upper and lower case are equivalent.
+pub(super) fn parse_word(
+    word: Token<'_>,
+    arguments: &[Token<'_>],
+) -> Result<ExpressionKind, Diagnostic> {
+    let name = word.text.to_ascii_lowercase();
+    let kind = match name.as_str() {
+        "@every" => return every(word, arguments),
+        "@at" => return at(word, arguments),
+        "@manually" => ExpressionKind::Manually,
+        "@reboot" => {
+            return Err(word.complaint(
+                "@reboot is not supported: a job belongs to the cluster, which does not start \
+                 when one machine does; use that machine's own service manager",
+            ));
+        }
+        name => match CALENDARS.iter().find(|(known, _)| *known == name) {
+            Some((_, fields)) => {
+                ExpressionKind::Calendar(parse_fields(&split(fields), &mut Vec::new())?)
+            }
+            None => return Err(unknown(word)),
+        },
+    };
+    match arguments.first() {
+        None => Ok(kind),
+        Some(extra) => Err(extra.complaint(format!("{name} takes nothing after it"))),
+    }
+}
+
+fn unknown(word: Token<'_>) -> Diagnostic {
+    let shown = escape_control(word.text);
+    let known = CALENDARS.iter().map(|(name, _)| *name).chain(OTHERS);
+    word.complaint(match nearest(word.text, known.clone()) {
+        Some(meant) => format!("unknown word \"{shown}\"; did you mean {meant}?"),
+        None => {
+            let known: Vec<&str> = known.collect();
+            format!("unknown word \"{shown}\"; there are {}", known.join(", "))
+        }
+    })
+}
+
+fn every(word: Token<'_>, arguments: &[Token<'_>]) -> Result<ExpressionKind, Diagnostic> {
+    let interval = only("@every", "an interval such as 1h30m", word, arguments)?;
+    match duration::parse(interval.text) {
+        Ok(length) => match NonZeroU64::new(length.as_secs()) {
+            Some(seconds) => Ok(ExpressionKind::Every(seconds)),
+            None => {
+                let shown = interval.text;
+                Err(interval.complaint(format!("@every {shown} is below one second")))
+            }
+        },
+        Err(DurationError { at, message }) => {
+            let start = interval.start + at;
+            let message = format!("@every: {message}; write an interval such as 1h30m or 45s");
+            Err(Diagnostic::new(start, interval.end().max(start), message))
+        }
+    }
+}
+
+fn at(word: Token<'_>, arguments: &[Token<'_>]) -> Result<ExpressionKind, Diagnostic> {
+    let time = only("@at", "a time such as 2026-01-02T03:04:05Z", word, arguments)?;
+    match parse_rfc3339_strict(time.text) {
+        Some(wall) => Ok(ExpressionKind::At(wall.second())),
+        None => {
+            let shown = escape_control(time.text);
+            Err(time.complaint(format!(
+                "@at: \"{shown}\" is not an RFC 3339 time; write one such as \
+                 2026-01-02T03:04:05Z or 2026-01-02T03:04:05+01:00"
+            )))
+        }
+    }
+}
+
+/// Returns the only argument of a keyword. `wanted` describes it in error messages.
+fn only<'a>(
+    name: &str,
+    wanted: &str,
+    word: Token<'_>,
+    arguments: &[Token<'a>],
+) -> Result<Token<'a>, Diagnostic> {
+    match arguments {
+        [argument] => Ok(*argument),
+        [] => {
+            Err(Diagnostic::new(word.end(), word.end(), format!("{name} needs {wanted} after it")))
+        }
+        [_, extra, ..] => Err(extra.complaint(format!("{name} takes {wanted} and nothing more"))),
+    }
+}

@@ -1,0 +1,123 @@
+//! The types of fields that say how the process of a job is started.
+
+use serde_json::{Value, json};
+
+use super::value::{FieldType, Invalid, Texts, Word, check_text};
+use crate::job::error::DefinitionError;
+use crate::json::quoted;
+use crate::json::write::push_text;
+
+/// The key of the headers of an HTTP request.
+pub(super) const HEADERS: &str = "headers";
+/// Longest path, in bytes: PATH_MAX of Linux without the final NUL.
+pub(in crate::job) const PATH_MAX_BYTES: usize = 4_095;
+
+/// The variables with which the agent describes a run to its process. A job can't set them.
+pub const RUN_VARIABLES: [&str; 7] = [
+    "BELLWETHER_JOB_NAME",
+    "BELLWETHER_SCHEDULED_FOR",
+    "BELLWETHER_TRIGGER",
+    "BELLWETHER_EXECUTION_ID",
+    "BELLWETHER_ATTEMPT",
+    "BELLWETHER_NODE_NAME",
+    "ENV_JOB_NAME",
+];
+
+/// The kind of a job.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Executor {
+    /// A process, with or without a shell.
+    #[default]
+    Shell,
+    /// An HTTP request.
+    Http,
+}
+
+impl Word for Executor {
+    const WORDS: &'static [(Self, &'static str)] = &[(Self::Shell, "shell"), (Self::Http, "http")];
+}
+
+/// The strings in `executor_config` that clients without the right to see secrets don't get.
+pub(in crate::job) fn secret_headers(
+    executor: Executor,
+    config: &mut Texts,
+) -> Vec<(&'static str, &mut String)> {
+    let headers = config.get_mut(HEADERS).filter(|_| executor == Executor::Http);
+    headers.map(|headers| (HEADERS, headers)).into_iter().collect()
+}
+
+/// Checks the user of a job. Dkron also takes a group after a colon.
+///
+/// # Errors
+/// If it is not the name of a user.
+pub fn check_user(name: &str) -> Result<(), DefinitionError> {
+    let is_strange = |c: char| !c.is_alphanumeric() && !"_.-@$\\".contains(c);
+    let detail = match name.split_once(':') {
+        Some((user, _)) => format!(
+            "a job cannot choose its group; write {} to give it the groups of that user",
+            quoted(user)
+        ),
+        None if name.contains(is_strange) => format!("{} is not the name of a user", quoted(name)),
+        None => return Ok(()),
+    };
+    Err(DefinitionError::new("run_as_user", detail))
+}
+
+/// The shell that runs the command of a job.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum Shell {
+    /// None: the command consists of a program and its arguments.
+    #[default]
+    None,
+    /// `/bin/sh`.
+    Standard,
+    /// The program at this path, which must have the option `-c`.
+    At(String),
+}
+
+impl Shell {
+    /// The path of the shell, if there is one.
+    pub(in crate::job) fn path(&self) -> Option<&str> {
+        match self {
+            Self::None => None,
+            Self::Standard => Some("/bin/sh"),
+            Self::At(path) => Some(path),
+        }
+    }
+}
+
+impl FieldType for Shell {
+    type Bounds = ();
+
+    fn read(&mut self, json: &Value, (): &()) -> Result<(), Invalid> {
+        let mut is_wanted = false;
+        *self = match json {
+            Value::String(path) if path.starts_with('/') => {
+                check_text(path, PATH_MAX_BYTES).map_err(Invalid::because)?;
+                Self::At(path.clone())
+            }
+            _ => match is_wanted.read(json, &()) {
+                Ok(()) if is_wanted => Self::Standard,
+                Ok(()) => Self::None,
+                Err(_) => return Err(Invalid::Value),
+            },
+        };
+        Ok(())
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::None => false.write(out),
+            Self::Standard => true.write(out),
+            Self::At(path) => push_text(out, path),
+        }
+    }
+
+    fn describe((): &()) -> String {
+        "true, false or the path of a shell, such as \"/bin/bash\"".into()
+    }
+
+    fn json_schema((): &()) -> Value {
+        json!({ "type": ["boolean", "string"], "pattern": "^/", "maxLength": PATH_MAX_BYTES })
+    }
+}

@@ -1,0 +1,132 @@
+//! The recipients of notifications.
+
+use std::borrow::Cow;
+
+use bellwether_base::ident::RecipientId;
+use bellwether_base::rng::stable_hash;
+
+use super::mailbox::mailboxes;
+use super::notify::stored_rules;
+use crate::job::NotificationRule;
+use crate::job::format::canonical::peek;
+
+/// A recipient of notifications.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Recipient {
+    /// Mail addresses or local users, separated by commas.
+    Mail(String),
+    /// A program with its arguments.
+    Command(String),
+    /// A URL.
+    Webhook(String),
+}
+
+impl Recipient {
+    /// The id of the recipient, which every node computes alike.
+    pub fn id(&self) -> RecipientId {
+        let (kind, address) = match self {
+            Self::Mail(address) => ("mail", address),
+            Self::Command(address) => ("command", address),
+            Self::Webhook(address) => ("webhook", address),
+        };
+        RecipientId(stable_hash(format!("{kind} {address}").as_bytes()))
+    }
+
+    /// The recipient in a log, without what may be secret: of a command only the program, and of a
+    /// URL only the server.
+    pub fn label(&self) -> String {
+        match self {
+            Self::Mail(addresses) => addresses.clone(),
+            Self::Command(command) => {
+                command.split_whitespace().next().unwrap_or_default().to_owned()
+            }
+            Self::Webhook(url) => {
+                let (scheme, rest) = url.split_once("://").unwrap_or_default();
+                let server = rest.split(['/', '?', '#']).next().unwrap_or_default();
+                let server = server.rsplit('@').next().unwrap_or_default();
+                format!("{scheme}://{server}")
+            }
+        }
+    }
+}
+
+/// The address in the rules of the agent that stands for the `owner_email` of a job.
+pub const OWNER: &str = "owner_email";
+
+/// The rules of a job with the stored definition `spec`: its own, or else `defaults`. Those for
+/// Dkron's webhooks apply to every job, because programs keep their records by them.
+pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [NotificationRule]> {
+    let [owner, own] = peek(spec, [OWNER, "notify"]);
+    match stored_rules(own) {
+        mut rules if !rules.is_empty() => {
+            for each_run in defaults.iter().filter(|rule| rule.each_run) {
+                // The webhook would hear of a run twice.
+                let is_same = |own: &&mut NotificationRule| own.webhook == each_run.webhook;
+                let own = rules.iter_mut().filter(|rule| !rule.each_run);
+                own.filter(is_same).for_each(|own| own.webhook.clear());
+                rules.push(each_run.clone());
+            }
+            Cow::Owned(rules)
+        }
+        _ if defaults.iter().any(|rule| names_owner(&rule.mail)) => {
+            let owner: String = serde_json::from_slice(owner).unwrap_or_default();
+            defaults.iter().map(|rule| for_owner(rule, &owner)).collect()
+        }
+        _ => Cow::Borrowed(defaults),
+    }
+}
+
+/// The rules in the stored definition `spec`.
+pub fn own_rules(spec: &[u8]) -> Vec<NotificationRule> {
+    let [own] = peek(spec, ["notify"]);
+    stored_rules(own)
+}
+
+/// The rules for notifications about nodes, which have no owner.
+pub fn node_rules(defaults: &[NotificationRule]) -> Vec<NotificationRule> {
+    defaults.iter().map(|rule| for_owner(rule, "")).collect()
+}
+
+/// Whether [`OWNER`] is among `addresses`.
+pub fn names_owner(addresses: &str) -> bool {
+    addresses.split(", ").any(|address| address == OWNER)
+}
+
+/// `rule` with the valid addresses of the owner of a job.
+fn for_owner(rule: &NotificationRule, owner: &str) -> NotificationRule {
+    let owner: Vec<&str> = mailboxes(owner).flatten().map(|mailbox| mailbox.address).collect();
+    let owner = owner.join(", ");
+    let all = rule.mail.split(", ").map(|address| if address == OWNER { &*owner } else { address });
+    let all: Vec<&str> = all.filter(|address| !address.is_empty()).collect();
+    NotificationRule { mail: all.join(", "), ..rule.clone() }
+}
+
+/// The recipients of a rule.
+pub fn recipients(rule: &NotificationRule) -> impl Iterator<Item = Recipient> + '_ {
+    let all = [
+        (&rule.mail, Recipient::Mail as fn(String) -> Recipient),
+        (&rule.command, Recipient::Command),
+        (&rule.webhook, Recipient::Webhook),
+    ];
+    let named = all.into_iter().filter(|(address, _)| !address.is_empty());
+    named.map(|(address, recipient)| recipient(address.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::Spec;
+
+    #[test]
+    fn stored_rules_can_be_peeked_at() {
+        let rule =
+            |mail: &str| NotificationRule { mail: mail.into(), ..NotificationRule::default() };
+        let notify = vec![rule("a, b"), rule("c")];
+        let expect = Some(std::time::Duration::from_secs(3_600));
+        let spec = Spec { name: "x".into(), notify: notify.clone(), expect, ..Spec::default() };
+        let bytes = spec.to_bytes();
+        let [own, next] = peek(&bytes, ["notify", "expect"]);
+        assert_eq!(stored_rules(own), notify);
+        assert_eq!(next, b"\"1h0m0s\"");
+    }
+}

@@ -1,0 +1,619 @@
+//! Files of jobs: sections of `key = value`, made for commands.
+//!
+//! A section `[name]` begins a job. A value is all that stands behind the `=`, without the blanks
+//! around it; there are no quotes and no escapes. A value of several lines, or one that begins or
+//! ends with blanks, stands between `key <<END` and a line with `END`, or any other word. Only a
+//! whole line can be a comment, after `#`. A key with a dot, such as `tags.role`, is a part of an
+//! object, which can also be written as JSON.
+
+use std::fmt::Write as _;
+
+use serde_json::{Map, Value};
+
+use bellwether_base::text;
+use bellwether_base::text::nearest;
+
+use super::request::ZONE;
+use crate::job::dkron::is_default_zone;
+use crate::job::{Context, Draft, FIELDS, JobField, Mode, RunOn, RunTotals, Spec, render};
+use crate::json::{quoted, shown_name};
+use crate::{cron, json};
+
+/// Largest file, in bytes.
+pub const FILE_MAX_BYTES: usize = 64 << 20;
+/// Most mistakes that are listed. The rest of such a file is not read.
+pub const ERRORS_MAX: usize = 100;
+
+/// A line, from 1, and what is wrong there.
+pub type FileError = (usize, String);
+
+/// A job in a file.
+#[derive(Clone, PartialEq, Debug)]
+pub struct FileJob {
+    /// The keys as JSON, as the API takes them.
+    pub keys: Map<String, Value>,
+    /// The line of the section, from 1.
+    pub line: usize,
+    /// The line of each key.
+    pub places: Vec<(String, usize)>,
+    /// What is valid, but probably not meant.
+    pub warnings: Vec<FileError>,
+}
+
+impl FileJob {
+    /// The line of `field`, such as `env.PATH`; else that of another part of the same key; else
+    /// that of the section.
+    pub fn line_of(&self, field: &str) -> usize {
+        let key = |field: &str| field.split(['.', '[']).next().map(str::to_owned);
+        // A single rule has no index in a file.
+        let field = field.replace("[0]", "");
+        let exact = self.places.iter().find(|(known, _)| *known == field);
+        let place =
+            exact.or_else(|| self.places.iter().find(|(known, _)| key(known) == key(&field)));
+        place.map_or(self.line, |(_, line)| *line)
+    }
+}
+
+/// Reads the jobs in a file.
+///
+/// # Errors
+/// What is wrong, up to [`ERRORS_MAX`] mistakes.
+pub fn parse(bytes: &[u8]) -> Result<Vec<FileJob>, Vec<FileError>> {
+    let mut mistakes = Vec::new();
+    let jobs = read(bytes, usize::MAX, &mut mistakes);
+    if mistakes.is_empty() { Ok(jobs) } else { Err(mistakes) }
+}
+
+/// Reads a file with a single job.
+///
+/// # Errors
+/// The first mistake.
+pub fn parse_one(text: &str) -> Result<FileJob, FileError> {
+    let mut mistakes = Vec::new();
+    let job = read(text.as_bytes(), 1, &mut mistakes).pop();
+    match mistakes.into_iter().next() {
+        Some(mistake) => Err(mistake),
+        None => job.ok_or_else(|| (1, NO_NAME.into())),
+    }
+}
+
+const NO_NAME: &str = "a job begins with its name, as in [backup]";
+const QUOTES: &str = "the quotes are part of the value; remove them, or write it after <<END";
+
+/// Reads at most `jobs_max` jobs, and adds what is wrong to `mistakes`.
+fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<FileJob> {
+    let mut jobs = Vec::<FileJob>::new();
+    let content = if bytes.len() <= FILE_MAX_BYTES {
+        text::utf8(bytes)
+    } else {
+        Err((0, format!("the file is larger than {FILE_MAX_BYTES} bytes")))
+    };
+    let content = match content {
+        Ok(content) => content,
+        Err((at, what)) => {
+            mistakes.push((bytes[..at].iter().filter(|byte| **byte == b'\n').count() + 1, what));
+            return jobs;
+        }
+    };
+    let line_end = if content.trim_end().contains('\n') { '\n' } else { '\r' };
+    let mut lines = content.split(line_end).zip(1..);
+    while let Some((line, number)) = lines.next().filter(|_| mistakes.len() < ERRORS_MAX) {
+        let trimmed = line.trim();
+        if trimmed.is_empty() || trimmed.starts_with('#') {
+            continue;
+        }
+        let added = match trimmed.strip_prefix('[').map(|name| name.strip_suffix(']')) {
+            Some(None) => Err("the line has no \"]\"".into()),
+            Some(Some(_)) if jobs.len() == jobs_max => {
+                mistakes.push((number, "another job begins here; give only one".into()));
+                break;
+            }
+            Some(Some(name)) => {
+                let keys = [("name".to_owned(), name.trim().into())].into_iter().collect();
+                jobs.push(FileJob { keys, line: number, places: Vec::new(), warnings: Vec::new() });
+                Ok(())
+            }
+            None => entry_at(line, &mut lines).and_then(|(key, value)| {
+                let job = jobs.last_mut().ok_or(NO_NAME)?;
+                if matches!(split(line), Ok((_, EntryValue::Plain(value))) if is_quoted(value)) {
+                    let warning = format!("{}: {QUOTES}", shown_name(key));
+                    job.warnings.push((number, warning));
+                }
+                add(&mut job.keys, key, value)?;
+                job.places.push((key.to_owned(), number));
+                Ok(())
+            }),
+        };
+        mistakes.extend(added.err().map(|what| (number, what)));
+    }
+    jobs
+}
+
+/// The key and the value of the entry that begins with `line`. `rest` has the lines after it.
+fn entry_at<'a>(
+    line: &'a str,
+    rest: &mut impl Iterator<Item = (&'a str, usize)>,
+) -> Result<(&'a str, String), String> {
+    let (key, end) = match split(line)? {
+        (key, EntryValue::Plain(value)) => return Ok((key, value.to_owned())),
+        (key, EntryValue::Until(end)) => (key, end),
+    };
+    // A CR is part of the value unless the first line ends in one, as in a file from Windows.
+    let cr = if line.ends_with('\r') { "\r" } else { "" };
+    let mut value = Vec::new();
+    loop {
+        match rest.next().map(|(line, _)| line.strip_suffix(cr).unwrap_or(line)) {
+            Some(line) if line == end => return Ok((key, value.join("\n"))),
+            Some(line) => value.push(line),
+            None => {
+                return Err(format!("{}: the line {} is missing", shown_name(key), quoted(end)));
+            }
+        }
+    }
+}
+
+/// Whether `value` stands in one pair of quotes, as other formats need.
+fn is_quoted(value: &str) -> bool {
+    ['"', '\''].into_iter().any(|quote| {
+        let inner = value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote));
+        inner.is_some_and(|inner| !inner.contains(quote))
+    })
+}
+
+/// A value, as the first line of an entry has it.
+enum EntryValue<'a> {
+    Plain(&'a str),
+    /// The value is in the next lines, up to this one.
+    Until(&'a str),
+}
+
+/// Splits a line into its key and its value.
+fn split(line: &str) -> Result<(&str, EntryValue<'_>), String> {
+    let equals = line.find('=').unwrap_or(line.len());
+    if let Some((key, end)) = line.split_once("<<").filter(|(key, _)| key.len() < equals) {
+        let key = key.trim();
+        let end = end.trim();
+        return if end.is_empty() || end.contains(char::is_whitespace) {
+            let key = shown_name(key);
+            Err(format!("{key}: after << comes one word, which ends the value"))
+        } else {
+            Ok((key, EntryValue::Until(end)))
+        };
+    }
+    match line.split_once('=') {
+        Some((key, value)) => Ok((key.trim(), EntryValue::Plain(value.trim()))),
+        None => Err(format!("{} has no \"=\"; write key = value", quoted(line.trim()))),
+    }
+}
+
+/// Adds the entry `key = value` to the keys of a job.
+///
+/// # Errors
+/// If the key is unknown or given twice, or if the value has the wrong type.
+pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<(), String> {
+    if key == ZONE {
+        let is_twice = keys.insert(ZONE.to_owned(), value.into()).is_some();
+        return if is_twice { Err(format!("{ZONE}: is given again")) } else { Ok(()) };
+    }
+    let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
+    let Some(field) = FIELDS.iter().find(|field| field.key == own) else {
+        let near = nearest(own, FIELDS.iter().map(|field| field.key));
+        let near = near.map_or(String::new(), |near| format!("; did you mean {near}?"));
+        return Err(format!("{} is not a key of a job{near}", quoted(own)));
+    };
+    let is_twice = match part {
+        None if is_object(field) => {
+            let object = json::read_object(value.as_bytes()).map_err(|_| {
+                format!("{own}: write one part in each line, as in {own}.key = value")
+            })?;
+            keys.insert(own.to_owned(), object.into()).is_some()
+        }
+        None => keys.insert(own.to_owned(), typed(field, value)?).is_some(),
+        Some(_) if !is_object(field) && own != NOTIFY => {
+            return Err(format!("{own}: has no parts"));
+        }
+        Some(part) => {
+            let object = keys.entry(own).or_insert_with(|| Map::new().into());
+            let (object, part) = match part.split_once('.').filter(|_| own == "processors") {
+                Some((plugin, option)) => {
+                    let plugins = object.as_object_mut().ok_or("is not an object")?;
+                    (plugins.entry(plugin).or_insert_with(|| Map::new().into()), option)
+                }
+                None => (object, part),
+            };
+            let object = object.as_object_mut().ok_or("is not an object")?;
+            let value = match (own, value.parse::<u64>()) {
+                ("processors", _) if value == "{}" => Map::new().into(),
+                ("limits", Ok(number)) => number.into(),
+                _ => Value::from(value),
+            };
+            object.insert(part.to_owned(), value).is_some()
+        }
+    };
+    if is_twice { Err(format!("{}: is given again", shown_name(key))) } else { Ok(()) }
+}
+
+/// The key whose value is a list. A single rule is written like an object.
+const NOTIFY: &str = "notify";
+
+fn is_object(field: &JobField) -> bool {
+    field.stored_default == "{}"
+}
+
+/// The value as JSON of the type that the field has.
+fn typed(field: &JobField, value: String) -> Result<Value, String> {
+    let is_word = ["true", "false"].contains(&value.as_str());
+    match field.stored_default.as_bytes().first() {
+        Some(b't' | b'f') if is_word => Ok((value == "true").into()),
+        Some(b't' | b'f') if field.key != "shell" => {
+            Err(format!("{}: must be true or false, and is {}", field.key, quoted(&value)))
+        }
+        Some(b'0'..=b'9') => value
+            .parse::<u64>()
+            .map(Value::from)
+            .map_err(|_| format!("{}: must be an integer", field.key)),
+        _ => Ok(value.into()),
+    }
+}
+
+/// Writes a job, which is given as the API shows it, without the keys that have their defaults.
+/// The API shows a command in two spellings, of which the file has the one that means the same job.
+/// `context` has the time zones of this host; a job of another zone gets both.
+pub fn write(job: &Value, context: &Context<'_>) -> String {
+    let in_config =
+        |field: &JobField| field.dkron.is_some_and(|key| !job["executor_config"][key].is_null());
+    let mut plain = job.clone();
+    if let Some(config) = plain["executor_config"].as_object_mut() {
+        config.retain(|key, _| !FIELDS.iter().any(|field| field.dkron == Some(key)));
+    }
+    let mut by_config = job.clone();
+    if let Some(keys) = by_config.as_object_mut() {
+        keys.retain(|key, _| !FIELDS.iter().any(|field| field.key == key && in_config(field)));
+    }
+    let same = |other: &&Value| {
+        let again = shown_again(other, context);
+        again.is_some_and(|again| FIELDS.iter().all(|field| again[field.key] == job[field.key]))
+    };
+    if let Some(keys) = [&plain, &by_config].into_iter().find(same) {
+        return text_of(keys, context.default_run_on);
+    }
+    // Dkron has only one of the limits.
+    by_config["limits"] = job["limits"].clone();
+    by_config["limits"].as_object_mut().map(|limits| limits.remove("total_memory"));
+    text_of(Some(&by_config).filter(same).unwrap_or(job), context.default_run_on)
+}
+
+/// The job as the API would show it if it was created from these keys; `None` if it is not valid on
+/// this host.
+fn shown_again(job: &Value, context: &Context<'_>) -> Option<Value> {
+    let name = job["name"].as_str()?.to_owned();
+    // A mask stays a mask.
+    let mut known = Spec { name: name.clone(), ..Spec::default() };
+    for field in FIELDS.iter().filter(|field| field.is_secret || field.key == "executor") {
+        let _ = (field.read)(&mut known, field.key, &job[field.key]);
+    }
+    let keys = changed(job, context.default_run_on);
+    let keys = keys.map(|(field, value)| (field.key.to_owned(), value.clone()));
+    let draft = Draft::of(keys.chain([("name".to_owned(), name.into())]).collect());
+    let parsed = draft.finish(Some(&known), Mode::Replace, None, context).ok()?;
+    let mut shown = Vec::new();
+    render(&parsed.canonical, &RunTotals::default(), &mut shown);
+    serde_json::from_slice(&shown).ok()
+}
+
+/// The keys that a file must have, with their values.
+fn changed(job: &Value, run_on: RunOn) -> impl Iterator<Item = (&'static JobField, &Value)> {
+    let fields = FIELDS.iter().filter(|field| field.key != "name");
+    fields.map(|field| (field, &job[field.key])).filter(move |(field, value)| {
+        let default: Value = serde_json::from_str(field.stored_default).unwrap_or_default();
+        // The agent may choose another one for new jobs.
+        let is_chosen = field.key == "run_on" && run_on != RunOn::All;
+        !value.is_null() && (**value != default || is_chosen)
+    })
+}
+
+fn text_of(job: &Value, run_on: RunOn) -> String {
+    let mut out = format!("[{}]\n", job["name"].as_str().unwrap_or_default());
+    for (field, value) in changed(job, run_on) {
+        match value {
+            // Names that an entry can't have are written as JSON.
+            Value::Object(parts) if !parts.iter().all(|part| is_plain(field.key, part)) => {
+                entry(&mut out, field.key, value);
+            }
+            Value::Object(parts) => {
+                for (part, value) in parts {
+                    match value {
+                        Value::Object(options) if !options.is_empty() => {
+                            for (option, value) in options {
+                                entry(&mut out, &format!("{}.{part}.{option}", field.key), value);
+                            }
+                        }
+                        value => entry(&mut out, &format!("{}.{part}", field.key), value),
+                    }
+                }
+            }
+            Value::Array(rules) => match rules.as_slice() {
+                [Value::Object(rule)] if !names_somebody(rule) => {
+                    entry(&mut out, field.key, &"none".into());
+                }
+                [Value::Object(rule)] => {
+                    for (part, value) in rule {
+                        entry(&mut out, &format!("{}.{part}", field.key), &words(value));
+                    }
+                }
+                _ => entry(&mut out, field.key, value),
+            },
+            value => entry(&mut out, field.key, value),
+        }
+        if field.key == "schedule" && has_default_zone(job) {
+            entry(&mut out, ZONE, &job[ZONE]);
+        }
+    }
+    out
+}
+
+/// Whether the agent has chosen the time zone of the job. Another agent might choose another one.
+fn has_default_zone(job: &Value) -> bool {
+    let schedule = cron::parse(job["schedule"].as_str().unwrap_or_default().trim());
+    let is_default = job["timezone"].as_str().is_some_and(is_default_zone);
+    is_default && job[ZONE].is_string() && schedule.is_ok_and(|parsed| parsed.zone.is_none())
+}
+
+fn names_somebody(rule: &Map<String, Value>) -> bool {
+    ["mail", "command", "webhook"].iter().any(|key| rule.contains_key(*key))
+}
+
+/// A list of words as a string.
+fn words(value: &Value) -> Value {
+    let Value::Array(words) = value else { return value.clone() };
+    let words: Vec<&str> = words.iter().filter_map(Value::as_str).collect();
+    if words.is_empty() { "none".into() } else { words.join(", ").into() }
+}
+
+/// Whether a part of the object `key` can be an entry.
+fn is_plain(key: &str, (part, value): (&String, &Value)) -> bool {
+    let is_name = |name: &str| {
+        // Only processors have parts with parts.
+        let has_dot = key == "processors" && name.contains('.');
+        !has_dot && !name.contains(['=', '\n', '\r']) && !name.contains("<<") && name.trim() == name
+    };
+    let is_value = match value {
+        Value::Object(options) => {
+            options.iter().all(|(name, value)| is_name(name) && value.is_string())
+        }
+        value => value.is_string() || value.is_number(),
+    };
+    is_name(part) && is_value
+}
+
+/// Writes one entry.
+pub fn entry(out: &mut String, key: &str, value: &Value) {
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    if text.trim() == text && !text.contains('\n') && !is_quoted(&text) {
+        let _ = writeln!(out, "{key} = {text}");
+        return;
+    }
+    // The word that ends the value is longer than any such line in it.
+    let rests = text.split('\n').filter_map(|line| line.strip_prefix("END"));
+    let taken = rests.filter(|rest| rest.bytes().all(|byte| byte == b'_')).map(str::len).max();
+    let end = format!("END{}", "_".repeat(taken.map_or(0, |longest| longest + 1)));
+    let _ = writeln!(out, "{key} <<{end}\n{text}\n{end}");
+}
+
+#[cfg(test)]
+mod tests {
+    use bellwether_base::rng::Rng;
+
+    use super::*;
+    use crate::job::fields::value::Texts;
+    use crate::job::testing::{context, random_spec};
+    use crate::job::{Executor, Spec};
+
+    #[test]
+    fn a_file_has_jobs_with_typed_values() {
+        let text = "# jobs\n[backup]\nschedule = 0 3 * * *\ncommand  = dump a | gzip # no comment\n\
+                    shell = true\nretries = 2\ntags.role = db\nprocessors.syslog = {}\n\
+                    note <<X\n  two\nlines\nX\n[b]\nshell = /bin/bash\n";
+        let jobs = parse(text.as_bytes()).expect("valid");
+        let wanted = r#"{"name":"backup","schedule":"0 3 * * *","shell":true,"retries":2,
+            "command":"dump a | gzip # no comment","tags":{"role":"db"},
+            "processors":{"syslog":{}},"note":"  two\nlines"}"#;
+        let wanted: Value = serde_json::from_str(wanted).expect("JSON");
+        assert_eq!(Value::from(jobs[0].keys.clone()), wanted);
+        assert_eq!((jobs[0].line, jobs[0].places.last()), (2, Some(&("note".into(), 9))));
+        assert_eq!(jobs[1].keys["shell"], "/bin/bash");
+        let windows = text.replace('\n', "\r\n");
+        assert_eq!(parse(windows.as_bytes()).expect("valid"), jobs);
+    }
+
+    #[test]
+    fn a_file_is_read_however_it_was_saved() {
+        let text = "# jobs\n[a]\n  # indented\ncommand <<END\ncd /tmp\necho a\nEND";
+        let wanted = parse(text.as_bytes()).expect("valid");
+        assert_eq!(wanted[0].keys["command"], "cd /tmp\necho a");
+        for saved in [
+            text.replace('\n', "\r\n"),
+            text.replace('\n', "\r\n") + "\r",
+            text.replace('\n', "\r\n") + "\n",
+            text.replace('\n', "\r\n").replacen('\r', "", 2),
+            text.replace('\n', "\r"),
+            format!("\u{feff}{text}"),
+        ] {
+            assert_eq!(parse(saved.as_bytes()).as_ref(), Ok(&wanted), "{saved:?}");
+        }
+    }
+
+    #[test]
+    fn quotes_around_a_value_get_a_warning() {
+        for (entry, is_warned) in [
+            ("env.A = \"b\"", true),
+            ("command = 'echo a'", true),
+            ("command = \"/opt/a b\" \"c\"", false),
+            ("note = \"", false),
+            ("env.A <<END\n\"b\"\nEND", false),
+        ] {
+            let job = parse_one(&format!("[a]\n{entry}\n")).expect("valid");
+            let lines: Vec<usize> = job.warnings.iter().map(|(line, _)| *line).collect();
+            assert_eq!(lines, Vec::from_iter(is_warned.then_some(2)), "{entry}");
+        }
+    }
+
+    #[test]
+    fn a_job_keeps_its_time_zone_on_an_agent_in_another_one() {
+        let [paris, utc] =
+            ["Europe/Paris", "UTC"].map(|default_zone| Context { default_zone, ..context() });
+        for (keys, has_zone) in [
+            ("schedule = 0 3 * * *", true),
+            ("schedule = 0 3 * * *\ntimezone = Local", true),
+            ("schedule = 0 3 * * *\ntimezone = Asia/Tokyo", false),
+            ("schedule = CRON_TZ=Asia/Tokyo 0 3 * * *", false),
+            ("parent_job = b", false),
+        ] {
+            let store = |text: &str, context| {
+                let draft = Draft::of(parse_one(text).expect("valid").keys);
+                draft.finish(None, Mode::Replace, None, context).expect("valid").canonical
+            };
+            let stored = store(&format!("[a]\ncommand = x\n{keys}"), &paris);
+            let mut shown = Vec::new();
+            render(&stored, &RunTotals::default(), &mut shown);
+            let file = write(&serde_json::from_slice(&shown).expect("JSON"), &utc);
+            assert_eq!(file.contains("\nzone = Europe/Paris\n"), has_zone, "{file}");
+            assert_eq!(store(&file, &utc), stored, "{file}");
+        }
+    }
+
+    #[test]
+    fn a_single_rule_for_notices_is_written_like_an_object() {
+        let text = "[a]\nnotify.mail = b, c\nnotify.on = late, long\n";
+        let jobs = parse(text.as_bytes()).expect("valid");
+        assert_eq!(jobs[0].keys["notify"].to_string(), r#"{"mail":"b, c","on":"late, long"}"#);
+        let rule = serde_json::json!({ "mail": "b, c", "on": ["late", "long"] });
+        let job = serde_json::json!({ "name": "a", "notify": [rule] });
+        assert_eq!(write(&job, &context()), text);
+    }
+
+    #[test]
+    fn each_mistake_is_named_with_its_line() {
+        let text = "schedule = x\n[a]\nscedule = x\nretries = many\ntags = x\nowner.x = 1\nnote\n\
+                    disabled = yes\nnote = 1\nnote = 2\n[b\npayload <<END\n";
+        let complaints = parse(text.as_bytes()).expect_err("invalid");
+        let wanted = [
+            "1: a job begins with its name, as in [backup]",
+            "3: \"scedule\" is not a key of a job; did you mean schedule?",
+            "4: retries: must be an integer",
+            "5: tags: write one part in each line, as in tags.key = value",
+            "6: owner: has no parts",
+            "7: \"note\" has no \"=\"; write key = value",
+            "8: disabled: must be true or false, and is \"yes\"",
+            "10: note: is given again",
+            "11: the line has no \"]\"",
+            "12: payload: the line \"END\" is missing",
+        ];
+        let shown = complaints.into_iter().map(|(line, what)| format!("{line}: {what}"));
+        assert_eq!(shown.collect::<Vec<_>>(), wanted);
+        assert_eq!(parse(b"[a]\nnote = \xff\n").expect_err("no UTF-8").len(), 1);
+    }
+
+    #[test]
+    fn the_spelling_of_a_client_is_kept() {
+        for (keys, wanted) in [
+            (r#""command":"true","timeout":"60s""#, "command = true\ntimeout = 60s\n"),
+            (
+                r#""executor":"shell","executor_config":{"command":"true","timeout":"60s"}"#,
+                "executor_config.command = true\nexecutor_config.timeout = 60s\n",
+            ),
+            (
+                r#""executor_config":{"command":"true","mem_limit":"1GB"},"limits":{"nice":5}"#,
+                "executor_config.command = true\nexecutor_config.mem_limit = 1GB\n\
+                 limits.nice = 5\n",
+            ),
+        ] {
+            let job = format!(r#"{{"name":"a","schedule":"@daily","timezone":"UTC",{keys}}}"#);
+            let job = serde_json::from_str(&job).expect("JSON");
+            let shown = shown_again(&job, &context()).expect("a valid job");
+            assert_eq!(
+                write(&shown, &context()),
+                format!("[a]\ntimezone = UTC\nschedule = @daily\n{wanted}")
+            );
+        }
+    }
+
+    /// The file of a job with masked secrets keeps those that are stored.
+    #[test]
+    fn every_job_survives_a_file() {
+        for (seed, default_run_on, is_masked) in
+            (0..500).map(|seed| (seed, [RunOn::All, RunOn::Any][seed as usize % 2], seed % 3 == 0))
+        {
+            let spec = Spec { executor_config: Texts::new(), ..random_spec(&mut Rng::new(seed)) };
+            if spec.executor != Executor::Shell {
+                continue;
+            }
+            let context = Context { default_run_on, ..context() };
+            let mut shown = Vec::new();
+            let visible = if is_masked { spec.masked() } else { spec.clone() };
+            render(&visible.to_bytes(), &RunTotals::default(), &mut shown);
+            let file = write(&serde_json::from_slice(&shown).expect("JSON"), &context);
+            assert!(!file.contains("executor_config"), "seed {seed}:\n{file}");
+            let job = parse_one(&file).unwrap_or_else(|why| panic!("{seed}: {why:?}\n{file}"));
+            let again = Draft::of(job.keys).finish(Some(&spec), Mode::Replace, None, &context);
+            let again = again.unwrap_or_else(|why| panic!("seed {seed}: {why}\n{file}"));
+            let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+            assert_eq!(text(&again.canonical), text(&spec.to_bytes()), "seed {seed}:\n{file}");
+        }
+    }
+
+    #[test]
+    fn every_text_can_be_a_value() {
+        for text in [
+            "END",
+            "a\nEND",
+            "END_\nEND\nEND_x",
+            "a\r\nb\r",
+            "\r\n",
+            "[b]",
+            "# no",
+            "<<",
+            "",
+            "'a'",
+        ] {
+            let mut file = "[a]\n".to_owned();
+            entry(&mut file, "note", &text.into());
+            entry(&mut file, "owner", &"ann".into());
+            let job = parse_one(&file).unwrap_or_else(|why| panic!("{why:?}\n{file}"));
+            assert_eq!((&job.keys["note"], &job.keys["owner"]), (&text.into(), &"ann".into()));
+            assert_eq!(job.warnings, []);
+        }
+    }
+
+    #[test]
+    fn a_single_job_is_alone_in_its_file() {
+        for (text, wanted) in [
+            ("", (1, NO_NAME)),
+            ("# a\n", (1, NO_NAME)),
+            ("[a]\n\n[b]\n", (3, "another job begins here; give only one")),
+            ("[a]\nx = 1\n[b]\n", (2, "\"x\" is not a key of a job")),
+            ("[a]\ntags.\u{1b}=\ntags.\u{1b}=", (3, "tags.\\x1b: is given again")),
+        ] {
+            assert_eq!(parse_one(text), Err((wanted.0, wanted.1.to_owned())), "{text}");
+        }
+        let mistakes = parse("x\n".repeat(ERRORS_MAX + 1).as_bytes()).expect_err("no keys");
+        assert_eq!(mistakes.len(), ERRORS_MAX);
+    }
+
+    #[test]
+    fn each_field_has_a_line() {
+        let text =
+            "[a]\ntags.a = b\ntags.b = c\nnotify.on = x\nnotify.mail = x\nschedule = @daily\n";
+        let job = parse_one(text).expect("valid");
+        for (field, line) in [
+            ("tags", 2),
+            ("tags.b", 3),
+            ("notify[0]", 4),
+            ("notify[0].mail", 5),
+            ("schedule", 6),
+            ("command", 1),
+        ] {
+            assert_eq!(job.line_of(field), line, "{field}");
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The definition of a job: this module reads it from a request, checks it, stores it as canonical
+//! bytes, and renders it as JSON.
+//!
+//! This module keeps no jobs, reads no clock and does not decide when or where a job runs. The
+//! `api` module passes in request bodies and the [`Context`]; the `store` module keeps the bytes
+//! that [`Spec::to_bytes`] returns. The JSON keys and their special cases follow Dkron's REST API,
+//! 0.7.2 and v4.
+//!
+//! [`spec`] has the table of fields, [`fields`] their types, [`format`](mod@format) the forms of a
+//! whole job, and `dkron` the spellings of Dkron's clients.
+
+mod dkron;
+mod error;
+pub mod fields;
+pub mod format;
+mod lock;
+mod mask;
+pub mod shell_words;
+pub mod spec;
+mod valid;
+pub mod warnings;
+
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+
+pub use dkron::spelling::Mode;
+pub use error::DefinitionError;
+pub use fields::lock::LockScope;
+pub use fields::notify::{NotificationKind, NotificationRule};
+pub use fields::policy::{Catchup, Concurrency, RunOn};
+pub use fields::process::{Executor, Shell};
+pub use fields::processors::Processors;
+pub use format::backup::{Kept, render_kept};
+pub use format::render::{
+    Counts, JobSilence, NamedKeys, Pretty, RunTotals, Status, UndeliveredNotification, differences,
+    pretty, render,
+};
+pub use format::request::{Context, Draft, known_keys};
+pub use format::schema::{definition_schema, job_schema};
+pub use lock::Lock;
+pub use spec::{FIELDS, JobField, Spec};
+pub use valid::ValidJob;

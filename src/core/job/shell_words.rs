@@ -1,0 +1,394 @@
+//! Splits a command into words like a POSIX shell, but without any expansion.
+//!
+//! The quoting rules are those of POSIX.1-2017, Shell Command Language, section 2.2. `'…'`
+//! preserves all characters. `"…"` preserves all characters except a backslash before `$`, a
+//! backquote, `"`, `\` or a newline. Outside quotes, a backslash preserves the next character. The
+//! characters `$ | & ; < > ( ) # * ~` have no special meaning here; a job that needs them must set
+//! `shell`.
+
+use bellwether_base::exec::SHELL_COMMANDS;
+use bellwether_base::text::{Diagnostic, is_invisible};
+
+/// Longest command, in bytes.
+pub const COMMAND_MAX_BYTES: usize = 64 << 10;
+/// Most words in a command.
+pub const WORDS_MAX: usize = 4_096;
+/// The characters that mean something to a shell if they are not quoted.
+const SHELL_SYNTAX: [char; 9] = ['|', '>', '<', ';', '&', '$', '*', '~', '`'];
+
+/// A command without a shell, split into words.
+pub struct CommandWords {
+    words: Vec<CommandWord>,
+    /// The position of the first redirection, or the number of words if there are none.
+    end: usize,
+}
+
+/// Splits `command` into the words that the program gets and the redirections that it does not get.
+///
+/// # Errors
+/// The errors of [`split`].
+pub fn command_words(command: &str) -> Result<CommandWords, Diagnostic> {
+    let words = read(command)?;
+    Ok(CommandWords { end: redirections(&words), words })
+}
+
+impl CommandWords {
+    /// The program and its arguments.
+    pub fn into_argv(self) -> Vec<String> {
+        self.words.into_iter().take(self.end).map(|word| word.text).collect()
+    }
+
+    /// The redirections at the end of the command, such as `>` `/dev/null` `2>&1`. The program does
+    /// not get them. Like Dkron, the agent leaves them out.
+    pub fn redirections(&self) -> Vec<&str> {
+        self.words[self.end..].iter().map(|word| &*word.text).collect()
+    }
+
+    /// The first word of the program that means something else to a shell, and its position.
+    pub fn shell_syntax(&self) -> Option<(usize, &str)> {
+        let is_syntax = |(at, word): &(usize, &CommandWord)| {
+            let is_command = || SHELL_COMMANDS.contains(&&*word.text);
+            word.is_syntax || *at == 0 && (is_assignment(word) || is_command())
+        };
+        let found = self.words[..self.end].iter().enumerate().find(is_syntax);
+        found.map(|(at, word)| (at, &*word.text))
+    }
+
+    /// The first word without quotes that has a character which people take for another one, and
+    /// that character. Programs for texts put them into commands: a long dash before an option, or
+    /// a no-break space.
+    pub fn deceptive(&self) -> Option<(char, &str)> {
+        self.words.iter().find_map(|word| Some((word.deceptive()?, &*word.text)))
+    }
+}
+
+/// Returns the words of `command`. A blank command has no words; an empty word must be quoted.
+///
+/// # Errors
+/// If a quote is not closed, if the command ends in a backslash or has a NUL, or if it exceeds a
+/// limit. The error has the position.
+pub fn split(command: &str) -> Result<Vec<String>, Diagnostic> {
+    Ok(read(command)?.into_iter().map(|word| word.text).collect())
+}
+
+fn read(command: &str) -> Result<Vec<CommandWord>, Diagnostic> {
+    if command.len() > COMMAND_MAX_BYTES {
+        let message =
+            format!("is {} bytes long, at most {COMMAND_MAX_BYTES} are allowed", command.len());
+        return Err(Diagnostic::new(COMMAND_MAX_BYTES, command.len(), message));
+    }
+    if let Some(at) = command.find('\0') {
+        return Err(Diagnostic::new(at, at + 1, "has a NUL, which is not allowed in an argument"));
+    }
+    let words = Vec::new();
+    let mut splitter = WordSplitter { command, at: 0, words, word: None, is_next_line: false };
+    splitter.run()?;
+    Ok(splitter.words)
+}
+
+#[derive(Default)]
+struct CommandWord {
+    text: String,
+    /// Whether no part of the word is quoted.
+    is_plain: bool,
+    /// Whether a shell would not pass the word on as it is.
+    is_syntax: bool,
+}
+
+impl CommandWord {
+    /// The character that makes the word deceptive. Long dashes and curly quotes are often meant,
+    /// but not at the beginning of a word without quotes.
+    fn deceptive(&self) -> Option<char> {
+        let mut chars = self.text.chars().filter(|_| self.is_plain);
+        let first = chars.next()?;
+        let is_typed = !matches!(first, '\u{2010}'..='\u{201f}' | '\u{2212}');
+        match chars.next() {
+            Some(_) if !is_typed => Some(first),
+            _ => self.text.chars().find(|&c| is_invisible(c)),
+        }
+    }
+}
+
+/// The start of the redirections with which `words` end, or the number of words if there are none.
+/// The first word is always the program.
+fn redirections(words: &[CommandWord]) -> usize {
+    let mut start = None;
+    let mut at = 1;
+    while let Some(word) = words.get(at) {
+        let has_file = words.get(at + 1).is_some_and(|next| redirection(next).is_none());
+        match redirection(word) {
+            Some(file) if !file.is_empty() || has_file => {
+                start.get_or_insert(at);
+                at += if file.is_empty() { 2 } else { 1 };
+            }
+            Some(_) | None => {
+                start = None;
+                at += 1;
+            }
+        }
+    }
+    start.unwrap_or(words.len())
+}
+
+/// The file or descriptor in a redirection such as `2>&1`. It is empty if it is the next word, as
+/// in `> /dev/null`. `None` if the word is no redirection.
+fn redirection(word: &CommandWord) -> Option<&str> {
+    let word = Some(word.text.as_str()).filter(|_| word.is_plain)?;
+    let operator = match word.strip_prefix('&') {
+        Some(rest) => rest,
+        None => word.trim_start_matches(|c: char| c.is_ascii_digit()),
+    };
+    let operators = [">>", ">|", ">&", "<&", ">", "<"];
+    let file = operators.iter().find_map(|start| operator.strip_prefix(start))?;
+    (!file.contains(['<', '>', '|', '&', ';', '('])).then_some(file)
+}
+
+/// Whether a shell would set a variable, as in `LANG=C sort`.
+fn is_assignment(word: &CommandWord) -> bool {
+    let is_name = |name: &str| {
+        name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+    };
+    word.text.split_once('=').is_some_and(|(name, _)| is_name(name))
+}
+
+struct WordSplitter<'a> {
+    command: &'a str,
+    /// The position of the next character.
+    at: usize,
+    words: Vec<CommandWord>,
+    /// The word being read; `None` between words.
+    word: Option<CommandWord>,
+    /// Whether a line has ended since the last word.
+    is_next_line: bool,
+}
+
+impl<'a> WordSplitter<'a> {
+    fn run(&mut self) -> Result<(), Diagnostic> {
+        while let Some((at, c)) = self.next() {
+            match c {
+                // Texts from Windows have it before each line end.
+                '\r' if self.is_at_line_end() => {}
+                ' ' | '\t' | '\n' => {
+                    self.end_word(at)?;
+                    self.is_next_line |= c == '\n' && !self.words.is_empty();
+                }
+                '\'' => self.single_quoted(at)?,
+                '"' => self.double_quoted(at)?,
+                '\\' => match self.next() {
+                    // A backslash before a newline continues the line, so both characters are
+                    // removed.
+                    Some((_, '\n')) => {}
+                    Some((_, '\r')) if self.is_at_line_end() => drop(self.next()),
+                    Some((_, c)) => self.quoted_word().text.push(c),
+                    None => {
+                        let message = "has a backslash at its end, which escapes nothing";
+                        return Err(Diagnostic::new(at, at + 1, message));
+                    }
+                },
+                c => {
+                    self.take_until(b" \t\n\r'\"\\");
+                    let part = &self.command[at..self.at];
+                    let is_comment = c == '#' && self.word.is_none();
+                    let word = self.word();
+                    word.is_syntax |= is_comment || part.contains(SHELL_SYNTAX);
+                    word.text.push_str(part);
+                }
+            }
+        }
+        self.end_word(self.at)
+    }
+
+    /// The next character with its position.
+    fn next(&mut self) -> Option<(usize, char)> {
+        let at = self.at;
+        let c = self.command[self.at..].chars().next()?;
+        self.at += c.len_utf8();
+        Some((at, c))
+    }
+
+    /// Returns the text before the next of the ASCII characters `ends`, or all of the rest.
+    fn take_until(&mut self, ends: &[u8]) -> &'a str {
+        let rest = &self.command[self.at..];
+        let length = rest.bytes().position(|byte| ends.contains(&byte)).unwrap_or(rest.len());
+        self.at += length;
+        &rest[..length]
+    }
+
+    fn is_at_line_end(&self) -> bool {
+        let rest = &self.command[self.at..];
+        rest.is_empty() || rest.starts_with('\n')
+    }
+
+    /// The word being read, or a new one.
+    fn word(&mut self) -> &mut CommandWord {
+        let is_syntax = std::mem::take(&mut self.is_next_line);
+        self.word.get_or_insert(CommandWord { is_plain: true, is_syntax, ..CommandWord::default() })
+    }
+
+    fn quoted_word(&mut self) -> &mut CommandWord {
+        let word = self.word();
+        word.is_plain = false;
+        word
+    }
+
+    fn single_quoted(&mut self, opened: usize) -> Result<(), Diagnostic> {
+        let part = self.take_until(b"'");
+        self.quoted_word().text.push_str(part);
+        self.next().map(|_| ()).ok_or_else(|| unclosed(opened, '\''))
+    }
+
+    fn double_quoted(&mut self, opened: usize) -> Result<(), Diagnostic> {
+        loop {
+            let part = self.take_until(b"\"\\");
+            let word = self.quoted_word();
+            word.is_syntax |= part.contains(['$', '`']);
+            word.text.push_str(part);
+            let (_, '\\') = self.next().ok_or_else(|| unclosed(opened, '"'))? else {
+                return Ok(());
+            };
+            match self.next() {
+                Some((_, '\n')) => {}
+                Some((_, c @ ('$' | '`' | '"' | '\\'))) => self.quoted_word().text.push(c),
+                Some((_, c)) => self.quoted_word().text.extend(['\\', c]),
+                None => return Err(unclosed(opened, '"')),
+            }
+        }
+    }
+
+    fn end_word(&mut self, at: usize) -> Result<(), Diagnostic> {
+        if let Some(word) = self.word.take() {
+            if self.words.len() == WORDS_MAX {
+                let message = format!("has more than {WORDS_MAX} words");
+                return Err(Diagnostic::new(at - 1, at, message));
+            }
+            self.words.push(word);
+        }
+        Ok(())
+    }
+}
+
+fn unclosed(opened: usize, quote: char) -> Diagnostic {
+    Diagnostic::new(opened, opened + 1, format!("has a {quote} that is never closed"))
+}
+
+#[cfg(test)]
+mod tests {
+    use bellwether_base::rng::Rng;
+
+    use super::*;
+
+    /// The expected words are those that `printf '[%s]' …` prints in dash, except where dash
+    /// expands something.
+    #[test]
+    fn commands_are_split_as_in_a_shell() {
+        let cases: &[(&str, &[&str])] = &[
+            ("", &[]),
+            (" \t\n ", &[]),
+            ("a", &["a"]),
+            ("  a  b\tc\nd ", &["a", "b", "c", "d"]),
+            ("echo 'a b'", &["echo", "a b"]),
+            ("echo \"a b\"", &["echo", "a b"]),
+            ("echo a\\ b", &["echo", "a b"]),
+            ("'a'b\"c\"d", &["abcd"]),
+            ("''", &[""]),
+            ("a '' \"\" b", &["a", "", "", "b"]),
+            ("a''b", &["ab"]),
+            ("'a\\'", &["a\\"]),
+            ("'a\"b'", &["a\"b"]),
+            ("\"a'b\"", &["a'b"]),
+            ("'it'\\''s'", &["it's"]),
+            (r#""a\"b""#, &["a\"b"]),
+            (r#""\$\`\\""#, &["$`\\"]),
+            (r#""\n\a\ ""#, &["\\n\\a\\ "]),
+            (r"\n\'\\", &["n'\\"]),
+            ("a\\\nb", &["ab"]),
+            ("a \\\n b", &["a", "b"]),
+            ("\\\n", &[]),
+            ("\"a\\\nb\"", &["ab"]),
+            ("'a\\\nb'", &["a\\\nb"]),
+            ("'a\nb'", &["a\nb"]),
+            ("a\rb", &["a\rb"]),
+            // Dash makes the carriage return of a Windows line end a part of the word.
+            ("a b\r\nc\r\n", &["a", "b", "c"]),
+            ("a \\\r\n b\r", &["a", "b"]),
+            ("'a\r\n'", &["a\r\n"]),
+            ("a\u{a0}b é", &["a\u{a0}b", "é"]),
+            // These characters are special in a shell but not here.
+            ("echo $HOME `id` *", &["echo", "$HOME", "`id`", "*"]),
+            ("a|b && c;d >e # f", &["a|b", "&&", "c;d", ">e", "#", "f"]),
+            ("FOO=1 a", &["FOO=1", "a"]),
+        ];
+        for (command, words) in cases {
+            let words = words.iter().map(|word| word.to_string()).collect();
+            assert_eq!(split(command), Ok(words), "{command:?}");
+        }
+    }
+
+    #[test]
+    fn incomplete_commands_are_refused_with_a_position() {
+        for (command, sentence) in [
+            ("echo 'a", "has a ' that is never closed (column 6)"),
+            ("echo \"a' b", "has a \" that is never closed (column 6)"),
+            ("é \"", "has a \" that is never closed (column 4)"),
+            ("\"a\\", "has a \" that is never closed (column 1)"),
+            ("\"a\\\"", "has a \" that is never closed (column 1)"),
+            ("it's", "has a ' that is never closed (column 3)"),
+            ("a b\\", "has a backslash at its end, which escapes nothing (column 4)"),
+            ("a\0b", "has a NUL, which is not allowed in an argument (column 2)"),
+        ] {
+            assert_eq!(split(command).map_err(|e| e.to_string()), Err(sentence.into()));
+        }
+    }
+
+    #[test]
+    fn each_limit_is_enforced() {
+        let words = |count: usize| "a ".repeat(count);
+        assert_eq!(split(&words(WORDS_MAX)).map(|w| w.len()), Ok(WORDS_MAX));
+        let error = split(&words(WORDS_MAX + 1)).unwrap_err();
+        assert_eq!(error.to_string(), "has more than 4096 words (column 8193)");
+        assert_eq!(split(words(WORDS_MAX).trim_end()).map(|w| w.len()), Ok(WORDS_MAX));
+
+        assert!(split(&"x".repeat(COMMAND_MAX_BYTES)).is_ok());
+        let error = split(&"x".repeat(COMMAND_MAX_BYTES + 1)).unwrap_err();
+        let sentence = "is 65537 bytes long, at most 65536 are allowed (column 65537)";
+        assert_eq!(error.to_string(), sentence);
+    }
+
+    /// Splitting a list of quoted words returns the same list.
+    #[test]
+    fn quoted_words_are_split_into_the_same_words() {
+        let alphabet = ['a', ' ', '\'', '"', '\\', '\n', '$', '`', 'é', '\t'];
+        for seed in 0..5_000 {
+            let mut rng = Rng::new(seed);
+            let words: Vec<String> = (0..rng.below(5))
+                .map(|_| (0..rng.below(6)).map(|_| alphabet[rng.below(10) as usize]).collect())
+                .collect();
+            let quote = |word: &String| match rng.below(2) {
+                0 => format!("'{}'", word.replace('\'', "'\\''")),
+                _ => {
+                    let escaped = word.chars().flat_map(|c| match c {
+                        '$' | '`' | '"' | '\\' => vec!['\\', c],
+                        c => vec![c],
+                    });
+                    format!("\"{}\"", escaped.collect::<String>())
+                }
+            };
+            let command = words.iter().map(quote).collect::<Vec<_>>().join(" ");
+            assert_eq!(split(&command), Ok(words), "seed {seed}: {command:?}");
+        }
+    }
+
+    #[test]
+    fn arbitrary_text_never_panics() {
+        let alphabet = ['a', ' ', '\'', '"', '\\', '\n', '\0', 'é'];
+        for seed in 0..20_000 {
+            let mut rng = Rng::new(seed);
+            let text: String =
+                (0..rng.below(12)).map(|_| alphabet[rng.below(8) as usize]).collect();
+            if let Err(error) = split(&text) {
+                assert!(error.column() <= text.len() + 1, "seed {seed}");
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Finds the jobs that need someone, worst first, without a look at all jobs.
+//!
+//! A job gets an entry when one of its due times is decided, and loses the entry when it succeeds.
+//! So there are few entries, even if there are a million jobs. After an election, the jobs are read
+//! in steps when somebody asks for the first time; until then, changes cost nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bellwether_base::ident::JobId;
+use bellwether_base::time::Second;
+
+use super::runs::{RunCounts, RunEnds};
+use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler};
+use crate::store::{JobCursor, State, StateChange};
+
+/// The jobs that need someone, or may need someone soon.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Attention {
+    /// The first scan of all jobs.
+    cursor: JobCursor,
+    disabled: BTreeSet<JobId>,
+    health: BTreeMap<JobId, JobHealth>,
+    /// The entries of `health`, by kind and time.
+    in_order: [BTreeSet<(Second, JobId)>; 3],
+}
+
+impl Default for Attention {
+    fn default() -> Self {
+        Self {
+            cursor: JobCursor::START,
+            disabled: BTreeSet::new(),
+            health: BTreeMap::new(),
+            in_order: Default::default(),
+        }
+    }
+}
+
+impl Attention {
+    /// Reads further jobs for one step. Returns whether all are read.
+    /// The times of their last runs are added to `counts`.
+    pub(super) fn read_on(
+        &mut self,
+        state: &State,
+        scheduler: &Scheduler,
+        counts: &mut RunCounts,
+    ) -> bool {
+        let mut budget = Budget::step();
+        while !budget.is_spent() {
+            let Some(job) = self.cursor.next_job(state) else { return true };
+            self.read(state, scheduler, job.id);
+            budget.read_job(scheduler, job);
+            budget.scan_entries(counts.look_back(job));
+        }
+        false
+    }
+
+    /// Notes what an applied record has changed, and the runs that it has ended.
+    pub(super) fn update(
+        &mut self,
+        state: &State,
+        scheduler: &Scheduler,
+        change: &StateChange,
+        ends: &RunEnds,
+    ) {
+        if self.cursor == JobCursor::START {
+            return;
+        }
+        match change {
+            // Other runs of the same fire have not ended.
+            StateChange::Ended(job, run) if state.fire(*job, run.group).is_some() => {}
+            // The runs of a node may be lost.
+            StateChange::Members => {
+                let jobs: BTreeSet<JobId> = ends.jobs().collect();
+                jobs.into_iter().for_each(|job| self.read(state, scheduler, job));
+            }
+            StateChange::Restored(_) => *self = Self::default(),
+            _ => change.job().into_iter().for_each(|job| self.read(state, scheduler, job)),
+        }
+    }
+
+    fn read(&mut self, state: &State, scheduler: &Scheduler, id: JobId) {
+        let before = self.health.remove(&id).unwrap_or_default().times();
+        for (times, at) in self.in_order.iter_mut().zip(before) {
+            if let Some(at) = at {
+                times.remove(&(at, id));
+            }
+        }
+        self.disabled.remove(&id);
+        let Some(job) = state.job(id) else { return };
+        if job.facts.disabled {
+            self.disabled.insert(id);
+        }
+        // Not only the active problems: a job that failed keeps its series when it is disabled.
+        let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), 1);
+        if health.times() != [None; 3] {
+            self.health.insert(id, health);
+        }
+        for (times, at) in self.in_order.iter_mut().zip(health.times()) {
+            times.extend(at.map(|at| (at, id)));
+        }
+    }
+
+    /// How many jobs are disabled.
+    pub(super) fn disabled(&self) -> usize {
+        self.disabled.len()
+    }
+
+    /// At most `max` jobs that need someone at `now`: those that fail, then those that are late,
+    /// then those with a run that takes too long. Of each kind, the oldest come first.
+    pub(super) fn worst(&self, state: &State, now: Second, max: usize) -> Vec<JobId> {
+        let [failing, late, long] = &self.in_order;
+        let is_paused = state.paused().is_some();
+        let late = late.range(..(now.plus(1), JobId(0))).take_while(|_| !is_paused);
+        let others = late.chain(long.range(..(now.plus(1), JobId(0))));
+        let mut known = BTreeSet::new();
+        let mut worst = Vec::new();
+        for &(_, job) in failing.iter().chain(others) {
+            if worst.len() == max {
+                break;
+            }
+            if known.insert(job) {
+                worst.push(job);
+            }
+        }
+        worst
+    }
+}

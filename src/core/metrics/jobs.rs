@@ -1,0 +1,101 @@
+//! The series of single jobs.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use bellwether_base::ident::JobId;
+use bellwether_base::time::{Now, Second, Wall};
+
+use super::text::Metric;
+use crate::schedule::{RecentRuns, Scheduler};
+use crate::store::State;
+
+/// The metrics of a job. The last ones are those of Dkron.
+const METRICS: [Metric; 10] = [
+    Metric::gauge(
+        "bellwether_job_success_due_timestamp_seconds",
+        "From this time on, a success of the job is overdue.",
+    ),
+    Metric::gauge(
+        "bellwether_job_end_due_timestamp_seconds",
+        "From this time on, an open run of the job takes much longer than usual.",
+    ),
+    Metric::gauge(
+        "bellwether_job_last_success_timestamp_seconds",
+        "When the job last succeeded, on all its nodes.",
+    ),
+    Metric::gauge(
+        "bellwether_job_last_duration_seconds",
+        "How long the last run of the job has taken.",
+    ),
+    Metric::gauge("bellwether_job_last_exit_code", "The exit code of the last run of the job."),
+    Metric::gauge(
+        "bellwether_job_failures_in_a_row",
+        "How often the job has failed since its last success, as far as its history has the runs.",
+    ),
+    Metric::gauge("bellwether_job_next_due_timestamp_seconds", "The next due time of the job."),
+    Metric::gauge(
+        "bellwether_job_silenced_until_timestamp_seconds",
+        "When the silence of the job ends. Missing if it is not silenced.",
+    ),
+    Metric::counter(
+        "dkron_job_executions_succeeded_total",
+        "Successful runs of the job, under the name that Dkron uses.",
+    ),
+    Metric::counter(
+        "dkron_job_executions_failed_total",
+        "Failed runs of the job, under the name that Dkron uses.",
+    ),
+];
+/// How many of them are Dkron's.
+const OF_DKRON: usize = 2;
+
+/// The values of the metrics of one job.
+#[derive(Clone, PartialEq, Debug)]
+pub struct JobSeries {
+    name: Rc<str>,
+    /// In the order of [`METRICS`].
+    values: [Option<f64>; METRICS.len()],
+}
+
+impl JobSeries {
+    /// The values of the job `id` at `now`; `None` if it was deleted.
+    pub fn of(state: &State, scheduler: &Scheduler, id: JobId, now: Now) -> Option<Self> {
+        let job = state.job(id)?;
+        let recent = RecentRuns::of(job);
+        let counts = job.counts();
+        let at = |second: Second| second.0 as f64;
+        let late_from = scheduler.late_from(job, &recent, 1).filter(|_| state.paused().is_none());
+        let values = [
+            late_from.map(at),
+            recent.long_from(job).map(at),
+            recent.last_success.map(|Wall(ms)| ms as f64 / 1_000.0),
+            recent.last.map(|ending| ending.duration_ms as f64 / 1_000.0),
+            recent.last.and_then(|ending| ending.exit_code).map(f64::from),
+            Some(recent.failures.into()),
+            scheduler.next_due(job, now).map(at),
+            job.silence_at(now.wall).map(|silence| at(silence.until.second())),
+            Some(counts.success_count as f64),
+            Some(counts.error_count as f64),
+        ];
+        Some(Self { name: Rc::clone(&job.name), values })
+    }
+
+    /// The number of metrics that [`JobSeries::write`] knows, with those of Dkron or without them.
+    pub fn metrics(with_dkron: bool) -> usize {
+        if with_dkron { METRICS.len() } else { METRICS.len() - OF_DKRON }
+    }
+
+    /// Appends the metric with the number `metric` for these of the `jobs`. The description comes
+    /// before the first one.
+    pub fn write(jobs: &[Self], metric: usize, range: Range<usize>, out: &mut Vec<u8>) {
+        if range.start == 0 {
+            METRICS[metric].describe(out);
+        }
+        for Self { name, values } in &jobs[range] {
+            if let Some(value) = values[metric] {
+                METRICS[metric].sample(out, &[("job_name", name)], value);
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! The metrics for a caller that may see only some jobs. The leader keeps its counts for all jobs
+//! together, so each scrape finds these jobs anew.
+
+use bellwether_base::ident::JobId;
+use bellwether_base::time::Now;
+
+use super::leader::{write_job_counts, write_paused};
+use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler};
+use crate::store::{Job, JobCursor, State};
+
+/// A scan of all jobs, in steps.
+#[derive(Debug)]
+pub struct ScopedJobs {
+    cursor: JobCursor,
+    /// Most jobs with metrics of their own.
+    max: usize,
+    count: usize,
+    disabled: usize,
+    /// The first `max` of the jobs, and of those that need someone.
+    first: Vec<JobId>,
+    troubled: Vec<JobId>,
+}
+
+impl ScopedJobs {
+    /// A scan that finds at most `max` jobs for metrics of their own.
+    pub fn new(max: usize) -> Self {
+        let (first, troubled) = Default::default();
+        Self { cursor: JobCursor::START, max, count: 0, disabled: 0, first, troubled }
+    }
+
+    /// Reads the next jobs, and counts those that `is_in` accepts. Returns whether all are read.
+    pub fn read_on(
+        &mut self,
+        state: &State,
+        scheduler: &Scheduler,
+        now: Now,
+        is_in: &dyn Fn(&Job, &mut Budget) -> bool,
+    ) -> bool {
+        let mut budget = Budget::step();
+        while !budget.is_spent() {
+            let Some(job) = self.cursor.next_job(state) else { return true };
+            if !is_in(job, &mut budget) {
+                continue;
+            }
+            budget.read_job(scheduler, job);
+            self.count += 1;
+            self.disabled += usize::from(job.facts.disabled);
+            self.first.extend((self.first.len() < self.max).then_some(job.id));
+            let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), 1);
+            let times = health.active(state.paused().is_some()).at(now.wall.second()).times();
+            if times != [None; 3] && self.troubled.len() < self.max {
+                self.troubled.push(job.id);
+            }
+        }
+        false
+    }
+
+    /// Appends the metrics of these jobs together. Returns the jobs that get metrics of their own:
+    /// all of them, or if there are too many, those that need someone.
+    pub fn finish(&mut self, state: &State, out: &mut Vec<u8>) -> Vec<JobId> {
+        let shown = if self.count <= self.max { &mut self.first } else { &mut self.troubled };
+        write_job_counts(self.count, self.disabled, shown.len(), out);
+        write_paused(state, out);
+        std::mem::take(shown)
+    }
+}

@@ -1,0 +1,114 @@
+//! Finds out whether a job cannot run because a node does not respond.
+//!
+//! A run stays open while its node is away, because its process may be alive. The API and the
+//! notifications use this module to name the node, and what an operator can do.
+
+use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::time::Wall;
+
+use super::launch::execution_id;
+use crate::store::{Execution, FinalState, Job, Overlap, State};
+
+/// Most parent jobs above a job that are examined.
+const ANCESTORS_MAX: usize = 16;
+
+/// A function that returns whether a node is registered and does not respond.
+pub type HasFailed<'a> = &'a dyn Fn(NodeId) -> bool;
+
+/// What keeps a job from running.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Blockage {
+    /// The name of the node that does not respond.
+    pub node: String,
+    /// The job of the run on that node.
+    pub holder: JobId,
+    /// When that run was claimed.
+    pub since: Wall,
+    /// The cause, as a clause.
+    pub reason: String,
+    /// What an operator can do, as a sentence that ends with a command.
+    pub advice: String,
+}
+
+impl Blockage {
+    /// What blocks `job`: one of its own runs, the holder of its lock, or a run of a job above it.
+    /// `None` if nothing does.
+    pub fn of(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Self> {
+        let new = |holder: &Job, execution: Execution| {
+            let run = execution.id();
+            let node = name(state, execution.run.node);
+            let reason = if holder.id == job.id {
+                format!("run {} is open on {node}", execution_id(state, run))
+            } else {
+                format!("the parent job {} waits for {node}", holder.name)
+            };
+            // The next fire of a job that runs on each node would wait for this node again.
+            let advice = advice(state, run.node, Some(run).filter(|_| !holder.facts.per_node));
+            let reason = format!("{reason}, which does not respond");
+            Self { node, holder: holder.id, since: execution.claimed, reason, advice }
+        };
+        if job.facts.disabled {
+            return None;
+        }
+        let own = exclusive_run(job, has_failed).map(|run| new(job, run));
+        let parent_of = |job: &Job| match &*job.timing.parent {
+            "" => None,
+            parent => state.job_named(parent),
+        };
+        let ancestors = std::iter::successors(parent_of(job), |job| parent_of(job));
+        own.or_else(|| Self::by_lock(state, job, has_failed)).or_else(|| {
+            ancestors.take(ANCESTORS_MAX).find_map(|parent| {
+                let awaited = || awaited_run(state, parent, has_failed);
+                exclusive_run(parent, has_failed).or_else(awaited).map(|run| new(parent, run))
+            })
+        })
+    }
+
+    /// The first waiting run of `job` is blocked if all holders of its lock are on failed nodes.
+    fn by_lock(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Self> {
+        let (lock, mut holders) = state.awaited_lock(job.lock_waiter()?)?;
+        let run = holders.next().filter(|first| has_failed(first.node))?;
+        let holder = state.open_run(run).filter(|_| holders.all(|run| has_failed(run.node)))?;
+        let node = name(state, run.node);
+        let since = state.fire(holder, run.group)?.claimed;
+        let reason = format!("its lock {lock} is held on {node}, which does not respond");
+        Some(Self { node, holder, since, reason, advice: advice(state, run.node, Some(run)) })
+    }
+}
+
+/// What an operator can do about `node`, which does not respond, and about its open `run`.
+pub fn advice(state: &State, node: NodeId, run: Option<RunId>) -> String {
+    let name = name(state, node);
+    let forget =
+        run.map(|run| format!("bellwether kill {} --forget, or ", execution_id(state, run)));
+    let remove = if state.servers().wanted.contains(&node) {
+        format!("bellwether voters remove {name}, then bellwether node remove {name}")
+    } else {
+        format!("bellwether node remove {name}")
+    };
+    format!("If {name} will not return: {}{remove}", forget.unwrap_or_default())
+}
+
+/// A run on a failed node beside which `job` can start no other.
+fn exclusive_run(job: &Job, has_failed: HasFailed<'_>) -> Option<Execution> {
+    let fires = job.open_fires().take_while(|_| job.facts.overlap != Overlap::Allow);
+    // A job that runs on each of several nodes continues on the others.
+    let fires = fires.filter(|fire| !job.facts.per_node || fire.targets() == 1);
+    let mut runs = fires.flat_map(|fire| fire.started_runs());
+    job.execution(runs.find(|run| has_failed(run.node))?)
+}
+
+/// A run on a failed node without which the newest fire of `job` does not succeed. If that run has
+/// ended, it counts only if the next fire needs the node, too.
+fn awaited_run(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Execution> {
+    let newest = job.newest_executions().next()?.group;
+    let runs = job.newest_executions().take_while(|execution| execution.group == newest);
+    runs.filter(|execution| has_failed(execution.run.node)).find(|Execution { run, .. }| {
+        let is_needed = job.facts.per_node && !run.retried && !state.is_drained(run.node);
+        run.outcome().is_none_or(|ending| is_needed && ending.end != FinalState::Succeeded)
+    })
+}
+
+fn name(state: &State, node: NodeId) -> String {
+    state.member(node).map_or_else(|| node.to_string(), |member| member.name.clone())
+}

@@ -1,0 +1,460 @@
+//! The leader's part in a run: orders the start when the claim is committed, and records the end.
+//!
+//! The dispatch keeps information that is not in the journal: which nodes have a session, and what
+//! they have reported about their runs. A new leader begins with the open runs of the state, and
+//! asks the nodes about them. The node calls this module for applied records, sessions and reports,
+//! and does what [`Dispatch::poll`] returns.
+
+mod contacts;
+mod queued;
+mod results;
+mod retries;
+mod start;
+mod unwanted;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+pub use contacts::{BY_HAND_MAX, OpenRunCounts, WAITING_PER_NODE};
+use contacts::{WaitingRuns, is_manual};
+use queued::QueueDeadlines;
+use retries::PendingRetries;
+
+use bellwether_base::exec::order::StartStage;
+use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RunId};
+use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_base::timer::TimerQueue;
+
+use super::launch;
+use super::rules::{self, LOST_GRACE};
+use super::session::{Order, RunReport, SessionBody};
+use crate::job::Spec;
+use crate::schedule::Scheduler;
+use crate::store::{Ending, FinalState, Finished, Reason, Record, Restored, State, StateChange};
+
+/// If this many tasks are queued, no further runs are ordered in this turn. So thousands of runs
+/// that are due at once neither fill the memory nor delay the next beat.
+const ORDERS_PER_TURN: usize = 4_096;
+
+/// Why a node does not get an order that it could not read.
+const TOO_OLD: &str = "the node has an older version of bellwether, which can't start a process \
+                       with all that the job requires: upgrade the node";
+
+/// A task that the leader needs for its runs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum DispatchTask {
+    /// Send this to the node, if it has a session.
+    Send(NodeId, SessionBody),
+    /// Append this to the journal.
+    Append(Box<Record>),
+}
+
+/// What a leader knows about an open run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RunContact {
+    /// The node has not reported the run to this leader yet, and was asked about it.
+    Nothing,
+    /// The run was claimed by this leader, or has certainly not started before. It can't be ordered
+    /// yet, because its node has no session, or must not be ordered yet, because it is a retry.
+    Unsent,
+    /// The order was sent in the current session of the node, which has not accepted it yet.
+    Ordered,
+    /// The node has accepted it.
+    Starting,
+    /// The run has a process, which started at this time.
+    Running(Wall),
+    /// The end of the run is being written to the journal.
+    Concluding,
+}
+
+/// An open run.
+#[derive(Debug)]
+struct Tracked {
+    contact: RunContact,
+    /// Whether a user has started it.
+    manual: bool,
+    /// The run must not be ordered before this time.
+    not_before: Mono,
+    /// No process may be started for the run after this time.
+    deadline: Mono,
+    /// Whether the node has got its order in the current session.
+    is_ordered: bool,
+}
+
+/// What a leader knows about the open runs, and about the nodes that run them.
+#[derive(Debug, Default)]
+pub struct Dispatch {
+    epoch: Epoch,
+    /// Sorted by node, because thousands of sessions may begin or end at once.
+    runs: BTreeMap<(NodeId, RunId), Tracked>,
+    /// How many of them are [`RunContact::Ordered`].
+    waiting: WaitingRuns,
+    /// How long queued runs may wait.
+    queued: QueueDeadlines,
+    retries: PendingRetries,
+    /// The runs in `runs` that were given up as lost.
+    lost: BTreeSet<RunId>,
+    /// The nodes that can be reached.
+    sessions: BTreeSet<NodeId>,
+    /// For each node that has lost its session: when that was. For other nodes without a session,
+    /// `began` counts.
+    away: BTreeMap<NodeId, Mono>,
+    began: Mono,
+    /// The times at which to check runs again that can't be ordered yet, or whose node has no
+    /// session.
+    checks: TimerQueue<Mono, RunId>,
+    /// Whether the disk is full. Then no run is given up because it starts late.
+    waits_for_disk: bool,
+    /// The newest record that may have waited for the full disk.
+    held_up: Index,
+    tasks: VecDeque<DispatchTask>,
+}
+
+impl Dispatch {
+    /// What a new leader of `epoch` knows. It asks about every run that may be alive.
+    pub fn new(epoch: Epoch, state: &State, scheduler: &Scheduler, now: Now) -> Self {
+        let mut new = Self { epoch, began: now.mono, ..Self::default() };
+        let open = state.open_runs().filter(|&(run, _)| !state.is_queued(run));
+        let runs = open.chain(state.lost_runs());
+        for (run, job) in runs.filter(|&(run, _)| rules::is_asked_about(run)) {
+            let deadline = now.mono + launch::late_time_left(state, scheduler, job, run, now.wall);
+            let contact = RunContact::Nothing;
+            let not_before = not_before(state, job, run, now);
+            let manual = is_manual(state, job, run);
+            let is_ordered = false;
+            new.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
+            new.checks.arm(now.mono + LOST_GRACE, run);
+            new.lost.extend(state.lost_run(run).map(|_| run));
+        }
+        if rules::retries_are_owed() {
+            new.retry_all(state, now);
+        }
+        for (run, job) in state.open_runs().filter(|&(run, _)| state.is_queued(run)) {
+            new.limit_wait(state, job, run, now);
+        }
+        new
+    }
+
+    /// Acts on the change that the last applied record has made to the state.
+    pub fn update(&mut self, state: &State, scheduler: &Scheduler, change: &StateChange, now: Now) {
+        match change {
+            StateChange::Claimed(job, _) => self.claimed(state, scheduler, *job, now),
+            StateChange::Ended(_, run) => self.ended(state, *run, now),
+            StateChange::Completed(job, run, _) => {
+                self.ended(state, *run, now);
+                self.job_deleted(state, *job, now);
+            }
+            StateChange::Retried(job, run) => self.retried(state, scheduler, *job, *run, now),
+            StateChange::Killed(_, run) => {
+                self.retries.forget(*run);
+                self.killed(*run, now);
+            }
+            StateChange::JobDeleted(job) => self.job_deleted(state, *job, now),
+            StateChange::Restored(jobs) => {
+                let removed = jobs.iter().filter(|(.., how)| *how == Restored::Removed);
+                removed.for_each(|(_, job, _)| self.job_deleted(state, *job, now));
+            }
+            StateChange::Members
+            | StateChange::Paused
+            | StateChange::EpochStarted(_)
+            | StateChange::JobPut(_)
+            | StateChange::Cleared(_)
+            | StateChange::Silenced(_)
+            | StateChange::Skipped(_)
+            | StateChange::ClockCorrected
+            | StateChange::Checkpoint
+            | StateChange::Staged
+            | StateChange::Noted
+            | StateChange::Unlinked(_)
+            | StateChange::Void(_) => {}
+        }
+        self.update_waits(state, now);
+        self.start_queued(state, scheduler, now);
+    }
+
+    /// Handles the beginning of the session of `node`: asks about the runs that the node may know,
+    /// and orders the others.
+    pub fn session_began(&mut self, state: &State, node: NodeId, now: Now) {
+        self.sessions.insert(node);
+        self.away.remove(&node);
+        for run in self.runs_of(node) {
+            self.runs.entry((node, run)).and_modify(|tracked| tracked.is_ordered = false);
+            match self.contact(run) {
+                RunContact::Unsent => self.order_when_possible(state, run, now),
+                RunContact::Nothing
+                | RunContact::Ordered
+                | RunContact::Starting
+                | RunContact::Running(_) => {
+                    let must_end = state.is_to_end(run) && rules::kill_is_repeated();
+                    self.send(
+                        run,
+                        if must_end { SessionBody::Kill } else { SessionBody::Question },
+                    );
+                }
+                RunContact::Concluding => {}
+            }
+        }
+        self.retry_waiting(state, node, now);
+    }
+
+    /// Handles the end of the session of `node`.
+    pub fn session_ended(&mut self, node: NodeId, now: Now) {
+        if self.sessions.remove(&node) {
+            self.away.insert(node, now.mono);
+            for run in self.runs_of(node) {
+                self.checks.arm(now.mono + LOST_GRACE, run);
+                // A run that waits for a node without a session must not delay runs of others.
+                if self.contact(run) == RunContact::Ordered {
+                    self.note(run, RunContact::Nothing);
+                }
+            }
+        }
+    }
+
+    /// Notes that `node` has requested a session, so it is alive.
+    pub fn greeted(&mut self, node: NodeId, now: Now) {
+        self.away.insert(node, now.mono);
+    }
+
+    /// When [`Dispatch::tick`] must be called at the latest.
+    pub fn poll_timeout(&self) -> Option<Mono> {
+        let may_continue = !self.waits_for_disk && self.tasks.len() < ORDERS_PER_TURN;
+        let next = [self.checks.next_deadline(), self.queued.next_deadline()];
+        next.into_iter().flatten().min().filter(|_| may_continue)
+    }
+
+    /// Orders retries whose time has come, and gives up the runs of nodes without a session. Runs
+    /// that were never ordered are given up at their deadline, and the others when they must have
+    /// ended.
+    pub fn tick(&mut self, state: &State, now: Now) {
+        if self.waits_for_disk {
+            return;
+        }
+        self.end_late_waits(state, now);
+        while self.tasks.len() < ORDERS_PER_TURN {
+            let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
+            let tracked = self.runs.get(&(run.node, run));
+            let Some(tracked) = tracked.filter(|_| state.open_run(run).is_some()) else {
+                self.retry(state, run, now);
+                continue;
+            };
+            if self.sessions.contains(&run.node) {
+                if tracked.contact == RunContact::Unsent {
+                    self.order_when_possible(state, run, now);
+                }
+                continue;
+            }
+            let (end, at) = match tracked.contact {
+                RunContact::Unsent => (FinalState::Missed, tracked.deadline),
+                RunContact::Running(_) if !rules::started_run_is_lost() => {
+                    (FinalState::Missed, tracked.deadline)
+                }
+                RunContact::Nothing
+                | RunContact::Ordered
+                | RunContact::Starting
+                | RunContact::Running(_) => (FinalState::Lost, self.lost_at(state, run)),
+                RunContact::Concluding => continue,
+            };
+            if now.mono < at {
+                self.checks.arm(at, run);
+            } else {
+                self.decide(run, end, Reason::Unreachable, now);
+            }
+        }
+    }
+
+    /// Notes that the disk is full. Until [`Dispatch::resume`], no run is given up because it is
+    /// late.
+    pub fn pause_for_full_disk(&mut self) {
+        self.waits_for_disk = true;
+    }
+
+    /// Continues after the disk was full. It now writes the records up to `appended`. Runs that
+    /// have not started get more time, as after a restart: as long as their job allows due times to
+    /// be caught up. The leader does not ask the nodes about their runs again. The second answer
+    /// could be older than the order that follows the first answer, and a run that has started
+    /// would be recorded as missed.
+    pub fn resume(&mut self, state: &State, scheduler: &Scheduler, appended: Index, now: Now) {
+        self.waits_for_disk = false;
+        self.held_up = appended;
+        self.queued.extend_to(now.mono + LOST_GRACE);
+        for (&(_, run), tracked) in &mut self.runs {
+            let Some(job) = state.open_run(run) else { continue };
+            match tracked.contact {
+                RunContact::Nothing
+                | RunContact::Unsent
+                | RunContact::Ordered
+                | RunContact::Starting => {}
+                RunContact::Running(_) | RunContact::Concluding => continue,
+            }
+            let left = launch::late_time_left(state, scheduler, job, run, now.wall);
+            tracked.deadline = tracked.deadline.max(now.mono + left);
+        }
+        self.retry_all(state, now);
+    }
+
+    /// Notes that the end of `run` is decided and being written to the journal.
+    pub fn end_decided(&mut self, run: RunId) {
+        self.note(run, RunContact::Concluding);
+    }
+
+    /// Handles the report of a node about one of its runs.
+    pub fn report(&mut self, state: &State, run: RunId, report: RunReport, now: Now) {
+        let Some(job) = state.open_run(run).or(state.lost_run(run)) else {
+            // The end is already committed, but the node may not know that.
+            if matches!(report, RunReport::Ended(..)) {
+                self.send(run, SessionBody::Settle);
+            }
+            return;
+        };
+        let tracked = self.runs.get(&(run.node, run));
+        let Some(tracked) = tracked.filter(|own| own.contact != RunContact::Concluding) else {
+            return;
+        };
+        let not_before = tracked.not_before;
+        let deadline = tracked.deadline;
+        match report {
+            RunReport::Starting => self.note(run, RunContact::Starting),
+            RunReport::Running(since) => {
+                self.note(run, RunContact::Running(since));
+                self.repeat_order(state, job, run);
+            }
+            RunReport::Ended(ending, tail) => self.process_ended(state, job, run, ending, tail),
+            // The run was given up as lost, so its state no longer matters.
+            RunReport::NeverStarted if state.open_run(run).is_none() => {
+                self.decide(run, FinalState::Missed, Reason::Unreachable, now);
+            }
+            RunReport::NeverStarted if state.is_to_end(run) => {
+                self.decide(run, FinalState::Skipped, Reason::Killed, now);
+            }
+            RunReport::NeverStarted if run.attempt > 1 && state.job(job).is_none() => {
+                self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);
+            }
+            RunReport::NeverStarted if now.mono < not_before => {
+                self.note(run, RunContact::Unsent);
+                self.checks.arm(not_before, run);
+            }
+            RunReport::NeverStarted if now.mono < deadline => {
+                let spec = state.fire(job, run.group).and_then(launch::claimed_spec);
+                self.order(state, job, run, spec.as_ref(), now);
+            }
+            // The run is ordered when the disk has space again.
+            RunReport::NeverStarted if self.waits_for_disk => {
+                self.note(run, RunContact::Unsent);
+                self.checks.arm(now.mono, run);
+            }
+            RunReport::NeverStarted => {
+                self.decide(run, FinalState::Missed, Reason::DeadlinePassed, now);
+            }
+        }
+    }
+
+    /// Handles the end of `run`, which is committed.
+    fn ended(&mut self, state: &State, run: RunId, now: Now) {
+        if state.lost_run(run).is_some() {
+            self.lost(state, run);
+        } else {
+            self.forget(run);
+        }
+        self.retry(state, run, now);
+    }
+
+    /// Handles a change of the registry. If a node has returned with another data directory, its
+    /// runs may have ended.
+    pub fn members_changed(&mut self, state: &State, now: Now) {
+        self.forget_ended(state);
+        self.retries.forget_all_cancelled(state);
+        self.retry_all(state, now);
+    }
+
+    /// Forgets the runs that are over.
+    fn forget_ended(&mut self, state: &State) {
+        let is_over = |run: &RunId| state.open_run(*run).or(state.lost_run(*run)).is_none();
+        let over: Vec<RunId> = self.runs.keys().map(|key| key.1).filter(is_over).collect();
+        over.into_iter().for_each(|run| self.forget(run));
+    }
+
+    /// Forgets `run`, and lets its node do the same.
+    fn forget(&mut self, run: RunId) {
+        self.note(run, RunContact::Nothing);
+        self.runs.remove(&(run.node, run));
+        self.lost.remove(&run);
+        self.send(run, SessionBody::Settle);
+    }
+
+    /// Returns the next task. Call this until it returns `None` after every other call.
+    pub fn poll(&mut self) -> Option<DispatchTask> {
+        self.tasks.pop_front()
+    }
+
+    fn runs_of(&self, node: NodeId) -> Vec<RunId> {
+        let first = (node, RunId { group: Index(0), node, attempt: 0 });
+        self.runs.range(first..).map(|(key, _)| key.1).take_while(|run| run.node == node).collect()
+    }
+
+    /// Sends the node of `run` a message about it.
+    fn send(&mut self, run: RunId, message: fn(RunId) -> SessionBody) {
+        self.tasks.push_back(DispatchTask::Send(run.node, message(run)));
+    }
+
+    fn order(&mut self, state: &State, job: JobId, run: RunId, spec: Option<&Spec>, now: Now) {
+        let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
+        tracked.is_ordered = true;
+        let deadline = tracked.deadline;
+        self.note(run, RunContact::Ordered);
+        match spec.and_then(|spec| launch::spawn_order(state, job, run, spec)) {
+            Some(spawn) if !launch::can_be_read(state, &spawn) => {
+                let reason = Reason::StartFailed(StartStage::Refused.kind(), 0);
+                let output_bytes = TOO_OLD.len() as u64;
+                let decided = Ending::decided(FinalState::Failed, reason, now.wall);
+                self.finish(run, Ending { output_bytes, ..decided }, TOO_OLD.into());
+            }
+            Some(spawn) => {
+                let order = Order { epoch: self.epoch, deadline, spawn };
+                let message = SessionBody::Order(Box::new(order));
+                self.tasks.push_back(DispatchTask::Send(run.node, message));
+            }
+            // Every definition was readable when it was accepted.
+            None => self.decide(run, FinalState::Failed, Reason::Untraceable, now),
+        }
+    }
+
+    /// Orders `run` if it may start and its node has a session; otherwise looks at it again later.
+    fn order_when_possible(&mut self, state: &State, run: RunId, now: Now) {
+        let Some(job) = state.open_run(run) else { return };
+        let Some(tracked) = self.runs.get(&(run.node, run)) else { return };
+        if now.mono < tracked.not_before {
+            self.checks.arm(tracked.not_before, run);
+        } else if !self.sessions.contains(&run.node) {
+            self.checks.arm(tracked.deadline, run);
+        } else if now.mono >= tracked.deadline {
+            self.decide(run, FinalState::Missed, Reason::Unreachable, now);
+        } else {
+            let spec = state.fire(job, run.group).and_then(launch::claimed_spec);
+            self.order(state, job, run, spec.as_ref(), now);
+        }
+    }
+
+    /// Ends a run that has no known process, or whose node can't be reached.
+    fn decide(&mut self, run: RunId, end: FinalState, why: Reason, now: Now) {
+        self.finish(run, Ending::decided(end, why, now.wall), Vec::new());
+    }
+
+    fn finish(&mut self, run: RunId, ending: Ending, tail: Vec<u8>) {
+        self.end_decided(run);
+        self.append(Record::Finished(Finished { run, ending, tail }));
+    }
+
+    fn append(&mut self, record: Record) {
+        self.tasks.push_back(DispatchTask::Append(Box::new(record)));
+    }
+}
+
+/// When `run` may start at the earliest.
+fn not_before(state: &State, job: JobId, run: RunId, now: Now) -> Mono {
+    let kept = state.fire(job, run.group).and_then(|fire| fire.run(run));
+    now.mono + kept.map_or(Duration::ZERO, |kept| launch::wait_left(kept, now.wall))
+}
+
+#[cfg(test)]
+mod tests;

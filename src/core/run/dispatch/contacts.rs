@@ -1,0 +1,137 @@
+//! What the leader knows about runs and nodes, and how many runs may wait for their nodes.
+//!
+//! An ordered run waits until its node accepts it. If more is due than the nodes can start, the
+//! leader claims nothing more until some of these runs are accepted. The due times that it leaves
+//! undecided take no memory, and those that are missed share a record.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::time::Now;
+
+use super::{Dispatch, RunContact, Tracked};
+use crate::store::State;
+
+/// While this many runs wait for each node on average, no further due time is claimed. A node
+/// cannot start more while the next claims are written to disk.
+pub const WAITING_PER_NODE: usize = 2_048;
+/// Most runs that wait, for however many nodes.
+const WAITING_MAX: usize = 65_536;
+/// Most waiting runs that users have started. They do not count for the other two limits, so that
+/// nobody can keep schedules from being followed.
+pub const BY_HAND_MAX: usize = 4_096;
+
+/// How many open runs one call of [`Dispatch::count_runs`] looks at.
+const COUNTED_AT_ONCE: usize = 4_096;
+
+/// The open runs by state, while they are being counted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct OpenRunCounts {
+    /// The last run that was counted.
+    last: Option<(NodeId, RunId)>,
+    claimed: usize,
+    starting: usize,
+    running: usize,
+    terminating: usize,
+}
+
+impl OpenRunCounts {
+    /// The number of runs in each state, with the names of the API.
+    pub fn by_state(&self, state: &State) -> [(&'static str, f64); 5] {
+        let Self { claimed, starting, running, terminating, .. } = *self;
+        let queued =
+            state.open_runs().len().saturating_sub(claimed + starting + running + terminating);
+        [
+            ("claimed", claimed as f64),
+            ("queued", queued as f64),
+            ("starting", starting as f64),
+            ("running", running as f64),
+            ("terminating", terminating as f64),
+        ]
+    }
+}
+
+/// How many runs wait for their nodes.
+#[derive(Debug, Default)]
+pub(super) struct WaitingRuns {
+    manual: usize,
+    others: usize,
+}
+
+impl Dispatch {
+    /// How many runs may be claimed now if `per_node` of them may wait for each node.
+    pub fn room(&self, per_node: usize) -> usize {
+        let enough = per_node.saturating_mul(self.sessions.len().max(1));
+        enough.min(WAITING_MAX).saturating_sub(self.waiting.others)
+    }
+
+    /// Whether another run may be started by hand.
+    pub fn has_room_for_manual(&self) -> bool {
+        self.waiting.manual < BY_HAND_MAX
+    }
+
+    /// How many runs wait until their nodes accept them.
+    pub fn waiting(&self) -> usize {
+        self.waiting.manual + self.waiting.others
+    }
+
+    /// Counts further open runs. Returns whether all are counted. Those that wait for other runs
+    /// are left out.
+    pub fn count_runs(&self, state: &State, counts: &mut OpenRunCounts) -> bool {
+        let from = counts.last.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut runs = self.runs.range((from, Bound::Unbounded));
+        for (&key, tracked) in runs.by_ref().take(COUNTED_AT_ONCE) {
+            counts.last = Some(key);
+            let count = match tracked.contact {
+                _ if state.open_run(key.1).is_none() => continue,
+                _ if state.is_to_end(key.1) => &mut counts.terminating,
+                RunContact::Nothing | RunContact::Unsent | RunContact::Ordered => {
+                    &mut counts.claimed
+                }
+                RunContact::Starting => &mut counts.starting,
+                RunContact::Running(_) | RunContact::Concluding => &mut counts.running,
+            };
+            *count += 1;
+        }
+        runs.next().is_none()
+    }
+
+    /// Whether `node` has a session.
+    pub fn is_reachable(&self, node: NodeId) -> bool {
+        self.sessions.contains(&node)
+    }
+
+    /// How long `node` has had no session, as far as this leader knows.
+    pub fn silent_for(&self, node: NodeId, now: Now) -> Duration {
+        if self.sessions.contains(&node) {
+            return Duration::ZERO;
+        }
+        now.mono.since(self.away.get(&node).copied().unwrap_or(self.began))
+    }
+
+    /// What the leader knows about `run`.
+    pub fn contact(&self, run: RunId) -> RunContact {
+        self.runs.get(&(run.node, run)).map_or(RunContact::Nothing, |tracked| tracked.contact)
+    }
+
+    /// Begins to keep what the leader knows about `run`.
+    pub(super) fn track(&mut self, run: RunId, tracked: Tracked) {
+        self.runs.insert((run.node, run), tracked);
+    }
+
+    /// Notes what the leader knows about a run now.
+    pub(super) fn note(&mut self, run: RunId, contact: RunContact) {
+        let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
+        let before = std::mem::replace(&mut tracked.contact, contact);
+        let waiting =
+            if tracked.manual { &mut self.waiting.manual } else { &mut self.waiting.others };
+        *waiting -= usize::from(before == RunContact::Ordered);
+        *waiting += usize::from(contact == RunContact::Ordered);
+    }
+}
+
+/// Whether a user has started `run`.
+pub(super) fn is_manual(state: &State, job: JobId, run: RunId) -> bool {
+    state.fire(job, run.group).is_some_and(|fire| fire.trigger.is_requested())
+}

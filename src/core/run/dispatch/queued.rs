@@ -1,0 +1,86 @@
+//! Limits how long a run waits for the run that it replaces, or for its lock.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bellwether_base::ident::{JobId, RunId};
+use bellwether_base::time::{Mono, Now};
+
+use super::{Dispatch, ORDERS_PER_TURN};
+use crate::run::launch;
+use crate::store::{Ending, FinalState, Finished, LockMiss, Queue, Reason, Record, State};
+
+/// The times at which queued runs are given up. A wait may last days, so the deadline of a run is
+/// removed when it leaves its queue.
+#[derive(Debug, Default)]
+pub(super) struct QueueDeadlines {
+    of_runs: BTreeMap<RunId, Mono>,
+    in_order: BTreeSet<(Mono, RunId)>,
+}
+
+impl QueueDeadlines {
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        self.in_order.first().map(|&(at, _)| at)
+    }
+
+    /// Lets all runs wait at least until `until`.
+    pub(super) fn extend_to(&mut self, until: Mono) {
+        let early: Vec<_> =
+            self.in_order.iter().take_while(|(at, _)| *at < until).copied().collect();
+        early.into_iter().for_each(|(_, run)| self.set(run, Some(until)));
+    }
+
+    /// Removes the deadlines of the runs that the deletion of their job has ended.
+    fn forget_deleted(&mut self, state: &State) {
+        self.of_runs.retain(|&run, _| state.open_run(run).is_some());
+        self.in_order.retain(|(_, run)| self.of_runs.contains_key(run));
+    }
+
+    fn pop_due(&mut self, now: Mono) -> Option<RunId> {
+        let &(_, run) = self.in_order.first().filter(|(at, _)| *at <= now)?;
+        self.set(run, None);
+        Some(run)
+    }
+
+    fn set(&mut self, run: RunId, deadline: Option<Mono>) {
+        if let Some(before) = self.of_runs.remove(&run) {
+            self.in_order.remove(&(before, run));
+        }
+        self.of_runs.extend(deadline.map(|at| (run, at)));
+        self.in_order.extend(deadline.map(|at| (at, run)));
+    }
+}
+
+impl Dispatch {
+    /// Sets the deadline of `run` for the queue that it is in, or removes it.
+    pub(super) fn limit_wait(&mut self, state: &State, job: JobId, run: RunId, now: Now) {
+        let fire = state.fire(job, run.group);
+        let left = fire.and_then(|fire| launch::queue_time_left(fire, fire.run(run)?, now.wall));
+        self.queued.set(run, left.map(|left| now.mono + left));
+    }
+
+    /// Follows the runs that the last applied record has moved into a queue or out of one.
+    pub(super) fn update_waits(&mut self, state: &State, now: Now) {
+        let ended = state.ended().iter().map(|(job, execution)| (*job, execution.id()));
+        for (job, run) in state.enqueued().iter().chain(state.dequeued()).copied().chain(ended) {
+            self.limit_wait(state, job, run, now);
+        }
+        if self.queued.of_runs.len() > 2 * state.open_runs().len() {
+            self.queued.forget_deleted(state);
+        }
+    }
+
+    /// Ends the runs that have waited too long.
+    pub(super) fn end_late_waits(&mut self, state: &State, now: Now) {
+        while self.tasks.len() < ORDERS_PER_TURN {
+            let Some(run) = self.queued.pop_due(now.mono) else { return };
+            let (end, reason) = match state.queue_of(run) {
+                Some(Queue::Job) => (FinalState::Skipped, Reason::Overlap),
+                Some(Queue::Lock) => (FinalState::Missed, Reason::Lock(LockMiss::Timeout)),
+                None => continue,
+            };
+            // The run may leave the queue before this record, which then has no effect.
+            let ending = Ending::decided(end, reason, now.wall);
+            self.append(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        }
+    }
+}

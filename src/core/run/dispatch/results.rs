@@ -1,0 +1,50 @@
+//! Records the end of a process, and sends its output where the definition of the job wants it.
+
+use bellwether_base::exec::output::LoggedRun;
+use bellwether_base::ident::{JobId, RunId};
+
+use super::{Dispatch, DispatchTask};
+use crate::job::{Processors, Spec};
+use crate::run::judge::judge;
+use crate::run::launch::{execution_id, schema_of};
+use crate::run::session::SessionBody;
+use crate::store::{Ending, Finished, State};
+
+/// A node that reads this schema of the records knows [`SessionBody::Publish`].
+const PUBLISH_SCHEMA: u16 = 3;
+
+impl Dispatch {
+    /// Records the end of `run`, whose node has reported it.
+    pub(super) fn process_ended(
+        &mut self,
+        state: &State,
+        job: JobId,
+        run: RunId,
+        ending: Ending,
+        tail: Vec<u8>,
+    ) {
+        let mut report = Finished { run, ending, tail };
+        let spec = judge(state, state.fire(job, run.group), &mut report);
+        if let Some(spec) = spec.filter(|_| !report.tail.is_empty()) {
+            self.publish(state, job, run, &spec);
+        }
+        self.finish(run, report.ending, report.tail);
+    }
+
+    /// Has the node of `run` write the output to its logs, if the job wants that.
+    fn publish(&mut self, state: &State, job: JobId, run: RunId, spec: &Spec) {
+        let Processors { log: to_log, syslog: to_syslog, .. } = spec.processors;
+        let Some(job) = state.job_or_deleted(job).filter(|_| to_log || to_syslog) else { return };
+        if schema_of(state, run.node) < PUBLISH_SCHEMA {
+            return;
+        }
+        let logged = LoggedRun {
+            job: job.name.to_string(),
+            execution: execution_id(state, run),
+            to_log,
+            to_syslog,
+        };
+        let message = SessionBody::Publish(run, Box::new(logged));
+        self.tasks.push_back(DispatchTask::Send(run.node, message));
+    }
+}

@@ -1,0 +1,144 @@
+//! Decides when and where failed runs are retried, and orders the retries that are recorded.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::Now;
+
+use super::contacts::is_manual;
+use super::{Dispatch, RunContact, Tracked, not_before};
+use crate::run::launch;
+use crate::schedule::Scheduler;
+use crate::store::{Record, Retry, State};
+
+/// How long a new leader waits for the session of a node before it lets another node retry a run.
+const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
+
+/// The retries that are not applied yet. Thousands of runs may fail together.
+#[derive(Debug, Default)]
+pub(super) struct PendingRetries {
+    /// The failed runs whose retry is decided, each with its job and the node of the retry.
+    decided: BTreeMap<RunId, (JobId, NodeId)>,
+    /// The same runs by job, and there by fire and by the node of the retry.
+    of_jobs: BTreeMap<JobId, BTreeMap<(Index, NodeId), RunId>>,
+    /// The failed runs that wait for the session of their node.
+    by_node: BTreeSet<(NodeId, RunId)>,
+}
+
+impl PendingRetries {
+    fn decide(&mut self, job: JobId, run: RunId, node: NodeId) {
+        self.decided.insert(run, (job, node));
+        self.of_jobs.entry(job).or_default().insert((run.group, node), run);
+    }
+
+    /// Forgets the retry of `run`, because it is applied or no longer needed.
+    pub(super) fn forget(&mut self, run: RunId) {
+        let Some((job, node)) = self.decided.remove(&run) else { return };
+        let Some(of_job) = self.of_jobs.get_mut(&job) else { return };
+        of_job.remove(&(run.group, node));
+        if of_job.is_empty() {
+            self.of_jobs.remove(&job);
+        }
+    }
+
+    /// Whether a retry of the same fire is to run on `node`.
+    fn has_chosen(&self, job: JobId, group: Index, node: NodeId) -> bool {
+        self.retried_by(job, group, node).is_some()
+    }
+
+    fn retried_by(&self, job: JobId, group: Index, node: NodeId) -> Option<RunId> {
+        self.of_jobs.get(&job)?.get(&(group, node)).copied()
+    }
+
+    /// Forgets the retries of `job` that are no longer needed.
+    pub(super) fn forget_cancelled(&mut self, state: &State, job: JobId) {
+        let runs = self.of_jobs.get(&job).into_iter().flat_map(BTreeMap::values);
+        let cancelled = runs.filter(|run| state.owed_retry(**run).is_none());
+        cancelled.copied().collect::<Vec<_>>().into_iter().for_each(|run| self.forget(run));
+    }
+
+    /// Forgets the retries of all jobs that are no longer needed.
+    pub(super) fn forget_all_cancelled(&mut self, state: &State) {
+        let jobs: Vec<JobId> = self.of_jobs.keys().copied().collect();
+        jobs.into_iter().for_each(|job| self.forget_cancelled(state, job));
+    }
+
+    /// Returns the runs that have waited for the session of `node`.
+    fn take_waiting(&mut self, node: NodeId) -> Vec<RunId> {
+        let first = (node, RunId { group: Index(0), node, attempt: 0 });
+        let waiting = self.by_node.range(first..).take_while(|(of, _)| *of == node);
+        let runs: Vec<RunId> = waiting.map(|&(_, run)| run).collect();
+        for &run in &runs {
+            self.by_node.remove(&(node, run));
+        }
+        runs
+    }
+}
+
+impl Dispatch {
+    /// Decides all outstanding retries.
+    pub(super) fn retry_all(&mut self, state: &State, now: Now) {
+        let owed: Vec<RunId> = state.owed_retries().map(|(run, _)| run).collect();
+        owed.into_iter().for_each(|run| self.retry(state, run, now));
+    }
+
+    /// Decides the retries that have waited for the session of `node`.
+    pub(super) fn retry_waiting(&mut self, state: &State, node: NodeId, now: Now) {
+        let waiting = self.retries.take_waiting(node);
+        waiting.into_iter().for_each(|run| self.retry(state, run, now));
+    }
+
+    /// Decides the retry of `run` if it is outstanding, unless the disk is full.
+    pub(super) fn retry(&mut self, state: &State, run: RunId, now: Now) {
+        self.retries.by_node.remove(&(run.node, run));
+        let Some(job) = state.owed_retry(run).filter(|_| !self.waits_for_disk) else { return };
+        let Some(fire) = state.fire(job, run.group) else { return };
+        if self.retries.decided.contains_key(&run) {
+            return;
+        }
+        // Every definition was readable when it was accepted.
+        let spec = launch::claimed_spec(fire).unwrap_or_default();
+        let by = self.began + SESSIONS_WITHIN;
+        if !self.sessions.contains(&run.node) && !spec.runs_on_each() && now.mono < by {
+            self.retries.by_node.insert((run.node, run));
+            self.checks.arm(by, run);
+            return;
+        }
+        let is_free =
+            |node| self.sessions.contains(&node) && !self.retries.has_chosen(job, run.group, node);
+        let may_stay = self.sessions.contains(&run.node);
+        let node = launch::retry_node(state, job, fire, &spec, run, may_stay, &is_free);
+        let not_before = now.wall + launch::retry_wait(spec.retry_backoff, run);
+        self.retries.decide(job, run, node);
+        self.append(Record::Retry(Retry { run, node, not_before }));
+    }
+
+    /// Orders the retry `run`, which the last applied record has decided, when its time has come.
+    pub(super) fn retried(
+        &mut self,
+        state: &State,
+        scheduler: &Scheduler,
+        job: JobId,
+        run: RunId,
+        now: Now,
+    ) {
+        let failed = self.retries.retried_by(job, run.group, run.node);
+        failed.into_iter().for_each(|failed| self.retries.forget(failed));
+        if state.is_queued(run) {
+            return;
+        }
+        let left = if state.applied() <= self.held_up {
+            launch::late_time_left(state, scheduler, job, run, now.wall)
+        } else {
+            launch::retry_time_left(state, job, run, now.wall)
+        };
+        let contact = RunContact::Unsent;
+        let not_before = not_before(state, job, run, now);
+        let manual = is_manual(state, job, run);
+        let deadline = now.mono + left;
+        let is_ordered = false;
+        self.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
+        self.order_when_possible(state, run, now);
+    }
+}

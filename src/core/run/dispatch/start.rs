@@ -1,0 +1,114 @@
+//! Orders the runs of claimed fires: at once, or if they are queued, when their turn has come. The
+//! state decides that with the record that ends the run before them.
+
+use std::time::Duration;
+
+use bellwether_base::ident::{JobId, RunId};
+use bellwether_base::time::{Mono, Now};
+
+use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked};
+use crate::job::format::canonical::peek;
+use crate::run::session::{Order, SessionBody};
+use crate::run::{launch, rules};
+use crate::schedule::Scheduler;
+use crate::store::{FinalState, Fire, Job, Overlap, Queue, Reason, RunState, State};
+
+impl Dispatch {
+    /// Orders the open runs of the fire that the last applied record has claimed.
+    pub(super) fn claimed(&mut self, state: &State, scheduler: &Scheduler, job: JobId, now: Now) {
+        let Some(fire) = state.fire(job, state.applied()) else { return };
+        let runs = fire.started_runs().take(rules::targets_ordered()).collect();
+        self.start(state, scheduler, job, fire, runs, now);
+        if state.job(job).is_some_and(|job| job.facts.overlap == Overlap::Replace) {
+            self.retries.forget_cancelled(state, job);
+            fire.runs_in(Queue::Job).for_each(|run| self.limit_wait(state, job, run, now));
+            let replaced: Vec<RunId> = state
+                .job(job)
+                .into_iter()
+                .flat_map(Job::open_runs)
+                .filter(|&run| state.is_to_end(run))
+                .collect();
+            replaced.into_iter().for_each(|run| self.killed(run, now));
+        }
+    }
+
+    /// Repeats the order of `run`, whose process is alive, if it has a timeout and its node may
+    /// have forgotten that in a restart. The node needs it if the launcher was killed. The deadline
+    /// of this order has always passed, so it can't start anything.
+    pub(super) fn repeat_order(&mut self, state: &State, job: JobId, run: RunId) {
+        let tracked = self.runs.get_mut(&(run.node, run)).filter(|tracked| !tracked.is_ordered);
+        let Some(tracked) = tracked else { return };
+        tracked.is_ordered = true;
+        let has_timeout = |fire: &&Fire| peek(&fire.spec, ["timeout"]) != [b"\"\""];
+        let spec = state.fire(job, run.group).filter(has_timeout).and_then(launch::claimed_spec);
+        let spawn = spec.and_then(|spec| launch::spawn_order(state, job, run, &spec));
+        if let Some(spawn) = spawn.filter(|spawn| launch::can_be_read(state, spawn)) {
+            let order = Order { epoch: self.epoch, deadline: Mono(0), spawn };
+            let message = SessionBody::Order(Box::new(order));
+            self.tasks.push_back(DispatchTask::Send(run.node, message));
+        }
+    }
+
+    /// Orders these runs of a fire, which are new or were queued until now.
+    fn start(
+        &mut self,
+        state: &State,
+        scheduler: &Scheduler,
+        job: JobId,
+        fire: &Fire,
+        runs: Vec<RunId>,
+        now: Now,
+    ) {
+        if runs.is_empty() {
+            return;
+        }
+        // The definition is read once for all targets, because reading it takes most of the time of
+        // a fire.
+        let spec = launch::claimed_spec(fire);
+        let manual = fire.trigger.is_requested();
+        for run in runs {
+            // One record can both create a run and take it from a queue.
+            let is_new = !self.runs.contains_key(&(run.node, run));
+            let Some(kept) = fire.run(run).filter(|_| is_new) else { continue };
+            let mut left = if state.applied() <= self.held_up {
+                launch::late_time_left(state, scheduler, job, run, now.wall)
+            } else {
+                let left = |spec| launch::run_time_left(fire, kept, spec, now.wall);
+                spec.as_ref().map_or(Duration::ZERO, left)
+            };
+            let has_waited_for_lock =
+                kept.not_before.is_some() && spec.as_ref().is_some_and(|it| !it.lock.is_empty());
+            // Each waiter on a failed node would otherwise keep the lock for its start deadline.
+            if has_waited_for_lock {
+                left = left.saturating_sub(self.silent_for(run.node, now));
+            }
+            let not_before = now.mono + launch::wait_left(kept, now.wall);
+            let deadline = now.mono + left;
+            let contact = RunContact::Unsent;
+            let is_ordered = false;
+            self.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
+            if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
+                self.checks.arm(not_before, run);
+            } else if self.sessions.contains(&run.node) {
+                self.order(state, job, run, spec.as_ref(), now);
+            } else if rules::run_waits_for_session() {
+                self.checks.arm(deadline, run);
+            } else {
+                self.decide(run, FinalState::Missed, Reason::Unreachable, now);
+            }
+        }
+    }
+
+    /// Orders the runs that the last applied record has taken from a queue.
+    pub(super) fn start_queued(&mut self, state: &State, scheduler: &Scheduler, now: Now) {
+        for of_fire in state.dequeued().chunk_by(|(_, run), (_, next)| run.group == next.group) {
+            let Some(&(job, RunId { group, .. })) = of_fire.first() else { continue };
+            let Some(fire) = state.fire(job, group) else { continue };
+            // The same record may have ended some of them.
+            let runs = of_fire.iter().map(|&(_, run)| run);
+            let is_started =
+                |run: &RunId| fire.run(*run).is_some_and(|run| run.state == RunState::Open);
+            self.start(state, scheduler, job, fire, runs.filter(is_started).collect(), now);
+        }
+    }
+}

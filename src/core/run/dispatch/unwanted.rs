@@ -1,0 +1,71 @@
+//! Ends the runs that a user has killed or whose job was deleted. Also asks about lost runs, whose
+//! node was unreachable for too long.
+
+use bellwether_base::ident::{JobId, RunId};
+use bellwether_base::time::{Mono, Now};
+
+use super::{Dispatch, RunContact};
+use crate::run::session::SessionBody;
+use crate::run::{launch, rules};
+use crate::store::{FinalState, Job, Reason, State};
+
+impl Dispatch {
+    /// Handles the deletion of a job. Its retries that have not started are skipped, and its runs
+    /// end if the state says so.
+    pub(super) fn job_deleted(&mut self, state: &State, job: JobId, now: Now) {
+        self.retries.forget_cancelled(state, job);
+        let open: Vec<RunId> =
+            state.job_or_deleted(job).into_iter().flat_map(Job::open_runs).collect();
+        for run in open {
+            if state.is_to_end(run) {
+                self.killed(run, now);
+            } else if run.attempt > 1 && self.contact(run) == RunContact::Unsent {
+                self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);
+            }
+        }
+    }
+
+    /// Ends `run`. Its node gets a message, now or in its next session. If the run was not ordered
+    /// yet, it is skipped.
+    pub(super) fn killed(&mut self, run: RunId, now: Now) {
+        match self.runs.get(&(run.node, run)).map(|tracked| tracked.contact) {
+            Some(RunContact::Unsent) => self.decide(run, FinalState::Skipped, Reason::Killed, now),
+            Some(
+                RunContact::Nothing
+                | RunContact::Ordered
+                | RunContact::Starting
+                | RunContact::Running(_),
+            ) => self.send(run, SessionBody::Kill),
+            Some(RunContact::Concluding) | None => {}
+        }
+    }
+
+    /// Whether `run`, which was given up as lost, is alive, as its node has reported in an open
+    /// session.
+    pub fn is_found(&self, run: RunId) -> bool {
+        let is_alive = matches!(self.contact(run), RunContact::Starting | RunContact::Running(_));
+        is_alive && self.is_reachable(run.node)
+    }
+
+    /// Asks the node of `run`, which was given up as lost, about the run, now or in its next
+    /// session.
+    pub(super) fn lost(&mut self, state: &State, run: RunId) {
+        self.note(run, RunContact::Nothing);
+        if self.sessions.contains(&run.node) {
+            self.send(run, SessionBody::Question);
+        }
+        self.lost.insert(run);
+        // The state keeps a limited number of lost runs, and has forgotten the oldest.
+        while let Some(&oldest) = self.lost.first().filter(|run| state.lost_run(**run).is_none()) {
+            self.forget(oldest);
+        }
+    }
+
+    /// The time at which `run` counts as lost if its node has no session until then.
+    pub(super) fn lost_at(&self, state: &State, run: RunId) -> Mono {
+        let since = self.away.get(&run.node).copied().unwrap_or(self.began);
+        let job = state.open_run(run);
+        let spec = job.and_then(|job| state.fire(job, run.group)).and_then(launch::claimed_spec);
+        since + rules::lost_after(spec.as_ref())
+    }
+}

@@ -1,0 +1,287 @@
+//! Determines which processes a claimed fire starts, on which nodes, and until when. Also
+//! determines when and where a failed run is retried.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use bellwether_base::exec::OUTPUT_FILE;
+use bellwether_base::exec::order::{
+    INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
+};
+use bellwether_base::exec::{CURL, REQUEST};
+use bellwether_base::ident::{Instance, JobId, NodeId, RunId};
+use bellwether_base::rng::stable_hash;
+use bellwether_base::time::Wall;
+
+use crate::cron::civil;
+use crate::job::fields::http;
+use crate::job::fields::process::RUN_VARIABLES;
+use crate::job::fields::request::secret_options;
+use crate::job::fields::success_codes::SuccessCodes;
+use crate::job::spec::RETRY_WAIT_MAX;
+use crate::job::{Concurrency, Executor, Lock, Shell, Spec};
+use crate::schedule::{Scheduler, choose_other};
+use crate::store::{Fire, Queue, Run, RunState, State};
+
+/// Most bytes of output that the runs of one fire write to the journal together.
+const TAILS_PER_FIRE_BYTES: usize = 256 * 1024;
+/// Every run may write this much, however many there are.
+const TAIL_MIN_BYTES: usize = 512;
+const _: () = assert!(http::OPTIONS_MAX_BYTES <= INPUT_MAX_BYTES);
+/// The value of `BELLWETHER_TRIGGER` in a retry.
+const RETRY: &str = "retry";
+/// The variable with the `success_codes` of a job that has others than 0.
+pub const SUCCESS_CODES: &str = "BELLWETHER_SUCCESS_CODES";
+
+/// The definition that `fire` runs; `None` when it cannot be read.
+pub fn claimed_spec(fire: &Fire) -> Option<Spec> {
+    Spec::from_bytes(&fire.spec).ok()
+}
+
+/// How long after `now` a run of `fire` may start, if the leader that claimed it still leads. At
+/// most the start deadline of the job, even if the clock was set back since the claim. The time of
+/// a retry, and of a run that was queued, begins when it may start.
+pub fn run_time_left(fire: &Fire, run: &Run, spec: &Spec, now: Wall) -> Duration {
+    let since = run.not_before.unwrap_or(fire.claimed);
+    wait_left(run, now) + left(since, spec.start_deadline, now)
+}
+
+/// How long after `now` a run of `fire` may wait for its lock, or for the end of the run that it
+/// replaces; `None` if it waits for neither.
+pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
+    match run.state {
+        RunState::Queued(Queue::Lock) => {
+            let since = run.not_before.unwrap_or(fire.claimed);
+            Some(wait_left(run, now) + left(since, Lock::timeout_of(&fire.spec)?, now))
+        }
+        RunState::Queued(Queue::Job) if !fire.is_rerun() => {
+            let spec =
+                claimed_spec(fire).filter(|spec| spec.concurrency == Concurrency::Replace)?;
+            Some(left(fire.claimed, spec.kill_grace + spec.start_deadline, now))
+        }
+        RunState::Open | RunState::Queued(Queue::Job) | RunState::Ended(_) => None,
+    }
+}
+
+/// How long after `now` a retry may start, if the leader that decided it still leads.
+pub fn retry_time_left(state: &State, job: JobId, run: RunId, now: Wall) -> Duration {
+    let Some(fire) = state.fire(job, run.group) else { return Duration::ZERO };
+    let (Some(spec), Some(run)) = (claimed_spec(fire), fire.run(run)) else {
+        return Duration::ZERO;
+    };
+    run_time_left(fire, run, &spec, now)
+}
+
+/// How long after `now` a retry must wait: at most [`RETRY_WAIT_MAX`], even if the clock was set
+/// back. Other runs do not wait.
+pub fn wait_left(run: &Run, now: Wall) -> Duration {
+    let not_before = run.not_before.filter(|_| run.is_retry());
+    let ahead = not_before.map_or(0, |not_before| not_before.ms_since(now));
+    Duration::from_millis(u64::try_from(ahead).unwrap_or(0)).min(RETRY_WAIT_MAX)
+}
+
+/// How long after `now` a run may start if an earlier leader has claimed it. This is the time
+/// within which the job wants due times caught up, if that is longer than the usual time.
+pub fn late_time_left(
+    state: &State,
+    scheduler: &Scheduler,
+    job: JobId,
+    run: RunId,
+    now: Wall,
+) -> Duration {
+    let Some(fire) = state.fire(job, run.group) else { return Duration::ZERO };
+    let Some(spec) = claimed_spec(fire) else { return Duration::ZERO };
+    let Some(kept) = fire.run(run) else { return Duration::ZERO };
+    let usual = run_time_left(fire, kept, &spec, now);
+    let caught_up = || {
+        let window = scheduler.catchup_window(state.job(job)?, &spec, fire.due?)?;
+        let window = Duration::from_secs(u64::try_from(window).ok()?);
+        Some(left(fire.due?.wall(), window, now))
+    };
+    caught_up().map_or(usual, |late| usual.max(late))
+}
+
+/// The order to start the process of `run`. `spec` is the definition of its job. The worker fills
+/// in the instance. `None` if the state has no such run, or the command names no program.
+pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option<SpawnOrder> {
+    let name = &state.job_or_deleted(job)?.name;
+    let fire = state.fire(job, run.group)?;
+    let (program, input) = match (spec.executor, &spec.shell) {
+        (Executor::Http, _) => {
+            let is_new = schema_of(state, run.node) >= http::REQUEST_SCHEMA;
+            let secrets = secret_options(&spec.secrets);
+            let wraps = !secrets.is_empty()
+                || http::needs_more_than_curl(spec) && (is_new || !http::works_with_curl(spec));
+            (
+                Program::of(if wraps { &REQUEST } else { &CURL }),
+                http::options(spec).ok()? + &secrets,
+            )
+        }
+        (Executor::Shell, Shell::Standard) => {
+            (Program::Shell(spec.command.clone()), spec.payload.clone())
+        }
+        (Executor::Shell, Shell::None | Shell::At(_)) => {
+            (Program::Words(spec.argv().ok()?), spec.payload.clone())
+        }
+    };
+    let tail_max = (TAILS_PER_FIRE_BYTES / fire.targets().max(1)).max(TAIL_MIN_BYTES);
+    Some(SpawnOrder {
+        run,
+        instance: Instance(0),
+        program,
+        env: environment(spec, name, fire, run, state),
+        cwd: Some(spec.cwd.clone()).filter(|cwd| !cwd.is_empty()),
+        timeout_ms: spec.timeout.map_or(0, millis),
+        kill_grace_ms: millis(spec.kill_grace),
+        tail_max_bytes: tail_max.min(TAIL_MAX_BYTES) as u32,
+        extras: Box::new(SpawnExtras {
+            input,
+            output_limit: Some(spec.output_limit)
+                .filter(|&limit| limit != OUTPUT_KEPT_BYTES && schema_of(state, run.node) > 1),
+            limits: spec.limits.process,
+            user: spec.run_as_user.clone(),
+            run_limits: spec.limits.run,
+            secrets: spec.secrets.requests(),
+        }),
+    })
+}
+
+/// Whether the node of the run can read the order.
+pub(super) fn can_be_read(state: &State, order: &SpawnOrder) -> bool {
+    let of_program = if order.program.wraps_curl() { http::REQUEST_SCHEMA } else { 1 };
+    order.extras.schema().max(of_program) <= schema_of(state, order.run.node)
+}
+
+/// The newest schema of records that the node reads.
+pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
+    state.member(node).map_or(1, |member| member.schema)
+}
+
+/// How long the next attempt waits after `run`: `first` after the first attempt, and twice as long
+/// after each further one, at most [`RETRY_WAIT_MAX`]. Up to a tenth is added or taken away, so
+/// that runs that failed together are not retried together. Every node computes the same.
+pub(super) fn retry_wait(first: Duration, run: RunId) -> Duration {
+    let doublings = run.attempt.saturating_sub(1).min(31);
+    let whole = first.saturating_mul(1 << doublings).min(RETRY_WAIT_MAX);
+    let mut name = [0; 16];
+    name[..8].copy_from_slice(&run.group.0.to_le_bytes());
+    name[8..12].copy_from_slice(&run.node.get().to_le_bytes());
+    name[12..].copy_from_slice(&run.attempt.to_le_bytes());
+    let thousandths = 900 + (stable_hash(&name) % 201) as u32;
+    (whole * thousandths / 1_000).min(RETRY_WAIT_MAX)
+}
+
+/// The node for the next attempt after `run`. It is the same node if that has a session, as
+/// `may_stay` says, and is not drained, or if the job runs on each node. Otherwise it is a node
+/// that may run the job, has no run of the same fire, and for which `is_free` returns true.
+pub(super) fn retry_node(
+    state: &State,
+    job: JobId,
+    fire: &Fire,
+    spec: &Spec,
+    run: RunId,
+    may_stay: bool,
+    is_free: &dyn Fn(NodeId) -> bool,
+) -> NodeId {
+    if may_stay && !state.is_drained(run.node) || spec.runs_on_each() {
+        return run.node;
+    }
+    // If a fire has several targets, no node may get the runs of two targets.
+    let is_only = fire.targets() == 1;
+    let is_free = |node| is_free(node) && (is_only || !fire.has_run_on(node));
+    let salt = i64::from(run.attempt);
+    choose_other(state, spec, job, salt, &is_free).unwrap_or(run.node)
+}
+
+/// The id of an execution for users: the claim, the name of the node at that time, and the attempt.
+pub fn execution_id(state: &State, run: RunId) -> String {
+    format!("{}-{}-{}", run.group, node_name(state, run), run.attempt)
+}
+
+/// The name that the node of `run` had when the run was claimed, or the number of the node.
+pub fn node_name(state: &State, run: RunId) -> Cow<'_, str> {
+    state.name_at(run.node, run.group).map_or_else(|| run.node.to_string().into(), Cow::from)
+}
+
+/// The job's variables, followed by those of bellwether, which a job can't override.
+fn environment(
+    spec: &Spec,
+    name: &str,
+    fire: &Fire,
+    run: RunId,
+    state: &State,
+) -> Vec<(String, String)> {
+    let scheduled_for = fire.due.map_or(fire.claimed, |due| due.wall());
+    let node = state.member(run.node).map_or("", |member| &member.name);
+    let trigger = if run.attempt > 1 { RETRY } else { fire.trigger.name() };
+    let execution = execution_id(state, run);
+    let file = spec.processors.file(&execution).map(|file| (OUTPUT_FILE.to_owned(), file));
+    let values = [
+        name.to_owned(),
+        civil::format_utc(scheduled_for),
+        trigger.to_owned(),
+        execution,
+        run.attempt.to_string(),
+        node.to_owned(),
+        name.to_owned(),
+    ];
+    let is_theirs =
+        |key: &str| !RUN_VARIABLES.contains(&key) && ![OUTPUT_FILE, SUCCESS_CODES].contains(&key);
+    let theirs = spec.env.iter().filter(|(key, _)| is_theirs(key));
+    let mut all: Vec<(String, String)> = Vec::new();
+    if let Shell::At(path) = &spec.shell {
+        all.push(("SHELL".to_owned(), path.clone()));
+    }
+    all.extend(theirs.map(|(key, value)| (key.clone(), value.clone())));
+    all.extend(RUN_VARIABLES.into_iter().map(str::to_owned).zip(values));
+    all.extend(file);
+    if spec.success_codes != SuccessCodes::default() {
+        all.push((SUCCESS_CODES.to_owned(), spec.success_codes.to_string()));
+    }
+    all
+}
+
+/// How much of `wait`, which began at `since`, is left.
+fn left(since: Wall, wait: Duration, now: Wall) -> Duration {
+    let ahead = u64::try_from((since + wait).ms_since(now)).unwrap_or(0);
+    Duration::from_millis(ahead).min(wait)
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use bellwether_base::ident::Index;
+
+    use super::*;
+
+    fn run(group: u64, attempt: u32) -> RunId {
+        RunId { group: Index(group), node: NodeId::new(7).unwrap(), attempt }
+    }
+
+    #[test]
+    fn a_wait_doubles_up_to_five_minutes_and_is_a_tenth_longer_or_shorter() {
+        let second = Duration::from_secs(1);
+        for (first, attempt, whole) in [
+            (second, 1, 1_000),
+            (second, 2, 2_000),
+            (second, 9, 256_000),
+            (second, 10, 300_000),
+            (second, u32::MAX, 300_000),
+            (Duration::from_millis(100), 4, 800),
+            (RETRY_WAIT_MAX, 1, 300_000),
+        ] {
+            let waits: Vec<u128> = (0..2_000)
+                .map(|group| retry_wait(first, run(group, attempt)).as_millis())
+                .collect();
+            let least = waits.iter().min().unwrap();
+            let most = waits.iter().max().unwrap();
+            let limit = (whole * 11 / 10).min(RETRY_WAIT_MAX.as_millis());
+            assert!((whole * 9 / 10..=whole * 91 / 100).contains(least), "{attempt}: {least}");
+            assert!((limit * 99 / 100..=limit).contains(most), "{attempt}: {most}");
+        }
+        assert_eq!(retry_wait(second, run(5, 1)), retry_wait(second, run(5, 1)));
+    }
+}

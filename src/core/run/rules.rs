@@ -1,0 +1,79 @@
+//! The rules that prevent a run from being lost or started twice. A test build can break each of
+//! them on purpose, see [`bellwether_base::fault`]. The simulation of a cluster must then find a
+//! fault.
+
+use std::time::Duration;
+
+use bellwether_base::fault::{InjectedFault, is_injected};
+use bellwether_base::ident::{Epoch, RunId};
+
+use crate::job::Spec;
+
+/// The longest time that a run stays open while its node has no session. After that, the run is
+/// lost.
+pub(super) const LOST_AFTER: Duration = Duration::from_secs(6 * 3_600);
+/// How long after the timeout of a run the leader still waits for the session of its node.
+pub(super) const LOST_GRACE: Duration = Duration::from_secs(60);
+
+/// Whether a new leader asks about the state of `run`, which is open in the journal.
+pub(super) fn is_asked_about(run: RunId) -> bool {
+    run.attempt == 1 || retries_are_owed()
+}
+
+/// Whether a new leader decides the retries that the last one has not decided.
+pub(super) fn retries_are_owed() -> bool {
+    !is_injected(InjectedFault::RetryLostOnFailover)
+}
+
+/// Whether the leader repeats in each session which runs of the node must end.
+pub(super) fn kill_is_repeated() -> bool {
+    !is_injected(InjectedFault::KillLostOnFailover)
+}
+
+/// Whether a started run whose node can't be reached is recorded as lost, not as missed.
+pub(super) fn started_run_is_lost() -> bool {
+    !is_injected(InjectedFault::MissedWrittenForStarted)
+}
+
+/// How long after the end of the last session a run of `spec` is lost: when its timeout must have
+/// ended it, or after [`LOST_AFTER`].
+pub(super) fn lost_after(spec: Option<&Spec>) -> Duration {
+    let ends_after =
+        |spec: &Spec| Some(spec.start_deadline + spec.timeout? + spec.kill_grace + LOST_GRACE);
+    spec.and_then(ends_after).unwrap_or(LOST_AFTER).min(LOST_AFTER)
+}
+
+/// How many of the targets of a claim are ordered to start their runs: all.
+pub(super) fn targets_ordered() -> usize {
+    if is_injected(InjectedFault::SecondTargetRefused) { 1 } else { usize::MAX }
+}
+
+/// Whether a run waits until its node has a session, as long as its deadline allows.
+pub(super) fn run_waits_for_session() -> bool {
+    !is_injected(InjectedFault::NoSessionMeansSkip)
+}
+
+/// Whether a node takes orders only from its leader, in their session.
+pub(super) fn order_needs_session() -> bool {
+    !is_injected(InjectedFault::LowEpochObeyed)
+}
+
+/// Whether a node that has seen a leader of the epoch `seen` obeys one of the epoch `epoch`.
+pub(super) fn may_obey(epoch: Epoch, seen: Epoch) -> bool {
+    epoch >= seen || is_injected(InjectedFault::LowEpochObeyed)
+}
+
+/// Whether a worker that has accepted a run ignores further orders to start it.
+pub(super) fn run_starts_once() -> bool {
+    !is_injected(InjectedFault::NoWorkerDedup)
+}
+
+/// Whether a worker requests a process only after the acceptance of the run is on disk.
+pub(super) fn acceptance_is_durable_first() -> bool {
+    !is_injected(InjectedFault::AcceptedNotFsynced)
+}
+
+/// Whether a run that may have had a process is never started again.
+pub(super) fn lost_run_stays_lost() -> bool {
+    !is_injected(InjectedFault::LostIsRetried)
+}

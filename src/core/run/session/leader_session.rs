@@ -1,0 +1,220 @@
+//! A node's session with its leader.
+//!
+//! Deadlines arrive in the time of the leader's monotonic clock. The node keeps the smallest
+//! difference between its own clock and the leader's that it has seen. That difference is too large
+//! by the delay of the fastest message.
+
+use std::time::Duration;
+
+use bellwether_base::ident::{Epoch, NodeId, RunId};
+use bellwether_base::rng::Rng;
+use bellwether_base::time::Mono;
+
+use super::{
+    BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, RunReport, SessionBody, SessionMessage,
+};
+use crate::run::rules;
+use crate::store::Member;
+
+/// How long a node waits for the answer to its greeting.
+const GREETING_WAIT: Duration = Duration::from_secs(1);
+/// After the end of a session, nodes greet at random within this time, so that they do not overload
+/// a new leader.
+pub(super) const GREETING_SPREAD: Duration = Duration::from_secs(1);
+/// A refused node doubles its wait up to this many times, because asking more often would not help.
+const REFUSED_DOUBLINGS_MAX: u32 = 4;
+
+/// The session of this node with its leader.
+#[derive(Debug)]
+pub struct LeaderSession {
+    rng: Rng,
+    leader: Option<(NodeId, Epoch)>,
+    session: u64,
+    phase: SessionPhase,
+    next_sent: u64,
+    next_received: u64,
+    /// An upper bound of this node's clock minus the leader's, in nanoseconds.
+    offset: Option<i128>,
+    received: Mono,
+    beat: Duration,
+    /// How often in a row the leader has refused this node.
+    refusals: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum SessionPhase {
+    /// The node greets at this time.
+    Away(Mono),
+    /// The node has greeted, and waits for the answer until then.
+    Greeting(Mono),
+    /// The session is open; the next beat is due then.
+    Open(Mono),
+}
+
+impl LeaderSession {
+    /// The session of a node that knows no leader. `seed` is a random number.
+    pub fn new(seed: u64) -> Self {
+        Self {
+            rng: Rng::new(seed),
+            leader: None,
+            session: 0,
+            phase: SessionPhase::Away(Mono(0)),
+            next_sent: 0,
+            next_received: 0,
+            offset: None,
+            received: Mono(0),
+            beat: BEAT_MIN,
+            refusals: 0,
+        }
+    }
+
+    /// Sets the leader; `None` if there is none, or if it is this node. Returns whether it changed.
+    pub fn leader_is(&mut self, leader: Option<(NodeId, Epoch)>, now: Mono) -> bool {
+        if self.leader == leader {
+            return false;
+        }
+        self.leader = leader;
+        self.offset = None;
+        self.refusals = 0;
+        self.phase = SessionPhase::Away(now);
+        true
+    }
+
+    /// Greets again at once, because the registration of this node has changed.
+    pub fn greet_again(&mut self, now: Mono) {
+        self.phase = SessionPhase::Away(now);
+    }
+
+    /// Ends the session if `node`, whose connection has closed, is the leader.
+    pub fn disconnected(&mut self, node: NodeId, now: Mono) {
+        if self.is_open() && self.leader.is_some_and(|(leader, _)| leader == node) {
+            self.close(now);
+        }
+    }
+
+    /// Whether the session is open.
+    pub fn is_open(&self) -> bool {
+        self.leader.is_some() && matches!(self.phase, SessionPhase::Open(_))
+    }
+
+    /// Whether the leader has answered, by a session or a refusal.
+    pub fn is_answered(&self) -> bool {
+        self.is_open() || self.refusals > 0
+    }
+
+    /// When [`LeaderSession::tick`] must be called at the latest.
+    pub fn poll_timeout(&self) -> Option<Mono> {
+        self.leader?;
+        match self.phase {
+            SessionPhase::Away(at) | SessionPhase::Greeting(at) => Some(at),
+            SessionPhase::Open(beat_at) => {
+                Some(beat_at.min(self.received + self.beat * BEATS_UNTIL_OVER))
+            }
+        }
+    }
+
+    /// Returns the message to send now: a greeting that registers the node as `me`, or a beat. It
+    /// greets only if `may_greet`, which says whether the leader's epoch is on this node's disk.
+    pub fn tick(
+        &mut self,
+        me: &Member,
+        may_greet: bool,
+        now: Mono,
+    ) -> Option<(NodeId, SessionMessage)> {
+        match self.phase {
+            SessionPhase::Away(at) if at <= now && may_greet => {
+                self.session = self.rng.next_u64();
+                (self.next_sent, self.next_received) = (0, 0);
+                self.phase = SessionPhase::Greeting(now + GREETING_WAIT);
+                self.received = now;
+                self.message(SessionBody::Greeting(Box::new(me.clone())))
+            }
+            SessionPhase::Greeting(at) if at <= now => {
+                self.refusals = 0;
+                self.phase = SessionPhase::Away(now);
+                None
+            }
+            SessionPhase::Open(_) if now.since(self.received) >= self.beat * BEATS_UNTIL_OVER => {
+                self.close(now);
+                None
+            }
+            SessionPhase::Open(at) if at <= now => {
+                self.phase = SessionPhase::Open(self.next_beat(now));
+                self.message(SessionBody::Beat(now, self.beat))
+            }
+            SessionPhase::Away(_) | SessionPhase::Greeting(_) | SessionPhase::Open(_) => None,
+        }
+    }
+
+    /// The message that reports a run to the leader; `None` without a session.
+    pub fn report(&mut self, run: RunId, report: RunReport) -> Option<(NodeId, SessionMessage)> {
+        if self.is_open() { self.message(SessionBody::Report(run, report)) } else { None }
+    }
+
+    /// Handles a message from the node `from`. Returns its content, with deadlines in the time of
+    /// this node's clock; `None` if the message belongs to another session, or an earlier message
+    /// is missing.
+    pub fn receive(
+        &mut self,
+        from: NodeId,
+        message: SessionMessage,
+        now: Mono,
+    ) -> Option<SessionBody> {
+        let SessionMessage { epoch, session, number, mut body } = message;
+        if self.leader != Some((from, epoch)) || session != self.session {
+            let is_order = matches!(body, SessionBody::Order(_));
+            return (is_order && !rules::order_needs_session()).then_some(body);
+        }
+        if let SessionBody::Over(why) = body {
+            let wait = GREETING_WAIT * (1 << self.refusals.min(REFUSED_DOUBLINGS_MAX));
+            self.close(if why.is_some() { now + wait } else { now });
+            self.refusals += u32::from(why.is_some());
+            return Some(SessionBody::Over(why));
+        }
+        if number != self.next_received {
+            self.close(now);
+            return None;
+        }
+        self.next_received += 1;
+        self.received = now;
+        if let SessionBody::Welcome(sent, beat) | SessionBody::Beat(sent, beat) = body {
+            let offset = i128::from(now.0) - i128::from(sent.0);
+            self.offset = Some(self.offset.map_or(offset, |least| least.min(offset)));
+            self.beat = beat.clamp(BEAT_MIN, BEAT_MIN * 60);
+        }
+        match body {
+            SessionBody::Welcome(..) => {
+                (self.phase, self.refusals) = (SessionPhase::Open(self.next_beat(now)), 0);
+            }
+            SessionBody::Beat(..) if self.is_open() => self.phase = SessionPhase::Open(now),
+            _ => {}
+        }
+        if let SessionBody::Order(order) = &mut body {
+            order.deadline = self.local(order.deadline);
+        }
+        Some(body)
+    }
+
+    /// The time of this node's clock at which the leader's clock shows `time`.
+    pub(super) fn local(&self, time: Mono) -> Mono {
+        let nanos = i128::from(time.0) + self.offset.unwrap_or(0);
+        Mono(u64::try_from(nanos.max(0)).unwrap_or(u64::MAX))
+    }
+
+    /// When this node sends a beat unless one of the leader comes first.
+    fn next_beat(&self, now: Mono) -> Mono {
+        now + self.beat + self.beat / BEAT_SLACK_DIVISOR
+    }
+
+    fn close(&mut self, now: Mono) {
+        let spread = u64::try_from(GREETING_SPREAD.as_nanos()).unwrap_or(u64::MAX);
+        self.phase = SessionPhase::Away(now + Duration::from_nanos(self.rng.below(spread)));
+    }
+
+    fn message(&mut self, body: SessionBody) -> Option<(NodeId, SessionMessage)> {
+        let (leader, epoch) = self.leader?;
+        let number = self.next_sent;
+        self.next_sent += 1;
+        Some((leader, SessionMessage { epoch, session: self.session, number, body }))
+    }
+}

@@ -1,0 +1,162 @@
+//! The bytes of the messages in sessions.
+//!
+//! Each message is a frame between nodes. The header of the frame has its kind and epoch; this
+//! module reads and writes the rest. The input is untrusted: everything that no correct node sends
+//! is refused.
+
+use std::ops::RangeInclusive;
+
+use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, variants};
+use bellwether_base::exec::order::{
+    INPUT_MAX_BYTES, Program, SpawnOrder, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
+};
+use bellwether_base::exec::output::LABEL_MAX_BYTES;
+use bellwether_base::exec::secret::SECRETS_MAX;
+use bellwether_base::ident::{Epoch, check_name};
+
+use super::session::{Order, RunReport, SessionBody, SessionMessage};
+use crate::store::Member;
+
+/// The kinds of the messages of a session.
+pub const KINDS: RangeInclusive<u8> = 16..=25;
+
+/// Most bytes of a registration, because gossip can't send more.
+pub const MEMBER_MAX_BYTES: usize = 544;
+/// Longest reason for the end of a session, in bytes.
+pub const OVER_MAX_BYTES: usize = 4 * 1024;
+
+impl SessionMessage {
+    /// The number of its kind, one of [`KINDS`].
+    pub fn kind(&self) -> u8 {
+        self.body.kind()
+    }
+
+    /// Checks whether other nodes would accept the message.
+    ///
+    /// # Errors
+    /// Returns the part that they would refuse, as a noun.
+    pub fn check(&self) -> Result<(), &'static str> {
+        match &self.body {
+            SessionBody::Greeting(member) => check_member(member),
+            SessionBody::Report(_, RunReport::Ended(_, tail)) if tail.len() > TAIL_MAX_BYTES => {
+                Err("length of an output tail")
+            }
+            SessionBody::Order(order) if order.epoch != self.epoch => Err("epoch of an order"),
+            SessionBody::Order(order) => check_order(&order.spawn),
+            SessionBody::Over(Some(why)) if why.len() > OVER_MAX_BYTES => Err("length of a reason"),
+            SessionBody::Publish(_, logged)
+                if logged.job.len().max(logged.execution.len()) > LABEL_MAX_BYTES =>
+            {
+                Err("length of a name")
+            }
+            SessionBody::Beat(_, beat) | SessionBody::Welcome(_, beat) => {
+                match u64::try_from(beat.as_nanos()) {
+                    Ok(_) => Ok(()),
+                    Err(_) => Err("time between beats"),
+                }
+            }
+            SessionBody::Report(..)
+            | SessionBody::Question(_)
+            | SessionBody::Kill(_)
+            | SessionBody::Publish(..)
+            | SessionBody::Settle(_)
+            | SessionBody::Over(_) => Ok(()),
+        }
+    }
+
+    /// Encodes the message for [`SessionMessage::decode`], which accepts it if
+    /// [`SessionMessage::check`] returns no error.
+    pub fn encode(&self, out: &mut Encoder) {
+        self.body.encode_fields(out.u64(self.session).u64(self.number));
+    }
+
+    /// Reads a message of that kind and epoch.
+    ///
+    /// # Errors
+    /// When the kind is none of [`KINDS`], there are too few bytes, or [`SessionMessage::check`]
+    /// returns an error.
+    pub fn decode(kind: u8, epoch: Epoch, input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (session, number) = input.get()?;
+        let mut body = SessionBody::decode_fields(kind, input)?;
+        if let SessionBody::Order(order) = &mut body {
+            order.epoch = epoch;
+        }
+        let message = Self { epoch, session, number, body };
+        message.check().map_err(DecodeError::Invalid)?;
+        Ok(message)
+    }
+}
+
+variants!(SessionBody "kind" {
+    Greeting = 16 (member),
+    Report = 17 (run, report),
+    Beat = 18 (sent, beat),
+    Welcome = 19 (sent, beat),
+    Order = 20 (order: WithoutEpoch),
+    Question = 21 (run),
+    Settle = 22 (run),
+    Over = 23 (why),
+    Kill = 24 (run),
+    Publish = 25 (run, logged),
+});
+
+/// An order, whose epoch is that of the frame.
+enum WithoutEpoch {}
+
+impl WithoutEpoch {
+    fn encode(order: &Order, out: &mut Encoder) {
+        out.put(&order.deadline).put(&order.spawn);
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Box<Order>> {
+        let (deadline, spawn) = input.get()?;
+        Ok(Box::new(Order { epoch: Epoch(0), deadline, spawn }))
+    }
+}
+
+variants!(RunReport "report" {
+    NeverStarted = 0,
+    Starting = 1,
+    Running = 2 (since),
+    Ended = 3 (ending, tail),
+});
+
+/// A registration is written to the journal, and is also published by gossip and the API. So it
+/// must respect the limits of all three.
+fn check_member(member: &Member) -> Result<(), &'static str> {
+    let mut out = Encoder::new();
+    member.encode(&mut out);
+    if out.len() > MEMBER_MAX_BYTES {
+        return Err("length of a registration");
+    }
+    if check_name(&member.name).is_err() {
+        return Err("name of a node");
+    }
+    if [&member.address, &member.version].iter().any(|text| text.contains(char::is_control)) {
+        return Err("address or version of a node");
+    }
+    if member.tags.is_sorted_by(|(a, _), (b, _)| a < b) { Ok(()) } else { Err("list of tags") }
+}
+
+/// Checks the sizes of an order. The launcher checks its texts, and refuses the order if one is
+/// invalid.
+fn check_order(order: &SpawnOrder) -> Result<(), &'static str> {
+    let words = match &order.program {
+        Program::Words(words) => words.len(),
+        Program::Shell(_) => 1,
+    };
+    if words > WORDS_MAX
+        || order.env.len() > VARIABLES_MAX
+        || order.extras.secrets.len() > SECRETS_MAX
+    {
+        return Err("length of an order");
+    }
+    if order.extras.input.len() > INPUT_MAX_BYTES {
+        return Err("length of an input");
+    }
+    if order.tail_max_bytes as usize <= TAIL_MAX_BYTES {
+        Ok(())
+    } else {
+        Err("length of an output tail")
+    }
+}

@@ -1,0 +1,425 @@
+//! The worker's part in a run: accepts the order of the leader, and has the launcher start it.
+//!
+//! A worker never decides that a run should start. It only ensures that the run starts at most
+//! once. The node passes the messages of the leader and the launcher to the worker, and reports
+//! when records are on disk. It carries out the tasks that [`Worker::poll`] returns, in order.
+//! After a restart, it passes the records of the runs log to [`Worker::restore`].
+
+mod held;
+mod orphans;
+mod waiting;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bellwether_base::exec::order::{LauncherCommand, LauncherEvent, ListedRun};
+use bellwether_base::exec::output::{LoggedRun, logged_lines};
+use bellwether_base::ident::{Epoch, Instance, RunId};
+use bellwether_base::time::{Mono, Now};
+
+use super::rules;
+use super::runs_log::RunsRecord;
+use super::session::{Order, RunReport, SessionBody};
+use super::table::{self, Launcher, RunEvent, RunPhase, WorkerTask};
+
+use held::HeldRuns;
+use orphans::Orphan;
+use waiting::WaitingOrders;
+
+/// Most runs that a worker keeps: those that have not ended, and those whose end the leader has not
+/// settled. Further orders wait.
+pub const HELD_MAX: usize = 10_000;
+
+/// The worker of one node.
+#[derive(Debug)]
+pub struct Worker {
+    /// The highest epoch of a leader.
+    epoch: Epoch,
+    /// Whether that epoch is on disk.
+    epoch_durable: bool,
+    launcher: Option<Instance>,
+    running_max: usize,
+    /// Whether it starts no further run, because this node is to stop.
+    is_retired: bool,
+    runs: HeldRuns,
+    waiting: WaitingOrders,
+    /// When the processes of orphaned runs must end.
+    timeouts: BTreeSet<(Mono, RunId)>,
+    /// Runs that the leader has asked about.
+    questions: Vec<RunId>,
+    tasks: VecDeque<WorkerTask>,
+}
+
+#[derive(Debug)]
+struct HeldRun {
+    phase: RunPhase,
+    deadline: Mono,
+    /// Whether it must end. This is not kept on disk: the leader repeats it in each session.
+    killed: bool,
+    /// How long its process may run, if the order has said so since the last restart.
+    timeout: Option<Duration>,
+    /// What is known about its processes since its launcher is gone.
+    orphan: Orphan,
+}
+
+impl HeldRun {
+    fn new(phase: RunPhase, deadline: Mono) -> Self {
+        Self { phase, deadline, killed: false, timeout: None, orphan: Orphan::default() }
+    }
+}
+
+impl Worker {
+    /// A worker that runs at most `running_max` processes at once.
+    pub fn new(running_max: usize) -> Self {
+        Self {
+            epoch: Epoch(0),
+            epoch_durable: false,
+            launcher: None,
+            running_max: running_max.clamp(1, HELD_MAX),
+            is_retired: false,
+            runs: HeldRuns::default(),
+            waiting: WaitingOrders::default(),
+            timeouts: BTreeSet::new(),
+            questions: Vec::new(),
+            tasks: VecDeque::new(),
+        }
+    }
+
+    /// Takes a record of the runs log after a restart, in order, before any other call.
+    pub fn restore(&mut self, record: RunsRecord) {
+        let (run, phase) = match record {
+            RunsRecord::Epoch(epoch) => {
+                self.epoch = self.epoch.max(epoch);
+                return;
+            }
+            RunsRecord::Forgotten { run } => {
+                self.runs.remove(run);
+                return;
+            }
+            RunsRecord::Accepted { run, instance } => (run, RunPhase::SentRequest(instance)),
+            RunsRecord::Spawned { run, instance, process, started } => {
+                (run, RunPhase::Running(instance, process, started))
+            }
+            RunsRecord::Exited { run, ending, tail } => (run, RunPhase::Ended(ending, tail)),
+        };
+        // The run may have started, so its deadline does not matter any more.
+        self.runs.insert(run, HeldRun::new(phase, Mono(u64::MAX)));
+    }
+
+    /// The records that the runs log still needs. The node rewrites the log with these records
+    /// only.
+    pub fn live_records(&self) -> Vec<RunsRecord> {
+        let mut records = vec![RunsRecord::Epoch(self.epoch)];
+        for (run, held) in self.runs.iter() {
+            records.push(match &held.phase {
+                RunPhase::Accepting(order) | RunPhase::Accepted(order) => {
+                    RunsRecord::Accepted { run, instance: order.instance }
+                }
+                RunPhase::SentRequest(instance) => {
+                    RunsRecord::Accepted { run, instance: *instance }
+                }
+                &RunPhase::Running(instance, process, started) => {
+                    RunsRecord::Spawned { run, instance, process, started }
+                }
+                // No launcher has instance 0, so the process is orphaned after a restart too.
+                &RunPhase::Orphaned(process, started, _) => {
+                    RunsRecord::Spawned { run, instance: Instance(0), process, started }
+                }
+                RunPhase::Ending(ending, tail) | RunPhase::Ended(ending, tail) => {
+                    RunsRecord::Exited { run, ending: *ending, tail: tail.clone() }
+                }
+            });
+        }
+        records
+    }
+
+    /// Notes that there is a leader of this epoch. The worker accepts its orders once the epoch is
+    /// on disk.
+    pub fn leader_began(&mut self, epoch: Epoch) {
+        if epoch <= self.epoch && self.epoch_durable {
+            return;
+        }
+        self.epoch = self.epoch.max(epoch);
+        self.epoch_durable = false;
+        // These orders come from a former leader, and have started nothing yet.
+        self.waiting.drop_before(epoch);
+        self.push(WorkerTask::Append(RunsRecord::Epoch(self.epoch)));
+    }
+
+    /// Handles a message from the leader.
+    pub fn receive(&mut self, message: SessionBody, now: Now) {
+        match message {
+            SessionBody::Order(order) => self.order(*order, now),
+            SessionBody::Question(run) => self.question(run),
+            SessionBody::Kill(run) => self.kill(run, now),
+            SessionBody::Publish(run, logged) => self.publish(run, logged),
+            SessionBody::Settle(run) => self.step(run, RunEvent::Settled, now),
+            SessionBody::Welcome(..) => self.report_ends(),
+            SessionBody::Greeting(_)
+            | SessionBody::Report(..)
+            | SessionBody::Beat(..)
+            | SessionBody::Over(_) => {}
+        }
+    }
+
+    /// Handles an order. If the run was accepted before, reports the run instead.
+    fn order(&mut self, order: Order, now: Now) {
+        if !rules::may_obey(order.epoch, self.epoch) {
+            return;
+        }
+        let run = order.spawn.run;
+        if self.runs.contains(run) && rules::run_starts_once() {
+            self.learn_timeout(run, order.spawn.timeout());
+            self.report(run);
+            return;
+        }
+        self.waiting.add(order, now.mono);
+        self.accept_orders(now);
+    }
+
+    /// Reports `run` as soon as the launcher has listed its runs.
+    fn question(&mut self, run: RunId) {
+        self.questions.push(run);
+        self.answer_questions();
+    }
+
+    /// Ends `run`, or does not start it, and reports it.
+    fn kill(&mut self, run: RunId, now: Now) {
+        self.waiting.remove(run);
+        if self.runs.kill(run) {
+            self.step(run, RunEvent::Killed, now);
+        }
+        self.question(run);
+    }
+
+    /// Writes the last output of `run` to the logs of this node.
+    fn publish(&mut self, run: RunId, logged: Box<LoggedRun>) {
+        let phase = self.runs.get(run).map(|held| &held.phase);
+        if let Some(RunPhase::Ended(ending, tail)) = phase {
+            let lines = logged_lines(tail, ending.output_bytes);
+            self.push(WorkerTask::Publish(logged, lines));
+        }
+    }
+
+    /// Handles the report that `record`, which [`Worker::poll`] has returned, is on disk.
+    pub fn durable(&mut self, record: &RunsRecord, now: Now) {
+        match record {
+            RunsRecord::Epoch(epoch) => {
+                if *epoch == self.epoch && !self.epoch_durable {
+                    self.epoch_durable = true;
+                    self.report_ends();
+                }
+                self.answer_questions();
+                self.accept_orders(now);
+            }
+            RunsRecord::Accepted { run, .. } | RunsRecord::Exited { run, .. } => {
+                let launcher = self.launcher_for(*run, now);
+                self.step(*run, RunEvent::Durable(launcher), now);
+            }
+            RunsRecord::Spawned { .. } | RunsRecord::Forgotten { .. } => {}
+        }
+    }
+
+    /// Handles a message from the launcher.
+    pub fn launcher(&mut self, event: LauncherEvent, now: Now) {
+        match event {
+            LauncherEvent::Welcome { instance, table } => self.welcome(instance, table, now),
+            LauncherEvent::Run(run, entry) => self.run_listed(run, entry, now),
+            LauncherEvent::Refused(run) => self.step(run, RunEvent::Refused, now),
+            LauncherEvent::Gone => self.launcher_gone(),
+            LauncherEvent::OrphanEnded(run) => self.orphan_ended(run, now),
+            LauncherEvent::AnyWriter(_) => {}
+        }
+    }
+
+    /// Gives up the orders whose deadline has passed, and ends orphaned processes that have run for
+    /// too long.
+    pub fn tick(&mut self, now: Now) {
+        self.end_late_orphans(now);
+        while let Some(run) = self.waiting.take_late(now.mono) {
+            self.push(WorkerTask::Report(run, RunReport::NeverStarted));
+        }
+    }
+
+    /// Returns the next task. Call this until it returns `None` after every other call.
+    pub fn poll(&mut self) -> Option<WorkerTask> {
+        self.tasks.pop_front()
+    }
+
+    /// When [`Worker::tick`] must be called at the latest.
+    pub fn poll_timeout(&self) -> Option<Mono> {
+        let timeout = self.timeouts.first().map(|(at, _)| *at);
+        [self.waiting.next_deadline(), timeout].into_iter().flatten().min()
+    }
+
+    /// How long the oldest order has been waiting to be accepted.
+    pub fn longest_wait(&self, now: Now) -> Duration {
+        self.waiting.longest_wait(now.mono)
+    }
+
+    /// Starts no further run: orders wait for the next start of the node.
+    pub fn retire(&mut self) {
+        self.is_retired = true;
+    }
+
+    /// Whether a run has a process that its launcher can end, or may get one.
+    pub fn has_processes(&self) -> bool {
+        self.runs.iter().any(|(_, held)| match held.phase {
+            RunPhase::Accepting(_)
+            | RunPhase::Accepted(_)
+            | RunPhase::SentRequest(_)
+            | RunPhase::Running(..)
+            | RunPhase::Ending(..) => true,
+            RunPhase::Orphaned(..) | RunPhase::Ended(..) => false,
+        })
+    }
+
+    /// How many runs have a process on this node.
+    pub fn processes(&self) -> usize {
+        let has_process =
+            |held: &HeldRun| matches!(held.phase, RunPhase::Running(..) | RunPhase::Orphaned(..));
+        self.runs.iter().filter(|(_, held)| has_process(held)).count()
+    }
+
+    /// Whether the leader has settled the ends of all runs.
+    pub fn is_settled(&self) -> bool {
+        self.runs.iter().all(|(_, held)| matches!(held.phase, RunPhase::Orphaned(..)))
+    }
+
+    /// Whether the epoch of the last leader is on disk.
+    pub fn is_epoch_durable(&self) -> bool {
+        self.epoch_durable
+    }
+
+    /// The launcher that is connected.
+    pub fn launcher_instance(&self) -> Option<Instance> {
+        self.launcher
+    }
+
+    /// Whether a launcher is connected.
+    pub fn has_launcher(&self) -> bool {
+        self.launcher.is_some()
+    }
+
+    fn welcome(&mut self, instance: Instance, table: Vec<(RunId, ListedRun)>, now: Now) {
+        self.launcher = Some(instance);
+        let mut known: BTreeMap<RunId, ListedRun> = table.into_iter().collect();
+        let held: Vec<RunId> = self.runs.iter().map(|(run, _)| run).collect();
+        for run in held {
+            match known.remove(&run) {
+                Some(entry) => self.step(run, RunEvent::Listed(entry), now),
+                None => {
+                    let launcher = self.launcher_for(run, now);
+                    self.step(run, RunEvent::Unlisted(launcher), now);
+                    self.look_after_orphan(run, now);
+                }
+            }
+            if self.runs.get(run).is_some_and(|held| held.killed) {
+                // The launcher may have missed the first kill command.
+                self.step(run, RunEvent::Killed, now);
+            }
+        }
+        for (run, entry) in known {
+            self.run_listed(run, entry, now);
+        }
+        self.answer_questions();
+        self.accept_orders(now);
+    }
+
+    fn run_listed(&mut self, run: RunId, entry: ListedRun, now: Now) {
+        if self.runs.contains(run) {
+            self.step(run, RunEvent::Listed(entry), now);
+            return;
+        }
+        match entry {
+            // The end was settled, but the launcher has missed the acknowledgement.
+            ListedRun::Ended(_)
+            | ListedRun::Failed(_)
+            | ListedRun::Explained(..)
+            | ListedRun::Disturbed(..) => {
+                self.push(WorkerTask::Launcher(LauncherCommand::Ack(run)));
+            }
+            ListedRun::Running(..) => {}
+        }
+    }
+
+    fn step(&mut self, run: RunId, event: RunEvent, now: Now) {
+        let Some(held) = self.runs.remove(run) else { return };
+        let (next, tasks) = table::step(run, held.phase, event, now.wall);
+        if let Some(phase) = next {
+            self.runs.insert(run, HeldRun { phase, ..held });
+        }
+        tasks.into_iter().for_each(|task| self.push(task));
+        self.accept_orders(now);
+    }
+
+    /// Accepts waiting orders, oldest first, while a launcher is connected and the limits allow it.
+    fn accept_orders(&mut self, now: Now) {
+        let may_start = self.epoch_durable && !self.is_retired;
+        let Some(instance) = self.launcher.filter(|_| may_start) else { return };
+        while self.runs.has_room(self.running_max) {
+            let Some(mut order) = self.waiting.take_next() else { return };
+            let run = order.spawn.run;
+            if order.deadline <= now.mono {
+                self.push(WorkerTask::Report(run, RunReport::NeverStarted));
+                continue;
+            }
+            order.spawn.instance = instance;
+            let timeout = order.spawn.timeout();
+            let phase = RunPhase::Accepting(Box::new(order.spawn));
+            self.runs.insert(run, HeldRun { timeout, ..HeldRun::new(phase, order.deadline) });
+            self.push(WorkerTask::Append(RunsRecord::Accepted { run, instance }));
+            if !rules::acceptance_is_durable_first() {
+                let launcher = self.launcher_for(run, now);
+                self.step(run, RunEvent::Durable(launcher), now);
+            }
+        }
+    }
+
+    fn launcher_for(&self, run: RunId, now: Now) -> Launcher {
+        let is_late = |held: &HeldRun| held.killed || held.deadline <= now.mono;
+        let late = self.is_retired || self.runs.get(run).is_some_and(is_late);
+        Launcher { instance: self.launcher, late }
+    }
+
+    /// Answers the leader's questions, once the launcher has listed its runs and the leader's epoch
+    /// is on disk.
+    fn answer_questions(&mut self) {
+        if self.launcher.is_none() || !self.epoch_durable {
+            return;
+        }
+        for run in std::mem::take(&mut self.questions) {
+            if self.runs.contains(run) {
+                self.report(run);
+            } else if !self.waiting.contains(run) {
+                self.push(WorkerTask::Report(run, RunReport::NeverStarted));
+            }
+        }
+    }
+
+    /// Reports every end that is not settled. A new leader does not ask about runs whose end is
+    /// committed already.
+    fn report_ends(&mut self) {
+        let held = self.runs.iter().filter(|(_, held)| matches!(held.phase, RunPhase::Ended(..)));
+        let ended: Vec<RunId> = held.map(|(run, _)| run).collect();
+        ended.into_iter().for_each(|run| self.report(run));
+    }
+
+    fn report(&mut self, run: RunId) {
+        if let Some(held) = self.runs.get(run) {
+            let report = held.phase.report();
+            self.push(WorkerTask::Report(run, report));
+        }
+    }
+
+    /// Queues a task. Reports are dropped until the epoch of the leader is on disk, because the
+    /// leader may act on them permanently. A new leader asks about its runs, and gets all ends.
+    fn push(&mut self, task: WorkerTask) {
+        if self.epoch_durable || !matches!(task, WorkerTask::Report(..)) {
+            self.tasks.push_back(task);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,631 @@
+//! A worker's behaviour as conversations: the messages and events that it receives, and its tasks,
+//! in order.
+
+use bellwether_base::exec::order::{
+    ExitStatus, OrphanEnd, Process, Program, SpawnOrder, StartFailure, StartStage,
+};
+use bellwether_base::ident::comparisons::counted;
+use bellwether_base::ident::{BootId, Index, NodeId};
+use bellwether_base::time::Wall;
+
+use super::*;
+use crate::store::{Ending, FinalState, Reason};
+
+const A: Instance = Instance(1);
+const B: Instance = Instance(2);
+
+fn run(group: u64) -> RunId {
+    RunId { group: Index(group), node: NodeId::new(1).unwrap(), attempt: 1 }
+}
+
+fn now(second: u64) -> Now {
+    Now { mono: Mono(second), wall: Wall(0) }
+}
+
+fn order(group: u64, epoch: u64, deadline: u64) -> Order {
+    let spawn = SpawnOrder {
+        run: run(group),
+        instance: Instance(0),
+        program: Program::Shell("true".into()),
+        env: Vec::new(),
+        cwd: None,
+        timeout_ms: 0,
+        kill_grace_ms: 0,
+        tail_max_bytes: 0,
+        extras: Box::default(),
+    };
+    Order { epoch: Epoch(epoch), deadline: Mono(deadline), spawn }
+}
+
+fn process(pid: u32) -> Process {
+    Process { pid, start_ticks: 1, boot: BootId(1) }
+}
+
+fn failed() -> ListedRun {
+    ListedRun::Failed(StartFailure { stage: StartStage::Exec, errno: 2, at: Wall(0) })
+}
+
+/// A worker, and a runs log that is written when a test requests it.
+struct Told {
+    worker: Worker,
+    log: Vec<RunsRecord>,
+    unwritten: VecDeque<RunsRecord>,
+    now: Now,
+}
+
+impl Told {
+    fn new(running_max: usize) -> Self {
+        let worker = Worker::new(running_max);
+        Self { worker, log: Vec::new(), unwritten: VecDeque::new(), now: now(0) }
+    }
+
+    /// A worker of epoch 1 with a launcher.
+    fn ready(running_max: usize) -> Self {
+        let mut node = Self::new(running_max);
+        node.worker.leader_began(Epoch(1));
+        node.said();
+        node.write();
+        node.welcome(A);
+        node
+    }
+
+    fn welcome(&mut self, instance: Instance) -> String {
+        self.launcher(LauncherEvent::Welcome { instance, table: Vec::new() })
+    }
+
+    fn launcher(&mut self, event: LauncherEvent) -> String {
+        self.worker.launcher(event, self.now);
+        self.said()
+    }
+
+    fn order(&mut self, order: Order) -> String {
+        self.worker.receive(SessionBody::Order(Box::new(order)), self.now);
+        self.said()
+    }
+
+    /// Makes all waiting records durable, and returns the resulting tasks.
+    fn write(&mut self) -> String {
+        for record in std::mem::take(&mut self.unwritten) {
+            self.log.push(record.clone());
+            self.worker.durable(&record, self.now);
+        }
+        self.said()
+    }
+
+    fn said(&mut self) -> String {
+        let mut tasks = Vec::new();
+        while let Some(work) = self.worker.poll() {
+            tasks.push(match work {
+                WorkerTask::Append(record) => {
+                    let text = match &record {
+                        RunsRecord::Epoch(epoch) => format!("+epoch {epoch}"),
+                        RunsRecord::Accepted { run, instance } => {
+                            format!("+accepted {} {instance}", run.group)
+                        }
+                        RunsRecord::Spawned { run, .. } => format!("+spawned {}", run.group),
+                        RunsRecord::Exited { run, .. } => format!("+exited {}", run.group),
+                        RunsRecord::Forgotten { run } => format!("+forgotten {}", run.group),
+                    };
+                    self.unwritten.push_back(record);
+                    text
+                }
+                WorkerTask::Launcher(LauncherCommand::Spawn(order)) => {
+                    format!("spawn {} {}", order.run.group, order.instance)
+                }
+                WorkerTask::Launcher(LauncherCommand::Ack(run)) => format!("ack {}", run.group),
+                WorkerTask::Launcher(LauncherCommand::Kill(run)) => format!("kill {}", run.group),
+                WorkerTask::Launcher(LauncherCommand::EndOrphan(_)) => "end group".into(),
+                WorkerTask::Launcher(LauncherCommand::KillOrphan(_, process)) => {
+                    format!("end {}", process.pid)
+                }
+                WorkerTask::Watch(run, process) => {
+                    format!("watch {} {}", run.group, process.pid)
+                }
+                WorkerTask::Publish(logged, lines) => format!("{} {lines:?}", logged.execution),
+                WorkerTask::Report(run, report) => {
+                    let what = match report {
+                        RunReport::NeverStarted => "never",
+                        RunReport::Starting => "starting",
+                        RunReport::Running(_) => "running",
+                        RunReport::Ended(..) => "ended",
+                    };
+                    format!("{} {what}", run.group)
+                }
+            });
+        }
+        tasks.join(", ")
+    }
+
+    /// How the last run has ended.
+    fn ending(&self) -> (FinalState, Option<i32>) {
+        match self.unwritten.back() {
+            Some(RunsRecord::Exited { ending, .. }) => (ending.end, ending.exit_code),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// The same node after a crash that has preserved the first `kept` records of its log.
+    fn restart(&self, kept: usize) -> Self {
+        let mut node = Self::new(100);
+        for record in &self.log[..kept] {
+            node.worker.restore(record.clone());
+            node.log.push(record.clone());
+        }
+        node
+    }
+}
+
+#[test]
+fn a_process_is_requested_once_and_only_after_the_acceptance_is_durable() {
+    let mut node = Told::ready(100);
+    assert_eq!(node.order(order(7, 1, 99)), "+accepted 7 1");
+    assert_eq!(node.order(order(7, 1, 99)), "7 starting", "a repeated order is answered");
+    assert_eq!(node.write(), "spawn 7 1, 7 starting");
+    assert_eq!(node.order(order(7, 1, 99)), "7 starting");
+    let running = ListedRun::Running(process(5), Wall(1));
+    assert_eq!(node.launcher(LauncherEvent::Run(run(7), running.clone())), "+spawned 7, 7 running");
+    assert_eq!(node.launcher(LauncherEvent::Run(run(7), running)), "");
+    assert_eq!(node.launcher(LauncherEvent::Run(run(7), failed())), "+exited 7");
+    assert_eq!(node.order(order(7, 1, 99)), "7 running", "an end is reported when it is durable");
+    assert_eq!(node.write(), "ack 7, 7 ended");
+    node.worker.receive(SessionBody::Settle(run(7)), node.now);
+    assert_eq!(node.said(), "+forgotten 7");
+}
+
+#[test]
+fn the_output_of_an_ended_run_is_published_until_its_end_is_settled() {
+    let mut node = Told::ready(100);
+    let publish = |node: &mut Told| {
+        let job = String::new();
+        let execution = "7-a-1".into();
+        let logged = LoggedRun { job, execution, to_log: true, to_syslog: false };
+        node.worker.receive(SessionBody::Publish(run(7), Box::new(logged)), node.now);
+        node.said()
+    };
+    assert_eq!(publish(&mut node), "");
+    node.order(order(7, 1, 99));
+    node.write();
+    let failure = StartFailure { stage: StartStage::Exec, errno: 2, at: Wall(0) };
+    let explained = ListedRun::Explained(failure, b"a\nb\n".into());
+    node.launcher(LauncherEvent::Run(run(7), explained));
+    assert_eq!(publish(&mut node), "");
+    node.write();
+    assert_eq!(publish(&mut node), "7-a-1 [\"a\", \"b\"]");
+    node.worker.receive(SessionBody::Settle(run(7)), node.now);
+    node.said();
+    assert_eq!(publish(&mut node), "");
+}
+
+#[test]
+fn orders_wait_for_a_free_place_a_launcher_and_a_durable_epoch_until_their_deadline() {
+    let mut node = Told::ready(1);
+    assert_eq!(node.order(order(7, 1, 99)), "+accepted 7 1");
+    assert_eq!(node.order(order(8, 1, 50)), "");
+    assert_eq!(node.order(order(9, 1, 99)), "");
+    assert_eq!(node.worker.poll_timeout(), Some(Mono(50)));
+    node.write();
+    node.now = now(50);
+    node.worker.tick(node.now);
+    assert_eq!(node.said(), "8 never");
+    assert_eq!(node.launcher(LauncherEvent::Run(run(7), failed())), "+exited 7, +accepted 9 1");
+    node.launcher(LauncherEvent::Gone);
+    assert_eq!(node.write(), "ack 7, 7 ended", "9 waits for a launcher");
+    assert_eq!(
+        node.welcome(B),
+        "+accepted 9 2",
+        "this is another launcher, so the run is accepted again"
+    );
+    assert_eq!(node.write(), "spawn 9 2, 9 starting");
+
+    let mut node = Told::new(1);
+    node.welcome(A);
+    assert_eq!(node.order(order(7, 1, 99)), "", "its leader was not greeted");
+    node.worker.leader_began(Epoch(1));
+    assert_eq!(node.said(), "+epoch 1");
+    assert_eq!(node.write(), "+accepted 7 1");
+    node.now = now(99);
+    assert_eq!(node.write(), "+forgotten 7, 7 never", "the disk was too slow");
+}
+
+#[test]
+fn orders_of_a_lower_epoch_are_not_obeyed() {
+    let mut node = Told::ready(1);
+    node.order(order(7, 1, 99));
+    assert_eq!(node.order(order(8, 1, 99)), "");
+    node.worker.leader_began(Epoch(3));
+    assert_eq!(node.said(), "+epoch 3");
+    assert_eq!(node.order(order(9, 2, 99)), "");
+    node.write();
+    node.worker.question(run(8));
+    assert_eq!(node.said(), "8 never", "it was ordered by a leader that is none any more");
+    assert_eq!(node.launcher(LauncherEvent::Run(run(7), failed())), "+exited 7");
+    assert_eq!(node.write(), "ack 7, 7 ended", "and nothing else has waited");
+    assert_eq!(node.restart(node.log.len()).order(order(9, 2, 99)), "");
+}
+
+#[test]
+fn each_run_continues_correctly_after_a_restart() {
+    let mut node = Told::ready(100);
+    node.order(order(7, 1, 99));
+    node.write();
+    let running = ListedRun::Running(process(5), Wall(1));
+    node.launcher(LauncherEvent::Run(run(7), running.clone()));
+    node.write();
+    node.launcher(LauncherEvent::Run(run(7), failed()));
+    node.write();
+    let knows = |entry: &ListedRun| vec![(run(7), entry.clone())];
+    // Each row: the number of preserved records, the launcher that connects and its table, the
+    // resulting tasks, and the answer to the leader's question.
+    for (kept, instance, table, follows, answer) in [
+        (0, A, vec![], "", "7 never"),
+        (1, A, vec![], "", "7 never"),
+        (2, A, vec![], "+forgotten 7", "7 never"),
+        (2, A, knows(&running), "+spawned 7", "7 running"),
+        (2, A, knows(&failed()), "+exited 7", "7 running"),
+        (2, B, vec![], "+exited 7", "7 running"),
+        (3, A, knows(&running), "", "7 running"),
+        (3, A, knows(&failed()), "+exited 7", "7 running"),
+        (3, B, vec![], "watch 7 5", "7 running"),
+        (4, A, knows(&failed()), "ack 7", "7 ended"),
+        (4, A, vec![], "", "7 ended"),
+        (4, B, vec![], "", "7 ended"),
+    ] {
+        let mut again = node.restart(kept);
+        again.worker.question(run(7));
+        assert_eq!(again.said(), "", "nothing is answered before the launcher has listed its runs");
+        let tasks = again.launcher(LauncherEvent::Welcome { instance, table });
+        let tasks: Vec<&str> = tasks
+            .split(", ")
+            .filter(|piece| !piece.starts_with('7') && !piece.is_empty())
+            .collect();
+        assert_eq!(tasks.join(", "), follows, "{kept} records");
+        again.unwritten.clear();
+        again.worker.leader_began(Epoch(2));
+        again.said();
+        let tasks = again.write();
+        assert!(tasks.split(", ").any(|piece| piece == answer), "{kept} records: {tasks}");
+        assert!(!tasks.contains("spawn"), "{kept} records: {tasks}");
+    }
+}
+
+#[test]
+fn an_orphaned_run_is_lost_when_nobody_knows_its_end_and_stays_orphaned_after_a_restart() {
+    let mut node = running(0);
+    assert_eq!(node.launcher(LauncherEvent::Gone), "watch 7 5");
+    assert_eq!(node.welcome(B), "watch 7 5");
+    let live = node.worker.live_records();
+    node.worker.process_gone(run(8), None, node.now);
+    assert_eq!(node.said(), "", "another run");
+    node.worker.process_gone(run(7), None, node.now);
+    assert_eq!(node.said(), "+exited 7");
+    assert_eq!(node.ending(), (FinalState::Lost, None));
+
+    let mut again = Told::new(100);
+    live.into_iter().for_each(|record| again.worker.restore(record));
+    assert_eq!(again.welcome(B), "watch 7 5");
+}
+
+/// The launcher may be alive, and only its connection has ended.
+#[test]
+fn an_end_without_a_launcher_counts_as_soon_as_another_launcher_is_connected() {
+    let end = || Some(OrphanEnd { status: ExitStatus::Code(3), output_bytes: 0, tail: Vec::new() });
+    let mut node = running(0);
+    node.launcher(LauncherEvent::Gone);
+    node.worker.process_gone(run(7), end(), node.now);
+    assert_eq!(node.said(), "", "its launcher may know more");
+    assert_eq!(node.welcome(B), "watch 7 5, +exited 7");
+    assert_eq!(node.ending(), (FinalState::Failed, Some(3)));
+
+    let mut node = running(0);
+    node.launcher(LauncherEvent::Gone);
+    node.worker.process_gone(run(7), end(), node.now);
+    let table = vec![(run(7), failed())];
+    assert_eq!(node.launcher(LauncherEvent::Welcome { instance: A, table }), "+exited 7");
+    assert_eq!(node.ending(), (FinalState::Lost, None), "the launcher contradicts itself");
+}
+
+#[test]
+fn an_orphaned_process_is_ended_after_its_timeout_by_each_launcher_that_comes() {
+    // The process has started after 10 ms.
+    let timeout_ms = 50;
+    let mut node = running(timeout_ms);
+    node.launcher(LauncherEvent::Gone);
+    assert_eq!(node.worker.poll_timeout(), None, "its launcher may enforce it");
+    node.welcome(B);
+    let due = Mono(60_000_000);
+    assert_eq!(node.worker.poll_timeout(), Some(due));
+    node.now = Now { mono: Mono(due.0 - 1), ..node.now };
+    node.worker.tick(node.now);
+    assert_eq!(node.said(), "");
+    node.now = Now { mono: due, ..node.now };
+    node.worker.tick(node.now);
+    assert_eq!((node.said(), node.worker.poll_timeout()), ("end 5".into(), None));
+    node.launcher(LauncherEvent::Gone);
+    assert_eq!(node.welcome(Instance(3)), "end 5");
+    let end = OrphanEnd { status: ExitStatus::Signal(15), output_bytes: 0, tail: Vec::new() };
+    node.worker.process_gone(run(7), Some(end), node.now);
+    assert_eq!(node.said(), "", "other processes may be left");
+    assert_eq!(node.launcher(LauncherEvent::OrphanEnded(run(7))), "+exited 7");
+    assert_eq!(node.ending(), (FinalState::TimedOut, None));
+
+    let mut node = running(timeout_ms);
+    node.launcher(LauncherEvent::Gone);
+    node.welcome(B);
+    node.worker.process_gone(run(7), None, node.now);
+    assert_eq!(node.worker.poll_timeout(), None, "nothing is left to end");
+}
+
+/// The launcher has died in the grace period, or before it could send a signal.
+#[test]
+fn the_next_launcher_ends_the_other_processes_of_a_run_that_was_to_end() {
+    let end = OrphanEnd { status: ExitStatus::Signal(15), output_bytes: 0, tail: Vec::new() };
+    for (is_killed, now_ms, end, wanted) in [
+        (true, 20, Some(end.clone()), FinalState::Killed),
+        (false, 60, Some(end.clone()), FinalState::TimedOut),
+        (false, 60, None, FinalState::Lost),
+        (false, 59, Some(end), FinalState::Failed),
+    ] {
+        let mut node = running(50);
+        if is_killed {
+            node.worker.receive(SessionBody::Kill(run(7)), node.now);
+        }
+        node.launcher(LauncherEvent::Gone);
+        node.now = Now { mono: Mono(now_ms * 1_000_000), ..node.now };
+        node.worker.process_gone(run(7), end, node.now);
+        let said = node.welcome(B);
+        let must_end = wanted != FinalState::Failed;
+        assert_eq!((said.contains("end 5"), said.contains("+exited")), (must_end, !must_end));
+        node.launcher(LauncherEvent::OrphanEnded(run(7)));
+        assert_eq!((node.ending().0, node.worker.poll_timeout()), (wanted, None));
+    }
+}
+
+#[test]
+fn a_restarted_node_learns_from_a_repeated_order_when_an_orphaned_process_must_end() {
+    let mut node = running(50).restart(3);
+    node.welcome(B);
+    assert_eq!(node.worker.poll_timeout(), None);
+    node.worker.leader_began(Epoch(2));
+    node.said();
+    node.write();
+    let mut repeated = order(7, 2, 0);
+    repeated.spawn.timeout_ms = 50;
+    assert_eq!(node.order(repeated), "7 running");
+    assert_eq!(node.worker.poll_timeout(), Some(Mono(60_000_000)));
+    let mut stray = order(8, 2, 0);
+    stray.spawn.timeout_ms = 50;
+    assert_eq!(node.order(stray), "8 never", "such an order starts nothing");
+}
+
+/// A worker whose launcher A has started process 5 for run 7, which may run for so long.
+fn running(timeout_ms: u64) -> Told {
+    let mut node = Told::ready(100);
+    let mut order = order(7, 1, 99);
+    order.spawn.timeout_ms = timeout_ms;
+    node.order(order);
+    node.write();
+    node.launcher(LauncherEvent::Run(run(7), ListedRun::Running(process(5), Wall(1))));
+    node.write();
+    node
+}
+
+#[test]
+fn an_end_that_is_not_settled_is_reported_to_the_next_leader() {
+    let mut node = Told::new(100);
+    let ending = Ending::decided(FinalState::Lost, Reason::LauncherGone, Wall(1));
+    node.worker.restore(RunsRecord::Exited { run: run(7), ending, tail: Vec::new() });
+    node.worker.leader_began(Epoch(2));
+    node.said();
+    assert_eq!(node.write(), "7 ended");
+}
+
+#[test]
+fn the_live_records_restore_the_same_worker() {
+    let mut node = Told::ready(100);
+    for group in 7..12 {
+        node.order(order(group, 1, 99));
+    }
+    node.write();
+    node.launcher(LauncherEvent::Run(run(8), ListedRun::Running(process(5), Wall(1))));
+    for group in [9, 10] {
+        node.launcher(LauncherEvent::Run(run(group), failed()));
+    }
+    node.write();
+    node.worker.receive(SessionBody::Settle(run(10)), node.now);
+    node.said();
+    node.write();
+    let live = node.worker.live_records();
+    let mut again = Told::new(100);
+    live.iter().for_each(|record| again.worker.restore(record.clone()));
+    assert_eq!(again.worker.live_records(), live);
+    assert_eq!(node.restart(node.log.len()).worker.live_records(), live);
+}
+
+#[test]
+fn the_number_of_runs_in_a_worker_is_limited() {
+    let mut node = Told::ready(HELD_MAX);
+    for group in 0..HELD_MAX as u64 + 1 {
+        node.worker.order(order(group + 1, 1, 99), node.now);
+    }
+    let accepted = node.said().matches("+accepted").count();
+    assert_eq!(accepted, HELD_MAX);
+}
+
+mod ends {
+    use bellwether_base::exec::order::{EndCause, Exit, ExitStatus};
+    use bellwether_base::ident::{Index, NodeId};
+    use bellwether_base::time::Wall;
+
+    use super::super::*;
+    use crate::store::{Ending, FinalState, Reason};
+
+    const NOW: Now = Now { mono: Mono(0), wall: Wall(0) };
+    const LAUNCHER: Instance = Instance(5);
+
+    /// A run ended while no agent was running. The launcher reported this to the next agent before
+    /// that agent became leader. The agent passed the report to its own dispatch, which did not
+    /// know the claim yet and treated the run as settled. The worker forgot the run. A moment
+    /// later, the leader found it open in the state, and started it again.
+    #[test]
+    fn an_end_is_reported_only_to_a_known_leader() {
+        let mut worker = after([RunsRecord::Accepted { run: run(), instance: LAUNCHER }]);
+        let table = vec![(run(), ListedRun::Ended(exit()))];
+        worker.launcher(LauncherEvent::Welcome { instance: LAUNCHER, table }, NOW);
+        let records = appended(&mut worker);
+        assert!(matches!(records[..], [RunsRecord::Exited { .. }]), "{records:?}");
+        worker.durable(&records[0], NOW);
+        assert_eq!(reports(&mut worker), []);
+        worker.question(run());
+        assert_eq!(reports(&mut worker), []);
+        worker.leader_began(Epoch(2));
+        assert_eq!(reports(&mut worker), [], "the leadership is not on the disk");
+        worker.durable(&RunsRecord::Epoch(Epoch(2)), NOW);
+        let reported = reports(&mut worker);
+        assert!(!reported.is_empty());
+        assert!(
+            reported.iter().all(|report| matches!(report, RunReport::Ended(..))),
+            "{reported:?}"
+        );
+    }
+
+    /// The end of a run was committed, but the agent was killed before it had forgotten the run.
+    /// Leaders don't ask about runs that have ended, so the entry stayed forever.
+    #[test]
+    fn each_new_leader_gets_the_ends_that_it_does_not_ask_for() {
+        let ending = Ending::decided(FinalState::Lost, Reason::LauncherGone, Wall(1));
+        let mut worker = after([RunsRecord::Exited { run: run(), ending, tail: b"out".to_vec() }]);
+        for epoch in [2, 3].map(Epoch) {
+            worker.leader_began(epoch);
+            worker.durable(&RunsRecord::Epoch(epoch), NOW);
+            assert_eq!(reports(&mut worker), [RunReport::Ended(ending, b"out".to_vec())]);
+        }
+        worker.receive(SessionBody::Settle(run()), NOW);
+        assert_eq!(appended(&mut worker), [RunsRecord::Forgotten { run: run() }]);
+        assert_eq!(worker.live_records(), [RunsRecord::Epoch(Epoch(3))]);
+    }
+
+    fn run() -> RunId {
+        RunId { group: Index(9), node: NodeId::new(1).unwrap(), attempt: 1 }
+    }
+
+    fn exit() -> Exit {
+        Exit {
+            status: ExitStatus::Code(0),
+            cause: EndCause::Own,
+            started: Wall(1),
+            finished: Wall(2),
+            duration_ms: 1,
+            cpu_ms: 0,
+            max_rss_bytes: 0,
+            output_bytes: 0,
+            tail: Vec::new(),
+        }
+    }
+
+    fn after(records: impl IntoIterator<Item = RunsRecord>) -> Worker {
+        let mut worker = Worker::new(10);
+        worker.restore(RunsRecord::Epoch(Epoch(1)));
+        records.into_iter().for_each(|record| worker.restore(record));
+        worker
+    }
+
+    fn appended(worker: &mut Worker) -> Vec<RunsRecord> {
+        let all = std::iter::from_fn(|| worker.poll());
+        all.filter_map(
+            |work| if let WorkerTask::Append(record) = work { Some(record) } else { None },
+        )
+        .collect()
+    }
+
+    fn reports(worker: &mut Worker) -> Vec<RunReport> {
+        let all = std::iter::from_fn(|| worker.poll());
+        all.filter_map(
+            |work| if let WorkerTask::Report(_, report) = work { Some(report) } else { None },
+        )
+        .collect()
+    }
+}
+
+/// A job that runs each second and may start a day late left a timer behind for each run.
+#[test]
+fn an_accepted_order_leaves_no_timer_behind() {
+    let mut node = Told::ready(10);
+    for group in 1..=1_000 {
+        node.order(order(group, 1, 86_400));
+        node.write();
+        node.launcher(LauncherEvent::Run(run(group), failed()));
+        node.write();
+        node.worker.receive(SessionBody::Settle(run(group)), node.now);
+        node.write();
+    }
+    assert_eq!(node.worker.runs.iter().count(), 0);
+    assert_eq!(node.worker.poll_timeout(), None);
+}
+
+/// Run 7 is killed in each phase: while it waits, while its acceptance is written, when it is
+/// accepted without a launcher, when its process was requested, and when it runs.
+#[test]
+fn a_killed_run_is_not_started_or_its_process_is_ended() {
+    let kill = |node: &mut Told| {
+        node.worker.kill(run(7), node.now);
+        node.said()
+    };
+    // Only one process may run at a time.
+    let mut node = Told::ready(1);
+    node.order(order(6, 1, 50));
+    assert_eq!(node.order(order(7, 1, 50)), "");
+    assert_eq!(kill(&mut node), "7 never");
+
+    let mut node = Told::ready(9);
+    node.order(order(7, 1, 50));
+    assert_eq!(kill(&mut node), "7 starting");
+    assert_eq!(node.write(), "+forgotten 7, 7 never");
+
+    let mut node = Told::ready(9);
+    node.order(order(7, 1, 50));
+    node.launcher(LauncherEvent::Gone);
+    node.write();
+    assert_eq!(kill(&mut node), "+forgotten 7, 7 never");
+
+    let mut node = Told::ready(9);
+    node.order(order(7, 1, 50));
+    node.write();
+    assert_eq!(kill(&mut node), "kill 7, 7 starting");
+    let running = ListedRun::Running(process(3), Wall(1));
+    node.launcher(LauncherEvent::Run(run(7), running.clone()));
+    assert_eq!(kill(&mut node), "kill 7, 7 running");
+
+    // The command to the launcher may have been lost.
+    node.launcher(LauncherEvent::Gone);
+    let table = vec![(run(7), running)];
+    let tasks = node.launcher(LauncherEvent::Welcome { instance: A, table });
+    assert!(tasks.contains("kill 7"), "{tasks}");
+
+    // No launcher was asked for the process here.
+    let mut node = Told::ready(9);
+    assert_eq!(kill(&mut node), "7 never");
+}
+
+/// Each order was compared with all waiting ones, and each end looked at all accepted runs. If more
+/// was due than the machine could start, it started less and less.
+#[test]
+fn the_work_for_a_run_does_not_depend_on_the_number_of_others() {
+    let work = |others: u64| {
+        let mut node = Told::ready(others as usize);
+        (0..2 * others).for_each(|group| drop(node.order(order(group, 1, 99))));
+        node.write();
+        let (_, count) = counted(|| {
+            for group in 0..100 {
+                node.order(order(2 * others + group, 1, 99));
+                node.launcher(LauncherEvent::Run(run(group), failed()));
+                node.write();
+                node.worker.receive(SessionBody::Settle(run(group)), node.now);
+                node.write();
+            }
+        });
+        count / 100
+    };
+    let few = work(1_000);
+    let many = work(8_000);
+    assert!(many < 2 * few, "{few} comparisons beside 1,000 runs, {many} beside 8,000");
+}

@@ -1,0 +1,73 @@
+//! The orders that a worker has not accepted yet.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bellwether_base::ident::{Epoch, RunId};
+use bellwether_base::time::Mono;
+
+use crate::run::session::Order;
+
+/// Orders that are not accepted yet, in the order of their claims, which is that of their due
+/// times. The leader limits how many it gives: see
+/// [`WAITING_PER_NODE`](crate::run::dispatch::WAITING_PER_NODE).
+#[derive(Debug, Default)]
+pub(super) struct WaitingOrders {
+    /// Each order, and when it arrived.
+    orders: BTreeMap<RunId, (Order, Mono)>,
+    arrivals: BTreeSet<(Mono, RunId)>,
+    deadlines: BTreeSet<(Mono, RunId)>,
+}
+
+impl WaitingOrders {
+    pub(super) fn contains(&self, run: RunId) -> bool {
+        self.orders.contains_key(&run)
+    }
+
+    /// Adds an order that has arrived now. Does nothing if the run has one already.
+    pub(super) fn add(&mut self, order: Order, now: Mono) {
+        let run = order.spawn.run;
+        if !self.contains(run) {
+            self.arrivals.insert((now, run));
+            self.deadlines.insert((order.deadline, run));
+            self.orders.insert(run, (order, now));
+        }
+    }
+
+    pub(super) fn remove(&mut self, run: RunId) -> Option<Order> {
+        let (order, arrived) = self.orders.remove(&run)?;
+        self.arrivals.remove(&(arrived, run));
+        self.deadlines.remove(&(order.deadline, run));
+        Some(order)
+    }
+
+    /// Takes out the order that is next.
+    pub(super) fn take_next(&mut self) -> Option<Order> {
+        let run = *self.orders.keys().next()?;
+        self.remove(run)
+    }
+
+    /// Takes out an order whose deadline has passed, and returns its run.
+    pub(super) fn take_late(&mut self, now: Mono) -> Option<RunId> {
+        let &(_, run) = self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?;
+        self.remove(run).map(|order| order.spawn.run)
+    }
+
+    /// Drops the orders of leaders before `epoch`.
+    pub(super) fn drop_before(&mut self, epoch: Epoch) {
+        let is_old = |order: &Order| order.epoch < epoch;
+        let orders = self.orders.iter().filter(|(_, (order, _))| is_old(order));
+        let old: Vec<RunId> = orders.map(|(&run, _)| run).collect();
+        old.into_iter().for_each(|run| drop(self.remove(run)));
+    }
+
+    /// The first deadline.
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        self.deadlines.first().map(|&(deadline, _)| deadline)
+    }
+
+    /// How long the oldest order has been waiting.
+    pub(super) fn longest_wait(&self, now: Mono) -> Duration {
+        self.arrivals.first().map_or(Duration::ZERO, |&(arrived, _)| now.since(arrived))
+    }
+}

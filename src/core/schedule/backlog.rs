@@ -1,0 +1,100 @@
+//! What is due while the nodes can start no more runs.
+//!
+//! These due times were not missed in an outage. They stay undecided, and are claimed if there is
+//! room before their start deadline. A job gets one claim at a time, and its next one only after
+//! the other due jobs. So a job that is due each second does not delay one that is due each night.
+
+use bellwether_base::ident::JobId;
+use bellwether_base::time::Second;
+use bellwether_base::timer::TimerQueue;
+
+use super::{CLAIMS_PER_DECISION, STALE_ALARMS_MAX, Scheduler};
+use crate::store::{Record, SkipReason, State};
+
+/// The oldest schema of records with which servers can read the reason of these skips.
+const LATE_SKIPS_SCHEMA: u16 = 2;
+
+/// The due times that wait for room.
+#[derive(Debug)]
+pub(super) struct Backlog {
+    /// The first due time that had to wait.
+    pub(super) since: Second,
+    /// The time of the last poll. A job that has had a claim goes on after those that were due by
+    /// then.
+    turn: Second,
+    /// The first undecided due times of these jobs, with the tokens of their alarms.
+    late: TimerQueue<Second, (JobId, u64)>,
+}
+
+impl Scheduler {
+    /// The first time that is not decided yet, whether it has come or not.
+    pub fn first_undecided(&self) -> Option<Second> {
+        let late = self.backlog.as_ref().and_then(|backlog| backlog.late.next_deadline());
+        self.next_alarm().into_iter().chain(late).min()
+    }
+
+    /// Begins a backlog if something is due and there is no room for it. Ends it when nothing is
+    /// due and all decisions are applied.
+    pub(super) fn watch_backlog(&mut self, has_room: bool, is_deciding: bool, now: Second) {
+        match self.alarms.next_deadline().filter(|&due| due <= now) {
+            None if !is_deciding => self.backlog = None,
+            Some(since) if !has_room && self.backlog.is_none() => {
+                self.backlog = Some(Backlog { since, turn: now, late: TimerQueue::new() });
+            }
+            Some(_) | None => {}
+        }
+        let Some(Backlog { turn, late, .. }) = &mut self.backlog else { return };
+        *turn = now;
+        let is_current = |&(id, token): &(JobId, u64)| {
+            self.jobs.get(&id).is_some_and(|scheduled| scheduled.token == token)
+        };
+        while let Some((due, _)) = late.peek().filter(|(_, alarm)| !is_current(alarm)) {
+            late.pop_due(due);
+        }
+        if late.len() > 2 * self.jobs.len() + STALE_ALARMS_MAX {
+            late.retain(is_current);
+        }
+    }
+
+    /// Sets the alarm of a job whose first undecided due time is `due`.
+    pub(super) fn arm_due(&mut self, id: JobId, due: Second) {
+        let turn = self.backlog.as_ref().map_or(due, |backlog| backlog.turn.max(due));
+        self.arm_at(id, turn);
+        if let Some(backlog) = self.backlog.as_mut().filter(|_| turn > due) {
+            backlog.late.arm(due, (id, self.next_token));
+        }
+    }
+
+    pub(super) fn arm_at(&mut self, id: JobId, at: Second) {
+        let Some(scheduled) = self.jobs.get_mut(&id) else { return };
+        self.next_token += 1;
+        scheduled.token = self.next_token;
+        self.alarms.arm(at, (id, self.next_token));
+        // Each edit of a job leaves an old alarm behind, which may expire only after a year.
+        if self.alarms.len() > 2 * self.jobs.len() + STALE_ALARMS_MAX {
+            let jobs = &self.jobs;
+            self.alarms.retain(|(id, token)| jobs.get(id).is_some_and(|job| job.token == *token));
+        }
+    }
+
+    /// How many due times of one job are claimed before it is the turn of the others.
+    pub(super) fn claims_in_turn(&self, now: Second) -> usize {
+        let are_others_due = self.alarms.next_deadline().is_some_and(|due| due <= now);
+        if self.backlog.is_some() && are_others_due { 1 } else { CLAIMS_PER_DECISION }
+    }
+
+    /// Why the due times up to `until` are skipped that are too old to be claimed.
+    pub(super) fn why_too_old(&self, state: &State, until: Second) -> SkipReason {
+        let waited = self.backlog.as_ref().is_some_and(|backlog| backlog.since <= until);
+        if waited && state.schema() >= LATE_SKIPS_SCHEMA {
+            SkipReason::DeadlinePassed
+        } else {
+            SkipReason::WindowPassed
+        }
+    }
+}
+
+/// How many runs the records claim.
+pub(super) fn runs_in(records: &[Record]) -> usize {
+    records.iter().map(Record::due_runs).sum()
+}

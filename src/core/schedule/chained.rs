@@ -1,0 +1,76 @@
+//! Decides the fires of jobs with a parent job. Each successful end of the parent job causes one
+//! fire.
+
+use bellwether_base::ident::{Index, JobId};
+use bellwether_base::time::Now;
+
+use super::fire::{FireCause, NodeWait, Reach};
+use super::{CLAIMS_PER_DECISION, Decision, JOBS_PER_POLL, Scheduler};
+use crate::store::{Job, Record, State, Unapplied};
+
+impl Scheduler {
+    /// Must be called after each record that may end a run: jobs may have to follow their parent.
+    pub fn run_ended(&mut self, state: &State) {
+        state.followers().iter().for_each(|&id| self.note_chained(state, id));
+    }
+
+    /// Notes that `job` has fires to decide after its parent job, unless all of them wait.
+    pub(super) fn note_chained(&mut self, state: &State, job: JobId) {
+        if state.chained_of(job).any(|end| !self.waits.contains_key(&(job, end))) {
+            self.followers.insert(job);
+        }
+    }
+
+    /// Decides new fires of at most [`JOBS_PER_POLL`] jobs. Returns the number of checked jobs and
+    /// the records to append.
+    pub(super) fn poll_chained(
+        &mut self,
+        state: &State,
+        unapplied: &Unapplied,
+        reach: Reach<'_>,
+        now: Now,
+    ) -> (usize, Vec<Record>) {
+        let mut jobs = Vec::new();
+        let mut fires = 0;
+        while fires < JOBS_PER_POLL.min(reach.room) {
+            let Some(id) = self.followers.pop_first() else { break };
+            // A job with other records comes back when they are applied.
+            if unapplied.is_settled(id, state) {
+                fires += state.chained_of(id).len();
+                jobs.push(id);
+            }
+        }
+        let looks = jobs.len();
+        let decided = jobs.into_iter().flat_map(|id| self.look(state, id, reach, now).records);
+        (looks, decided.collect())
+    }
+
+    /// Decides the undecided fires of `job` after successes of its parent job. There is no catch-up
+    /// window, because a fire can only be late if there was no leader to decide it.
+    pub(super) fn follow(
+        &mut self,
+        state: &State,
+        job: &Job,
+        reach: Reach<'_>,
+        now: Now,
+    ) -> Decision {
+        let undecided = state.chained_of(job.id);
+        if undecided.len() == 0 {
+            return Decision::default();
+        }
+        let Some(spec) = self.read_spec(job) else { return Decision::default() };
+        let more = undecided.len() > CLAIMS_PER_DECISION;
+        let undecided = undecided.filter(|&end| end > self.forgotten).take(CLAIMS_PER_DECISION);
+        let mut records = Vec::new();
+        let mut waits: Vec<(Index, NodeWait)> = Vec::new();
+        for end in undecided {
+            match self.fire((state, now), (job, &spec), FireCause::End(end), reach) {
+                Ok(record) => records.push(record),
+                Err(wait) => waits.push((end, wait)),
+            }
+        }
+        self.forget_waits(job.id);
+        self.waits.extend(waits.into_iter().map(|(end, wait)| ((job.id, end), wait)));
+        Decision { records, more }
+    }
+}

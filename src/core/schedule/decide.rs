@@ -1,0 +1,68 @@
+//! Claims or skips the undecided due times of a job.
+
+use bellwether_base::ident::Index;
+use bellwether_base::time::Now;
+
+use super::fire::{FireCause, NodeWait, Reach};
+use super::{Decision, Scheduler, Timeline, owed, rules};
+use crate::store::{Job, Record, Skip, State};
+
+impl Scheduler {
+    /// Decides the due times of `job` up to now, except those that may wait for nodes.
+    pub(super) fn decide(
+        &mut self,
+        (state, now): (&State, Now),
+        job: &Job,
+        timeline: &Timeline<'_>,
+        reach: Reach<'_>,
+    ) -> Decision {
+        let has_waited = self.waits.remove(&(job.id, Index(0))).is_some();
+        let second = now.wall.second();
+        let undecided = owed::owed(timeline, job, state.owed_until(second));
+        let Some(newest) = undecided.newest() else { return Decision::default() };
+        // The definition is parsed only if there is a due time. For a job that is about to be
+        // changed, there is usually none.
+        let Some(spec) = self.read_spec(job) else { return Decision::default() };
+        let count = self.claims_in_turn(second).min(reach.room);
+        let mut claimed = if has_waited {
+            // These due times were not missed in an outage: they are late because no node was
+            // reachable.
+            undecided.first(count + 1, timeline)
+        } else {
+            undecided.wanted(self.wanted(job, &spec, newest, second), count + 1, timeline)
+        };
+        let more = claimed.len() > count;
+        // The remaining due times are decided after these records are applied.
+        claimed.truncate(count);
+        let mut records = Vec::with_capacity(claimed.len() + 1);
+        let mut after = job.decided_until;
+        let skipped = undecided.before(claimed.first().copied(), timeline);
+        if let Some(skipped) = skipped.filter(|_| rules::skip_needs_record(&claimed)) {
+            records.push(Record::Skip(Skip {
+                job: job.id,
+                clock_era: state.clock_era(),
+                after,
+                until: skipped.last,
+                first: skipped.first,
+                count: skipped.count,
+                more: skipped.more,
+                reason: self.why_too_old(state, skipped.last),
+                parent: None,
+            }));
+            after = skipped.last;
+        }
+        let mut wait = (has_waited && more).then_some(NodeWait { since: second, until: second });
+        for due in claimed {
+            match self.fire((state, now), (job, &spec), FireCause::Due(due, after), reach) {
+                Ok(record) => records.push(record),
+                Err(until) => {
+                    wait = Some(until);
+                    break;
+                }
+            }
+            after = due;
+        }
+        self.waits.extend(wait.map(|wait| ((job.id, Index(0)), wait)));
+        Decision { records, more }
+    }
+}

@@ -1,0 +1,123 @@
+//! Decides one fire: the scheduler claims it, skips it, or waits for reachable nodes.
+
+use bellwether_base::ident::{Index, JobId, NodeId};
+use bellwether_base::time::{Now, Second};
+
+use super::targets::{NodeReach, choose};
+use super::{Scheduler, whole_seconds};
+use crate::job::Spec;
+use crate::store::{Claim, FireTrigger, Job, Record, Skip, SkipReason, State};
+
+/// How long, in seconds, a fire waits until the requested number of nodes is reachable. After this
+/// time it runs on fewer nodes. A fire for all nodes does not wait.
+pub const NODES_WITHIN: i64 = 10;
+
+/// The cause of a fire.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum FireCause {
+    /// A due time of the job, and the time up to which earlier due times are decided.
+    Due(Second, Second),
+    /// The successful end of the parent job, which is recorded at this journal index.
+    End(Index),
+}
+
+/// Which nodes are reachable, whether a fire may wait for others, and for how many runs there is
+/// room.
+#[derive(Clone, Copy)]
+pub(super) struct Reach<'a> {
+    pub(super) near: NodeReach<'a>,
+    pub(super) may_wait: bool,
+    pub(super) room: usize,
+}
+
+/// A fire that waits for nodes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct NodeWait {
+    /// When the wait began.
+    pub(super) since: Second,
+    /// The latest time at which the fire is tried again.
+    pub(super) until: Second,
+}
+
+impl Scheduler {
+    /// Returns the record that decides a fire of `job`.
+    ///
+    /// # Errors
+    /// If the fire must wait for nodes: when the wait began and when it ends.
+    pub(super) fn fire(
+        &self,
+        (state, now): (&State, Now),
+        (job, spec): (&Job, &Spec),
+        cause: FireCause,
+        reach: Reach<'_>,
+    ) -> Result<Record, NodeWait> {
+        let (salt, since) = match cause {
+            FireCause::Due(due, _) => (due.0, due.max(self.live_since)),
+            FireCause::End(end) => {
+                let wait = self.waits.get(&(job.id, end));
+                (end.0 as i64, wait.map_or(now.wall.second().plus(1), |wait| wait.since))
+            }
+        };
+        let mut choice = choose(state, spec, job.id, salt, reach.near);
+        if choice.missing > 0 {
+            let deadline = whole_seconds(spec.start_deadline);
+            let until = if choice.targets.is_empty() {
+                // A new leader has no connections to other nodes yet.
+                since.plus(deadline).max(self.live_since.plus(NODES_WITHIN))
+            } else {
+                since.plus(deadline.min(NODES_WITHIN))
+            };
+            if reach.may_wait && now.wall.second() < until {
+                return Err(NodeWait { since, until });
+            }
+            if !reach.may_wait && choice.targets.is_empty() {
+                // Unreachable nodes may be chosen, because they can still connect before the start
+                // deadline.
+                choice = choose(state, spec, job.id, salt, &|_| true);
+            }
+        }
+        Ok(match choice.targets.is_empty() {
+            true if choice.missing > 0 => skip(state, job.id, cause, SkipReason::Unreachable, now),
+            true => skip(state, job.id, cause, SkipReason::NoNode, now),
+            false => self.claim(state, job, cause, choice.targets),
+        })
+    }
+
+    fn claim(&self, state: &State, job: &Job, cause: FireCause, targets: Vec<NodeId>) -> Record {
+        let (due, parent, trigger) = match cause {
+            FireCause::Due(due, _) if due >= self.live_since => {
+                (Some(due), None, FireTrigger::Schedule)
+            }
+            FireCause::Due(due, _) => (Some(due), None, FireTrigger::Catchup),
+            FireCause::End(end) => (None, Some(end), FireTrigger::Parent),
+        };
+        let version = job.version;
+        let clock_era = state.clock_era();
+        Record::Claim(Claim { job: job.id, version, due, clock_era, trigger, targets, parent })
+    }
+
+    /// The fires of the job that wait for nodes.
+    pub(super) fn waits_of(&self, id: JobId) -> impl Iterator<Item = (&(JobId, Index), &NodeWait)> {
+        self.waits.range((id, Index(0))..=(id, Index(u64::MAX)))
+    }
+
+    pub(super) fn forget_waits(&mut self, id: JobId) {
+        let keys: Vec<_> = self.waits_of(id).map(|(&key, _)| key).collect();
+        for key in keys {
+            self.waits.remove(&key);
+        }
+    }
+}
+
+fn skip(state: &State, job: JobId, cause: FireCause, reason: SkipReason, now: Now) -> Record {
+    let at = now.wall.second();
+    let (after, until, parent) = match cause {
+        FireCause::Due(due, after) => (after, due, None),
+        FireCause::End(end) => (at, at, Some(end)),
+    };
+    let clock_era = state.clock_era();
+    let first = until;
+    let count = 1;
+    let more = false;
+    Record::Skip(Skip { job, clock_era, after, until, first, count, more, reason, parent })
+}

@@ -1,0 +1,137 @@
+//! Finds the undecided due times of a job. The search starts at the newest one, because there may
+//! be very many after an outage.
+
+use bellwether_base::time::Second;
+
+use super::Timeline;
+use super::rules::CatchupLimits;
+use crate::store::Job;
+
+/// Most due times that are counted for one skip. If there are more, `more` is set in the skip.
+pub(super) const COUNT_MAX: u32 = 10_000;
+
+/// The undecided due times of a job: those after the last decided one, up to now.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Owed {
+    mark: Second,
+    first: Option<Second>,
+    newest: Option<Second>,
+}
+
+/// A range of due times that are skipped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Range {
+    pub(super) first: Second,
+    pub(super) last: Second,
+    pub(super) count: u32,
+    pub(super) more: bool,
+}
+
+/// The undecided due times of `job` at `now`.
+pub(super) fn owed(timeline: &Timeline<'_>, job: &Job, now: Second) -> Owed {
+    let mark = job.decided_until;
+    let nothing = Owed { mark, first: None, newest: None };
+    if job.facts.disabled || mark >= now {
+        return nothing;
+    }
+    match timeline.next_after(mark).filter(|&first| first <= now) {
+        None => nothing,
+        Some(first) => {
+            let newest = newest_up_to(timeline, first, now);
+            Owed { mark, first: Some(first), newest: Some(newest) }
+        }
+    }
+}
+
+impl Owed {
+    pub(super) fn newest(&self) -> Option<Second> {
+        self.newest
+    }
+
+    /// The first `count` of the newest due times within the limits.
+    pub(super) fn wanted(
+        &self,
+        limits: CatchupLimits,
+        count: usize,
+        timeline: &Timeline<'_>,
+    ) -> Vec<Second> {
+        let (Some(first), Some(newest)) = (self.first, self.newest) else { return Vec::new() };
+        let recent = timeline.next_after(limits.all_from.plus(-1));
+        let mut oldest = recent.map(|due| due.max(first)).filter(|&due| due <= newest);
+        let mut at = newest;
+        for position in 0..limits.count.max(limits.at_least) {
+            let by_policy = position < limits.count && at >= limits.not_before;
+            if !by_policy && position >= limits.at_least {
+                break;
+            }
+            oldest = Some(oldest.map_or(at, |oldest| oldest.min(at)));
+            if at <= first {
+                break;
+            }
+            at = newest_up_to(timeline, first, at.plus(-1));
+        }
+        self.from(oldest, count, timeline)
+    }
+
+    /// The first `count` due times.
+    pub(super) fn first(&self, count: usize, timeline: &Timeline<'_>) -> Vec<Second> {
+        self.from(self.first, count, timeline)
+    }
+
+    /// The first `count` due times from the due time `oldest` on.
+    fn from(&self, oldest: Option<Second>, count: usize, timeline: &Timeline<'_>) -> Vec<Second> {
+        let next = |&at: &Second| {
+            timeline.next_after(at).filter(|&due| self.newest.is_some_and(|newest| due <= newest))
+        };
+        std::iter::successors(oldest, next).take(count).collect()
+    }
+
+    /// The due times before `claimed`; all of them if nothing is claimed.
+    pub(super) fn before(&self, claimed: Option<Second>, timeline: &Timeline<'_>) -> Option<Range> {
+        let first = self.first?;
+        let newest = self.newest?;
+        let last = match claimed {
+            Some(claimed) if claimed <= first => return None,
+            Some(claimed) => newest_up_to(timeline, first, claimed.plus(-1)),
+            None => newest,
+        };
+        let mut count = 1;
+        let mut at = first;
+        while at < last && count < COUNT_MAX {
+            match timeline.next_after(at) {
+                Some(next) => at = next,
+                None => break,
+            }
+            count += 1;
+        }
+        Some(Range { first, last, count, more: at < last })
+    }
+}
+
+/// The newest due time at or before `limit`. `first` is a due time that is not later than `limit`.
+///
+/// This is a binary search, which works because `next_after` never decreases. An outage of decades
+/// needs about thirty steps.
+pub(super) fn newest_up_to(timeline: &Timeline<'_>, first: Second, limit: Second) -> Second {
+    let mut newest = first;
+    // Invariant: the due time after `low` is not before `newest`, and the due time after `high` is
+    // after `limit`.
+    let mut low = first;
+    let mut high = limit;
+    let step = |at: Second| timeline.next_after(at).filter(|&due| due <= limit);
+    match step(first) {
+        None => return first,
+        Some(second) => newest = newest.max(second),
+    }
+    while low < high {
+        let middle = low.plus((high - low) / 2);
+        match step(middle) {
+            Some(due) => {
+                newest = due;
+                low = due;
+            }
+            None => high = middle,
+        }
+    }
+    newest
+}

@@ -1,0 +1,82 @@
+//! The rules that determine which due times are claimed and that no due time is lost. Tests break
+//! some of these rules on purpose to prove that the simulated cluster detects the fault, see
+//! [`bellwether_base::fault`].
+
+use bellwether_base::fault::{InjectedFault, is_injected};
+use bellwether_base::ident::Index;
+use bellwether_base::time::Second;
+
+use super::{Scheduler, Timeline, whole_seconds};
+use crate::job::{Catchup, Spec};
+use crate::store::Job;
+
+/// The greatest age, in seconds, of a due time that counts as delayed and not as missed, if it
+/// passed during the leader's term. A delayed due time is claimed whatever the catch-up policy is.
+const DELAY_MAX: i64 = 10;
+
+/// Limits on the newest due times that are claimed. A due time is claimed if at least one of the
+/// limits allows it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CatchupLimits {
+    /// The catch-up policy allows this number of due times, but none before `not_before`.
+    pub(super) count: usize,
+    pub(super) not_before: Second,
+    /// This number of due times is always allowed.
+    pub(super) at_least: usize,
+    /// All due times since this second are allowed.
+    pub(super) all_from: Second,
+}
+
+impl Scheduler {
+    /// Determines which of the undecided due times are claimed.
+    pub(super) fn wanted(
+        &self,
+        job: &Job,
+        spec: &Spec,
+        newest: Second,
+        now: Second,
+    ) -> CatchupLimits {
+        let age = now - newest;
+        let fresh = age <= whole_seconds(spec.start_deadline);
+        let in_window = self.catchup_window(job, spec, newest).is_some_and(|window| age <= window);
+        let (count, not_before) = match spec.catchup {
+            Catchup::All => {
+                let window = spec.catchup_window.map(whole_seconds);
+                let not_before = window.map_or(Second(i64::MIN), |window| now.plus(-window));
+                (usize::try_from(spec.catchup_max).unwrap_or(usize::MAX), not_before)
+            }
+            Catchup::Latest if in_window => (1, newest),
+            Catchup::Latest | Catchup::Skip => (0, newest),
+        };
+        let delayed_since = now.plus(-DELAY_MAX);
+        let waited_since = self.backlog.as_ref().map(|backlog| {
+            backlog.since.min(delayed_since).max(now.plus(-whole_seconds(spec.start_deadline)))
+        });
+        CatchupLimits {
+            count,
+            not_before,
+            at_least: usize::from(fresh),
+            all_from: self.live_since.max(waited_since.unwrap_or(delayed_since)),
+        }
+    }
+}
+
+/// A new leader decides all due times since the last decided one, even those that passed while
+/// there was no leader.
+pub(super) fn owed_timeline(timeline: Timeline<'_>, live_since: Second) -> Timeline<'_> {
+    if is_injected(InjectedFault::ResumeFromNow) {
+        return Timeline { starts: timeline.starts.max(Some(live_since)), ..timeline };
+    }
+    timeline
+}
+
+/// Returns the last record whose end of a parent job a new leader ignores. This is 0, so that it
+/// ignores none.
+pub(super) fn forgotten_ends(applied: Index) -> Index {
+    if is_injected(InjectedFault::ChildLostOnFailover) { applied } else { Index(0) }
+}
+
+/// Due times before those that are `claimed` always need a skip record.
+pub(super) fn skip_needs_record(claimed: &[Second]) -> bool {
+    claimed.is_empty() || !is_injected(InjectedFault::SkipWithoutRecord)
+}

@@ -1,0 +1,91 @@
+//! Finds the jobs that were decided by a clock that showed a later time.
+//!
+//! As in cron(8), a job whose hour field begins with `*` or `?` follows elapsed time, and so does
+//! `@every`: after the clock was set back a little, such a job goes on at once. Fixed times that
+//! were decided are not repeated, so the other jobs wait until the clock has passed them. A job
+//! that was created or changed by the wrong clock has decided nothing, so it does not wait.
+
+use bellwether_base::ident::JobId;
+use bellwether_base::time::{Now, Second};
+
+use super::{Scheduler, Timeline, timeline};
+use crate::store::{Job, State};
+
+/// By how many seconds a job may be decided ahead of the clock without a reason. The clocks of two
+/// leaders may differ by almost as much.
+const AHEAD_MAX: i64 = 10;
+/// If the clock reaches the last decided due time again within this many seconds, and there is no
+/// other before it, that one is not repeated.
+const SAME_WITHIN: i64 = 60;
+/// No job waits longer than this, in seconds. A job may be decided further ahead if it was restored
+/// from the backup of a machine with a wrong clock.
+const WAIT_MAX: i64 = 3 * 3_600;
+
+/// The jobs that would have to wait because the clock was set back.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SetBackJobs {
+    /// The jobs that go on at once, in order of id.
+    pub continuing: Vec<JobId>,
+    /// The number of jobs that wait.
+    pub waiting: usize,
+    /// When the last of them goes on.
+    pub until: Option<Second>,
+    /// Whether the current pause of the cluster begins only after this time.
+    pub is_pause_ahead: bool,
+}
+
+impl Scheduler {
+    /// Finds the jobs that were decided ahead of the clock, if this was not checked since the clock
+    /// was set, or since this node began to lead. If `can_continue` is false, all of them wait.
+    pub fn set_back(&mut self, state: &State, can_continue: bool, now: Now) -> Option<SetBackJobs> {
+        if !self.checks_clock || self.is_behind() {
+            return None;
+        }
+        self.checks_clock = false;
+        let now = now.wall.second();
+        let is_ahead = |decided: Second| decided - now > AHEAD_MAX;
+        let is_pause_ahead = state.paused().is_some_and(|paused| is_ahead(paused.since));
+        let mut found = SetBackJobs { is_pause_ahead, ..SetBackJobs::default() };
+        for job in state.jobs().filter(|job| is_ahead(job.decided_until.max(job.anchor))) {
+            let plan = self.jobs.get(&job.id).and_then(|scheduled| scheduled.plan_of(job));
+            let Some(plan) = plan.filter(|_| !job.waits_for_start()) else { continue };
+            let timeline = timeline(plan, job);
+            if can_continue && timeline.may_continue(job, now) {
+                found.continuing.push(job.id);
+            } else if !job.facts.disabled
+                && timeline.next_after(now).is_some_and(|due| due <= job.decided_until)
+            {
+                found.waiting += 1;
+                found.until = found.until.max(Some(job.decided_until));
+            }
+        }
+        let is_new = found.until.is_some() && found.until != self.waits_until;
+        self.waits_until = found.until;
+        (is_new || !found.continuing.is_empty() || is_pause_ahead && can_continue).then_some(found)
+    }
+
+    /// Whether a job still waits because the clock was set back.
+    pub fn waits_for_clock(&self, now: Now) -> bool {
+        self.waits_until.is_some_and(|until| until > now.wall.second())
+    }
+}
+
+impl Timeline<'_> {
+    /// Whether `job` may go on at once although it was decided until after `now`.
+    fn may_continue(&self, job: &Job, now: Second) -> bool {
+        let mark = job.decided_until;
+        let Some(next) = self.next_after(now).filter(|&due| due <= mark) else {
+            return job.anchor > now && self.schedule.is_every();
+        };
+        if mark - now > WAIT_MAX {
+            return true;
+        }
+        if self.schedule.follows_elapsed_time() {
+            return next < mark || mark - now > SAME_WITHIN;
+        }
+        let decided = job.executions().filter_map(|execution| execution.due);
+        let skipped = job.skips().map(|(.., skip)| skip.until);
+        let is_due = self.next_after(mark.plus(-1)) == Some(mark);
+        !is_due && decided.chain(skipped).max() <= Some(now)
+    }
+}

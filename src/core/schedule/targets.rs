@@ -1,0 +1,151 @@
+//! Chooses the nodes that run a fire.
+
+use std::collections::BTreeSet;
+
+use bellwether_base::ident::{JobId, NodeId};
+use bellwether_base::rng::stable_hash;
+
+use crate::job::fields::value::Texts;
+use crate::job::spec::split_tag;
+use crate::job::{RunOn, Spec};
+use crate::store::{Fire, Job, Member, MemberState, Overlap, State, TARGETS_MAX};
+
+/// The tags that a Dkron node has without any setting, and whether only servers have them.
+const DKRON_TAGS: [(&str, &str, bool); 5] = [
+    ("dc", "dc1", false),
+    ("dkron_server", "true", true),
+    ("region", "global", false),
+    ("role", "dkron", false),
+    ("server", "true", true),
+];
+/// The tag of a job that matches the name of a node, unless the node has a tag with this key.
+pub const NODE_TAG: &str = "node";
+/// Most nodes that [`why_no_node`] names.
+const NAMED_MAX: usize = 5;
+
+/// A function that returns whether a node is connected and has responded recently.
+pub type NodeReach<'a> = &'a dyn Fn(NodeId) -> bool;
+
+/// The nodes that are chosen for a fire.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TargetChoice {
+    /// The chosen nodes in ascending order.
+    pub targets: Vec<NodeId>,
+    /// The number of further nodes that the job needs and that are registered but not reachable.
+    pub missing: usize,
+}
+
+/// Chooses the nodes for a fire of `job`. Candidates are all registered nodes that run jobs, are
+/// not drained and have all tags of `spec`. If the job runs on all candidates, unreachable ones are
+/// chosen, too. Otherwise the requested number of nodes is chosen from those for which `near`
+/// returns true. The choice depends on a hash of the job, `salt` and the node, so that fires are
+/// spread over the nodes. `salt` is the due time or the journal index of the parent job's end.
+pub fn choose(
+    state: &State,
+    spec: &Spec,
+    job: JobId,
+    salt: i64,
+    near: NodeReach<'_>,
+) -> TargetChoice {
+    let fitting = state.members().filter(|member| may_run(state, member, spec));
+    let candidates = fitting.map(|member| member.id);
+    let count = match (spec.counted_tag(), spec.run_on) {
+        (Some((_, count)), _) | (None, RunOn::Count(count)) => {
+            usize::try_from(count).unwrap_or(usize::MAX)
+        }
+        (None, RunOn::Any) => 1,
+        (None, RunOn::All) => TARGETS_MAX,
+    };
+    let mut known = 0;
+    let counted = candidates.inspect(|_| known += 1);
+    let mut targets: Vec<NodeId> = if spec.runs_on_each() {
+        counted.collect()
+    } else {
+        counted.filter(|&node| near(node)).collect()
+    };
+    let missing = known.min(count).saturating_sub(targets.len());
+    if targets.len() > count {
+        targets.sort_by_cached_key(|&node| rank(job, salt, node));
+        targets.truncate(count);
+        targets.sort_unstable();
+    }
+    TargetChoice { targets, missing }
+}
+
+/// Chooses another node for a fire of `job` from those for which `is_free` returns true. If runs of
+/// the job must not overlap, nodes with an open run of the job are excluded. `None` if no node
+/// remains.
+pub fn choose_other(
+    state: &State,
+    spec: &Spec,
+    job: JobId,
+    salt: i64,
+    is_free: &dyn Fn(NodeId) -> bool,
+) -> Option<NodeId> {
+    // After an edit of the job, a later fire may run on nodes that this fire did not use.
+    let alone = state.job(job).filter(|job| job.facts.overlap != Overlap::Allow);
+    let started = alone.into_iter().flat_map(Job::open_fires).flat_map(Fire::started_runs);
+    let busy: BTreeSet<NodeId> = started.map(|run| run.node).collect();
+    let is_free = |node| is_free(node) && !busy.contains(&node);
+    let may_run =
+        state.members().filter(|member| may_run(state, member, spec) && is_free(member.id));
+    may_run.map(|member| member.id).min_by_key(|&node| rank(job, salt, node))
+}
+
+/// What keeps each node that has all `tags` of a job from running it, as a clause such as `n1 is
+/// drained, n2 has left the cluster`. Empty if no node has the tags.
+pub fn why_no_node(state: &State, tags: &Texts, near: NodeReach<'_>) -> String {
+    let why = |member: &Member| match member.state {
+        MemberState::Left => Some("has left the cluster"),
+        MemberState::Registered if state.is_drained(member.id) => Some("is drained"),
+        MemberState::Registered if !near(member.id) => Some("cannot be reached"),
+        MemberState::Registered => None,
+    };
+    let matching = state.members().filter(|member| has_tags(member, tags));
+    let clause = |member: &Member| why(member).map(|why| format!("{} {why}", member.name));
+    let mut clauses: Vec<String> = matching.filter_map(clause).take(NAMED_MAX + 1).collect();
+    if let Some(last) = clauses.get_mut(NAMED_MAX) {
+        "and so on".clone_into(last);
+    }
+    clauses.join(", ")
+}
+
+fn may_run(state: &State, member: &Member, spec: &Spec) -> bool {
+    !state.is_drained(member.id) && fits(member, &spec.tags)
+}
+
+/// Whether `member` is a registered node that runs jobs and has all `tags` of a job. It may be
+/// drained.
+pub fn fits(member: &Member, tags: &Texts) -> bool {
+    member.state == MemberState::Registered && has_tags(member, tags)
+}
+
+/// Whether `member` runs jobs and has all `tags` of a job.
+fn has_tags(member: &Member, tags: &Texts) -> bool {
+    let has = |key: &str, value: &str| {
+        let tags = [(NODE_TAG, &*member.name)].into_iter().chain(tags_of(member));
+        tags.filter(|(own, _)| *own == key).last().is_some_and(|tag| tag.1 == value)
+    };
+    member.work && tags.iter().all(|(key, value)| has(key, split_tag(value).0))
+}
+
+/// The keys and values of the tags of `member`: first those that a Dkron node has without any
+/// setting, then its own ones. If a key is there twice, the last value counts.
+pub fn tags_of(member: &Member) -> impl Iterator<Item = (&str, &str)> {
+    let dkron = DKRON_TAGS.iter().filter(|(.., of_servers)| member.server || !of_servers);
+    let own = member.tags.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    dkron.map(|&(key, value, _)| (key, value)).chain(own)
+}
+
+/// Whether a new server has this tag without any setting.
+pub fn is_common_tag(key: &str, value: &str) -> bool {
+    key.starts_with("bellwether.") || DKRON_TAGS.iter().any(|tag| (tag.0, tag.1) == (key, value))
+}
+
+fn rank(job: JobId, salt: i64, node: NodeId) -> u64 {
+    let mut key = [0; 20];
+    key[..8].copy_from_slice(&job.0.to_le_bytes());
+    key[8..16].copy_from_slice(&salt.to_le_bytes());
+    key[16..].copy_from_slice(&node.get().to_le_bytes());
+    stable_hash(&key)
+}

@@ -1,0 +1,50 @@
+//! The one table of settings. Flags, variables, keys of the configuration file, help, man pages,
+//! completion and the struct [`Settings`] are all made from it. `config` reads the values.
+//!
+//! To add a setting, add a row to `table` that ends with `=> field: Type`, and read that field
+//! where it is needed. The type is an `Option` if the row has no fixed default. Rows without a
+//! field depend on each other or on the host, so `config` combines them. `dkron` has the names that
+//! only Dkron has.
+
+pub mod dkron;
+mod field;
+pub mod parse;
+mod table;
+pub mod types;
+
+pub use table::{LAUNCHER, PEERS_PORT, Settings};
+
+use bellwether_base::text::nearest;
+use dkron::DKRON;
+use table::AGENT;
+use types::Setting;
+
+/// The configuration file that is read if it exists.
+pub const CONFIG_FILE: &str = "/etc/bellwether/bellwether.conf";
+/// The settings that the package creates at its first installation, and never changes in an
+/// upgrade. [`CONFIG_FILE`] overrides them.
+pub const DEFAULTS_FILE: &str = "/etc/bellwether/defaults.conf";
+
+/// Every setting of an agent.
+pub fn all() -> impl Iterator<Item = &'static Setting> + Clone {
+    AGENT.iter().chain(DKRON)
+}
+
+/// The setting of that name. `notify.mail`, as in a job, is `notify-mail`.
+pub fn find(name: &str) -> Option<&'static Setting> {
+    let name = name.replacen("notify.", "notify-", 1);
+    all().find(|setting| setting.name == name)
+}
+
+/// The setting that `name` was most likely meant to be: in another spelling, under the name it had
+/// in Dkron 0.7, or one edit away.
+pub fn suggest(
+    name: &str,
+    mut table: impl Iterator<Item = &'static Setting> + Clone,
+) -> Option<&'static str> {
+    let spelled = name.to_lowercase().replace('_', "-");
+    let renamed = dkron::RENAMED.iter().find(|(old, _)| *old == spelled);
+    let spelled = renamed.map_or(spelled.as_str(), |(_, new)| new);
+    let names = table.clone().map(|setting| setting.name);
+    table.find(|s| s.name == spelled).map(|s| s.name).or_else(|| nearest(spelled, names))
+}

@@ -1,0 +1,388 @@
+//! The rows of the settings.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use log::Level;
+
+use bellwether_base::exec::output::SPOOL_MAX_BYTES;
+use bellwether_consensus::cluster::VOTERS_MAX;
+
+use super::field;
+use super::types::{NotificationValue, Setting, ValueKind};
+use crate::job::RunOn;
+use crate::job::fields::notify::AFTER_MAX;
+
+/// Maximum number of tags of a node: the same as the maximum that a job may require.
+const TAGS_MAX: usize = crate::job::spec::KEYS_MAX;
+const ADDRESSES_MAX: usize = 16;
+const HOSTS_MAX: usize = 64;
+const SOCKET_ROLES_MAX: usize = 64;
+const VARIABLES_MAX: usize = 256;
+/// The port for other nodes, the same as Dkron's.
+pub const PEERS_PORT: u16 = 8_946;
+/// Half of the descriptors that an agent requests from the system.
+const CONNECTIONS_MAX: u64 = 32_768;
+
+/// Enough to see each of many jobs. More of them would burden Prometheus.
+const METRICS_JOBS_MAX: u64 = 10_000;
+
+/// How often it may be repeated that a job is in trouble.
+const REMIND: ValueKind = ValueKind::Duration(Duration::from_secs(60)..=DAY.saturating_mul(365));
+
+const KIB: u64 = 1 << 10;
+const TIB: u64 = 1 << 40;
+const HOUR: Duration = Duration::from_secs(3_600);
+const DAY: Duration = HOUR.saturating_mul(24);
+
+/// Log levels of Dkron, and the levels that they stand for.
+const OLD_LEVELS: &[(&str, &str)] =
+    &[("warning", "warn"), ("trace", "debug"), ("fatal", "error"), ("panic", "error")];
+
+/// Defines `AGENT` with all rows, and [`Settings`] with a field for each row that names one.
+macro_rules! settings {
+    ($($row:expr $(=> $field:ident: $type:ty)?;)*) => {
+        /// The settings that have an effect, in the order in which the help lists them.
+        pub(super) const AGENT: &[Setting] = &[$($row),*];
+
+        /// The values of the settings that stand by themselves. The agent, the node and the API all
+        /// read this struct. Its default has the defaults of the table.
+        #[derive(Clone, PartialEq, Eq, Debug)]
+        pub struct Settings {
+            $($(
+                /// The help in its row of the table describes it.
+                pub $field: $type,
+            )?)*
+        }
+
+        impl Settings {
+            /// `given` returns the text that was given for a setting, which must be valid.
+            pub fn read<'a>(given: impl Fn(&str) -> Option<&'a str>) -> Self {
+                Self { $($($field: field::read(&$row, given($row.name)),)?)* }
+            }
+        }
+
+        impl Default for Settings {
+            fn default() -> Self {
+                Self::read(|_| None)
+            }
+        }
+    };
+}
+
+settings! {
+    Setting::new("config", "FILE", ValueKind::Path)
+        .or_else("/etc/bellwether/bellwether.conf, if it exists")
+        .help("Reads settings from FILE. The file itself cannot contain this setting.");
+    Setting::new("data-dir", "DIR", ValueKind::Path)
+        .or("./bellwether.data")
+        .help("Keeps all data in DIR, which is created if needed. DIR may contain other files.")
+        => data_dir: PathBuf;
+    Setting::new("node-name", "NAME", ValueKind::Name)
+        .or_else("the host name, with '-' in place of characters that are not allowed")
+        .help(
+            "The name of this node: 1-128 letters a-z and A-Z, digits, '_', '.' and '-', not \
+             starting with '.' or '-'.",
+        );
+    Setting::new("tag", "KEY=VALUE", ValueKind::Pair)
+        .up_to(TAGS_MAX)
+        .help(
+            "Gives this node a tag. Jobs use tags to choose the nodes that they run on. Each node \
+             also has the tags of a Dkron node, unless it gets others: role=dkron, dc=dc1, \
+             region=global and, on servers, server=true.",
+        );
+    Setting::new("datacenter", "NAME", ValueKind::Tag("dc"))
+        .help("The same as the tag dc=NAME, for compatibility with Dkron.");
+    Setting::new("region", "NAME", ValueKind::Tag("region"))
+        .help("The same as the tag region=NAME, for compatibility with Dkron.");
+    Setting::new("http-addr", "ADDRESS:PORT", ValueKind::Address)
+        .or_else("127.0.0.1:8080, or none if socket is set")
+        .up_to(ADDRESSES_MAX)
+        .help(
+            "Serves the API at this address, in addition to the socket api.sock in the data \
+             directory. Must be an IP address or localhost, which means 127.0.0.1. With port 0 \
+             the system chooses a port. A port alone, as in :8080, means 127.0.0.1, or all IPv4 \
+             addresses if token-file or anonymous is set. An address that is not loopback requires \
+             one of these two.",
+        );
+    Setting::new("socket", "PATH", ValueKind::Path).help(
+        "Serves the API at the Unix socket PATH, too. Every user can connect to it, and has the \
+         role that socket-role gives. The directory must exist.",
+    ) => socket: Option<PathBuf>;
+    Setting::new("socket-role", "WHO ROLE", ValueKind::SocketRole).up_to(SOCKET_ROLES_MAX).help(
+        "The role of a user or of the members of a group at the Unix sockets, as in \
+         \"user:alice write\" or \"group:ops run\". Several roles add up. The roles are those of \
+         anonymous, audit and own. audit is read with the audit log. own may see and change \
+         only the jobs that run as the caller on this node. root and the user of the agent always \
+         have the role admin. A name may contain spaces. Names are looked up every 30 seconds; one \
+         that is not found has no role.",
+    );
+    Setting::new("http-host", "NAME", ValueKind::Host).up_to(HOSTS_MAX).help(
+        "Also accepts requests whose Host header is NAME. Addresses, the node's own name, names \
+         without a dot, and names that end in .localhost, .internal, .svc or .svc.cluster.local \
+         are always accepted; all others are rejected.",
+    );
+    Setting::new("cors-origin", "ORIGIN", ValueKind::Origin).up_to(HOSTS_MAX).help(
+        "Lets the web pages of another site, such as https://dashboard.example.com, use the API. A \
+         page has the rights of the user who looks at it or, with token-file, of the token that it \
+         sends.",
+    );
+    Setting::new("token-file", "FILE", ValueKind::Path).help(
+        "Lets only clients with a token use the TCP addresses of the API. Each line of FILE has a \
+         name, a role, and the SHA-256 of a token, as bellwether keygen token prints it; jobs=, \
+         user= and expires= may follow. Only the user of the agent or root may have access to the \
+         file, but the group of the agent may read a file of root. SIGHUP reads it again.",
+    ) => token_file: Option<PathBuf>;
+    Setting::new("cert-file", "FILE", ValueKind::Path).help(
+        "Serves the TCP addresses of the API with TLS only. FILE has the certificate in the PEM \
+         format, followed by those of the intermediate CAs. Requires key-file. SIGHUP reads it \
+         again, together with key-file and trusted-ca-file.",
+    );
+    Setting::new("key-file", "FILE", ValueKind::Path).help(
+        "The private key for cert-file, in the PEM format and without a passphrase. Only the user \
+         of the agent or root may have access to the file, but the group of the agent may read a \
+         file of root.",
+    );
+    Setting::new("trusted-ca-file", "FILE", ValueKind::Path).help(
+        "The certificates of the CAs that issue client certificates, or the client certificates \
+         themselves, in the PEM format. Requires cert-file.",
+    );
+    Setting::new("client-cert-auth", "BOOL", ValueKind::Flag)
+        .or_else("true if trusted-ca-file is set, else false")
+        .help(
+            "Whether requests over TCP need a client certificate that trusted-ca-file accepts. \
+             /health and /ready need none. A certificate gives no role: the client needs a token, \
+             too, unless anonymous is set.",
+        );
+    Setting::new(
+        "anonymous",
+        "ROLE",
+        ValueKind::Word(&["none", "read", "run", "write", "admin"], &[]),
+    )
+    .or("none")
+    .help(
+        "The role of everyone who can reach a TCP address of the API. read can view everything, \
+         run can also start existing jobs, write can also change jobs, admin can also change the \
+         cluster. With none, only root and the user of the agent have access, or clients with a \
+         token if token-file is set.",
+    );
+    Setting::new("bind-addr", "ADDRESS:PORT", ValueKind::Peer(PEERS_PORT))
+        .or_else("127.0.0.1:8946, or all IPv4 addresses if advertise-addr is set")
+        .help(
+            "Listens for other nodes at this address, over UDP and TCP. A node that has no \
+             settings about other nodes does not open this port. Must be an IP address; the port \
+             is optional. An address that is not loopback requires a key (see encrypt-file) or \
+             insecure.",
+        );
+    Setting::new("advertise-addr", "ADDRESS:PORT", ValueKind::Peer(0))
+        .or_else("the address in bind-addr")
+        .help(
+            "The address at which other nodes reach this one. Required if bind-addr means all \
+             addresses of the host, as 0.0.0.0 does.",
+        );
+    Setting::new("join", "ADDRESS:PORT", ValueKind::PeerOrName(PEERS_PORT))
+        .up_to(ADDRESSES_MAX)
+        .help(
+        "Joins the cluster of the node at this address, which may also be the name of a host. One \
+         reachable node is enough. The agent tries until it succeeds, and again if it loses \
+         contact with all other nodes. It looks up names every 15 seconds. The list may include \
+         this node, so that all nodes can use the same list. A single node that has never had a \
+         job gives up its own cluster to join, unless it is in the list and bootstrap-expect is \
+         not set.",
+    );
+    Setting::new("retry-join", "ADDRESS:PORT", ValueKind::PeerOrName(PEERS_PORT))
+        .up_to(ADDRESSES_MAX)
+        .help("The same as join, for compatibility with Dkron. The two lists are combined.");
+    Setting::new("bootstrap-expect", "COUNT", ValueKind::Count(0..=VOTERS_MAX as u64))
+        .or("0")
+        .help(
+            "Creates a cluster as soon as exactly COUNT new servers with the same setting have \
+             found each other. A value above 1 implies server. A cluster of two servers starts no \
+             jobs while one of them is down; a cluster of three continues. With 0 or 1, a new \
+             server that has nothing to join forms a cluster by itself.",
+        );
+    Setting::new("server", "BOOL", ValueKind::Flag)
+        .or_else("true if there is nothing to join, else false")
+        .help(
+            "Whether this node is a server, which keeps the journal and can become the leader, or \
+             a worker, which only runs jobs.",
+        );
+    Setting::new("work", "BOOL", ValueKind::Flag).or("true").help(
+        "Whether this node runs jobs. A server that runs none is a witness: it helps the cluster \
+         to keep a majority.",
+    );
+    Setting::new("encrypt-file", "FILE", ValueKind::Path).help(
+        "A file with the keys that all nodes of the cluster share, one per line, as bellwether \
+         keygen prints them. This node encrypts with the first key and accepts all of them. Only \
+         the user of the agent or root may have access to the file, but the group of the agent may \
+         read a file of root. SIGHUP reads it again.",
+    );
+    Setting::new("encrypt", "KEY", ValueKind::Text).help(
+        "The shared key itself instead of a file, as in Dkron: 16, 24 or 32 bytes in base64. \
+         Every user of the host can read it on the command line.",
+    );
+    Setting::new("server-key", "FILE", ValueKind::Path).help(
+        "A file with the keys that only servers have. With it, the key in encrypt-file is not \
+         enough to act as a server. Requires encrypt-file, and must be set on every server.",
+    );
+    Setting::new("worker-key", "FILE", ValueKind::Path).help(
+        "A file with the key of this worker, as bellwether keygen --worker prints it. Required if \
+         the servers have a server-key. Requires encrypt-file.",
+    );
+    Setting::new("insecure", "BOOL", ValueKind::Flag).or("false").help(
+        "Communicates with other hosts without a key. Anyone who can reach this node can then run \
+         any command on every node.",
+    );
+    Setting::new("timezone", "ZONE", ValueKind::Zone)
+        .or_else("the time zone of the system")
+        .help("The time zone of jobs that do not name one, such as Europe/Paris.")
+        => timezone: Option<String>;
+    Setting::new("default-run-on", "NODES", ValueKind::Word(&["all", "any"], &[])).or("all").help(
+        "Where a new job runs that sets neither run_on nor tags: on all nodes, as Dkron does, or \
+         on any one node, as cron does. A restored job that sets neither runs on all nodes. Should \
+         be the same on all servers. A new installation of the package sets any in \
+         /etc/bellwether/defaults.conf.",
+    ) => default_run_on: RunOn;
+    Setting::new(
+        "log-level",
+        "LEVEL",
+        ValueKind::Word(&["error", "warn", "info", "debug"], OLD_LEVELS),
+    )
+    .or("info")
+    .help("Logs messages of this level and more severe ones.")
+        => log_level: Level;
+    Setting::new("log-format", "FORMAT", ValueKind::Word(&["text", "json"], &[]))
+        .or("text")
+        .help("Writes log lines as key=value pairs or as JSON objects.")
+        => log_format: String;
+    Setting::new("pass-env", "NAME", ValueKind::Variable).up_to(VARIABLES_MAX).help(
+        "Gives jobs the environment variable NAME of the agent, in addition to TZ. With * at its \
+         end, NAME stands for all variables that begin with it, and * alone for all variables \
+         except the agent's own settings. Variables in the env of a job override them.",
+    );
+    Setting::new("max-running", "COUNT", ValueKind::Count(1..=10_000))
+        .or("4096")
+        .help(
+            "Runs at most COUNT jobs at once on this node. Further ones wait in the order in which \
+             they were due, at most for their start_deadline.",
+        )
+        => running_max: usize;
+    Setting::new("max-connections", "COUNT", ValueKind::Count(1..=CONNECTIONS_MAX))
+        .or("4096")
+        .help(
+            "Accepts at most COUNT connections to the API, and never more than half of the file \
+             descriptors that the system allows.",
+        )
+        => connections_max: usize;
+    Setting::new("metrics-jobs", "COUNT", ValueKind::Count(0..=METRICS_JOBS_MAX)).or("1000").help(
+        "Shows metrics of single jobs at /metrics for at most COUNT jobs. If there are more, only \
+         those that need attention have metrics: jobs that fail, that are late, or that run much \
+         longer than usual.",
+    ) => metrics_jobs: usize;
+    Setting::new("metrics-dkron", "BOOL", ValueKind::Flag).or("false").help(
+        "Adds dkron_job_executions_succeeded_total and dkron_job_executions_failed_total to \
+         /metrics, for alerts that were written for Dkron.",
+    ) => metrics_dkron: bool;
+    Setting::new("notify-mail", "ADDRESSES", ValueKind::Notification(NotificationValue::Addresses))
+        .or_else("owner_email, if mail-host is set")
+        .help(
+            "Mails notifications about jobs to these addresses, separated by \
+             commas. The address owner_email stands for the owner_email of the job. This setting \
+             and the next five are for jobs that have no notify of their own, and should be the \
+             same on all servers.",
+        );
+    Setting::new("notify-command", "COMMAND", ValueKind::Notification(NotificationValue::Command))
+    .help(
+        "Runs this program for each notification, with the notification as JSON on its standard \
+         input. The notification is delivered if it exits with 0.",
+    );
+    Setting::new("notify-webhook", "URL", ValueKind::Notification(NotificationValue::Url))
+        .help("Sends each notification as JSON to this URL, with the method POST.");
+    Setting::new("notify-on", "EVENTS", ValueKind::Notification(NotificationValue::Events))
+        .or("failure, recovery, missed, late, long")
+        .help("The events that cause a notification. The events start, success and output can \
+             be added.");
+    Setting::new("notify-after", "COUNT", ValueKind::Count(1..=AFTER_MAX))
+        .or("1")
+        .help("Notifies of failures only after COUNT consecutive ones.");
+    Setting::new("notify-remind", "DURATION", REMIND)
+        .help("Repeats the notification at this interval while an alert is active.");
+    Setting::new("notify-url", "URL", ValueKind::Notification(NotificationValue::Url))
+        .help("The address of the dashboard, for links in notifications.");
+    Setting::new(
+        "heartbeat",
+        "URL | COMMAND",
+        ValueKind::Notification(NotificationValue::UrlOrCommand),
+    )
+    .help(
+        "Requests this URL, or runs this program, every minute while the cluster works. An \
+         external monitor can thus detect that all servers are down.",
+    );
+    Setting::new("snapshot-after", "SIZE", ValueKind::Size(4 * KIB..=TIB)).or("64MiB").help(
+        "Takes a snapshot when the journal has grown by SIZE, or by the size of the last snapshot \
+         if that is larger.",
+    ) => snapshot_bytes: u64;
+    Setting::new("ballast", "SIZE", ValueKind::Size(0..=TIB)).or("16MiB").help(
+        "Keeps a file of SIZE in the data directory, which is deleted to make room when the disk \
+         is full. Changes are rejected while less than SIZE is free in addition to it. 0 turns \
+         both off.",
+    ) => ballast_bytes: u64;
+    Setting::new("audit-age", "DURATION", ValueKind::Duration(DAY..=DAY.saturating_mul(36_500)))
+        .or("366d")
+        .help("Keeps the entries of the audit log for at least DURATION, unless it is full.")
+        => audit_age: Duration;
+    Setting::new("audit-size", "SIZE", ValueKind::Size(64 * KIB..=TIB)).or("256MiB").help(
+        "Keeps at most SIZE of each part of the audit log: changes, runs and refusals. The \
+         oldest entries of that part are removed first.",
+    ) => audit_bytes: u64;
+    Setting::new("spool-bytes", "SIZE", ValueKind::Size(0..=SPOOL_MAX_BYTES))
+        .or_else("a tenth of the file system, at most 32GiB")
+        .help(
+            "Keeps at most SIZE of the output of runs on this node, see spool-dir. \
+             The output of the oldest runs is removed first, and that of runs that \
+             ended more than 32 days ago, too. With 0, only the end of each output is kept.",
+        )
+        => spool_bytes: Option<u64>;
+    Setting::new("spool-dir", "DIR", ValueKind::Path)
+        .or_else("the directory spool in the data directory")
+        .help(
+            "Keeps the output of runs in DIR, which is created if needed. No other agent may use \
+             it. Output from before a change of this setting stays readable if it is in the \
+             default directory. A launcher with a policy has this setting in its policy file.",
+        )
+        => spool_dir: Option<PathBuf>;
+    Setting::new("leave-timeout", "DURATION", ValueKind::Duration(Duration::ZERO..=HOUR))
+        .or_else("15s, or 8s in a container: docker stop waits for 10s")
+        .help("The shutdown timeout: the agent exits if stopping takes longer.");
+    Setting::new("own-launcher", "BOOL", ValueKind::Flag).or("true").help(
+        "Whether the agent starts a launcher if none is running. Set it to false if the launcher \
+         is a service of its own, so that jobs never run as the user of the agent.",
+    ) => has_own_launcher: bool;
+    Setting::new("stop-jobs", "BOOL", ValueKind::Flag)
+        .or_else("true if the agent is the first process of a container, else false")
+        .help(
+            "Whether running jobs end when the agent stops. It then waits for them, sends SIGTERM \
+             10 seconds before they must have ended and SIGKILL after their kill_grace, and \
+             records how they ended. With false, they continue. Set it if something else ends \
+             them together with the agent, such as a container with an init process.",
+        );
+}
+
+/// The settings of a launcher, which are flags only.
+pub const LAUNCHER: &[Setting] = &[
+    Setting::new("data-dir", "DIR", ValueKind::Path)
+        .help("The data directory of the agent that this launcher serves. Required."),
+    Setting::new("idle-exit", "DURATION", ValueKind::DurationOrNever)
+        .or("1m")
+        .help("Ends the launcher after DURATION without an agent and without runs, or never."),
+    Setting::new("policy", "FILE", ValueKind::Path).help(
+        "Lets jobs run as the users that FILE names. The launcher must run as root. It then never \
+         exits when idle.",
+    ),
+    Setting::new("after-stop", "BOOL", ValueKind::Flag).help(
+        "Only disables the controllers of the delegated cgroup, so that systemd can start the \
+         launcher again after a crash. Use it in ExecStopPost of a unit with Delegate=yes.",
+    ),
+    Setting::new("resume", "STATE", ValueKind::Text)
+        .help("Only a launcher that upgrades itself gives this option."),
+];

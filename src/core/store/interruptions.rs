@@ -1,0 +1,125 @@
+//! The times in which the cluster decided no due times, each with the reason. They explain why a
+//! run was missed.
+//!
+//! A leader that takes over does not know when the last one failed. So an interruption begins with
+//! the last record before it. If a due time after that was decided, the cluster had a leader then.
+
+use std::collections::VecDeque;
+
+use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder, fields, variants};
+use bellwether_base::ident::NodeId;
+use bellwether_base::time::{Second, Wall};
+
+use super::State;
+
+/// Maximum length of the note of a pause or a silence, in bytes.
+pub const PAUSE_NOTE_MAX_BYTES: usize = 4_096;
+/// Maximum number of interruptions. Beyond it, the oldest is forgotten.
+pub const INTERRUPTIONS_MAX: usize = 1_000;
+/// Shortest interruption that is kept, in milliseconds. A leader may hand over in less.
+const SHORTEST_MS: i64 = 1_000;
+
+/// A time in which the cluster decided no due times.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Interruption {
+    /// The last sign that due times were decided.
+    pub from: Wall,
+    /// When the cluster went on.
+    pub until: Wall,
+    /// The reason.
+    pub cause: InterruptionCause,
+}
+
+/// Why the cluster decided no due times for some time.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum InterruptionCause {
+    /// There was no leader until this node took over.
+    NoLeader(NodeId),
+    /// The cluster was paused, with this note.
+    Pause(String),
+    /// The disk of the leader was full.
+    DiskFull,
+    /// The clock of the leader went forward at once: its machine slept, or the clock was set.
+    ClockJump,
+}
+
+fields!(Interruption { from, until, cause } check Interruption::check);
+
+variants!(InterruptionCause "reason of an interruption" {
+    NoLeader = 0 "no_leader" (leader),
+    Pause = 1 "pause" (note: PauseNote as (note.show())),
+    DiskFull = 2 "disk_full",
+    ClockJump = 3 "clock_jump",
+});
+
+impl Interruption {
+    fn check(&self) -> Result<(), &'static str> {
+        if self.from <= self.until { Ok(()) } else { Err("order of times") }
+    }
+}
+
+/// The reason and the start of a pause.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Paused {
+    /// The last second whose due times are still run.
+    pub since: Second,
+    /// The operator's note; may be empty.
+    pub note: String,
+    /// The first second after the pause, if it ends by itself.
+    pub until: Option<Second>,
+    /// Who requested it, see [`super::Entry::actor`]; empty if that is not known.
+    pub author: String,
+}
+
+// Older schemas lack the other fields, so they have an entry of their own in a snapshot.
+fields!(Paused { since, note: PauseNote, ..Self::default() });
+
+/// Encodes the note of a pause, whose length is limited.
+pub(super) enum PauseNote {}
+
+impl PauseNote {
+    pub(super) fn encode(note: &String, out: &mut Encoder) {
+        assert!(note.len() <= PAUSE_NOTE_MAX_BYTES, "the caller limits the length of the note");
+        out.put(note);
+    }
+
+    pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<String> {
+        let note: String = input.get()?;
+        if note.len() <= PAUSE_NOTE_MAX_BYTES {
+            Ok(note)
+        } else {
+            Err(DecodeError::Invalid("length of a note"))
+        }
+    }
+}
+
+/// The interruptions, in the order in which they ended.
+pub(super) type Interruptions = VecDeque<Interruption>;
+
+impl State {
+    /// The interruptions, oldest first; at most [`INTERRUPTIONS_MAX`]. The current pause is not
+    /// among them.
+    pub fn interruptions(
+        &self,
+    ) -> impl ExactSizeIterator<Item = &Interruption> + DoubleEndedIterator {
+        self.interruptions.iter()
+    }
+
+    /// Keeps an interruption, if all servers can read it.
+    pub(super) fn keep_interruption(&mut self, interruption: Interruption) {
+        let Interruption { from, until, .. } = interruption;
+        if until.ms_since(from) < SHORTEST_MS || !self.keeps_past() {
+            return;
+        }
+        self.interruptions.push_back(interruption);
+        if self.interruptions.len() > INTERRUPTIONS_MAX {
+            self.interruptions.pop_front();
+        }
+    }
+
+    /// Keeps a pause that ends at `until`.
+    pub(super) fn keep_pause(&mut self, paused: Paused, until: Wall) {
+        let cause = InterruptionCause::Pause(paused.note);
+        self.keep_interruption(Interruption { from: paused.since.wall(), until, cause });
+    }
+}

@@ -1,0 +1,168 @@
+//! What operators have done about a job beside changing it: silenced it, or rerun due times that
+//! it had skipped. Also finds the jobs whose silence or `disabled_until` ends next.
+
+use std::collections::BTreeSet;
+
+use bellwether_base::codec::fields;
+use bellwether_base::ident::JobId;
+use bellwether_base::time::{Second, Wall};
+
+use super::Job;
+use crate::job::format::canonical::disabled_until;
+use crate::store::interruptions::PauseNote;
+use crate::store::record::Skip;
+use crate::store::{State, StateChange};
+
+/// How many rerun due times a job remembers. Beyond it, all earlier ones count as rerun.
+pub const RERUN_TIMES_MAX: usize = 10_000;
+
+/// A time in which no notifications about a job are sent. It ends without a record.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Silence {
+    /// When it began.
+    pub since: Wall,
+    /// The first moment after it.
+    pub until: Wall,
+    /// Who requested it, see [`crate::store::Entry::actor`].
+    pub author: String,
+    /// The operator's note; may be empty.
+    pub note: String,
+}
+
+/// Few jobs have any of this.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct Controls {
+    silence: Option<Silence>,
+    /// The skipped due times for which a rerun was claimed. The history may drop these runs before
+    /// it drops the skip.
+    rerun: BTreeSet<Second>,
+}
+
+fields!(Silence { since, until, author, note: PauseNote });
+fields!(Controls { silence, rerun } check Controls::check);
+
+impl Controls {
+    fn check(&self) -> Result<(), &'static str> {
+        if self.rerun.len() <= RERUN_TIMES_MAX { Ok(()) } else { Err("list of rerun due times") }
+    }
+}
+
+/// When the jobs stop being disabled or silenced. Silences stay after their end.
+#[derive(PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct Expiries {
+    disabled: BTreeSet<(Second, JobId)>,
+    silenced: BTreeSet<(Wall, JobId)>,
+}
+
+impl Expiries {
+    /// Adds a job that exists. Call this after each change of its definition or its silence.
+    pub(in crate::store) fn add(&mut self, job: &Job) {
+        self.disabled.extend(job.disabled_until().map(|until| (until, job.id)));
+        self.silenced.extend(job.last_silence().map(|silence| (silence.until, job.id)));
+    }
+
+    /// Removes a job. Call this before each such change.
+    pub(super) fn remove(&mut self, job: &Job) {
+        if let Some(until) = job.disabled_until() {
+            self.disabled.remove(&(until, job.id));
+        }
+        if let Some(silence) = job.last_silence() {
+            self.silenced.remove(&(silence.until, job.id));
+        }
+    }
+}
+
+impl Job {
+    /// The first second in which the job is no longer disabled; `None` if it is enabled, or stays
+    /// disabled.
+    pub fn disabled_until(&self) -> Option<Second> {
+        self.facts.disabled.then(|| disabled_until(&self.spec))?
+    }
+
+    /// The `decided_until` with which the job owes its due times from `until` on, but none from
+    /// before its last change or its start.
+    pub fn mark_after_disabling(&self, until: Second) -> Second {
+        let first = self.timing.starts.map_or(until, |starts| starts.max(until));
+        first.plus(-1).max(self.updated.second())
+    }
+
+    /// The newest silence of the job, which may have ended.
+    pub fn last_silence(&self) -> Option<&Silence> {
+        self.controls()?.silence.as_ref()
+    }
+
+    /// The silence of the job at `at`, if that is its newest one.
+    pub fn silence_at(&self, at: Wall) -> Option<&Silence> {
+        self.last_silence().filter(|silence| (silence.since..silence.until).contains(&at))
+    }
+
+    /// Whether a rerun was claimed for the skipped due time `due`.
+    pub fn was_rerun(&self, due: Second) -> bool {
+        self.controls().is_some_and(|Controls { rerun, .. }| {
+            rerun.contains(&due) || rerun.len() == RERUN_TIMES_MAX && Some(&due) < rerun.first()
+        })
+    }
+
+    /// Whether a rerun is known to be claimed for each due time of `skip`.
+    pub fn was_all_rerun(&self, skip: &Skip) -> bool {
+        let rerun = self.controls().into_iter().flat_map(|it| it.rerun.range(skip.first..));
+        !skip.more && rerun.take_while(|&&due| due <= skip.until).count() >= skip.count as usize
+    }
+
+    /// Remembers that `due` is rerun, if it was skipped.
+    pub(in crate::store) fn note_rerun(&mut self, due: Second) {
+        if self.skips().any(|(.., skip)| (skip.first..=skip.until).contains(&due)) {
+            let rerun = &mut self.past_mut().controls.get_or_insert_default().rerun;
+            rerun.insert(due);
+            if rerun.len() > RERUN_TIMES_MAX {
+                rerun.pop_first();
+            }
+        }
+    }
+
+    fn controls(&self) -> Option<&Controls> {
+        self.past.as_ref()?.controls.as_deref()
+    }
+}
+
+impl State {
+    /// The jobs that have a `disabled_until`, with that time, soonest first.
+    pub fn disabled_for_a_time(&self) -> impl Iterator<Item = (Second, JobId)> + '_ {
+        self.expiries.disabled.iter().copied()
+    }
+
+    /// The jobs whose silence ends after `now`, soonest first.
+    pub fn silenced_jobs(&self, now: Wall) -> impl Iterator<Item = JobId> + '_ {
+        self.expiries.silenced.range((now, JobId(u64::MAX))..).map(|&(_, id)| id)
+    }
+
+    /// Silences a job until `until`. A silence that has not ended gets the new end and note.
+    pub(in crate::store) fn silence(
+        &mut self,
+        id: JobId,
+        (until, note): (Second, String),
+        wall: Wall,
+    ) -> StateChange {
+        let current = self.job(id).and_then(|job| job.silence_at(wall));
+        let since = current.map_or(wall, |silence| silence.since);
+        let author = self.news.actor.clone();
+        self.set_silence(id, Silence { since, until: until.wall(), author, note })
+    }
+
+    /// Ends the silence of a job at `wall`, unless it has ended.
+    pub(in crate::store) fn unsilence(&mut self, id: JobId, wall: Wall) -> StateChange {
+        let Some(last) = self.job(id).and_then(Job::last_silence).cloned() else {
+            return StateChange::Void(None);
+        };
+        self.set_silence(id, Silence { until: last.until.min(wall), ..last })
+    }
+
+    fn set_silence(&mut self, id: JobId, silence: Silence) -> StateChange {
+        self.save_before(id);
+        let Some(job) = self.jobs.get_mut(&id) else { return StateChange::Void(None) };
+        self.expiries.remove(job);
+        job.past_mut().controls.get_or_insert_default().silence = Some(silence);
+        self.expiries.add(job);
+        StateChange::Silenced(id)
+    }
+}

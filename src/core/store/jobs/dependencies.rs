@@ -1,0 +1,273 @@
+//! Jobs that run after a parent job, and the fires that are pending for them.
+//!
+//! Each of these jobs names its parent. A parent can't be deleted while it has children, and no job
+//! may be its own ancestor. When all targets of a parent's fire succeed, each child gets a pending
+//! fire. A claim or skip record that names the end of the parent's fire decides the pending fire,
+//! once.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+
+use bellwether_base::ident::{Index, JobId};
+use bellwether_base::time::Wall;
+
+use super::Job;
+use crate::store::State;
+use crate::store::record::change::{ChainError, StateChange};
+use crate::store::record::{JobPut, Skip, SkipReason};
+
+/// Maximum number of pending fires of one job. They add up while there is no leader to decide them.
+pub const CHAINED_MAX: usize = 100;
+
+/// The children of each parent job, and their pending fires.
+#[derive(Debug, Default)]
+#[cfg_attr(any(test, feature = "testing"), derive(PartialEq, Eq))]
+pub(in crate::store) struct Chains {
+    /// The children, by the name of the parent.
+    children: BTreeMap<String, BTreeSet<JobId>>,
+    /// The pending fires of each job. A fire is identified by the record that ended the parent's
+    /// fire.
+    owed: BTreeMap<JobId, VecDeque<Index>>,
+}
+
+/// Checks that the chain of parents of `job` ends at a job without a parent. `parent_of` returns
+/// the name of a job's parent: empty if it has none, `None` if the job does not exist. Jobs that
+/// pass the check are added to `sound`, so that later calls can skip them.
+///
+/// # Errors
+/// The first missing parent, or a cycle.
+pub fn check_chain<'a>(
+    job: &'a str,
+    parent_of: &dyn Fn(&'a str) -> Option<&'a str>,
+    sound: &mut BTreeSet<String>,
+) -> Result<(), ChainError> {
+    let mut path = BTreeSet::new();
+    let mut child = "";
+    let mut at = job;
+    while !sound.contains(at) {
+        match parent_of(at) {
+            None => return Err(ChainError::Missing(child.to_owned(), at.to_owned())),
+            Some("") => break,
+            Some(parent) => {
+                if !path.insert(at) {
+                    return Err(ChainError::Cycle(job.to_owned()));
+                }
+                (child, at) = (at, parent);
+            }
+        }
+    }
+    sound.extend(path.into_iter().map(str::to_owned));
+    Ok(())
+}
+
+impl Chains {
+    /// Adds job `id` to the children of `parent`, unless `parent` is empty.
+    pub(super) fn link(&mut self, id: JobId, parent: &str) {
+        if !parent.is_empty() {
+            self.children.entry(parent.to_owned()).or_default().insert(id);
+        }
+    }
+
+    /// Removes job `id` from the children of `parent`.
+    pub(super) fn unlink(&mut self, id: JobId, parent: &str) {
+        let Some(children) = self.children.get_mut(parent) else { return };
+        children.remove(&id);
+        if children.is_empty() {
+            self.children.remove(parent);
+        }
+    }
+
+    /// Whether the job has a pending fire after the parent's fire that ended at `end`.
+    pub(in crate::store) fn owes(&self, id: JobId, end: Index) -> bool {
+        self.owed.get(&id).is_some_and(|owed| owed.contains(&end))
+    }
+
+    /// Removes the pending fire for `end`, because it is decided.
+    pub(in crate::store) fn decide(&mut self, id: JobId, end: Index) {
+        let Some(owed) = self.owed.get_mut(&id) else { return };
+        owed.retain(|&other| other != end);
+        if owed.is_empty() {
+            self.owed.remove(&id);
+        }
+    }
+
+    /// Removes all pending fires of the job and returns their number.
+    pub(super) fn drop_owed(&mut self, id: JobId) -> usize {
+        self.owed.remove(&id).map_or(0, |owed| owed.len())
+    }
+
+    /// All pending fires: the child job, and the record that ended the parent's fire. In order.
+    pub(in crate::store) fn owed(&self) -> impl Iterator<Item = (JobId, Index)> + '_ {
+        self.owed.iter().flat_map(|(&id, ends)| ends.iter().map(move |&end| (id, end)))
+    }
+
+    /// Adds a pending fire from a snapshot. Returns false if it is out of order or exceeds
+    /// [`CHAINED_MAX`].
+    pub(in crate::store) fn restore(&mut self, id: JobId, end: Index) -> bool {
+        let owed = self.owed.entry(id).or_default();
+        let follows = owed.back().is_none_or(|&last| last < end);
+        owed.push_back(end);
+        follows && owed.len() <= CHAINED_MAX
+    }
+}
+
+impl State {
+    /// The children of the job named `parent`, in order of id.
+    pub fn children(&self, parent: &str) -> impl Iterator<Item = &Job> {
+        self.children_from(parent, JobId(0))
+    }
+
+    /// The children of the job named `parent` from `first` on, in order of id.
+    pub fn children_from(&self, parent: &str, first: JobId) -> impl Iterator<Item = &Job> {
+        let ids = self.chains.children.get(parent).map(|ids| ids.range(first..));
+        ids.into_iter().flatten().filter_map(|id| self.job(*id))
+    }
+
+    /// The number of children of the job named `parent`.
+    pub fn child_count(&self, parent: &str) -> usize {
+        self.chains.children.get(parent).map_or(0, BTreeSet::len)
+    }
+
+    /// All pending fires of children: the job, and the record that ended the parent's fire. In
+    /// order.
+    pub fn chained(&self) -> impl Iterator<Item = (JobId, Index)> + '_ {
+        self.chains.owed()
+    }
+
+    /// The pending fires of the job: the records that ended the parent's fires, in order.
+    pub fn chained_of(&self, id: JobId) -> impl ExactSizeIterator<Item = Index> + '_ {
+        static NONE: VecDeque<Index> = VecDeque::new();
+        self.chains.owed.get(&id).unwrap_or(&NONE).iter().copied()
+    }
+
+    /// Whether the job may be stored: its parent, if any, exists and does not run after this job,
+    /// and no ephemeral job is a parent.
+    pub(super) fn is_linked(&self, put: &JobPut) -> bool {
+        if put.timing.parent.is_empty() && !put.facts.ends.is_ephemeral() {
+            return true;
+        }
+        let is_ephemeral = |job: &Job| job.facts.ends.is_ephemeral();
+        if self.job_named(&put.timing.parent).is_some_and(is_ephemeral)
+            || put.facts.ends.is_ephemeral() && self.children(&put.name).next().is_some()
+        {
+            return false;
+        }
+        let parent_of = |name: &str| {
+            if name == put.name {
+                Some(&*put.timing.parent)
+            } else {
+                self.job_named(name).map(|job| &*job.timing.parent)
+            }
+        };
+        put.timing.parent.is_empty()
+            || check_chain(&put.name, &parent_of, &mut BTreeSet::new()).is_ok()
+    }
+
+    /// Adds a pending fire to each child of `parent`, after all targets of a parent's fire have
+    /// succeeded. `end` is the record that ended the last of them. Children that are disabled, not
+    /// started yet or expired get none. While the cluster is paused, no child gets one.
+    pub(in crate::store) fn follow(&mut self, parent: &str, end: Index, wall: Wall) {
+        if self.paused.is_some() {
+            return;
+        }
+        let Some(children) = self.chains.children.get(parent).cloned() else { return };
+        for id in children {
+            let now = wall.second();
+            let Some(job) = self.jobs.get(&id) else { continue };
+            let starts = job.timing.starts.is_none_or(|starts| starts <= now);
+            let expired = job.timing.expires.is_some_and(|expires| expires < now);
+            if job.facts.disabled || !starts || expired {
+                continue;
+            }
+            if self.chains.owed.get(&id).is_none_or(|owed| owed.len() < CHAINED_MAX) {
+                self.chains.owed.entry(id).or_default().push_back(end);
+                self.news.followers.push(id);
+            } else {
+                self.miss(id, 1, SkipReason::Backlog, end, wall);
+            }
+        }
+    }
+
+    /// Cancels the pending fires of a job that was just stored, if it is disabled or has no parent.
+    pub(super) fn settle_chained(&mut self, id: JobId, index: Index, wall: Wall) {
+        let Some(job) = self.jobs.get(&id) else { return };
+        if job.facts.disabled || job.timing.parent.is_empty() {
+            let count = self.chains.drop_owed(id);
+            if count > 0 {
+                self.miss(id, count as u32, SkipReason::Withdrawn, index, wall);
+            }
+        }
+    }
+
+    /// Skips the pending fire of a child for `end`.
+    pub(in crate::store) fn skip_chained(
+        &mut self,
+        skip: Skip,
+        end: Index,
+        (index, wall): (Index, Wall),
+    ) -> StateChange {
+        let id = skip.job;
+        if !self.chains.owes(id, end) {
+            return StateChange::Void(Some(id));
+        }
+        self.chains.decide(id, end);
+        self.save_before(id);
+        let Some(job) = self.jobs.get_mut(&id) else { return StateChange::Void(Some(id)) };
+        let past = job.past_mut();
+        if skip.reason == SkipReason::Lost {
+            past.count_lost(1);
+        } else {
+            past.count_missed(1);
+        }
+        past.push_skip(index, wall, skip);
+        StateChange::Skipped(id)
+    }
+
+    /// Counts `count` fires of a child as missed, and adds a skip to its history.
+    fn miss(&mut self, id: JobId, count: u32, reason: SkipReason, index: Index, wall: Wall) {
+        self.save_before(id);
+        let now = wall.second();
+        let clock_era = self.clock_era;
+        let after = now;
+        let until = now;
+        let first = now;
+        let parent = Some(index);
+        let skip =
+            Skip { job: id, clock_era, after, until, first, count, more: false, reason, parent };
+        let Some(job) = self.jobs.get_mut(&id) else { return };
+        let past = job.past_mut();
+        past.count_missed(count.into());
+        past.push_skip(index, wall, skip);
+    }
+
+    /// Adds every job of a loaded snapshot to the children of its parent. Returns false if a parent
+    /// is invalid.
+    pub(in crate::store) fn link_all(&mut self) -> bool {
+        let names: Vec<(JobId, Rc<str>, String)> = self
+            .jobs
+            .values()
+            .filter(|job| !job.timing.parent.is_empty())
+            .map(|job| (job.id, Rc::clone(&job.name), job.timing.parent.clone()))
+            .collect();
+        names.iter().for_each(|(id, _, parent)| self.chains.link(*id, parent));
+        self.chains_are_sound()
+    }
+
+    /// Whether every chain of parents is valid, no parent is ephemeral, and only enabled jobs with
+    /// a parent have pending fires.
+    pub(in crate::store) fn chains_are_sound(&self) -> bool {
+        let parent_of = |name: &str| self.job_named(name).map(|job| &*job.timing.parent);
+        let children = self.chains.children.values().flatten();
+        let mut names = children.filter_map(|id| self.jobs.get(id)).map(|job| &*job.name);
+        let mut sound = BTreeSet::new();
+        let may_be_owed = |id: &JobId| {
+            let job = self.jobs.get(id);
+            job.is_some_and(|job| !job.facts.disabled && !job.timing.parent.is_empty())
+        };
+        let is_kept = |job: &Job| !job.facts.ends.is_ephemeral();
+        names.all(|name| check_chain(name, &parent_of, &mut sound).is_ok())
+            && self.chains.children.keys().all(|name| self.job_named(name).is_none_or(is_kept))
+            && self.chains.owed.keys().all(may_be_owed)
+            && self.chained().all(|(_, end)| end <= self.applied)
+    }
+}

@@ -1,0 +1,528 @@
+//! Jobs, and the records that create, replace and delete them.
+//!
+//! `facts` is what the state knows of a definition, `dependencies` links parents and children,
+//! `revisions` remembers former schedules and `versions` former definitions, `controls` has
+//! silences and reruns, `restore` replaces many jobs at once, and `cursor` scans them in steps.
+
+pub(super) mod controls;
+pub(super) mod cursor;
+pub(super) mod dependencies;
+pub(super) mod facts;
+pub(super) mod restore;
+pub(super) mod revisions;
+pub(super) mod versions;
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::ops::Bound;
+use std::rc::Rc;
+
+use super::record::{Ending, FinalState, JobPut, Reason, Skip};
+use super::runs::fires::{Execution, Fire};
+use super::runs::history::History;
+use super::runs::lost::Lost;
+use super::runs::summary::Summary;
+use super::{State, StateChange};
+use crate::job::{Counts, Lock};
+use bellwether_base::codec::fields;
+use bellwether_base::ident::{Index, JobId, RunId};
+use bellwether_base::time::{Second, Wall};
+use controls::Controls;
+use facts::{Facts, JobTiming};
+
+/// Maximum number of revisions of one job. Beyond it, the oldest is forgotten.
+pub const REVISIONS_MAX: usize = 20;
+/// Maximum number of skips in a job's history.
+pub const SKIPS_MAX: usize = 100;
+
+/// A job in the replicated state. In a large installation most jobs have never fired, so the data
+/// that only fired jobs need is kept separately, in `past`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Job {
+    /// Index of the record that created the job.
+    pub id: JobId,
+    /// Its name.
+    pub name: Rc<str>,
+    /// The job's definition in its canonical encoding.
+    pub spec: Rc<[u8]>,
+    /// When the job is due.
+    pub timing: Rc<JobTiming>,
+    /// The settings that the state needs without parsing the definition.
+    pub facts: Facts,
+    /// Index of the record that wrote the current definition.
+    pub version: u64,
+    /// Every due time up to this second is decided, or will never be run.
+    pub decided_until: Second,
+    /// The start of the `@every` interval.
+    pub anchor: Second,
+    /// When the job was created.
+    pub created: Wall,
+    /// When the current definition was written.
+    pub updated: Wall,
+    /// The history of the job's fires; `None` before the first one.
+    pub(super) past: Option<Box<JobPast>>,
+}
+
+/// When a job was due until a change, and who made that change. Changes that affect neither the due
+/// times nor whether the job is disabled make no revision.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Revision {
+    /// Index of the record that ended this revision.
+    pub index: Index,
+    /// When this revision ended.
+    pub until: Wall,
+    /// Who ended it: see [`super::Entry::actor`].
+    pub actor: Rc<str>,
+    /// Whether the job was then deleted.
+    pub deleted: bool,
+    /// Whether the job was disabled in this revision.
+    pub disabled: bool,
+    /// When the job was due in this revision.
+    pub timing: Rc<JobTiming>,
+    /// If the job was disabled, the beginning of its note.
+    pub note: String,
+}
+
+fields!(Revision { index, until, actor, deleted, disabled, timing, note });
+
+/// The history of a job's fires.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct JobPast {
+    pub(super) counts: Counts,
+    /// The claim of the fire that determined the job's status, even if that fire is no longer kept;
+    /// 0 before the first such fire.
+    pub(super) judged: Index,
+    pub(super) history: History,
+    /// The newest skips, each with the index and wall time of its record.
+    pub(super) skips: VecDeque<(Index, Wall, Skip)>,
+    /// Runs that were given up but may still be alive, in the order in which they were given up.
+    pub(super) lost: Vec<Lost>,
+    /// The former schedules of the job, oldest first.
+    pub(super) revisions: Vec<Revision>,
+    pub(super) controls: Option<Box<Controls>>,
+}
+
+impl Job {
+    /// The number of runs by result, and the job's status.
+    pub fn counts(&self) -> Counts {
+        self.past.as_ref().map_or(Counts::default(), |past| past.counts)
+    }
+
+    /// The number of runs and skips in the history. Only open fires are visited.
+    pub fn history_len(&self) -> usize {
+        let ended =
+            self.past.as_ref().map(|past| past.history.summaries().len() + past.skips.len());
+        ended.unwrap_or(0) + self.open_fires().map(|fire| fire.runs.len()).sum::<usize>()
+    }
+
+    /// All runs in the history, in order of claim, node and attempt.
+    pub fn executions(&self) -> impl Iterator<Item = Execution> + '_ {
+        self.past.iter().flat_map(|past| past.history.executions())
+    }
+
+    /// All runs in the history, in the reverse order of [`Self::executions`].
+    pub fn newest_executions(&self) -> impl Iterator<Item = Execution> + '_ {
+        self.past.iter().flat_map(|past| past.history.newest_first())
+    }
+
+    /// How long the runs of ended fires took, newest first, in milliseconds; `None` for those that
+    /// did not succeed. This is much faster than [`Job::newest_executions`].
+    pub fn success_durations(&self) -> impl Iterator<Item = Option<u64>> + '_ {
+        let newest = self.past.iter().flat_map(|past| past.history.summaries().rev());
+        newest.map(Summary::success_ms)
+    }
+
+    /// The run `id`; `None` if it is not in the history.
+    pub fn execution(&self, id: RunId) -> Option<Execution> {
+        self.past.as_ref()?.history.execution(id).or_else(|| self.lost(id))
+    }
+
+    /// The run `id`, if it was given up but may still be alive.
+    pub(super) fn lost(&self, id: RunId) -> Option<Execution> {
+        let past = self.past.as_ref()?;
+        past.lost.iter().map(Lost::execution).find(|lost| lost.id() == id)
+    }
+
+    /// The newest skips, oldest first, each with the index and wall time of its record.
+    pub fn skips(&self) -> impl DoubleEndedIterator<Item = &(Index, Wall, Skip)> {
+        self.past.iter().flat_map(|past| &past.skips)
+    }
+
+    /// The open fires, in order of claim. A fire is open while one of its runs has not ended or
+    /// needs a retry.
+    pub fn open_fires(&self) -> impl Iterator<Item = &Fire> {
+        self.past.iter().flat_map(|past| past.history.open_fires())
+    }
+
+    /// The runs that have not ended, in order of claim. Ended fires are not searched.
+    pub fn open_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.open_fires().flat_map(Fire::open_runs)
+    }
+
+    /// The failed runs that still need a retry, in order of claim.
+    pub fn owed_retries(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.open_fires().flat_map(Fire::owed_retries)
+    }
+
+    /// Whether any run has not ended or needs a retry.
+    pub fn has_open_fire(&self) -> bool {
+        self.open_fires().next().is_some()
+    }
+
+    /// The runs that were given up but may still be alive.
+    pub(super) fn lost_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.past.iter().flat_map(|past| &past.lost).map(|lost| lost.summary.id())
+    }
+
+    /// Whether any run may be alive or needs a retry.
+    pub(super) fn may_have_runs(&self) -> bool {
+        self.has_open_fire() || self.lost_runs().next().is_some()
+    }
+
+    /// Whether the job's start time is in the future and `decided_until` only excludes the time
+    /// before it.
+    pub fn waits_for_start(&self) -> bool {
+        self.timing.starts.is_some_and(|starts| starts.plus(-1) == self.decided_until)
+    }
+
+    /// The open fire of the claim at `group`.
+    pub(super) fn fire(&self, group: Index) -> Option<&Fire> {
+        self.past.as_ref()?.history.fire(group)
+    }
+
+    /// The former revisions, oldest first. The last one of a deleted job says when it was deleted.
+    pub fn revisions(&self) -> &[Revision] {
+        self.past.as_ref().map_or(&[], |past| &past.revisions)
+    }
+
+    /// How the job ended, if it is a deleted one that is kept.
+    pub fn deletion(&self) -> Option<&Revision> {
+        self.revisions().last().filter(|revision| revision.deleted)
+    }
+
+    pub(super) fn add_revision(&mut self, revision: Revision) {
+        let revisions = &mut self.past_mut().revisions;
+        if revisions.len() >= REVISIONS_MAX {
+            revisions.remove(0);
+        }
+        revisions.push(revision);
+    }
+
+    pub(super) fn past_mut(&mut self) -> &mut JobPast {
+        self.past.get_or_insert_default()
+    }
+}
+
+impl JobPast {
+    pub(super) fn count(&mut self, ending: &Ending) {
+        let counts = &mut self.counts;
+        match ending.end {
+            FinalState::Killed if ending.is_replaced() => {}
+            FinalState::Succeeded => {
+                counts.success_count = counts.success_count.saturating_add(1);
+                counts.last_success = counts.last_success.max(Some(ending.finished));
+            }
+            FinalState::Failed | FinalState::Killed | FinalState::TimedOut | FinalState::Lost => {
+                counts.error_count = counts.error_count.saturating_add(1);
+                counts.last_error = counts.last_error.max(Some(ending.finished));
+            }
+            FinalState::Skipped | FinalState::Missed => self.count_missed(1),
+        }
+    }
+
+    /// Adds a skip and drops the oldest beyond [`SKIPS_MAX`].
+    pub(super) fn push_skip(&mut self, index: Index, wall: Wall, skip: Skip) {
+        self.skips.push_back((index, wall, skip));
+        if self.skips.len() > SKIPS_MAX {
+            self.skips.pop_front();
+        }
+    }
+
+    /// Adds a skip. Skips in a row for the same reason share one entry, and so do those of one
+    /// record. They are in a row if no fire is between them; `newest_fire` is the last one that
+    /// counts.
+    pub(super) fn extend_skip(
+        &mut self,
+        newest_fire: Option<Index>,
+        (index, wall): (Index, Wall),
+        skip: Skip,
+    ) {
+        let in_a_row = |(first, _, last): &&mut (Index, Wall, Skip)| {
+            let is_alike = last.reason == skip.reason
+                && last.parent.is_some() == skip.parent.is_some()
+                && Some(*first) > newest_fire;
+            is_alike || *first == index
+        };
+        match self.skips.back_mut().filter(in_a_row) {
+            None => self.push_skip(index, wall, skip),
+            Some((_, at, last)) => {
+                *at = wall;
+                last.until = last.until.max(skip.until);
+                last.count = last.count.saturating_add(skip.count);
+                last.more |= skip.more;
+            }
+        }
+    }
+
+    /// Moves a fire that is over to the history. If none of its runs could start, it becomes the
+    /// skip `missed`, so that the last real runs stay in the history while a node is away.
+    pub(super) fn keep(&mut self, fire: &Fire, (index, wall): (Index, Wall), missed: Option<Skip>) {
+        match missed {
+            None => self.history.keep_ended(fire),
+            Some(skip) => self.extend_skip(self.history.newest_ended(), (index, wall), skip),
+        }
+    }
+
+    pub(super) fn count_lost(&mut self, count: u64) {
+        self.counts.error_count = self.counts.error_count.saturating_add(count);
+    }
+
+    pub(super) fn count_missed(&mut self, count: u64) {
+        self.counts.missed_count = self.counts.missed_count.saturating_add(count);
+    }
+
+    /// Sets the job's status from a fire whose last run has ended. A fire without started runs does
+    /// not change the status, nor does a fire that is older than the last one that did.
+    pub(super) fn judge(&mut self, fire: &Fire) {
+        match fire.verdict() {
+            Some(verdict) if fire.group > self.judged => {
+                self.counts.status = verdict;
+                self.judged = fire.group;
+            }
+            Some(_) | None => {}
+        }
+    }
+}
+
+/// The contents of a job's record, converted to the types that [`Job`] uses.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) struct Definition {
+    pub(super) spec: Rc<[u8]>,
+    /// A timing from [`Timings::take`].
+    pub(super) timing: Rc<JobTiming>,
+    pub(super) facts: Facts,
+    pub(super) mark: Option<Second>,
+    pub(super) anchor: Option<Second>,
+}
+
+impl JobPut {
+    /// Whether `job` has this definition already.
+    pub fn leaves_unchanged(&self, job: &Job) -> bool {
+        *job.spec == *self.spec && *job.timing == self.timing && job.facts == self.facts
+    }
+}
+
+impl State {
+    /// The first job from `first` on that may have runs to show, in order of id. It may be deleted.
+    pub fn next_with_runs(&self, first: JobId) -> Option<&Job> {
+        let next =
+            |jobs: &'_ BTreeMap<JobId, Box<Job>>| jobs.range(first..).next().map(|(&id, _)| id);
+        let id = next(&self.jobs).into_iter().chain(next(&self.deleted)).min()?;
+        self.job_or_deleted(id)
+    }
+
+    /// The names within `range` and the ids of their jobs, in order of name.
+    pub fn names_in(
+        &self,
+        range: (Bound<&str>, Bound<&str>),
+    ) -> impl DoubleEndedIterator<Item = (&Rc<str>, &JobId)> + use<'_> {
+        self.names.range::<str, _>(range)
+    }
+
+    pub(super) fn put_job(&mut self, put: JobPut, index: Index, wall: Wall) -> StateChange {
+        let is_itself = |(_, job): (_, &Job)| *job.name == put.name;
+        let agrees = Lock::of(&put.spec).is_none_or(|lock| self.disagreeing(&lock).all(is_itself));
+        if !agrees || !self.is_linked(&put) {
+            return StateChange::Void(self.names.get(put.name.as_str()).copied());
+        }
+        let (name, definition) = self.timings.define(put);
+        StateChange::JobPut(self.put_job_as(JobId(index.0), name, definition, index, wall))
+    }
+
+    /// Replaces the job called `name`, or creates it with the id `id`. Returns the job's id.
+    pub(super) fn put_job_as(
+        &mut self,
+        id: JobId,
+        name: impl Into<Rc<str>> + AsRef<str>,
+        definition: Definition,
+        index: Index,
+        wall: Wall,
+    ) -> JobId {
+        if let Some(&id) = self.names.get(name.as_ref()) {
+            self.redefine(id, definition, index, wall);
+            return id;
+        }
+        let Definition { spec, timing, facts, mark, anchor } = definition;
+        let name: Rc<str> = name.into();
+        let job = Job {
+            id,
+            name: Rc::clone(&name),
+            spec,
+            timing,
+            facts,
+            version: index.0,
+            decided_until: mark.unwrap_or(wall.second()),
+            anchor: anchor.unwrap_or(wall.second()),
+            created: wall,
+            updated: wall,
+            past: None,
+        };
+        self.chains.link(id, &job.timing.parent);
+        self.locks.define(id, None, Some(&job.spec));
+        self.expiries.add(&job);
+        self.names.insert(name, id);
+        self.jobs.insert(id, Box::new(job));
+        id
+    }
+
+    /// Replaces the definition of the job `id`.
+    fn redefine(&mut self, id: JobId, definition: Definition, index: Index, wall: Wall) {
+        let Definition { spec, timing, facts, mark, anchor } = definition;
+        self.save_before(id);
+        self.keep_version(id, &spec);
+        let Some(job) = self.jobs.get_mut(&id) else { unreachable!("every name belongs to a job") };
+        self.expiries.remove(job);
+        self.locks.define(id, Some(&job.spec), Some(&spec));
+        // The due times after `disabled_until` are owed, however late this record is.
+        let expired = job.disabled_until().filter(|&until| mark == Some(until.plus(-1)));
+        let ended = expired.map_or(wall, |until| wall.min(until.just_before()));
+        let former = std::mem::replace(&mut job.spec, spec);
+        let before = std::mem::replace(&mut job.timing, timing);
+        let was_disabled = job.facts.disabled;
+        let is_revised = was_disabled != facts.disabled || !Rc::ptr_eq(&before, &job.timing);
+        job.facts = facts;
+        job.version = index.0;
+        job.updated = wall;
+        job.decided_until = mark.unwrap_or(job.decided_until);
+        job.anchor = anchor.unwrap_or(job.anchor);
+        if let Some(past) = &mut job.past {
+            past.history.trim(usize::from(job.facts.keep));
+        }
+        if before.parent != job.timing.parent {
+            self.chains.unlink(id, &before.parent);
+            self.chains.link(id, &job.timing.parent);
+        }
+        self.expiries.add(job);
+        self.timings.put_back(&before);
+        if is_revised {
+            self.revise(id, (before, was_disabled, &former), ended);
+        }
+        self.settle_chained(id, index, wall);
+        self.adapt_queue(id, index, wall);
+    }
+
+    pub(super) fn delete_job(&mut self, id: JobId, kill: bool, wall: Wall) -> StateChange {
+        if !self.delete_applies(id) {
+            return StateChange::Void(Some(id));
+        }
+        let change = self.remove_job(id, wall);
+        if let Some(past) = self.deleted.get_mut(&id).filter(|_| kill).map(|job| job.past_mut()) {
+            past.history.kill_open();
+            past.lost.iter_mut().for_each(|lost| lost.killed = true);
+        }
+        change
+    }
+
+    /// Forgets what has ended, with its counts. What has not ended is counted when it ends.
+    pub(super) fn clear_history(&mut self, id: JobId) -> StateChange {
+        if !self.jobs.contains_key(&id) {
+            return StateChange::Void(Some(id));
+        }
+        self.save_before(id);
+        let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the job is there") };
+        let is_needed =
+            job.may_have_runs() || !job.revisions().is_empty() || job.last_silence().is_some();
+        let past = job.past.take().filter(|_| is_needed);
+        job.past = past.map(|mut past| {
+            past.history.clear_ended();
+            let JobPast { history, lost, revisions, controls, .. } = *past;
+            Box::new(JobPast { history, lost, revisions, controls, ..JobPast::default() })
+        });
+        StateChange::Cleared(id)
+    }
+
+    /// The job `id`, or the deleted job `id` that may still have live runs.
+    pub(super) fn job_mut(&mut self, id: JobId) -> Option<&mut Job> {
+        self.jobs.get_mut(&id).or(self.deleted.get_mut(&id)).map(|job| &mut **job)
+    }
+
+    /// Deletes a job, even if it is the parent of other jobs.
+    pub(super) fn remove_job(&mut self, id: JobId, wall: Wall) -> StateChange {
+        self.save_before(id);
+        let Some(mut job) = self.jobs.remove(&id) else { return StateChange::Void(Some(id)) };
+        self.names.remove(&job.name);
+        self.timings.put_back(&job.timing);
+        self.chains.unlink(id, &job.timing.parent);
+        self.chains.drop_owed(id);
+        self.locks.define(id, Some(&job.spec), None);
+        self.expiries.remove(&job);
+        for run in job.owed_retries() {
+            self.owed.remove(&run);
+        }
+        for run in job.queued_runs() {
+            self.open.remove(&run);
+            self.locks.release(run);
+        }
+        if let Some(past) = &mut job.past {
+            let skipped = Ending::decided(FinalState::Skipped, Reason::JobDeleted, wall);
+            past.history.end_waiting(skipped);
+        }
+        self.keep_deleted(&mut job, wall);
+        if let Some(past) = &mut job.past {
+            past.history.trim(usize::from(job.facts.keep));
+        }
+        if job.may_have_runs() || job.deletion().is_some() {
+            self.deleted.insert(id, job);
+        } else {
+            self.versions.forget(id);
+        }
+        StateChange::JobDeleted(id)
+    }
+
+    /// Removes a deleted job when none of its runs can be alive any more and it is not among the
+    /// newest deletions.
+    pub(super) fn drop_if_over(&mut self, id: JobId) {
+        let is_over = |job: &Job| !job.may_have_runs() && job.deletion().is_none();
+        if self.deleted.get(&id).is_some_and(|job| is_over(job)) {
+            self.deleted.remove(&id);
+            self.versions.forget(id);
+        }
+    }
+}
+
+/// Every distinct timing and the number of jobs that share it. Deleted jobs do not count.
+#[derive(Debug, Default)]
+#[cfg_attr(any(test, feature = "testing"), derive(PartialEq, Eq))]
+pub(super) struct Timings(HashMap<Rc<JobTiming>, usize, BuildHasherDefault<DefaultHasher>>);
+
+impl Timings {
+    /// Returns the shared copy of `timing` and counts one more job for it.
+    pub(super) fn take(&mut self, timing: Rc<JobTiming>) -> Rc<JobTiming> {
+        // The key of an entry is the copy that is already shared, if there is one.
+        let entry = self.0.entry(timing);
+        let shared = Rc::clone(entry.key());
+        *entry.or_default() += 1;
+        shared
+    }
+
+    /// Splits the contents of a job's record into the job's name and its definition.
+    pub(super) fn define(&mut self, put: JobPut) -> (String, Definition) {
+        let JobPut { name, spec, timing, facts, mark, anchor } = put;
+        let timing = self.take(Rc::new(timing));
+        (name, Definition { spec: spec.into(), timing, facts, mark, anchor })
+    }
+
+    /// Counts one job less for `timing`, and drops the timing after the last job.
+    pub(super) fn put_back(&mut self, timing: &JobTiming) {
+        let Some(count) = self.0.get_mut(timing) else { unreachable!("a job's timing is kept") };
+        *count -= 1;
+        if *count == 0 {
+            self.0.remove(timing);
+        }
+    }
+
+    pub(super) fn check(&self, jobs: usize) {
+        assert_eq!(self.0.values().sum::<usize>(), jobs, "each job has one timing");
+        assert!(self.0.values().all(|&count| count > 0));
+    }
+}

@@ -1,0 +1,386 @@
+//! Restores jobs from a backup. The jobs are staged one by one, in as many records as needed; one
+//! more record then commits all of them at once.
+//!
+//! Applying the commit record in one go would block the node for too long, so it is applied in
+//! steps. Between these steps, no other record is applied and no jobs are shown. Jobs that are
+//! staged but never committed are discarded by the next restore or the next epoch. A new job is
+//! restored as it was in the backup, but past due times are not run. An existing job gets the
+//! definition of the backup and keeps its own history.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
+use std::rc::Rc;
+
+use bellwether_base::ident::{Index, JobId};
+use bellwether_base::time::Wall;
+
+use super::dependencies::check_chain;
+use super::facts::JobTiming;
+use super::{Definition, Job, JobPast, Timings};
+use crate::job::Counts;
+use crate::store::record::change::{ChainError, Restored, StateChange};
+use crate::store::record::{JobPut, RestoreCommit, RestorePart};
+use crate::store::{JOBS_MAX, RequestKey, State};
+
+/// Maximum size of all staged jobs, in bytes: enough for the largest restore request, 1 GiB, with
+/// the maximum number of jobs.
+pub const STAGED_MAX_BYTES: usize = 1024 * 1024 * 1024 + JOBS_MAX * 512;
+
+/// How many jobs an agent commits, removes or discards in one step of [`State::step`]: a few
+/// milliseconds of work.
+pub const RESTORED_AT_ONCE: usize = 4_096;
+
+/// The staged jobs of a restore that is not committed, by the index of the record that staged them.
+#[derive(PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct Staged {
+    restore: u64,
+    bytes: usize,
+    parts: BTreeMap<Index, Box<StagedJob>>,
+    /// The index of each job's record, by the name of the job.
+    names: BTreeMap<Rc<str>, Index>,
+    /// The records of jobs that have a parent or must not be one, and are still to be checked.
+    linked: VecDeque<Index>,
+}
+
+/// A staged job, prepared for the commit as far as possible.
+#[derive(PartialEq, Eq, Debug)]
+struct StagedJob {
+    name: Rc<str>,
+    definition: Definition,
+    counts: Counts,
+    created: Option<Wall>,
+    updated: Option<Wall>,
+}
+
+/// A restore that is being committed or discarded, step by step.
+#[derive(Debug)]
+#[cfg_attr(any(test, feature = "testing"), derive(PartialEq, Eq))]
+pub(in crate::store) struct Joining {
+    staged: Staged,
+    /// Index and wall time of the record that commits or discards the restore.
+    index: Index,
+    wall: Wall,
+    /// Whether jobs that are not part of the restore are deleted.
+    replace: bool,
+    next: RestoreStep,
+    /// Jobs whose chain of parents is known to be valid.
+    sound: BTreeSet<String>,
+    restored: Vec<(Rc<str>, JobId, Restored)>,
+    /// The idempotency key of the restore request.
+    pub(in crate::store) key: Option<RequestKey>,
+}
+
+/// What happens to the next job.
+#[derive(Debug)]
+#[cfg_attr(any(test, feature = "testing"), derive(PartialEq, Eq))]
+enum RestoreStep {
+    /// Check that its parent exists, and that no ephemeral job is a parent.
+    Check,
+    /// Create or replace it.
+    Put,
+    /// Delete it, unless it was restored. It is the next job after this name.
+    Remove(Rc<str>),
+    /// Discard it. After the last job, the record reports this change.
+    Forget(StateChange),
+}
+
+impl Staged {
+    /// The staged jobs of the records from `from` to `to`, both included, in order.
+    pub(in crate::store) fn entries(
+        &self,
+        from: Index,
+        to: Index,
+    ) -> impl Iterator<Item = (Index, RestorePart)> {
+        let parts = self.parts.range(from..=to.max(from));
+        parts.map(|(&index, part)| (index, part.record(self.restore)))
+    }
+
+    /// Stages a job. Returns false if the jobs would exceed [`STAGED_MAX_BYTES`], or if the job
+    /// belongs to another restore than those before it.
+    pub(in crate::store) fn add(
+        &mut self,
+        index: Index,
+        part: RestorePart,
+        timings: &mut Timings,
+    ) -> bool {
+        let bytes = self.bytes.saturating_add(part.staged_bytes());
+        let is_of_other = !self.parts.is_empty() && self.restore != part.restore;
+        if bytes > STAGED_MAX_BYTES || is_of_other {
+            return false;
+        }
+        let RestorePart { restore, put, counts, created, updated } = part;
+        self.restore = restore;
+        self.bytes = bytes;
+        let (name, definition) = timings.define(put);
+        let name: Rc<str> = name.into();
+        if !definition.timing.parent.is_empty() || definition.facts.ends.is_ephemeral() {
+            self.linked.push_back(index);
+        }
+        self.names.insert(Rc::clone(&name), index);
+        self.parts
+            .insert(index, Box::new(StagedJob { name, definition, counts, created, updated }));
+        true
+    }
+
+    /// Removes and returns the first job by name. Jobs are committed fastest in this order.
+    fn pop(&mut self) -> Option<(Index, Box<StagedJob>)> {
+        let (_, index) = self.names.pop_first()?;
+        self.parts.remove_entry(&index)
+    }
+
+    /// Discards one staged job. Returns false when none is left.
+    fn forget(&mut self, timings: &mut Timings) -> bool {
+        self.names.pop_first();
+        let part = self.parts.pop_first();
+        part.inspect(|(_, part)| timings.put_back(&part.definition.timing)).is_some()
+    }
+
+    /// The definition of the staged job `name`.
+    fn definition(&self, name: &str) -> Option<&Definition> {
+        Some(&self.parts.get(self.names.get(name)?)?.definition)
+    }
+
+    pub(in crate::store) fn len(&self) -> usize {
+        self.parts.len()
+    }
+
+    /// Index of the newest record that staged a job.
+    pub(in crate::store) fn newest(&self) -> Option<Index> {
+        self.parts.last_key_value().map(|(&index, _)| index)
+    }
+
+    pub(in crate::store) fn check(&self) {
+        let bytes =
+            |part: &StagedJob| bytes_of(&part.name, &part.definition.timing, &part.definition.spec);
+        let sum: usize = self.parts.values().map(|part| bytes(part)).sum();
+        assert!(sum == self.bytes && sum <= STAGED_MAX_BYTES);
+        assert!(self.names.iter().all(|(name, index)| self.parts[index].name == *name));
+    }
+}
+
+impl StagedJob {
+    /// The contents of the record that staged the job.
+    fn record(&self, restore: u64) -> RestorePart {
+        let Definition { spec, timing, facts, mark, anchor } = &self.definition;
+        let put = JobPut {
+            name: (*self.name).into(),
+            spec: (**spec).into(),
+            timing: (**timing).clone(),
+            facts: *facts,
+            mark: *mark,
+            anchor: *anchor,
+        };
+        let Self { counts, created, updated, .. } = *self;
+        RestorePart { restore, put, counts, created, updated }
+    }
+}
+
+fn bytes_of(name: &str, timing: &JobTiming, spec: &[u8]) -> usize {
+    let texts = [name, &timing.schedule, &timing.timezone, &timing.parent].map(str::len);
+    texts.iter().sum::<usize>() + spec.len() + size_of::<RestorePart>()
+}
+
+impl RestorePart {
+    /// How much of [`STAGED_MAX_BYTES`] the job takes, in bytes.
+    pub fn staged_bytes(&self) -> usize {
+        bytes_of(&self.put.name, &self.put.timing, &self.put.spec)
+    }
+}
+
+impl State {
+    pub(in crate::store) fn stage(&mut self, part: RestorePart, index: Index) -> StateChange {
+        self.forget_all_but(part.restore);
+        if self.staged.add(index, part, &mut self.timings) {
+            StateChange::Staged
+        } else {
+            StateChange::Void(None)
+        }
+    }
+
+    /// Discards the jobs that another restore has staged. There are none unless a leader neither
+    /// committed nor discarded its restore.
+    fn forget_all_but(&mut self, restore: u64) {
+        if self.staged.restore != restore && !self.staged.parts.is_empty() {
+            self.void_snapshot();
+            while self.staged.forget(&mut self.timings) {}
+            self.staged = Staged::default();
+        }
+    }
+
+    /// Discards the staged jobs. The record that causes this then reports the change `then`.
+    pub(in crate::store) fn drop_staged(&mut self, then: StateChange, index: Index, wall: Wall) {
+        let none = RestoreCommit { restore: 0, jobs: None, replace: false };
+        self.join(none, RestoreStep::Forget(then), index, wall);
+    }
+
+    pub(in crate::store) fn commit_restore(
+        &mut self,
+        commit: RestoreCommit,
+        index: Index,
+        wall: Wall,
+    ) {
+        self.forget_all_but(commit.restore);
+        let jobs = commit.jobs.map(|jobs| jobs as usize);
+        let next = if jobs == Some(self.staged.parts.len()) {
+            RestoreStep::Check
+        } else {
+            RestoreStep::Forget(StateChange::Void(None))
+        };
+        self.join(commit, next, index, wall);
+    }
+
+    fn join(&mut self, commit: RestoreCommit, next: RestoreStep, index: Index, wall: Wall) {
+        let staged = std::mem::take(&mut self.staged);
+        if !staged.parts.is_empty() {
+            self.void_snapshot();
+        }
+        let replace = commit.replace;
+        let sound = BTreeSet::new();
+        let restored = Vec::new();
+        let key = None;
+        let joining = Joining { staged, index, wall, replace, next, sound, restored, key };
+        self.joining = Some(Box::new(joining));
+    }
+
+    /// Whether a restore is only partly committed. The jobs must not be shown then.
+    pub fn is_half_restored(&self) -> bool {
+        let is_half =
+            |joining: &Joining| matches!(joining.next, RestoreStep::Put | RestoreStep::Remove(_));
+        self.joining.as_deref().is_some_and(is_half)
+    }
+
+    /// Whether [`State::step`] must be called before the next record can be applied.
+    pub fn is_applying(&self) -> bool {
+        self.joining.is_some()
+    }
+
+    /// Does the next step of the record that [`State::begin`] started, with at most `jobs` jobs.
+    /// Returns what the record changed after its last step, else `None`.
+    pub fn step(&mut self, jobs: usize) -> Option<StateChange> {
+        let mut joining = self.joining.take()?;
+        let Some(change) = (0..jobs).find_map(|_| self.join_next(&mut joining)) else {
+            self.joining = Some(joining);
+            return None;
+        };
+        let Joining { index, wall, key, .. } = *joining;
+        self.grant_locks(wall);
+        self.applied = index;
+        self.keep_audit(&change, index, wall);
+        Some(match key {
+            Some(key) => self.remember(key, change, None, index, wall),
+            None => change,
+        })
+    }
+
+    /// Processes the next job. Returns what the record changed after the last job, else `None`.
+    fn join_next(&mut self, joining: &mut Joining) -> Option<StateChange> {
+        let Joining { staged, index, wall, restored, .. } = joining;
+        match &mut joining.next {
+            RestoreStep::Check => match staged.linked.pop_front() {
+                Some(record) => {
+                    if let Err(error) = self.check_staged(joining, record) {
+                        joining.next = RestoreStep::Forget(StateChange::Unlinked(error));
+                    }
+                }
+                None => {
+                    self.void_walks();
+                    restored.reserve(staged.parts.len());
+                    joining.next = RestoreStep::Put;
+                }
+            },
+            RestoreStep::Put => match staged.pop() {
+                Some((id, part)) => {
+                    restored.push(self.restore_job(JobId(id.0), *part, *index, *wall));
+                }
+                None if joining.replace => joining.next = RestoreStep::Remove("".into()),
+                None => {
+                    joining.next =
+                        RestoreStep::Forget(StateChange::Restored(std::mem::take(restored)));
+                }
+            },
+            RestoreStep::Remove(last) => {
+                let after = (Bound::Excluded(&**last), Bound::Unbounded);
+                match self.names.range::<str, _>(after).next() {
+                    Some((name, &id)) => {
+                        *last = Rc::clone(name);
+                        if self.job(id).is_some_and(|job| job.version != index.0) {
+                            let audited = self.audited_removal(last);
+                            self.remove_job(id, *wall);
+                            self.add_audit(audited, *index, *wall);
+                            restored.push((Rc::clone(last), id, Restored::Removed));
+                        }
+                    }
+                    None => {
+                        joining.next =
+                            RestoreStep::Forget(StateChange::Restored(std::mem::take(restored)));
+                    }
+                }
+            }
+            RestoreStep::Forget(change) => {
+                if !staged.forget(&mut self.timings) {
+                    return Some(std::mem::replace(change, StateChange::Void(None)));
+                }
+            }
+        }
+        None
+    }
+
+    /// Checks that all ancestors of the job in this record will exist after the restore, and that
+    /// neither the job nor its parent will be an ephemeral job with a child.
+    fn check_staged(&self, joining: &mut Joining, record: Index) -> Result<(), ChainError> {
+        let Joining { staged, replace, sound, .. } = joining;
+        let Some(part) = staged.parts.get(&record) else { return Ok(()) };
+        let stored = |name: &str| self.job_named(name).filter(|_| !*replace);
+        let link = |name: &str| match staged.definition(name) {
+            Some(definition) => Some((&definition.timing, definition.facts)),
+            None => stored(name).map(|job| (&job.timing, job.facts)),
+        };
+        let StagedJob { name, definition: Definition { timing, facts, .. }, .. } = &**part;
+        let refused = |child: &str, parent: &str| {
+            Err(ChainError::Ephemeral(child.to_owned(), parent.to_owned()))
+        };
+        if link(&timing.parent).is_some_and(|(_, parent)| parent.ends.is_ephemeral()) {
+            return refused(name, &timing.parent);
+        }
+        let is_kept = |child: &&Job| !*replace && staged.definition(&child.name).is_none();
+        match self.children(name).find(is_kept).filter(|_| facts.ends.is_ephemeral()) {
+            Some(child) => refused(&child.name, name),
+            None => check_chain(name, &|name| Some(&*link(name)?.0.parent), sound),
+        }
+    }
+
+    /// Creates or replaces one job. A new job gets the id `new`.
+    fn restore_job(
+        &mut self,
+        new: JobId,
+        part: StagedJob,
+        index: Index,
+        wall: Wall,
+    ) -> (Rc<str>, JobId, Restored) {
+        let StagedJob { name, mut definition, counts, created, updated } = part;
+        let now = wall.second();
+        let stored = self.job_named(&name);
+        let result = if stored.is_some() { Restored::Replaced } else { Restored::Created };
+        // The restore keeps due times decided, unless `decided_until` only excludes the time before
+        // a start in the future.
+        let decided = stored.filter(|job| !job.waits_for_start()).map(|job| job.decided_until);
+        let is_due_otherwise = |job: &Job| !Rc::ptr_eq(&job.timing, &definition.timing);
+        if definition.anchor.is_none() && stored.is_some_and(is_due_otherwise) {
+            definition.anchor = Some(now);
+        }
+        let start = definition.timing.starts.map(|starts| starts.plus(-1));
+        definition.mark = [Some(now), definition.mark, start, decided].into_iter().flatten().max();
+        let audited = self.audited_put(&name, &definition.spec, definition.facts.disabled);
+        let id = self.put_job_as(new, Rc::clone(&name), definition, index, wall);
+        self.add_audit(audited, index, wall);
+        let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the job was just stored") };
+        if result == Restored::Created {
+            job.created = created.unwrap_or(wall);
+            job.updated = updated.unwrap_or(job.created);
+            if counts != Counts::default() {
+                job.past = Some(Box::new(JobPast { counts, ..JobPast::default() }));
+            }
+        }
+        (name, id, result)
+    }
+}

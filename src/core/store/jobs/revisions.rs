@@ -1,0 +1,96 @@
+//! What a job was like before: its former schedules, and the jobs that were deleted.
+//!
+//! They explain why a job did or did not run at some time in the past. A cluster keeps them only if
+//! all of its servers can read them, because they must all have the same state.
+
+use std::rc::Rc;
+
+use super::facts::JobTiming;
+use super::{Job, Revision};
+use crate::store::State;
+
+use bellwether_base::ident::JobId;
+use bellwether_base::text::shortened;
+use bellwether_base::time::Wall;
+
+use crate::job::format::canonical::disabled_reason;
+
+/// The oldest schema of records with which servers can read the past that the state keeps: former
+/// schedules, deleted jobs, interruptions, and the audit trail.
+const PAST_SCHEMA: u16 = 4;
+/// Maximum number of deleted jobs that are kept. Beyond it, the one that was deleted first is
+/// forgotten when its runs have ended.
+pub const DELETED_MAX: usize = 1_000;
+/// How many ended fires of a deleted job are kept at most.
+const DELETED_KEEP: u16 = 10;
+/// Maximum length of the note in a revision, in bytes.
+const NOTE_MAX_BYTES: usize = 256;
+
+/// Why a job is disabled, shortened; empty if it is enabled.
+pub(in crate::store) fn note_of(disabled: bool, spec: &[u8]) -> String {
+    let reason = if disabled { disabled_reason(spec) } else { String::new() };
+    shortened(&reason, NOTE_MAX_BYTES).to_owned()
+}
+
+impl State {
+    /// Whether all servers can read the past that the state keeps.
+    pub(in crate::store) fn keeps_past(&self) -> bool {
+        self.schema() >= PAST_SCHEMA
+    }
+
+    /// The deleted jobs that are kept for their history or because their runs may be alive, in
+    /// order of id.
+    pub fn deleted_jobs(&self) -> impl ExactSizeIterator<Item = &Job> {
+        self.deleted.values().map(|job| &**job)
+    }
+
+    /// What the record that is being applied has ended: the timing, the state and the definition
+    /// that a job had until now.
+    fn revision(
+        &self,
+        (timing, disabled, spec): (Rc<JobTiming>, bool, &[u8]),
+        deleted: bool,
+        until: Wall,
+    ) -> Revision {
+        let index = self.applying();
+        let actor = self.news.actor();
+        let note = note_of(disabled, spec);
+        Revision { index, until, actor, deleted, disabled, timing, note }
+    }
+
+    /// Keeps what a change has ended. `before` is what the job had until now.
+    pub(super) fn revise(&mut self, id: JobId, before: (Rc<JobTiming>, bool, &[u8]), wall: Wall) {
+        if !self.keeps_past() {
+            return;
+        }
+        let revision = self.revision(before, false, wall);
+        if let Some(job) = self.jobs.get_mut(&id) {
+            job.add_revision(revision);
+        }
+    }
+
+    /// Marks a job that is being deleted, so that it is kept, and shortens its history. Forgets the
+    /// deleted job that exceeds [`DELETED_MAX`].
+    pub(super) fn keep_deleted(&mut self, job: &mut Job, wall: Wall) {
+        if !self.keeps_past() {
+            return;
+        }
+        let before = (Rc::clone(&job.timing), job.facts.disabled, &*job.spec);
+        job.add_revision(self.revision(before, true, wall));
+        job.facts.keep = job.facts.keep.min(DELETED_KEEP);
+        self.deletions.insert((self.applying(), job.id));
+        if self.deletions.len() > DELETED_MAX {
+            let oldest = self.deletions.pop_first();
+            oldest.into_iter().for_each(|(_, id)| self.forget_deleted(id));
+        }
+    }
+
+    /// Forgets a deleted job, unless its runs may be alive.
+    pub(super) fn forget_deleted(&mut self, id: JobId) {
+        self.save_before(id);
+        if let Some(job) = self.deleted.get_mut(&id) {
+            job.past_mut().revisions.pop();
+        }
+        self.drop_if_over(id);
+    }
+}

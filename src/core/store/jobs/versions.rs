@@ -1,0 +1,199 @@
+//! The former definitions of jobs, so that a change can be shown and undone.
+//!
+//! They are kept beside the jobs, so a job that was never changed needs no memory for them. A
+//! cluster keeps them only if all of its servers can, because they must all have the same state.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+
+use bellwether_base::codec::fields;
+use bellwether_base::ident::{Index, JobId};
+use bellwether_base::time::Wall;
+
+use super::Job;
+use crate::store::record::codec::CONTROLS_SCHEMA;
+use crate::store::{State, StateChange};
+
+/// Maximum number of former versions of one job. Beyond it, the oldest is forgotten.
+pub const VERSIONS_MAX: usize = 100;
+/// Maximum size of the former versions of all jobs, in bytes. Beyond it, the one that was replaced
+/// first is forgotten.
+pub const VERSIONS_MAX_BYTES: usize = 16 << 20;
+/// The memory that a version takes beside its texts, in bytes.
+const OVERHEAD_BYTES: usize = 320;
+
+/// A definition that a job has or had.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Version {
+    /// Index of the record that stored it.
+    pub number: u64,
+    /// When it was stored.
+    pub stored: Wall,
+    /// Who stored it, see [`crate::store::Entry::actor`]; empty if that is forgotten.
+    pub author: Rc<str>,
+    /// The definition in its canonical encoding.
+    pub spec: Rc<[u8]>,
+}
+
+/// A version that another one has replaced.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(in crate::store) struct FormerVersion {
+    job: JobId,
+    version: Version,
+    /// The record that has replaced it, and who requested that.
+    replaced: Index,
+    replaced_by: Rc<str>,
+}
+
+fields!(Version { number, stored, author, spec });
+fields!(FormerVersion { job, version, replaced, replaced_by });
+
+impl FormerVersion {
+    fn bytes(&self) -> usize {
+        let Version { author, spec, .. } = &self.version;
+        OVERHEAD_BYTES + author.len() + spec.len() + self.replaced_by.len()
+    }
+}
+
+/// The former versions of all jobs.
+#[derive(PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct Versions {
+    /// Oldest first.
+    of_jobs: BTreeMap<JobId, VecDeque<Rc<FormerVersion>>>,
+    by_age: BTreeSet<(Index, JobId)>,
+    bytes: usize,
+}
+
+impl Versions {
+    /// All versions, in order of job and number.
+    pub(in crate::store) fn all(&self) -> impl Iterator<Item = &Rc<FormerVersion>> {
+        self.of_jobs.values().flatten()
+    }
+
+    fn of(&self, id: JobId) -> &VecDeque<Rc<FormerVersion>> {
+        const NONE: &VecDeque<Rc<FormerVersion>> = &VecDeque::new();
+        self.of_jobs.get(&id).unwrap_or(NONE)
+    }
+
+    /// Adds the newest former version of its job. Returns whether all others are still kept.
+    fn push(&mut self, former: FormerVersion) -> bool {
+        let id = former.job;
+        let count = self.by_age.len();
+        self.bytes += former.bytes();
+        self.by_age.insert((former.replaced, id));
+        self.of_jobs.entry(id).or_default().push_back(Rc::new(former));
+        if self.of(id).len() > VERSIONS_MAX {
+            self.forget_oldest(id);
+        }
+        while let Some(&(_, id)) = self.by_age.first().filter(|_| self.bytes > VERSIONS_MAX_BYTES) {
+            self.forget_oldest(id);
+        }
+        self.by_age.len() > count
+    }
+
+    fn forget_oldest(&mut self, id: JobId) {
+        let Some(versions) = self.of_jobs.get_mut(&id) else { return };
+        let Some(oldest) = versions.pop_front() else { unreachable!("no list is empty") };
+        self.bytes -= oldest.bytes();
+        self.by_age.remove(&(oldest.replaced, id));
+        if versions.is_empty() {
+            self.of_jobs.remove(&id);
+        }
+    }
+
+    pub(in crate::store) fn forget(&mut self, id: JobId) {
+        while self.of_jobs.contains_key(&id) {
+            self.forget_oldest(id);
+        }
+    }
+
+    /// Adds the next version of a snapshot. Returns false if it is out of order or exceeds a limit.
+    pub(in crate::store) fn restore(&mut self, former: FormerVersion) -> bool {
+        let last = self.of_jobs.last_key_value().and_then(|(_, versions)| versions.back());
+        let FormerVersion { job, ref version, replaced, .. } = former;
+        let follows = last.is_none_or(|last| (last.job, last.replaced.0) <= (job, version.number));
+        follows && version.number < replaced.0 && self.push(former)
+    }
+}
+
+impl State {
+    /// The versions of `job` that are kept, oldest first. The last one is its current definition.
+    pub fn versions(&self, job: &Job) -> Vec<Version> {
+        let former = self.versions.of(job.id).iter().map(|former| former.version.clone());
+        former.chain([self.current_version(job)]).collect()
+    }
+
+    /// The version of `job` that a fire runs which was claimed at `group`; `None` if that version
+    /// is forgotten.
+    pub fn version_at(&self, job: &Job, group: Index) -> Option<u64> {
+        if job.version <= group.0 {
+            return Some(job.version);
+        }
+        let versions = self.versions.of(job.id);
+        let former = versions.get(versions.partition_point(|former| former.replaced <= group))?;
+        Some(former.version.number).filter(|&number| number <= group.0)
+    }
+
+    fn current_version(&self, job: &Job) -> Version {
+        let number = job.version;
+        let stored = job.updated;
+        let spec = Rc::clone(&job.spec);
+        Version { number, stored, author: self.author_of(job), spec }
+    }
+
+    /// Who created `job`; empty if that is forgotten.
+    pub fn creator_of(&self, job: &Job) -> Rc<str> {
+        match self.versions.of(job.id).front().map(|first| &first.version) {
+            Some(first) if first.stored == job.created => Rc::clone(&first.author),
+            None if job.updated == job.created => self.author_of(job),
+            Some(_) | None => "".into(),
+        }
+    }
+
+    /// Who stored the current definition of `job`; empty if that is forgotten.
+    fn author_of(&self, job: &Job) -> Rc<str> {
+        match self.versions.of(job.id).back().filter(|last| last.replaced.0 == job.version) {
+            Some(last) => Rc::clone(&last.replaced_by),
+            None => self.audit.author_at(Index(job.version)).unwrap_or_default().into(),
+        }
+    }
+
+    /// Keeps the definition of the job `id`, which the record that is being applied replaces by
+    /// `new`.
+    pub(super) fn keep_version(&mut self, id: JobId, new: &[u8]) {
+        let Some(job) = self.job(id) else { return };
+        // A restore stores the same definition again. Its author is kept once, but such copies must
+        // not displace the versions that differ.
+        let is_needed = *job.spec != *new
+            || match self.versions.of(id).back() {
+                Some(last) => last.version.spec != job.spec,
+                None => self.versions.bytes < VERSIONS_MAX_BYTES / 2,
+            };
+        if is_needed && self.schema() >= CONTROLS_SCHEMA {
+            let version = self.current_version(job);
+            let replaced = self.applying();
+            let replaced_by = self.news.actor();
+            self.versions.push(FormerVersion { job: id, version, replaced, replaced_by });
+        }
+    }
+
+    /// Forgets the former versions of these jobs, and those of them that are deleted.
+    pub(in crate::store) fn clear_versions(&mut self, jobs: &[JobId]) -> StateChange {
+        for &id in jobs {
+            self.versions.forget(id);
+            if let Some(deletion) = self.deleted.get(&id).and_then(|job| job.deletion()) {
+                self.deletions.remove(&(deletion.index, id));
+                self.forget_deleted(id);
+            }
+        }
+        StateChange::Noted
+    }
+
+    /// Whether each former version belongs to a job, and is older than its definition.
+    pub(in crate::store) fn versions_are_sound(&self) -> bool {
+        let is_former = |former: &Rc<FormerVersion>| {
+            self.job_or_deleted(former.job).is_some_and(|job| former.replaced.0 <= job.version)
+        };
+        self.versions.all().all(is_former)
+    }
+}

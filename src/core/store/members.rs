@@ -1,0 +1,79 @@
+//! The registry of nodes, and the names that they had before.
+//!
+//! The id of a run contains the name that its node had at the claim. A container may get another
+//! name each time, and its runs keep their ids. A former name is kept only if all servers can read
+//! it, because they must all have the same state.
+
+use std::collections::BTreeMap;
+
+use bellwether_base::ident::{Index, NodeId};
+use bellwether_base::time::Wall;
+
+use super::record::{Member, Reason};
+use super::{State, StateChange};
+
+/// Maximum number of former names of all nodes. Beyond it, the oldest is forgotten.
+pub const FORMER_NAMES_MAX: usize = 1_000;
+
+/// The oldest schema of records with which servers can read former names.
+const FORMER_NAMES_SCHEMA: u16 = 2;
+
+/// Each former name, by its node and the record that ended it.
+pub(super) type FormerNames = BTreeMap<(NodeId, Index), String>;
+
+impl State {
+    /// All registered nodes, in order of node id.
+    pub fn members(&self) -> impl ExactSizeIterator<Item = &Member> {
+        self.members.values()
+    }
+
+    /// The registered node `id`.
+    pub fn member(&self, id: NodeId) -> Option<&Member> {
+        self.members.get(&id)
+    }
+
+    /// The name that `node` had when the record at `at` was applied; its next one if that name is
+    /// forgotten. `None` if the node was never registered.
+    pub fn name_at(&self, node: NodeId, at: Index) -> Option<&str> {
+        match self.former.range((node, at)..=(node, Index(u64::MAX))).next() {
+            Some((_, name)) => Some(name),
+            None => self.member(node).map(|member| &*member.name),
+        }
+    }
+
+    /// The name that `node` has, or had when it was removed. `None` if that is forgotten.
+    pub fn last_name(&self, node: NodeId) -> Option<&str> {
+        let mut former = self.former.range((node, Index(0))..=(node, Index(u64::MAX)));
+        let current = self.member(node).map(|member| &member.name);
+        current.or_else(|| former.next_back().map(|(_, name)| name)).map(String::as_str)
+    }
+
+    /// Registers a node or updates its registration. If the node has a new data directory, it has
+    /// no records of its earlier runs, so those runs are marked as lost.
+    pub(super) fn put_member(&mut self, member: Member, index: Index, wall: Wall) -> StateChange {
+        let node = member.id;
+        let store = member.store;
+        let name = member.name.clone();
+        let Some(before) = self.members.insert(node, member) else { return StateChange::Members };
+        if before.name != name {
+            self.keep_name(node, before.name, index);
+        }
+        if before.store != store {
+            self.lose_runs(node, Reason::StoreReplaced, index, wall);
+            self.forget_lost_of(node);
+        }
+        StateChange::Members
+    }
+
+    /// Remembers that `node` had this `name` until the record at `until`.
+    pub(super) fn keep_name(&mut self, node: NodeId, name: String, until: Index) {
+        if self.schema() < FORMER_NAMES_SCHEMA {
+            return;
+        }
+        self.former.insert((node, until), name);
+        if self.former.len() > FORMER_NAMES_MAX {
+            let oldest = self.former.keys().min_by_key(|(_, until)| *until).copied();
+            oldest.into_iter().for_each(|key| drop(self.former.remove(&key)));
+        }
+    }
+}

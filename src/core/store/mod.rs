@@ -1,0 +1,520 @@
+//! The replicated state: the result of applying the committed journal with [`State::apply`].
+//!
+//! The state holds the jobs, their fires and runs, and the registry of nodes. It does not hold the
+//! output of runs, only the index of the record that contains it. Applying a record reads no clock,
+//! time zone, schedule or setting: the record carries everything that the decision depended on. The
+//! same journal therefore gives the same state on every node, at any time. The node applies one
+//! committed record at a time.
+//!
+//! `record` defines what the journal contains, `jobs` and `runs` apply most of it, and `snapshot`
+//! saves and loads the state. The other files each hold one smaller part of the state.
+
+mod audit;
+mod idempotency;
+mod interruptions;
+mod jobs;
+mod members;
+mod notifications;
+mod operations;
+mod record;
+mod replay;
+mod rules;
+mod runs;
+mod snapshot;
+mod unapplied;
+
+pub use crate::job::{Counts, Status};
+pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent};
+pub use audit::{AUDIT_LOG_SCHEMA, AUDIT_MAX, AuditCounts};
+pub use idempotency::{ANSWERS_MAX, KEY_MAX_BYTES, RequestKey, StoredResponse};
+pub use interruptions::{
+    INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
+};
+pub use jobs::controls::{RERUN_TIMES_MAX, Silence};
+pub use jobs::cursor::JobCursor;
+pub use jobs::dependencies::{CHAINED_MAX, check_chain};
+pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
+pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
+pub use jobs::revisions::DELETED_MAX;
+pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
+pub use jobs::{Job, REVISIONS_MAX, Revision, SKIPS_MAX};
+pub use members::FORMER_NAMES_MAX;
+pub use notifications::{
+    AddressChange, NODE_ALERTS_SCHEMA, Notification, NotificationChanges, Notifications,
+    NotifiedAlert, RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications,
+    Subscriber, Subscription, TOLD_MAX, WAITING_MAX, node_subject, subject_node,
+};
+pub use record::change::{ChainError, Restored, StateChange};
+pub use record::codec::{
+    ACTOR_MAX_BYTES, CONTROLS_SCHEMA, MEMORY_SCHEMA, NOTIFICATIONS_SCHEMA, SCHEMA, output_in,
+};
+pub use record::report::RunReport;
+pub use record::{
+    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,
+    MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, Rollback,
+    SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
+};
+pub use replay::Replay;
+pub use runs::fires::{Execution, Fire, Killed, Queue, Run, RunState};
+pub use runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX, LockUse};
+pub use runs::lost::LOST_MAX;
+pub use snapshot::Piece;
+pub use snapshot::load::{SnapshotError, SnapshotLoader};
+pub use snapshot::walk::{BACKUPS_MAX, Backup, BackupStep};
+pub use unapplied::{Affected, Unapplied};
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use audit::AuditTrail;
+use idempotency::StoredResponses;
+use interruptions::Interruptions;
+use jobs::Timings;
+use jobs::controls::Expiries;
+use jobs::dependencies::Chains;
+use jobs::restore::{Joining, Staged};
+use jobs::versions::Versions;
+use members::FormerNames;
+use record::change::News;
+use runs::locks::Locks;
+use snapshot::Cursor;
+use snapshot::walk::Backups;
+
+use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RunId};
+use bellwether_base::time::{Second, Wall};
+
+/// Maximum number of jobs in the state.
+pub const JOBS_MAX: usize = 1_000_000;
+
+/// The replicated state after the newest applied record.
+#[derive(Debug, Default)]
+#[cfg_attr(any(test, feature = "testing"), derive(PartialEq, Eq))]
+pub struct State {
+    applied: Index,
+    epoch: Epoch,
+    newest_wall: Wall,
+    clock_era: u32,
+    servers: Servers,
+    members: BTreeMap<NodeId, Member>,
+    former: FormerNames,
+    /// Registered nodes that get no new runs.
+    drained: BTreeSet<NodeId>,
+    paused: Option<Paused>,
+    jobs: BTreeMap<JobId, Box<Job>>,
+    names: BTreeMap<Rc<str>, JobId>,
+    timings: Timings,
+    chains: Chains,
+    locks: Locks,
+    versions: Versions,
+    expiries: Expiries,
+    /// Deleted jobs that may still have live runs, or are among the newest deletions.
+    deleted: BTreeMap<JobId, Box<Job>>,
+    /// The newest deletions: the record of each, and the job.
+    deletions: BTreeSet<(Index, JobId)>,
+    audit: AuditTrail,
+    interruptions: Interruptions,
+    notifications: Notifications,
+    /// Every run that has not ended, with its job.
+    open: BTreeMap<RunId, JobId>,
+    /// Every failed run that still needs a retry, with its job.
+    owed: BTreeMap<RunId, JobId>,
+    /// Every run that was given up as lost but may still be alive, with its job.
+    lost: BTreeMap<RunId, JobId>,
+    answers: StoredResponses,
+    /// Index of the newest checkpoint record.
+    checkpoint: Option<Index>,
+    /// The snapshot in progress.
+    cursor: Option<Box<Cursor>>,
+    backups: Backups,
+    staged: Staged,
+    /// The restore that the newest record commits or discards.
+    joining: Option<Box<Joining>>,
+    news: News,
+}
+
+impl State {
+    /// The empty state, before the first record.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Applies the next committed record and returns what it changed.
+    ///
+    /// # Panics
+    /// When `entry` does not directly follow the newest applied record: a gap would corrupt the
+    /// state.
+    pub fn apply(&mut self, entry: Entry) -> StateChange {
+        let mut change = self.begin(entry, RESTORED_AT_ONCE);
+        loop {
+            match change {
+                Some(change) => return change,
+                None => change = self.step(RESTORED_AT_ONCE),
+            }
+        }
+    }
+
+    /// Starts to apply the next committed record. Returns what it changed, or `None` if the record
+    /// changes more than `jobs` jobs: then call [`State::step`] until that returns the change. The
+    /// record counts as applied only after its last step.
+    ///
+    /// # Panics
+    /// When `entry` does not directly follow the newest applied record, or that record has steps
+    /// left.
+    pub fn begin(&mut self, entry: Entry, jobs: usize) -> Option<StateChange> {
+        assert!(!self.is_applying(), "the previous record must be fully applied first");
+        assert_eq!(entry.index.0, self.applied.0 + 1, "records are applied in order, each once");
+        assert!(entry.epoch >= self.epoch, "epochs never decrease along the journal");
+        self.epoch = entry.epoch;
+        let audited = self.audited(&entry.record);
+        let wall = rules::time_of(&entry);
+        self.news = News { actor: entry.actor, audited, ..News::default() };
+        if let Record::EpochStart { leader } = entry.record {
+            let from = self.newest_wall;
+            let cause = InterruptionCause::NoLeader(leader);
+            self.keep_interruption(Interruption { from, until: entry.wall, cause });
+        }
+        self.newest_wall = self.newest_wall.max(entry.wall);
+        while let Some((index, answered)) = self.answers.expire(self.newest_wall) {
+            self.save_response(index, answered);
+        }
+        let Some(change) = self.apply_record(entry.record, entry.index, wall) else {
+            return self.step(jobs);
+        };
+        self.grant_locks(wall);
+        self.applied = entry.index;
+        self.keep_audit(&change, entry.index, wall);
+        Some(change)
+    }
+
+    /// Applies a record, or prepares its steps and returns `None`.
+    fn apply_record(&mut self, record: Record, index: Index, wall: Wall) -> Option<StateChange> {
+        Some(match record {
+            Record::EpochStart { leader } => {
+                self.drop_staged(StateChange::EpochStarted(leader), index, wall);
+                return None;
+            }
+            Record::Config(servers) => {
+                self.servers = servers;
+                StateChange::Members
+            }
+            Record::Node(member) => self.put_member(member, index, wall),
+            Record::JobPut(put) => self.put_job(put, index, wall),
+            Record::Rollback(rollback) => self.put_job(rollback.put, index, wall),
+            Record::JobDelete { job, kill } => self.delete_job(job, kill, wall),
+            Record::Claim(claim) => self.claim(claim, index, wall),
+            Record::Finished(finished) if !self.end_applies(&finished) => StateChange::Void(None),
+            Record::Finished(finished) => self.finish(finished, index, wall),
+            Record::Skip(skip) => self.skip(skip, index, wall),
+            Record::ClockCorrected { to } => {
+                self.correct_clock(to);
+                StateChange::ClockCorrected
+            }
+            Record::ClockSetBack(set_back) => {
+                self.set_back(&set_back);
+                StateChange::ClockCorrected
+            }
+            Record::Checkpoint { .. } => {
+                self.checkpoint = Some(index);
+                StateChange::Checkpoint
+            }
+            Record::RestorePart(part) => self.stage(*part, index),
+            Record::RestoreCommit(commit) => {
+                self.commit_restore(commit, index, wall);
+                return None;
+            }
+            Record::Retry(retry) => self.retry(retry, wall),
+            Record::Operation(operation) => self.operate(operation, index, wall),
+            Record::HistoryCleared(job) => self.clear_history(job),
+            Record::Interruption(interruption) => {
+                self.keep_interruption(interruption);
+                StateChange::Noted
+            }
+            Record::Notifications(changes) => {
+                let schema = self.schema();
+                self.notifications.apply(*changes, wall, schema);
+                StateChange::Noted
+            }
+            Record::Keyed(keyed) => return self.apply_keyed(*keyed, index, wall),
+        })
+    }
+
+    fn apply_keyed(&mut self, keyed: KeyedRecord, index: Index, wall: Wall) -> Option<StateChange> {
+        let KeyedRecord { key, record } = keyed;
+        // Look up the name before the job is deleted.
+        let named = |id: JobId| self.jobs.get(&id).map(|job| Rc::clone(&job.name));
+        let deleted = match record {
+            Record::JobDelete { job, .. } => named(job),
+            _ => None,
+        };
+        let Some(change) = self.apply_record(record, index, wall) else {
+            if let Some(joining) = &mut self.joining {
+                joining.key = Some(key);
+            }
+            return None;
+        };
+        Some(self.remember(key, change, deleted, index, wall))
+    }
+
+    /// Stores the response to a request with an idempotency key, so that a repeated request gets
+    /// the same response. `deleted` is the name of the job that the change deleted. A change that
+    /// was not made is not stored, so the client may try it again.
+    fn remember(
+        &mut self,
+        key: RequestKey,
+        change: StateChange,
+        deleted: Option<Rc<str>>,
+        index: Index,
+        wall: Wall,
+    ) -> StateChange {
+        let (job, claimed) = match change {
+            StateChange::JobPut(job) | StateChange::JobDeleted(job) | StateChange::Cleared(job) => {
+                (job, false)
+            }
+            StateChange::Claimed(job, _) => (job, true),
+            // A restore changes many jobs, so its response names none.
+            StateChange::Restored(_) => (JobId(0), false),
+            StateChange::EpochStarted(_)
+            | StateChange::Members
+            | StateChange::Ended(..)
+            | StateChange::Completed(..)
+            | StateChange::Retried(..)
+            | StateChange::Killed(..)
+            | StateChange::Silenced(_)
+            | StateChange::Paused
+            | StateChange::Skipped(_)
+            | StateChange::ClockCorrected
+            | StateChange::Checkpoint
+            | StateChange::Staged
+            | StateChange::Noted
+            | StateChange::Unlinked(_)
+            | StateChange::Void(_) => return change,
+        };
+        let name = match change {
+            StateChange::Restored(_) => Some(Rc::from("")),
+            _ => deleted.or_else(|| self.job(job).map(|job| Rc::clone(&job.name))),
+        };
+        if let Some(name) = name {
+            let answered = StoredResponse { key, wall, job, name, claimed };
+            for (index, dropped) in self.answers.put(index, answered) {
+                self.save_response(index, dropped);
+            }
+        }
+        change
+    }
+
+    /// Index of the record that is being applied, or is applied next.
+    pub fn applying(&self) -> Index {
+        Index(self.applied.0 + 1)
+    }
+
+    /// Index of the newest record applied.
+    pub fn applied(&self) -> Index {
+        self.applied
+    }
+
+    /// Epoch of the newest record applied.
+    pub fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    /// The latest wall time of all applied records, or the time of a later clock correction.
+    pub fn newest_wall(&self) -> Wall {
+        self.newest_wall
+    }
+
+    /// How many times the clock was corrected backwards. Each correction also lowers
+    /// `decided_until`.
+    pub fn clock_era(&self) -> u32 {
+        self.clock_era
+    }
+
+    /// The servers of the cluster.
+    pub fn servers(&self) -> &Servers {
+        &self.servers
+    }
+
+    /// Whether there is a job, or a deleted one that is remembered.
+    pub fn has_had_jobs(&self) -> bool {
+        !self.jobs.is_empty() || !self.deleted.is_empty()
+    }
+
+    /// The job `id`, unless it was deleted.
+    pub fn job(&self, id: JobId) -> Option<&Job> {
+        self.jobs.get(&id).map(|job| &**job)
+    }
+
+    /// The job `id`, or the deleted job `id` that may still have live runs.
+    pub fn job_or_deleted(&self, id: JobId) -> Option<&Job> {
+        self.jobs.get(&id).or_else(|| self.deleted.get(&id)).map(|job| &**job)
+    }
+
+    /// The job with this name.
+    pub fn job_named(&self, name: &str) -> Option<&Job> {
+        self.job(*self.names.get(name)?)
+    }
+
+    /// All jobs in order of id, which is roughly their order in memory.
+    pub fn jobs(&self) -> impl ExactSizeIterator<Item = &Job> {
+        self.jobs.values().map(|job| &**job)
+    }
+
+    /// The jobs from `first` on, in order of id.
+    pub fn jobs_from(&self, first: JobId) -> impl Iterator<Item = &Job> {
+        self.jobs.range(first..).map(|(_, job)| &**job)
+    }
+
+    /// All jobs, in order of name.
+    pub fn jobs_by_name(&self) -> impl ExactSizeIterator<Item = &Job> {
+        self.names.values().map(|id| &*self.jobs[id])
+    }
+
+    /// Every open run with its job, in order of run id.
+    pub fn open_runs(&self) -> impl ExactSizeIterator<Item = (RunId, JobId)> {
+        self.open.iter().map(|(&run, &job)| (run, job))
+    }
+
+    /// The job of `run` if the run is open.
+    pub fn open_run(&self, run: RunId) -> Option<JobId> {
+        self.open.get(&run).copied()
+    }
+
+    /// Every failed run that still needs a retry, with its job, in order of run id.
+    pub fn owed_retries(&self) -> impl ExactSizeIterator<Item = (RunId, JobId)> {
+        self.owed.iter().map(|(&run, &job)| (run, job))
+    }
+
+    /// The job of `run` if the run has failed and still needs a retry.
+    pub fn owed_retry(&self, run: RunId) -> Option<JobId> {
+        self.owed.get(&run).copied()
+    }
+
+    /// The fire that the claim record at `group` created, while one of its runs is open or needs a
+    /// retry.
+    pub fn fire(&self, job: JobId, group: Index) -> Option<&Fire> {
+        self.job_or_deleted(job)?.fire(group)
+    }
+
+    /// The runs that the newest record has ended, with their jobs, even if these no longer keep
+    /// them.
+    pub fn ended(&self) -> &[(JobId, Execution)] {
+        &self.news.ended
+    }
+
+    /// The runs that the newest record has taken from a queue, with their jobs. Those of one fire
+    /// follow one another.
+    pub fn dequeued(&self) -> &[(JobId, RunId)] {
+        &self.news.dequeued
+    }
+
+    /// The runs that the newest record has made wait for their lock, with their jobs. The same
+    /// record may have ended that wait.
+    pub fn enqueued(&self) -> &[(JobId, RunId)] {
+        &self.news.enqueued
+    }
+
+    /// The jobs to which the newest record has given a pending fire after their parent job.
+    pub fn followers(&self) -> &[JobId] {
+        &self.news.followers
+    }
+
+    /// Index of the newest checkpoint record.
+    pub fn checkpoint(&self) -> Option<Index> {
+        self.checkpoint
+    }
+
+    /// The stored response to the request with the idempotency key `text`, and the index of its
+    /// record. `None` when the key is unknown or its response is at least an hour old at `now`.
+    pub fn answered(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
+        self.answers.get(text, now)
+    }
+
+    fn correct_clock(&mut self, to: Second) {
+        self.clock_era = self.clock_era.wrapping_add(1);
+        // The correction proves that all later wall times were wrong. `newest_wall` must be lowered
+        // too, or the next start would take the corrected clock for a wrong one.
+        self.newest_wall = to.wall();
+        self.void_walks();
+        if let Some(paused) = &mut self.paused {
+            paused.since = paused.since.min(to);
+        }
+        for job in self.jobs.values_mut() {
+            job.decided_until = job.decided_until.min(to);
+        }
+    }
+
+    /// Lets the jobs of `set_back` continue at once. The new clock era tells their next due times
+    /// from those that the wrong clock has shown.
+    fn set_back(&mut self, SetBack { to, jobs }: &SetBack) {
+        self.clock_era = self.clock_era.wrapping_add(1);
+        if let Some(paused) = &mut self.paused {
+            paused.since = paused.since.min(*to);
+        }
+        for id in jobs {
+            self.save_before(*id);
+            if let Some(job) = self.jobs.get_mut(id) {
+                job.decided_until = job.decided_until.min(*to);
+                job.anchor = job.anchor.min(*to);
+            }
+        }
+    }
+
+    /// Checks the invariants that hold after every record. Used by tests and simulations.
+    ///
+    /// # Panics
+    /// When an invariant is violated.
+    pub fn check(&self) {
+        assert_eq!(self.names.len(), self.jobs.len());
+        for (name, id) in &self.names {
+            assert_eq!(&self.jobs[id].name, name);
+        }
+        self.timings.check(self.jobs.len() + self.staged.len());
+        let mut open = BTreeSet::new();
+        let mut owed = BTreeSet::new();
+        let mut lost = BTreeSet::new();
+        for job in self.jobs.values().chain(self.deleted.values()) {
+            open.extend(job.open_runs().map(|run| (run, job.id)));
+            owed.extend(job.owed_retries().map(|run| (run, job.id)));
+            lost.extend(job.lost_runs().map(|run| (run, job.id)));
+            assert!(job.has_valid_queue(), "a queued run waits for another one");
+            if let Some(past) = &job.past {
+                past.history.check(usize::from(job.facts.keep));
+            }
+        }
+        let indexed: BTreeSet<_> = self.open_runs().collect();
+        assert_eq!(open, indexed, "the index of open runs must agree with the fires");
+        let indexed: BTreeSet<_> = self.owed_retries().collect();
+        assert_eq!(owed, indexed, "the index of retries must agree with the fires");
+        let indexed: BTreeSet<_> = self.lost_runs().collect();
+        assert_eq!(lost, indexed, "the index of lost runs must agree with the jobs");
+        assert!(self.drained.iter().all(|node| self.members.contains_key(node)));
+        let deletions =
+            self.deleted.values().filter_map(|job| Some((job.deletion()?.index, job.id)));
+        assert_eq!(self.deletions, deletions.collect(), "the newest deletions are kept");
+        assert!(self.deletions.len() <= DELETED_MAX && self.audit.len() <= 2 * AUDIT_MAX);
+        self.check_locks();
+        assert!(self.versions_are_sound(), "former versions belong to jobs");
+        let mut expiries = Expiries::default();
+        self.jobs().for_each(|job| expiries.add(job));
+        assert_eq!(self.expiries, expiries, "the index of expiries must agree with the jobs");
+        self.answers.check();
+        self.staged.check();
+        assert!(self.jobs.keys().all(|id| !self.deleted.contains_key(id)));
+        assert!(self.chains_are_sound(), "every parent exists, and no chain is a cycle");
+        let children = self.jobs.values().filter(|job| !job.timing.parent.is_empty());
+        let linked = |job: &Job| self.children(&job.timing.parent).any(|other| other.id == job.id);
+        assert!(children.clone().all(|job| linked(job)));
+        assert_eq!(
+            children.count(),
+            self.names.keys().flat_map(|name| self.children(name)).count()
+        );
+        for job in self.deleted.values() {
+            let is_kept = job.may_have_runs() || job.deletion().is_some();
+            assert!(is_kept, "a deleted job may have runs, or is one of the newest");
+            assert_eq!(job.owed_retries().next(), None, "a deleted job has no retries left");
+            assert_eq!(job.queued_runs().next(), None, "a deleted job has no queue");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,759 @@
+//! What the recipients of notifications have received about the jobs, and what is still pending.
+//!
+//! The leader decides each notification once, and the decision is a record. So a new leader sends
+//! what is still waiting, repeats nothing, and knows whom to notify of a recovery. Delivered
+//! notifications leave the state.
+
+mod addresses;
+
+use std::collections::BTreeMap;
+
+use bellwether_base::codec::{
+    Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields, variants,
+};
+use bellwether_base::ident::{Index, JobId, NodeId, NotificationId, RecipientId, RunId};
+use bellwether_base::time::Wall;
+
+use super::State;
+use super::record::report::RunReport;
+use crate::job::NotificationKind;
+use crate::job::fields::notify::REPORTS_SCHEMA;
+pub use addresses::{AddressChange, SUBSCRIPTIONS_MAX, Subscriber, Subscription};
+use addresses::{DEFERRED_MAX, GIVEN_UP_MAX, GivenUp, deferred_id};
+
+/// Maximum number of notifications that wait for one recipient. Beyond it, notifications are only
+/// counted, except the ends of alerts.
+pub const WAITING_MAX: usize = 20_000;
+/// Notifications about single runs are only counted from this number on, to leave room for alerts.
+pub const RUNS_WAITING_MAX: usize = 10_000;
+/// The limit for all notifications while a server is older than [`REPORTS_SCHEMA`].
+const OLD_WAITING_MAX: usize = 1_000;
+/// Maximum number of pairs of a job and a recipient that knows of its alert. Beyond it, further
+/// alerts are not sent.
+pub const TOLD_MAX: usize = 100_000;
+/// There is room for the end of each alert.
+const ENDS_WAITING_MAX: usize = WAITING_MAX + TOLD_MAX;
+
+/// The oldest schema with which servers know that a notification may be about a node.
+pub const NODE_ALERTS_SCHEMA: u16 = 7;
+/// Marks the subjects that are nodes. The id of a job is the index of a record, which is lower.
+const NODE_SUBJECT: u64 = 1 << 62;
+
+/// A job or a [`node_subject`], and a recipient.
+type AlertKey = (JobId, RecipientId);
+
+/// What stands in place of a job in the notifications and alerts about `node`.
+pub fn node_subject(node: NodeId) -> JobId {
+    JobId(NODE_SUBJECT | u64::from(node.get()))
+}
+
+/// The node that `subject` stands for; `None` if it is a job.
+pub fn subject_node(subject: JobId) -> Option<NodeId> {
+    NodeId::new(u32::try_from(subject.0.checked_sub(NODE_SUBJECT)?).ok()?)
+}
+
+/// One notification to one recipient about one job or node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Notification {
+    /// The job, or a [`node_subject`].
+    pub job: JobId,
+    /// The recipient.
+    pub recipient: RecipientId,
+    /// What it is about.
+    pub kind: NotificationKind,
+    /// When that happened.
+    pub at: Wall,
+    /// Since when the alert has been active; like `at` if the notification is not about an alert.
+    pub since: Wall,
+    /// How often it has failed in a row, or how many due times it has missed.
+    pub count: u32,
+    /// The run that is the reason, if there is one.
+    pub run: Option<RunId>,
+    /// That run, if this is a *report*: a message of its own about one run, which changes no alert.
+    /// The history may have dropped the run when the message is sent.
+    pub report: Option<Box<RunReport>>,
+    /// The first notification about the same alert; `None` if this is the first.
+    pub first: Option<NotificationId>,
+}
+
+/// The alert of a job that a recipient knows of.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct NotifiedAlert {
+    /// The alert: one of the kinds for which [`NotificationKind::is_trouble`] is true, `Missed` or
+    /// `Silent`.
+    pub kind: NotificationKind,
+    /// Since when the alert has been active.
+    pub since: Wall,
+    /// When the recipient was last notified.
+    pub at: Wall,
+    /// The first notification about this alert.
+    pub first: NotificationId,
+}
+
+/// Notifications that no longer wait, because one message has delivered them or could not be
+/// delivered.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SettledNotifications {
+    /// The recipient.
+    pub recipient: RecipientId,
+    /// The notifications.
+    pub notifications: Vec<NotificationId>,
+    /// How many notifications without a place among the waiting ones the message has counted.
+    pub dropped: u32,
+    /// Whether the message was delivered. If not, the recipient does not know of the alert.
+    pub delivered: bool,
+}
+
+/// A record about notifications.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct NotificationChanges {
+    /// Notifications have been decided for all events until this time.
+    pub until: Wall,
+    /// Notifications that no longer wait. They are settled first.
+    pub settled: Vec<SettledNotifications>,
+    /// Alerts that have ended or no longer matter, although no notification is sent.
+    pub forgotten: Vec<(JobId, RecipientId)>,
+    /// New notifications.
+    pub decided: Vec<Notification>,
+    /// The new position, if it is recorded.
+    pub position: Option<RunPosition>,
+    /// New subscriptions, and the addresses for which settled notifications wait again.
+    pub addresses: Vec<AddressChange>,
+}
+
+/// How far the notifications about single runs are decided.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RunPosition {
+    /// The last record whose events are all decided.
+    pub index: Index,
+    /// A fingerprint of the rules in the settings of the leader.
+    pub defaults: u64,
+}
+
+impl NotificationChanges {
+    /// Whether only servers with [`REPORTS_SCHEMA`] can read the record.
+    pub fn needs_reports(&self) -> bool {
+        use NotificationKind::{Output, Resolved, Silent};
+        let is_new = |one: &Notification| {
+            one.report.is_some() || matches!(one.kind, Output | Resolved | Silent)
+        };
+        self.position.is_some() || !self.addresses.is_empty() || self.decided.iter().any(is_new)
+    }
+}
+
+/// The notifications in the state.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Notifications {
+    until: Wall,
+    last: NotificationId,
+    position: Option<RunPosition>,
+    waiting: BTreeMap<RecipientId, WaitingNotifications>,
+    told: BTreeMap<AlertKey, NotifiedAlert>,
+    /// Each with the newest notification that ends its alert.
+    subscriptions: BTreeMap<AlertKey, (Subscription, Option<NotificationId>)>,
+    /// The addresses of those queues in `waiting` that have deferred mail.
+    deferred: BTreeMap<RecipientId, String>,
+    given_up: BTreeMap<RecipientId, GivenUp>,
+}
+
+/// The pending notifications of one recipient.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+struct WaitingNotifications {
+    notifications: BTreeMap<NotificationId, Notification>,
+    dropped: u32,
+}
+
+impl State {
+    /// The notifications that are waiting, and what recipients know.
+    pub fn notifications(&self) -> &Notifications {
+        &self.notifications
+    }
+}
+
+impl Notifications {
+    /// Notifications have been decided for all events until this time.
+    pub fn until(&self) -> Wall {
+        self.until
+    }
+
+    /// How far the notifications about single runs are decided; `None` if no rule has wanted any.
+    pub fn position(&self) -> Option<RunPosition> {
+        self.position
+    }
+
+    /// The recipients for whom notifications are waiting, and not only a count of dropped ones.
+    pub fn recipients(&self) -> impl Iterator<Item = RecipientId> + '_ {
+        let waiting = self.waiting.iter().filter(|(_, waiting)| !waiting.notifications.is_empty());
+        waiting.map(|(recipient, _)| *recipient)
+    }
+
+    /// The notifications that wait for a recipient, oldest first.
+    pub fn waiting(
+        &self,
+        recipient: RecipientId,
+    ) -> impl DoubleEndedIterator<Item = (NotificationId, &Notification)> {
+        let waiting = self.waiting.get(&recipient).into_iter();
+        waiting.flat_map(|waiting| {
+            waiting.notifications.iter().map(|(id, notification)| (*id, notification))
+        })
+    }
+
+    /// The notification `id`, if it waits for `recipient`.
+    pub fn get(&self, recipient: RecipientId, id: NotificationId) -> Option<&Notification> {
+        self.waiting.get(&recipient)?.notifications.get(&id)
+    }
+
+    /// How many notifications for a recipient had no place among the waiting ones since the last
+    /// message to it.
+    pub fn dropped(&self, recipient: RecipientId) -> u32 {
+        self.waiting.get(&recipient).map_or(0, |waiting| waiting.dropped)
+    }
+
+    /// The alert of `job` that its recipients know of.
+    pub fn told(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &NotifiedAlert)> {
+        let range = (job, RecipientId(0))..=(job, RecipientId(u64::MAX));
+        self.told.range(range).map(|((_, recipient), told)| (*recipient, told))
+    }
+
+    /// The jobs of whose alerts recipients know, in order of id. A job may come more than once.
+    pub fn troubled_jobs(&self) -> impl Iterator<Item = JobId> + '_ {
+        self.told.range(..(JobId(NODE_SUBJECT), RecipientId(0))).map(|((job, _), _)| *job)
+    }
+
+    /// The alerts of nodes that recipients know of.
+    pub fn node_alerts(&self) -> impl Iterator<Item = (NodeId, RecipientId, &NotifiedAlert)> {
+        let alerts = self.told.range((JobId(NODE_SUBJECT), RecipientId(0))..);
+        alerts.filter_map(|((subject, to), told)| Some((subject_node(*subject)?, *to, told)))
+    }
+
+    /// Applies a record with the time `wall` in a cluster with `schema`.
+    pub(super) fn apply(&mut self, changes: NotificationChanges, wall: Wall, schema: u16) {
+        let NotificationChanges { until, settled, forgotten, decided, position, addresses } =
+            changes;
+        self.position = position.or(self.position);
+        self.until = self.until.max(until);
+        let mut changed = forgotten.clone();
+        for change in addresses {
+            match change {
+                AddressChange::Subscribed(job, to, subscription) => {
+                    self.subscribe((job, to), subscription);
+                    changed.push((job, to));
+                }
+                AddressChange::Deferred(to, addresses) => {
+                    let message = settled.iter().find(|settled| settled.recipient == to);
+                    message.into_iter().for_each(|message| self.defer(message, &addresses));
+                }
+            }
+        }
+        for settled in settled {
+            if schema >= REPORTS_SCHEMA {
+                self.note_result(&settled, wall);
+            }
+            self.settle(settled, &mut changed);
+        }
+        for trouble in forgotten {
+            self.told.remove(&trouble);
+        }
+        for notification in decided {
+            changed.push((notification.job, notification.recipient));
+            self.add(notification, wall, schema);
+        }
+        changed.into_iter().for_each(|key| self.release(key));
+    }
+
+    fn settle(&mut self, settled: SettledNotifications, changed: &mut Vec<AlertKey>) {
+        let SettledNotifications { recipient, notifications, dropped, delivered } = settled;
+        let Some(waiting) = self.waiting.get_mut(&recipient) else { return };
+        waiting.dropped = waiting.dropped.saturating_sub(dropped);
+        for id in notifications {
+            let Some(notification) = waiting.notifications.remove(&id) else { continue };
+            let key = (notification.job, recipient);
+            changed.push(key);
+            let is_known = self.told.get(&key).is_some_and(|told| told.first == id);
+            if !delivered && is_known {
+                self.told.remove(&key);
+            }
+        }
+        let is_over = waiting.notifications.is_empty();
+        if is_over && (self.deferred.remove(&recipient).is_some() || waiting.dropped == 0) {
+            self.waiting.remove(&recipient);
+        }
+    }
+
+    fn add(&mut self, notification: Notification, wall: Wall, schema: u16) {
+        self.last.0 += 1;
+        let id = self.last;
+        if notification.report.is_none() {
+            self.change_alert(id, &notification, wall);
+        }
+        let max = match notification.kind {
+            NotificationKind::Silent => return,
+            _ if schema < REPORTS_SCHEMA => OLD_WAITING_MAX,
+            NotificationKind::Start | NotificationKind::Success => RUNS_WAITING_MAX,
+            _ if notification.report.is_some() => RUNS_WAITING_MAX,
+            kind if kind.ends_alert() => ENDS_WAITING_MAX,
+            _ => WAITING_MAX,
+        };
+        self.enqueue(notification.recipient, notification, max);
+    }
+
+    /// Adds the newest notification to a queue that may have `max`.
+    fn enqueue(&mut self, queue: RecipientId, notification: Notification, max: usize) {
+        let waiting = self.waiting.entry(queue).or_default();
+        if waiting.notifications.len() < max {
+            waiting.notifications.insert(self.last, notification);
+        } else {
+            waiting.dropped = waiting.dropped.saturating_add(1);
+        }
+    }
+
+    fn change_alert(&mut self, id: NotificationId, notification: &Notification, wall: Wall) {
+        let key = (notification.job, notification.recipient);
+        match notification.kind {
+            kind if kind.is_trouble() || kind == NotificationKind::Silent => {
+                if self.told.len() < TOLD_MAX || self.told.contains_key(&key) {
+                    let first = notification.first.unwrap_or(id);
+                    let told = NotifiedAlert { kind, since: notification.since, at: wall, first };
+                    self.told.insert(key, told);
+                }
+            }
+            NotificationKind::Reminder => {
+                if let Some(told) = self.told.get_mut(&key) {
+                    told.at = wall;
+                }
+            }
+            NotificationKind::Recovery | NotificationKind::Resolved => {
+                self.told.remove(&key);
+                self.subscriptions.entry(key).and_modify(|(_, end)| *end = Some(id));
+            }
+            NotificationKind::Missed if self.told.len() < TOLD_MAX => {
+                let kind = notification.kind;
+                let since = notification.since;
+                self.told.entry(key).or_insert(NotifiedAlert { kind, since, at: wall, first: id });
+            }
+            NotificationKind::Missed
+            | NotificationKind::Start
+            | NotificationKind::Success
+            | NotificationKind::Output
+            | NotificationKind::Test => {}
+            NotificationKind::Failure
+            | NotificationKind::Late
+            | NotificationKind::Long
+            | NotificationKind::Unstable
+            | NotificationKind::Silent => {}
+        }
+    }
+
+    /// The parts of a snapshot, in order.
+    pub(super) fn entries(&self) -> impl Iterator<Item = NotificationEntry> + '_ {
+        let head = (self.until, self.last) != (Wall(0), NotificationId(0));
+        let head = head.then_some(NotificationEntry::Head(self.until, self.last));
+        let waiting = self.waiting.iter().flat_map(|(recipient, waiting)| {
+            let dropped = NotificationEntry::Dropped(*recipient, waiting.dropped);
+            let dropped = (waiting.dropped > 0).then_some(dropped);
+            let addresses = self.deferred.get(recipient);
+            let notifications =
+                waiting.notifications.iter().map(move |(id, one)| match addresses {
+                    Some(addresses) => {
+                        NotificationEntry::Deferred(addresses.clone(), *id, one.clone())
+                    }
+                    None => NotificationEntry::Waiting(*id, one.clone()),
+                });
+            notifications.chain(dropped)
+        });
+        let told = self
+            .told
+            .iter()
+            .map(|((job, to), told)| NotificationEntry::NotifiedAlert(*job, *to, *told));
+        let position = self.position.map(NotificationEntry::Position);
+        let subscriptions = self.subscriptions.iter().map(|(key, (subscription, end))| {
+            NotificationEntry::Subscription(*key, subscription.clone(), *end)
+        });
+        let given_up =
+            self.given_up.iter().map(|(to, one)| NotificationEntry::GivenUp(*to, one.clone()));
+        let first = head.into_iter().chain(position).chain(waiting).chain(told);
+        first.chain(subscriptions).chain(given_up)
+    }
+
+    /// Adds a part of a snapshot. Returns whether it may follow the parts before.
+    pub(super) fn restore(&mut self, entry: NotificationEntry) -> bool {
+        match entry {
+            NotificationEntry::Head(until, last) => {
+                let is_first = *self == Self::default();
+                (self.until, self.last) = (until, last);
+                is_first
+            }
+            NotificationEntry::Position(position) => self.position.replace(position).is_none(),
+            NotificationEntry::Waiting(id, notification) => {
+                self.restore_waiting(notification.recipient, id, notification)
+            }
+            NotificationEntry::Deferred(addresses, id, notification) => {
+                let queue = deferred_id(&addresses);
+                self.deferred.insert(queue, addresses);
+                self.restore_waiting(queue, id, notification) && self.deferred.len() <= DEFERRED_MAX
+            }
+            NotificationEntry::Subscription(key, subscription, end) => {
+                self.subscriptions.insert(key, (subscription, end)).is_none()
+                    && self.subscriptions.len() <= SUBSCRIPTIONS_MAX
+            }
+            NotificationEntry::GivenUp(to, one) => {
+                self.given_up.insert(to, one).is_none() && self.given_up.len() <= GIVEN_UP_MAX
+            }
+            NotificationEntry::Dropped(recipient, count) => {
+                let waiting = self.waiting.entry(recipient).or_default();
+                std::mem::replace(&mut waiting.dropped, count) == 0 && count > 0
+            }
+            NotificationEntry::NotifiedAlert(job, recipient, told) => {
+                let key = (job, recipient);
+                let follows = self.told.last_key_value().is_none_or(|(last, _)| *last < key);
+                self.told.insert(key, told);
+                follows && told.first <= self.last && self.told.len() <= TOLD_MAX
+            }
+        }
+    }
+
+    fn restore_waiting(
+        &mut self,
+        queue: RecipientId,
+        id: NotificationId,
+        one: Notification,
+    ) -> bool {
+        let waiting = &mut self.waiting.entry(queue).or_default().notifications;
+        let follows = waiting.last_key_value().is_none_or(|(last, _)| *last < id);
+        waiting.insert(id, one);
+        follows && id <= self.last && waiting.len() <= ENDS_WAITING_MAX
+    }
+}
+
+/// A part of a snapshot about notifications.
+pub(super) enum NotificationEntry {
+    /// [`Notifications::until`], and the id of the newest notification.
+    Head(Wall, NotificationId),
+    /// A notification that is waiting.
+    Waiting(NotificationId, Notification),
+    /// See [`Notifications::dropped`].
+    Dropped(RecipientId, u32),
+    /// An alert that a recipient knows of.
+    NotifiedAlert(JobId, RecipientId, NotifiedAlert),
+    /// See [`Notifications::position`].
+    Position(RunPosition),
+    /// A subscription, and the newest notification that ends its alert.
+    Subscription(AlertKey, Subscription, Option<NotificationId>),
+    /// A notification that waits for these deferred addresses.
+    Deferred(String, NotificationId, Notification),
+    /// See [`Notifications::given_up`].
+    GivenUp(RecipientId, GivenUp),
+}
+
+variants!(NotificationEntry "notification entry" {
+    Head = 0 (until, last),
+    Waiting = 1 (id, notification as "notice"),
+    Dropped = 2 (recipient, count),
+    NotifiedAlert = 3 (job, recipient, told),
+    Position = 4 (position),
+    Subscription = 5 (key, subscription, end),
+    Deferred = 6 (addresses, id, notification as "notice"),
+    GivenUp = 7 (recipient, given_up),
+});
+
+variants!(NotificationKind "kind of notification" {
+    Failure = 0 "failure",
+    Recovery = 1 "recovery",
+    Missed = 2 "missed",
+    Late = 3 "late",
+    Long = 4 "long",
+    Start = 5 "start",
+    Success = 6 "success",
+    Reminder = 7 "reminder",
+    Unstable = 8 "unstable",
+    Test = 9 "test",
+    Output = 10 "output",
+    Resolved = 11 "resolved",
+    Silent = 12 "silent",
+});
+
+/// The run is an optional id, or this byte and a report.
+const REPORT: u8 = 2;
+
+impl Codec for Notification {
+    fn encode(&self, out: &mut Encoder) {
+        let Self { job, recipient, kind, at, since, count, run, report, first } = self;
+        out.put(job).put(recipient).put(kind).put(at).put(since).put(count);
+        match report {
+            Some(report) => out.u8(REPORT).put(report),
+            None => out.put(run),
+        };
+        out.put(first);
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (job, recipient, kind) = input.get()?;
+        let (at, since, count) = input.get()?;
+        let (run, report) = if input.clone().u8()? == REPORT {
+            let (_, report): (u8, Box<RunReport>) = input.get()?;
+            (Some(report.run), Some(report))
+        } else {
+            (input.get()?, None)
+        };
+        Ok(Self { job, recipient, kind, at, since, count, run, report, first: input.get()? })
+    }
+
+    fn show(&self) -> Printed {
+        let fields = [
+            ("job_id", self.job.show()),
+            ("recipient", self.recipient.show()),
+            ("kind", self.kind.show()),
+            ("at", self.at.show()),
+            ("since", self.since.show()),
+            ("count", self.count.show()),
+            ("run", self.run.show()),
+            ("first", self.first.show()),
+        ];
+        Printed::Fields(fields.map(|(name, value)| (name.to_owned(), value)).into())
+    }
+}
+
+fields!(RunPosition { index, defaults });
+fields!(NotifiedAlert { kind, since, at, first } check NotifiedAlert::check);
+fields!(SettledNotifications { recipient, notifications as "notices", dropped, delivered });
+fields!(NotificationChanges {
+    until, settled, forgotten as _, decided, position: AtEnd, addresses: Marked,
+});
+
+/// Encodes the position only if there is one, because older schemas lack it.
+enum AtEnd {}
+
+impl AtEnd {
+    fn encode(position: &Option<RunPosition>, out: &mut Encoder) {
+        position.iter().for_each(|position| position.encode(out));
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Option<RunPosition>> {
+        let is_there = input.remaining() >= size_of::<RunPosition>() && !Marked::is_next(input);
+        is_there.then(|| input.get()).transpose()
+    }
+}
+
+/// Encodes the changes of addresses only if there are any, after a number that is no position.
+enum Marked {}
+
+impl Marked {
+    const MARK: u64 = u64::MAX;
+
+    fn is_next(input: &Decoder<'_>) -> bool {
+        input.clone().get::<u64>().is_ok_and(|number| number == Self::MARK)
+    }
+
+    #[allow(clippy::ptr_arg, reason = "a slice has no codec")]
+    fn encode(changes: &Vec<AddressChange>, out: &mut Encoder) {
+        if !changes.is_empty() {
+            out.put(&Self::MARK).put(changes);
+        }
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Vec<AddressChange>> {
+        if !Self::is_next(input) {
+            return Ok(Vec::new());
+        }
+        let (_, changes): (u64, Vec<AddressChange>) = input.get()?;
+        Some(changes).filter(|it| !it.is_empty()).ok_or(DecodeError::Invalid("no addresses"))
+    }
+}
+
+impl NotifiedAlert {
+    fn check(&self) -> Result<(), &'static str> {
+        if self.kind.is_trouble()
+            || matches!(self.kind, NotificationKind::Missed | NotificationKind::Silent)
+        {
+            Ok(())
+        } else {
+            Err("kind of alert")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::SCHEMA;
+
+    fn notification(job: u64, recipient: u64, kind: NotificationKind) -> Notification {
+        let job = JobId(job);
+        let recipient = RecipientId(recipient);
+        let at = Wall(7_000);
+        Notification {
+            job,
+            recipient,
+            kind,
+            at,
+            since: at,
+            count: 1,
+            run: None,
+            report: None,
+            first: None,
+        }
+    }
+
+    fn decide(notifications: &mut Notifications, decided: Vec<Notification>) {
+        notifications.apply(
+            NotificationChanges { decided, ..NotificationChanges::default() },
+            Wall(9_000),
+            SCHEMA,
+        );
+    }
+
+    fn settle(notifications: &mut Notifications, recipient: u64, ids: &[u64], delivered: bool) {
+        let ids = ids.iter().map(|id| NotificationId(*id)).collect();
+        let recipient = RecipientId(recipient);
+        let settled = SettledNotifications { recipient, notifications: ids, dropped: 0, delivered };
+        notifications.apply(
+            NotificationChanges { settled: vec![settled], ..NotificationChanges::default() },
+            Wall(0),
+            SCHEMA,
+        );
+    }
+
+    fn known(notifications: &Notifications, job: u64) -> Vec<(u64, NotificationKind)> {
+        notifications.told(JobId(job)).map(|(to, told)| (to.0, told.kind)).collect()
+    }
+
+    #[test]
+    fn a_recipient_knows_what_it_was_told_until_a_recovery() {
+        use NotificationKind::{Failure, Late, Missed, Recovery, Reminder};
+        for (kinds, expected) in [
+            (&[Failure][..], Some(Failure)),
+            (&[Late, Failure], Some(Failure)),
+            (&[Failure, Reminder], Some(Failure)),
+            (&[Failure, Recovery], None),
+            (&[Missed], Some(Missed)),
+            (&[Failure, Missed], Some(Failure)),
+            (&[Reminder], None),
+        ] {
+            let mut notifications = Notifications::default();
+            decide(
+                &mut notifications,
+                kinds.iter().map(|kind| notification(1, 5, *kind)).collect(),
+            );
+            let expected: Vec<_> = expected.into_iter().map(|kind| (5, kind)).collect();
+            assert_eq!(known(&notifications, 1), expected, "{kinds:?}");
+            assert_eq!(notifications.waiting(RecipientId(5)).count(), kinds.len());
+            assert_eq!(known(&notifications, 2), []);
+        }
+    }
+
+    #[test]
+    fn a_recipient_that_was_not_reached_does_not_know_of_the_trouble() {
+        for (delivered, left) in [(true, 1), (false, 0)] {
+            let mut notifications = Notifications::default();
+            decide(&mut notifications, vec![notification(1, 5, NotificationKind::Failure)]);
+            settle(&mut notifications, 5, &[1], delivered);
+            assert_eq!(known(&notifications, 1).len(), left);
+            assert_eq!(notifications.recipients().count(), 0);
+        }
+    }
+
+    #[test]
+    fn notices_beyond_the_limit_are_counted() {
+        let mut notifications = Notifications::default();
+        let jobs = 0..WAITING_MAX as u64 + 3;
+        decide(
+            &mut notifications,
+            jobs.map(|job| notification(job, 5, NotificationKind::Failure)).collect(),
+        );
+        assert_eq!(notifications.waiting(RecipientId(5)).count(), WAITING_MAX);
+        assert_eq!(notifications.dropped(RecipientId(5)), 3);
+        // They were dropped after the message had begun. The next one has their number.
+        let ids: Vec<u64> = (1..=WAITING_MAX as u64).collect();
+        settle(&mut notifications, 5, &ids, true);
+        assert_eq!(
+            (notifications.recipients().count(), notifications.dropped(RecipientId(5))),
+            (0, 3)
+        );
+    }
+
+    #[test]
+    fn runs_leave_room_for_alerts_and_alerts_for_their_ends() {
+        use NotificationKind::{Failure, Recovery, Resolved, Success};
+        let old = REPORTS_SCHEMA - 1;
+        for (schema, kind, max) in [
+            (SCHEMA, Success, RUNS_WAITING_MAX),
+            (SCHEMA, Resolved, ENDS_WAITING_MAX),
+            (old, Failure, OLD_WAITING_MAX),
+            (old, Recovery, OLD_WAITING_MAX),
+        ] {
+            let mut notifications = Notifications::default();
+            let decided = vec![notification(1, 5, kind); max + 1];
+            let changes = NotificationChanges { decided, ..NotificationChanges::default() };
+            notifications.apply(changes, Wall(0), schema);
+            assert_eq!(notifications.dropped(RecipientId(5)), 1, "{kind:?}, {schema}");
+        }
+    }
+
+    fn subscription() -> Subscription {
+        Subscription { job_name: "a".into(), subscriber: Subscriber::Command("tell".into()) }
+    }
+
+    fn message(recipient: u64, id: u64) -> SettledNotifications {
+        let recipient = RecipientId(recipient);
+        let notifications = vec![NotificationId(id)];
+        SettledNotifications { recipient, notifications, dropped: 0, delivered: false }
+    }
+
+    #[test]
+    fn subscriptions_deferred_addresses_and_failed_recipients_are_limited() {
+        let mut notifications = Notifications::default();
+        for job in 0..=SUBSCRIPTIONS_MAX as u64 {
+            notifications.subscribe((JobId(job), RecipientId(0)), subscription());
+        }
+        assert_eq!(notifications.subscriptions(), SUBSCRIPTIONS_MAX);
+        let numbers = 1..=DEFERRED_MAX.max(GIVEN_UP_MAX) as u64 + 1;
+        let start = |to| notification(1, to, NotificationKind::Start);
+        decide(&mut notifications, numbers.clone().map(start).collect());
+        for number in numbers {
+            notifications.defer(&message(number, number), &format!("a{number}"));
+            notifications.note_result(&message(number, number), Wall(number as i64));
+        }
+        assert_eq!(notifications.deferred().count(), DEFERRED_MAX);
+        let given_up = notifications.given_up();
+        assert!(given_up.len() == GIVEN_UP_MAX && !given_up.contains_key(&RecipientId(1)));
+    }
+
+    #[test]
+    fn a_record_has_a_position_or_addresses_or_both() {
+        let subscribed = AddressChange::Subscribed(JobId(1), RecipientId(2), subscription());
+        for position in [None, Some(RunPosition { index: Index(3), defaults: u64::MAX })] {
+            for addresses in [Vec::new(), vec![subscribed.clone()]] {
+                let changes = NotificationChanges { position, addresses, ..Default::default() };
+                assert_eq!(NotificationChanges::from_bytes(&changes.to_bytes()), Ok(changes));
+            }
+        }
+    }
+
+    #[test]
+    fn a_snapshot_has_all_notices_in_order() {
+        let mut notifications = Notifications::default();
+        let all = [(1, 5), (1, 6), (2, 5)]
+            .map(|(job, to)| notification(job, to, NotificationKind::Failure));
+        decide(&mut notifications, all.to_vec());
+        settle(&mut notifications, 6, &[2], true);
+        notifications.position = Some(RunPosition { index: Index(3), defaults: 4 });
+        notifications.subscribe((JobId(1), RecipientId(6)), subscription());
+        notifications.defer(&message(5, 3), "ann");
+        settle(&mut notifications, 5, &[1], false);
+        let entries = || notifications.entries().map(|entry| entry.to_bytes());
+        let mut read = Notifications::default();
+        for bytes in entries() {
+            assert!(
+                read.restore(NotificationEntry::from_bytes(&bytes).expect("it was just written"))
+            );
+        }
+        assert_eq!(read, notifications);
+        let mut reversed = Notifications::default();
+        let mut entries: Vec<_> = entries().collect();
+        entries.reverse();
+        let restores = |bytes: &Vec<u8>| {
+            reversed.restore(NotificationEntry::from_bytes(bytes).expect("it was just written"))
+        };
+        assert!(!entries.iter().all(restores));
+    }
+}

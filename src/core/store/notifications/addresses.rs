@@ -1,0 +1,209 @@
+//! Where a notification goes, also when no rule says so any more.
+//!
+//! A notification has only the id of its recipient. An alert outlives an edit or the deletion of
+//! its job, and a mail server may defer some addresses of a list. The state keeps what is needed
+//! then, but never a command or a URL from the settings.
+
+use std::time::Duration;
+
+use bellwether_base::codec::{fields, variants};
+use bellwether_base::ident::{JobId, NotificationId, RecipientId};
+use bellwether_base::rng::stable_hash;
+use bellwether_base::time::Wall;
+
+use super::{AlertKey, Notifications, SettledNotifications, TOLD_MAX, WAITING_MAX, subject_node};
+use crate::job::NotificationRule;
+use crate::job::fields::recipient::{Recipient, node_rules, recipients, rules};
+use crate::store::State;
+
+/// Most subscriptions. Further alerts end only while a rule names their recipient.
+pub const SUBSCRIPTIONS_MAX: usize = 2 * TOLD_MAX;
+/// Most lists of deferred addresses for which mail waits. Further mail is dropped.
+pub(super) const DEFERRED_MAX: usize = 1_000;
+/// Most recipients whose last failed message is remembered, and for how long.
+pub(super) const GIVEN_UP_MAX: usize = 1_000;
+const GIVEN_UP_KEPT: Duration = Duration::from_secs(86_400);
+
+/// What it takes to end an alert for a program. It is kept until that end is delivered or given up.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Subscription {
+    /// The name of the job; empty for a node.
+    pub job_name: String,
+    /// The program.
+    pub subscriber: Subscriber,
+}
+
+/// A program that wants to hear when an alert ends.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Subscriber {
+    /// A command in the definition of the job.
+    Command(String),
+    /// A URL in the definition of the job.
+    Webhook(String),
+    /// The [`Recipient::label`] of a recipient in the settings.
+    Settings(String),
+}
+
+/// What a record says about addresses.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum AddressChange {
+    /// The recipient knows of an alert of the job or node, and wants to hear of its end.
+    Subscribed(JobId, RecipientId, Subscription),
+    /// The notifications that this record settles for the recipient wait again, for these mail
+    /// addresses only.
+    Deferred(RecipientId, String),
+}
+
+/// The oldest notification in the last message to a recipient, which was given up.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GivenUp {
+    /// Its job, or a [`node_subject`](super::node_subject).
+    pub job: JobId,
+    /// The time of its event.
+    pub since: Wall,
+    /// When it is no longer of interest.
+    pub until: Wall,
+    /// The deferred addresses that it was for; empty if it was for the recipient of a rule.
+    addresses: String,
+}
+
+impl State {
+    /// The recipient `to` of a notification about `subject`; `None` if it is no longer known.
+    /// `defaults` are the rules in the settings. The end of an alert also goes to a recipient that
+    /// the job has lost.
+    pub fn recipient(
+        &self,
+        defaults: &[NotificationRule],
+        (subject, to): AlertKey,
+        ends_alert: bool,
+    ) -> Option<Recipient> {
+        if let Some(addresses) = self.notifications.deferred_addresses(to) {
+            return Some(Recipient::Mail(addresses.to_owned()));
+        }
+        let find = |rules: &[_]| rules.iter().flat_map(recipients).find(|one| one.id() == to);
+        let named = match self.job_or_deleted(subject) {
+            Some(job) => find(&rules(&job.spec, defaults)),
+            None => subject_node(subject).and_then(|_| find(&node_rules(defaults))),
+        };
+        if named.is_some() || !ends_alert {
+            return named;
+        }
+        let kept = self.notifications.subscription((subject, to));
+        kept.and_then(Subscription::recipient).or_else(|| find(defaults))
+    }
+
+    /// The name of a job that exists, or that `to` knows of.
+    pub fn notified_name(&self, (job, to): AlertKey) -> Option<&str> {
+        let kept = || self.notifications.subscription((job, to)).map(|one| &*one.job_name);
+        self.job_or_deleted(job).map(|job| &*job.name).or_else(kept).filter(|it| !it.is_empty())
+    }
+}
+
+impl Subscription {
+    /// The program, unless it is in the settings.
+    pub fn recipient(&self) -> Option<Recipient> {
+        match &self.subscriber {
+            Subscriber::Command(command) => Some(Recipient::Command(command.clone())),
+            Subscriber::Webhook(url) => Some(Recipient::Webhook(url.clone())),
+            Subscriber::Settings(_) => None,
+        }
+    }
+}
+
+impl Notifications {
+    /// What is kept to end the alert of a job or a node for a recipient.
+    pub fn subscription(&self, key: AlertKey) -> Option<&Subscription> {
+        self.subscriptions.get(&key).map(|(subscription, _)| subscription)
+    }
+
+    /// The number of subscriptions, at most [`SUBSCRIPTIONS_MAX`].
+    pub fn subscriptions(&self) -> usize {
+        self.subscriptions.len()
+    }
+
+    /// The recipients that stand for deferred addresses.
+    pub fn deferred(&self) -> impl Iterator<Item = RecipientId> + '_ {
+        self.deferred.keys().copied()
+    }
+
+    /// Whether a record may defer `count` more lists of addresses.
+    pub fn may_defer(&self, count: usize) -> bool {
+        self.deferred.len() + count <= DEFERRED_MAX
+    }
+
+    /// The recipients whose last message was given up, perhaps long ago.
+    pub fn given_up(&self) -> &std::collections::BTreeMap<RecipientId, GivenUp> {
+        &self.given_up
+    }
+
+    fn deferred_addresses(&self, to: RecipientId) -> Option<&str> {
+        let given_up = || self.given_up.get(&to).map(|one| &one.addresses);
+        self.deferred.get(&to).or_else(given_up).map(String::as_str).filter(|it| !it.is_empty())
+    }
+
+    pub(super) fn subscribe(&mut self, key: AlertKey, subscription: Subscription) {
+        let is_full = self.subscriptions.len() >= SUBSCRIPTIONS_MAX;
+        match self.subscriptions.get_mut(&key) {
+            Some((known, _)) => *known = subscription,
+            None if is_full => {}
+            None => drop(self.subscriptions.insert(key, (subscription, None))),
+        }
+    }
+
+    /// Forgets a subscription unless its alert is open or the end of that alert is waiting.
+    pub(super) fn release(&mut self, key @ (_, to): AlertKey) {
+        let Some((_, end)) = self.subscriptions.get(&key) else { return };
+        if !self.told.contains_key(&key) && end.and_then(|end| self.get(to, end)).is_none() {
+            self.subscriptions.remove(&key);
+        }
+    }
+
+    /// Copies the notifications of `settled` into a queue for `addresses`, so that they hold up no
+    /// mail to the others. The copies change no alert.
+    pub(super) fn defer(&mut self, settled: &SettledNotifications, addresses: &str) {
+        let queue = deferred_id(addresses);
+        if !self.deferred.contains_key(&queue) && !self.may_defer(1) {
+            return;
+        }
+        for &id in &settled.notifications {
+            let Some(copy) = self.get(settled.recipient, id).cloned() else { continue };
+            self.deferred.entry(queue).or_insert_with(|| addresses.to_owned());
+            self.last = NotificationId(self.last.0 + 1);
+            self.enqueue(queue, copy, WAITING_MAX);
+        }
+    }
+
+    /// Notes whether a message that is being settled at `wall` was given up.
+    pub(super) fn note_result(&mut self, settled: &SettledNotifications, wall: Wall) {
+        let to = settled.recipient;
+        self.given_up.remove(&to);
+        let oldest = settled.notifications.first().and_then(|id| self.get(to, *id));
+        let Some(oldest) = oldest.filter(|_| !settled.delivered) else { return };
+        let job = oldest.job;
+        let since = oldest.at;
+        let until = wall + GIVEN_UP_KEPT;
+        if self.given_up.len() >= GIVEN_UP_MAX {
+            let first = self.given_up.iter().min_by_key(|(_, one)| one.until);
+            first.map(|(to, _)| *to).map(|to| self.given_up.remove(&to));
+        }
+        let addresses = self.deferred.get(&to).cloned().unwrap_or_default();
+        self.given_up.insert(to, GivenUp { job, since, until, addresses });
+    }
+}
+
+/// The id of the queue for `addresses`. It differs from that of a rule with these addresses.
+pub(super) fn deferred_id(addresses: &str) -> RecipientId {
+    RecipientId(stable_hash(format!("deferred {addresses}").as_bytes()))
+}
+
+fields!(Subscription { job_name, subscriber as _ });
+fields!(GivenUp { job, since, until, addresses });
+variants!(Subscriber "subscriber" {
+    Command = 0 (command as _),
+    Webhook = 1 (url as _),
+    Settings = 2 (label),
+});
+variants!(AddressChange "change of addresses" {
+    Subscribed = 0 (job, recipient, subscription),
+    Deferred = 1 (recipient, addresses),
+});

@@ -1,0 +1,140 @@
+//! Applies an operator's decisions about a run, a node or the whole cluster.
+//!
+//! A decision is a record like any other, so a new leader continues it: it asks a node to end a run
+//! until the run has ended, gives a drained node no new runs, and fires nothing while the cluster
+//! is paused. The caller checks beforehand whether the operator may decide this and whether it
+//! makes sense.
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::{Second, Wall};
+
+use super::interruptions::Paused;
+use super::record::codec::CONTROLS_SCHEMA;
+use super::record::{FinalState, Operation, Reason};
+use super::runs::fires::{Fire, Killed, RunState};
+use super::{State, StateChange, rules};
+
+impl State {
+    /// The current pause, if the cluster is paused.
+    pub fn paused(&self) -> Option<&Paused> {
+        self.paused.as_ref()
+    }
+
+    /// The last second whose due times are run: `now`, or the start of the pause.
+    pub fn owed_until(&self, now: Second) -> Second {
+        self.paused().map_or(now, |paused| paused.since.min(now))
+    }
+
+    /// Whether the node gets no new runs.
+    pub fn is_drained(&self, node: NodeId) -> bool {
+        self.drained.contains(&node)
+    }
+
+    /// Whether an operator asked to end the run and it may still be alive.
+    pub fn is_to_end(&self, run: RunId) -> bool {
+        let fire = self.open_run(run).and_then(|job| self.fire(job, run.group));
+        let lost = || Some(self.job_or_deleted(self.lost_run(run)?)?.lost(run)?.run);
+        fire.map_or_else(lost, |fire| fire.run(run).copied())
+            .is_some_and(|run| run.killed != Killed::No)
+    }
+
+    pub(super) fn operate(
+        &mut self,
+        operation: Operation,
+        index: Index,
+        wall: Wall,
+    ) -> StateChange {
+        match operation {
+            Operation::Kill(run) => self.kill(run, index, wall),
+            Operation::Remove(node) => {
+                if let Some(member) = self.members.remove(&node) {
+                    self.keep_name(node, member.name, index);
+                }
+                self.drained.remove(&node);
+                self.lose_runs(node, Reason::NodeRemoved, index, wall);
+                StateChange::Members
+            }
+            Operation::Drain(node, true) if self.members.contains_key(&node) => {
+                self.drained.insert(node);
+                StateChange::Members
+            }
+            Operation::Drain(node, _) => {
+                self.drained.remove(&node);
+                StateChange::Members
+            }
+            Operation::Pause(note) => self.pause(note, None, wall),
+            Operation::PauseUntil(note, until) => self.pause(note, Some(until), wall),
+            Operation::Unpause => self.unpause(wall),
+            Operation::Silence(job, until, note) => self.silence(job, (until, note), wall),
+            Operation::Unsilence(job) => self.unsilence(job, wall),
+            Operation::ClearVersions(jobs) => self.clear_versions(&jobs),
+        }
+    }
+
+    fn pause(&mut self, note: String, until: Option<Second>, wall: Wall) -> StateChange {
+        let since = self.owed_until(wall.second());
+        let has_author = self.schema() >= CONTROLS_SCHEMA;
+        let author = if has_author { self.news.actor.clone() } else { String::new() };
+        self.paused = Some(Paused { since, note, until, author });
+        StateChange::Paused
+    }
+
+    fn unpause(&mut self, wall: Wall) -> StateChange {
+        if let Some(paused) = self.paused.take() {
+            // The due times after the end of the pause are owed, however late this record is.
+            let end = paused.until.map_or(wall, |until| wall.min(until.just_before()));
+            self.keep_pause(paused, end);
+            if rules::pause_decides() {
+                self.raise_marks(end.second());
+            }
+        }
+        StateChange::Paused
+    }
+
+    /// Marks all due times up to `floor` as decided, so that they are never run.
+    fn raise_marks(&mut self, floor: Second) {
+        self.void_walks();
+        for job in self.jobs.values_mut() {
+            job.decided_until = job.decided_until.max(floor);
+        }
+    }
+
+    fn kill(&mut self, run: RunId, index: Index, wall: Wall) -> StateChange {
+        let lost = self.kill_lost(run);
+        let Some(&id) = self.open.get(&run).or_else(|| self.owed.get(&run)) else {
+            return lost.map_or(StateChange::Void(None), |id| StateChange::Killed(id, run));
+        };
+        if self.is_queued(run) {
+            self.end_queued(vec![run], (FinalState::Skipped, Reason::Killed), index, wall);
+        } else {
+            self.end_retries(id, run, index, wall);
+        }
+        StateChange::Killed(id, run)
+    }
+
+    /// Makes `run`, which is open or needs a retry, the last attempt of its target.
+    pub(super) fn end_retries(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) {
+        self.save_before(id);
+        let (fire, at) = self.fire_of(id, run);
+        fire.runs[at].killed = Killed::OnRequest;
+        if self.owed.remove(&run).is_some() {
+            self.end_target(id, run, index, wall);
+        }
+    }
+
+    /// The open fire of `run`, and the position of the run in it. The job may be a deleted one.
+    pub(super) fn fire_of(&mut self, id: JobId, run: RunId) -> (&mut Fire, usize) {
+        let fire = self.job_mut(id).and_then(|job| job.past_mut().history.fire_mut(run.group));
+        let found = fire.and_then(|fire| Some((fire.position(run).ok()?, fire)));
+        let Some((at, fire)) = found else { unreachable!("the fire of an unfinished run is open") };
+        (fire, at)
+    }
+}
+
+impl Fire {
+    /// Marks all open runs of the fire to be ended.
+    pub(super) fn kill(&mut self) {
+        let open = self.runs.iter_mut().filter(|run| run.state == RunState::Open);
+        open.for_each(|run| run.killed = Killed::OnRequest);
+    }
+}

@@ -1,0 +1,138 @@
+//! The kinds of changes: what a record has done, and why a restore or a parent job is refused.
+
+use std::rc::Rc;
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+
+use crate::store::audit::entry::{AuditEvent, Audited};
+use crate::store::runs::fires::Execution;
+
+/// What a record changed, so that the caller can react to it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum StateChange {
+    /// A new leader's epoch has started.
+    EpochStarted(NodeId),
+    /// The voters or the registry of nodes changed.
+    Members,
+    /// A job was created or replaced.
+    JobPut(JobId),
+    /// A job was deleted.
+    JobDeleted(JobId),
+    /// The history of a job was cleared.
+    Cleared(JobId),
+    /// The silence of a job has begun or ended, or has another end.
+    Silenced(JobId),
+    /// A fire was claimed; runs of it may be open.
+    Claimed(JobId, Index),
+    /// A run has ended.
+    Ended(JobId, RunId),
+    /// A run has succeeded, and the ephemeral job of this name was deleted.
+    Completed(JobId, RunId, Rc<str>),
+    /// A retry was created because the previous attempt failed.
+    Retried(JobId, RunId),
+    /// An operator asked to end a run, or to stop retrying it.
+    Killed(JobId, RunId),
+    /// The cluster was paused or resumed.
+    Paused,
+    /// Due times were skipped.
+    Skipped(JobId),
+    /// The clock was corrected or set back, which may have lowered the `decided_until` of any job.
+    ClockCorrected,
+    /// The node must take a snapshot of the current state.
+    Checkpoint,
+    /// A job of a restore was staged.
+    Staged,
+    /// The leader has noted why it decided nothing for some time, or which notifications it has
+    /// decided or delivered; or former versions of a job were forgotten.
+    Noted,
+    /// Jobs were restored; jobs that the restore does not contain may have been removed. The
+    /// restored jobs come first, then the removed ones, each in order of name.
+    Restored(Vec<(Rc<str>, JobId, Restored)>),
+    /// A restore was discarded because the parent of one of its jobs is missing or part of a cycle.
+    Unlinked(ChainError),
+    /// The record changed nothing because it no longer applied: an earlier record deleted or edited
+    /// the job, the run had already ended, or the restore was incomplete.
+    Void(Option<JobId>),
+}
+
+impl StateChange {
+    /// The one job whose definition or history has changed; `None` for all other changes.
+    pub fn job(&self) -> Option<JobId> {
+        match *self {
+            Self::JobPut(job)
+            | Self::JobDeleted(job)
+            | Self::Cleared(job)
+            | Self::Silenced(job)
+            | Self::Claimed(job, _)
+            | Self::Ended(job, _)
+            | Self::Completed(job, ..)
+            | Self::Retried(job, _)
+            | Self::Killed(job, _)
+            | Self::Skipped(job) => Some(job),
+            Self::EpochStarted(_)
+            | Self::Members
+            | Self::Paused
+            | Self::ClockCorrected
+            | Self::Checkpoint
+            | Self::Staged
+            | Self::Noted
+            | Self::Restored(_)
+            | Self::Unlinked(_)
+            | Self::Void(_) => None,
+        }
+    }
+}
+
+/// What the newest record has caused in addition to its own change. A snapshot does not have it.
+#[derive(Debug, Default)]
+pub(in crate::store) struct News {
+    /// The runs that have ended, with their jobs.
+    pub(in crate::store) ended: Vec<(JobId, Execution)>,
+    /// Who requested the record.
+    pub(in crate::store) actor: String,
+    /// What the audit trail says about the record if that has an effect.
+    pub(in crate::store) audited: Option<Audited>,
+    /// The numbered entries that the record has added to the audit trail.
+    pub(in crate::store) audit_events: Vec<AuditEvent>,
+    pub(in crate::store) enqueued: Vec<(JobId, RunId)>,
+    pub(in crate::store) dequeued: Vec<(JobId, RunId)>,
+    pub(in crate::store) followers: Vec<JobId>,
+}
+
+impl News {
+    pub(in crate::store) fn actor(&self) -> Rc<str> {
+        self.actor.as_str().into()
+    }
+}
+
+#[cfg(any(test, feature = "testing"))]
+impl PartialEq for News {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+#[cfg(any(test, feature = "testing"))]
+impl Eq for News {}
+
+/// Why the parent of a job is invalid.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ChainError {
+    /// The names of a job and of its parent, which does not exist.
+    Missing(String, String),
+    /// The name of a job whose chain of parents never ends because it is a cycle.
+    Cycle(String),
+    /// The names of a job and of its parent, which is ephemeral.
+    Ephemeral(String, String),
+}
+
+/// What a restore did with a job.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Restored {
+    /// The job is new.
+    Created,
+    /// The job existed, and its definition was replaced.
+    Replaced,
+    /// The job was not part of the restore and was deleted.
+    Removed,
+}

@@ -1,0 +1,525 @@
+//! The byte format of records.
+//!
+//! A payload consists of the wall time, the actor, and the fields of its kind in order, encoded by
+//! [`bellwether_base::codec`]. The numbers of kinds and variants are never reused; a change of the
+//! fields raises [`SCHEMA`]. The payloads are read from a disk, so they are checked: a payload that
+//! does not match its kind exactly is refused.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::store::State;
+use crate::store::idempotency::{KEY_MAX_BYTES, RequestKey, StoredResponse};
+use crate::store::jobs::dependencies::Chains;
+
+use bellwether_base::codec::{
+    Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields, variants,
+};
+use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
+use bellwether_base::time::Wall;
+
+use super::{
+    Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,
+    MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, Rollback,
+    SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
+};
+use crate::job::fields::notify::REPORTS_SCHEMA;
+use crate::job::format::canonical;
+use crate::job::{Counts, Status};
+use crate::store::interruptions::PauseNote;
+use crate::store::jobs::facts::{EndRules, Facts, JobTiming, Overlap};
+use crate::store::jobs::{Job, JobPast};
+use crate::store::runs::fires::{Fire, Killed, Queue, Run, RunState};
+use crate::store::runs::lost::Lost;
+
+/// The newest schema version of the payloads. The version of a record is stored next to its kind:
+/// see [`Record::schema`]. Schema 2 adds [`Record::ClockSetBack`] and
+/// [`SkipReason::DeadlinePassed`]. All other records have the same fields as in schema 1, but
+/// definitions of jobs may have more keys and values, and names beyond ASCII. A snapshot may then
+/// have former names of nodes and skips because of an overlap. Schema 3 has jobs that queue or
+/// replace their runs, and [`Record::HistoryCleared`]. Schema 4 has [`Record::Interruption`]; the
+/// state then keeps its past: former schedules, deleted jobs, interruptions and the audit trail.
+/// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
+/// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
+/// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
+/// Schema 8 is [`CONTROLS_SCHEMA`].
+pub const SCHEMA: u16 = 8;
+/// The oldest schema with locks, reruns, former versions and rollbacks, silences, and pauses and
+/// disabled jobs that end by themselves.
+pub const CONTROLS_SCHEMA: u16 = 8;
+/// The oldest schema with [`Reason::MemoryLimit`] and [`Reason::OutOfMemory`].
+pub const MEMORY_SCHEMA: u16 = 7;
+/// The oldest schema with which servers can read notifications.
+pub const NOTIFICATIONS_SCHEMA: u16 = 5;
+/// Maximum length of an actor's name, in bytes.
+pub const ACTOR_MAX_BYTES: usize = 160;
+
+/// Room for most records, in bytes. The definitions of jobs need more.
+const RECORD_BYTES: usize = 64;
+
+variants!(Record "kind" {
+    EpochStart = 1 "epoch_start" { leader },
+    Config = 2 "config" (servers as ..),
+    Node = 3 "node" (member as ..),
+    JobPut = 4 "job_put" (put as ..),
+    JobDelete = 5 "job_delete" { job as "job_id", kill },
+    Claim = 6 "claim" (claim as ..),
+    Finished = 7 "finished" (finished as ..),
+    Skip = 8 "skip" (skip as ..),
+    ClockCorrected = 9 "clock_corrected" { to },
+    Keyed = 10 "keyed" (keyed as ..),
+    Checkpoint = 11 "checkpoint" { previous as (previous.map(|(index, _)| index).show()) },
+    RestorePart = 12 "restore_part" (part as ..),
+    RestoreCommit = 13 "restore_commit" (commit as ..),
+    Retry = 14 "retry" (retry as ..),
+    Operation = 15 "operation" (operation as ..),
+    ClockSetBack = 16 "clock_set_back" (set_back as ..),
+    HistoryCleared = 17 "history_cleared" (job as "job_id"),
+    Interruption = 18 "interruption" (interruption as ..),
+    Notifications = 19 "notices" (changes as ..),
+    Rollback = 20 "rollback" (rollback as ..),
+});
+
+impl State {
+    /// The newest schema that every server can read. A leader writes no record that needs a newer
+    /// one, so servers can be upgraded one by one.
+    pub fn schema(&self) -> u16 {
+        let Servers { voters, learners, wanted, .. } = &self.servers;
+        let servers = voters.iter().chain(learners).chain(wanted);
+        // A server that has not registered yet may only support the oldest schema.
+        let read = servers.map(|&node| self.member(node).map_or(1, |member| member.schema));
+        read.min().unwrap_or(1).min(SCHEMA)
+    }
+}
+
+impl Record {
+    /// The oldest schema that has all fields of this record; the record is written in that schema.
+    /// A leader appends the record only if [`State::schema`] is at least as new.
+    pub fn schema(&self) -> u16 {
+        match self {
+            Self::JobPut(put) => put.schema(),
+            Self::RestorePart(part) => part.put.schema(),
+            Self::Keyed(keyed) => keyed.record.schema(),
+            Self::Rollback(_)
+            | Self::Claim(Claim { trigger: FireTrigger::Rerun, .. })
+            | Self::Finished(Finished {
+                ending: Ending { reason: Some(Reason::Lock(_)), .. },
+                ..
+            })
+            | Self::Operation(
+                Operation::PauseUntil(..)
+                | Operation::Silence(..)
+                | Operation::Unsilence(_)
+                | Operation::ClearVersions(_),
+            ) => CONTROLS_SCHEMA,
+            Self::ClockSetBack(_) => 2,
+            Self::HistoryCleared(_) => 3,
+            Self::Interruption(_) => 4,
+            Self::Notifications(changes) if changes.needs_reports() => REPORTS_SCHEMA,
+            Self::Notifications(_) => NOTIFICATIONS_SCHEMA,
+            Self::Skip(skip) if skip.reason == SkipReason::DeadlinePassed => 2,
+            // Older servers would end the run even if its turn has come.
+            Self::Finished(finished) if finished.ending.reason == Some(Reason::Overlap) => 3,
+            Self::Finished(finished) if finished.ending.reason.is_some_and(Reason::is_memory) => {
+                MEMORY_SCHEMA
+            }
+            Self::EpochStart { .. }
+            | Self::Config(_)
+            | Self::Node(_)
+            | Self::JobDelete { .. }
+            | Self::Claim(_)
+            | Self::Finished(_)
+            | Self::Skip(_)
+            | Self::ClockCorrected { .. }
+            | Self::Checkpoint { .. }
+            | Self::RestoreCommit(_)
+            | Self::Retry(_)
+            | Self::Operation(_) => 1,
+        }
+    }
+}
+
+impl JobPut {
+    /// The oldest schema in which the job can be written.
+    pub fn schema(&self) -> u16 {
+        let has_old_names = self.name.is_ascii() && self.timing.parent.is_ascii();
+        canonical::schema(&self.spec).max(if has_old_names { 1 } else { 2 })
+    }
+}
+
+impl Record {
+    /// Encodes the payload.
+    ///
+    /// # Panics
+    /// When [`Entry::decode`] would refuse the payload: `actor` or a key is too long, a claim has
+    /// too many targets or they are out of order, or a record with a key contains another one with
+    /// a key.
+    pub fn encode(&self, wall: Wall, actor: &str) -> Vec<u8> {
+        assert!(actor.len() <= ACTOR_MAX_BYTES, "the caller limits the length of the actor");
+        let mut out = Encoder::with_capacity(RECORD_BYTES);
+        self.encode_fields(out.put(&wall).str(actor));
+        out.take()
+    }
+}
+
+impl Entry {
+    /// Decodes the record of kind `kind` at `index`.
+    ///
+    /// # Errors
+    /// When the schema or the kind is unknown, or the payload does not match the kind.
+    pub fn decode(
+        index: Index,
+        epoch: Epoch,
+        kind: u8,
+        schema: u16,
+        payload: &[u8],
+    ) -> Result<Self, DecodeError> {
+        if schema > SCHEMA {
+            return Err(DecodeError::Newer(schema));
+        }
+        if schema == 0 {
+            return Err(DecodeError::Invalid("schema"));
+        }
+        let mut input = Decoder::new(payload);
+        let (wall, actor): (Wall, String) = input.get()?;
+        if actor.len() > ACTOR_MAX_BYTES {
+            return Err(DecodeError::Invalid("length of the actor"));
+        }
+        let record = Record::decode_fields(kind, &mut input)?;
+        input.finish()?;
+        Ok(Self { index, epoch, wall, actor, record })
+    }
+}
+
+/// The output of a run that is stored in a record. The arguments are those of [`Entry::decode`].
+/// `None` if the record does not end a run, or if the bytes are not a valid record.
+pub fn output_in(kind: u8, schema: u16, payload: &[u8]) -> Option<&[u8]> {
+    let entry = Entry::decode(Index(0), Epoch(0), kind, schema, payload).ok()?;
+    let Record::Finished(finished) = entry.record else { return None };
+    // The output is the last field.
+    payload.get(payload.len() - finished.tail.len()..)
+}
+
+fields!(KeyedRecord { key as (key.text.show()), record: Unkeyed as .. });
+
+/// Encodes a record that must not have a key of its own.
+enum Unkeyed {}
+
+impl Unkeyed {
+    fn encode(record: &Record, out: &mut Encoder) {
+        assert!(
+            !matches!(record, Record::Keyed(_)),
+            "a record with a key must not contain another key"
+        );
+        Codec::encode(record, out);
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Record> {
+        match input.u8()? {
+            10 => Err(DecodeError::Invalid("kind within a record with a key")),
+            kind => Record::decode_fields(kind, input),
+        }
+    }
+}
+
+fields!(RequestKey { text, print, status } check RequestKey::check);
+
+impl RequestKey {
+    fn check(&self) -> Result<(), &'static str> {
+        if (1..=KEY_MAX_BYTES).contains(&self.text.len()) && (200..300).contains(&self.status) {
+            Ok(())
+        } else {
+            Err("key of a request")
+        }
+    }
+}
+
+fields!(Servers { cluster, voters, learners, wanted });
+
+fields!(Member {
+    id as "node", store, boot, name, address, server, work, tags as (show_tags(tags)),
+    version as _, schema as _, refused as _, state
+});
+
+fn show_tags(tags: &[(String, String)]) -> Printed {
+    Printed::Fields(tags.iter().map(|(key, value)| (key.clone(), value.show())).collect())
+}
+
+variants!(MemberState "member state" { Registered = 0 "registered", Left = 1 "left" });
+
+fields!(JobPut { name, spec as "job", timing as _, facts as _, mark, anchor });
+fields!(Rollback { to, put as .. });
+fields!(JobTiming { schedule, timezone, starts, expires, parent });
+fields!(SetBack { to, jobs as ((jobs.len() as u64).show()) } check SetBack::check);
+fields!(Retry { run, node, not_before });
+fields!(Finished { run, ending as .., tail });
+
+fields!(Claim {
+    job as "job_id", version, due, clock_era, trigger, parent, targets
+} check Claim::check);
+
+/// Schema 1 has truth values as the second and the last byte. So `overlap` begins with 0 or 1 if
+/// runs are not queued, and `ephemeral` is the second bit of the last byte.
+impl Codec for Facts {
+    fn encode(&self, out: &mut Encoder) {
+        let Self { disabled, overlap, per_node, keep, retries, ends } = self;
+        out.put(disabled).put(overlap).put(per_node).put(keep).put(retries);
+        out.u8(ends.0);
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (disabled, overlap, per_node) = input.get()?;
+        let (keep, retries, ends) = input.get()?;
+        match ends {
+            0..=EndRules::ALL => {
+                Ok(Self { disabled, overlap, per_node, keep, retries, ends: EndRules(ends) })
+            }
+            _ => Err(DecodeError::Invalid("truth value")),
+        }
+    }
+}
+
+variants!(Overlap "concurrency" { Allow = 0, Forbid = 1, Queue = 2 (max), Replace = 3 });
+
+variants!(FireTrigger "trigger" {
+    Schedule = 0 "schedule",
+    Catchup = 1 "catchup",
+    Manual = 2 "manual",
+    Parent = 3 "parent",
+    Rerun = 4 "rerun",
+});
+
+fields!(Ending {
+    end, reason, exit_code, signal, started, finished, duration_ms, cpu_ms, max_rss_bytes,
+    output_bytes
+} check Ending::check);
+
+variants!(FinalState "end" {
+    Succeeded = 0 "succeeded",
+    Failed = 1 "failed",
+    Killed = 2 "killed",
+    TimedOut = 3 "timed_out",
+    Lost = 4 "lost",
+    Skipped = 5 "skipped",
+    Missed = 6 "missed",
+});
+
+variants!(Reason "reason" {
+    DeadlinePassed = 1 "deadline_passed",
+    Overlap = 2 "overlap",
+    StartFailed = 3 "start_failed" (stage as "start_failed", errno),
+    LauncherGone = 4 "launcher_gone",
+    Untraceable = 5 "untraceable",
+    StoreReplaced = 6 "store_replaced",
+    Unreachable = 7 "unreachable",
+    JobDeleted = 8 "job_deleted",
+    Killed = 9 "killed",
+    Forgotten = 10 "forgotten",
+    NodeRemoved = 11 "node_removed",
+    Replaced = 12 "replaced",
+    MemoryLimit = 13 "memory_limit",
+    OutOfMemory = 14 "out_of_memory",
+    Lock = 15 "lock" (miss as "lock"),
+});
+
+variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
+
+fields!(Skip {
+    job as "job_id", clock_era, after, until, first, count, more, parent, reason
+});
+
+variants!(SkipReason "reason of a skip" {
+    WindowPassed = 0 "window_passed",
+    NoNode = 1 "no_node",
+    Lost = 2 "lost",
+    Backlog = 3 "backlog",
+    Withdrawn = 4 "withdrawn",
+    Unreachable = 5 "unreachable",
+    Overlap = 6 "overlap",
+    DeadlinePassed = 7 "deadline_passed",
+    Lock = 8 "lock" (miss as "lock"),
+});
+
+fields!(RestorePart { restore, put as .., counts as _, created, updated });
+fields!(RestoreCommit { restore, replace, jobs });
+
+variants!(Operation "operation" {
+    Kill = 0 "kill" (run),
+    Remove = 1 "node_remove" (node),
+    Drain = 2 "node_drain" (node, drained),
+    Pause = 3 "pause" (note: PauseNote as (note.show())),
+    Unpause = 4 "unpause",
+    PauseUntil = 5 "pause_until" (note: PauseNote as (note.show()), until),
+    Silence = 6 "silence" (job as "job_id", until, note: PauseNote as (note.show())),
+    Unsilence = 7 "unsilence" (job as "job_id"),
+    ClearVersions = 8 "clear_versions" (jobs as "job_ids"),
+});
+
+// The formats below are only used in snapshots.
+
+// The header of a snapshot: the state without its jobs, answers and staged jobs.
+fields!(State {
+    applied, epoch, newest_wall, clock_era, servers, checkpoint, members: Registry,
+    chains: OwedEnds, drained, paused, ..Self::default()
+} check State::check_drained);
+
+impl State {
+    fn check_drained(&self) -> Result<(), &'static str> {
+        if self.drained.iter().all(|node| self.members.contains_key(node)) {
+            Ok(())
+        } else {
+            Err("list of drained nodes")
+        }
+    }
+}
+
+/// Encodes the registry as a list.
+enum Registry {}
+
+impl Registry {
+    fn encode(members: &BTreeMap<NodeId, Member>, out: &mut Encoder) {
+        out.list(members.values(), |out, member| member.encode(out));
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<BTreeMap<NodeId, Member>> {
+        let list: Vec<Member> = input.get()?;
+        let count = list.len();
+        let members: BTreeMap<_, _> = list.into_iter().map(|member| (member.id, member)).collect();
+        if members.len() == count {
+            Ok(members)
+        } else {
+            Err(DecodeError::Invalid("list of nodes"))
+        }
+    }
+}
+
+/// Encodes the pending fires of child jobs. The jobs themselves contain who their parent is.
+enum OwedEnds {}
+
+impl OwedEnds {
+    fn encode(chains: &Chains, out: &mut Encoder) {
+        out.put(&chains.owed().collect::<Vec<_>>());
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Chains> {
+        let mut chains = Chains::default();
+        let owed: Vec<(JobId, Index)> = input.get()?;
+        if owed.into_iter().all(|(id, end)| chains.restore(id, end)) {
+            Ok(chains)
+        } else {
+            Err(DecodeError::Invalid("list of pending fires"))
+        }
+    }
+}
+
+fields!(Job {
+    id,
+    name,
+    spec,
+    timing,
+    facts,
+    version,
+    decided_until,
+    anchor,
+    created,
+    updated,
+    past
+});
+fields!(JobPast { counts, judged, lost, ..Self::default() });
+fields!(Counts { success_count, error_count, missed_count, last_success, last_error, status });
+
+variants!(Status "status" { Untriggered = 0, Success = 1, PartiallyFailed = 2, Failed = 3 });
+
+fields!(Lost { summary, killed });
+fields!(StoredResponse { key, wall, job, name, claimed });
+
+fields!(Fire {
+    group,
+    due,
+    trigger,
+    claimed,
+    retries,
+    idempotent,
+    per_node,
+    spec: OwnDefinition,
+    runs
+});
+
+/// A placeholder for the definition of a fire that equals the definition of its job. It is not
+/// valid JSON, so no real definition can be equal to it.
+pub(in crate::store) const OF_JOB: &[u8] = b"that of its job";
+
+/// Encodes the definition of a fire only if it differs from the definition of its job.
+enum OwnDefinition {}
+
+impl OwnDefinition {
+    fn encode(spec: &Rc<[u8]>, out: &mut Encoder) {
+        out.put(&Some(spec).filter(|spec| ***spec != *OF_JOB).cloned());
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Rc<[u8]>> {
+        input.get::<Option<_>>().map(|spec| spec.unwrap_or_else(|| OF_JOB.into()))
+    }
+}
+
+fields!(Run { node, attempt, record, state, retried, killed, not_before });
+
+// Schema 1 has a truth value here.
+variants!(Killed "end of a run" { No = 0, OnRequest = 1, Replaced = 2 });
+
+impl Codec for RunState {
+    fn encode(&self, out: &mut Encoder) {
+        match self {
+            Self::Open => out.u8(0),
+            Self::Ended(ending) => out.u8(1).put(ending),
+            Self::Queued(Queue::Job) => out.u8(2),
+            Self::Queued(Queue::Lock) => out.u8(3),
+        };
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        match input.u8()? {
+            0 => Ok(Self::Open),
+            1 => input.get().map(Self::Ended),
+            2 => Ok(Self::Queued(Queue::Job)),
+            3 => Ok(Self::Queued(Queue::Lock)),
+            _ => Err(DecodeError::Invalid("state of a run")),
+        }
+    }
+}
+
+impl Claim {
+    /// Each node may be listed only once, or two runs would have the same id and one would never
+    /// end.
+    fn check(&self) -> Result<(), &'static str> {
+        if self.trigger == FireTrigger::Rerun && self.due.is_none() {
+            Err("due time of a rerun")
+        } else if self.targets.len() <= TARGETS_MAX && self.targets.is_sorted_by(|a, b| a < b) {
+            Ok(())
+        } else {
+            Err("list of targets")
+        }
+    }
+}
+
+impl SetBack {
+    fn check(&self) -> Result<(), &'static str> {
+        if self.jobs.len() <= SET_BACK_MAX && self.jobs.is_sorted_by(|a, b| a < b) {
+            Ok(())
+        } else {
+            Err("list of jobs")
+        }
+    }
+}
+
+impl Ending {
+    /// A run has at most one of exit code, signal and errno.
+    fn check(&self) -> Result<(), &'static str> {
+        let failed_start = matches!(self.reason, Some(Reason::StartFailed(..)));
+        let numbers = [failed_start, self.exit_code.is_some(), self.signal.is_some()];
+        match numbers.iter().filter(|&&has| has).count() {
+            0 | 1 => Ok(()),
+            _ => Err("outcome"),
+        }
+    }
+}

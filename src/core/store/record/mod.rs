@@ -1,0 +1,558 @@
+//! The records of the replicated journal. Each kind of record is one kind of change to the state.
+//!
+//! The leader writes the records. Each carries everything that is needed to apply it. Their byte
+//! format is defined in `bytes`.
+//!
+//! `codec` has their byte format, and `change` says what an applied record has done.
+
+pub(super) mod change;
+pub(super) mod codec;
+pub(super) mod report;
+
+use bellwether_base::ident::{
+    Boot, ClusterId, Digest, Epoch, Index, JobId, NodeId, RunId, StoreId,
+};
+use bellwether_base::time::{Second, Wall};
+
+use super::idempotency::RequestKey;
+use super::interruptions::Interruption;
+use super::jobs::facts::{Facts, JobTiming};
+use super::notifications::NotificationChanges;
+use crate::job::Counts;
+
+/// Maximum number of nodes that one claim targets.
+pub const TARGETS_MAX: usize = 1_024;
+/// Maximum number of jobs in one [`SetBack`] record.
+pub const SET_BACK_MAX: usize = 10_000;
+
+/// A committed record with its index, epoch, time and author.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Entry {
+    /// Index of the record in the journal.
+    pub index: Index,
+    /// Epoch of the leader that wrote the record.
+    pub epoch: Epoch,
+    /// The leader's wall clock when it wrote the record.
+    pub wall: Wall,
+    /// The author of the change: a user's name and role, or a component such as `scheduler` or
+    /// `node`.
+    pub actor: String,
+    /// The change itself.
+    pub record: Record,
+}
+
+/// A change to the replicated state.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Record {
+    /// The first record of an epoch.
+    EpochStart {
+        /// The leader of the epoch.
+        leader: NodeId,
+    },
+    /// The servers of the cluster changed. The first record of a journal is of this kind.
+    Config(Servers),
+    /// A node registered, or its registration changed.
+    Node(Member),
+    /// A job was created or replaced.
+    JobPut(JobPut),
+    /// A job got an earlier definition again.
+    Rollback(Box<Rollback>),
+    /// A job was deleted. Its open runs continue unless `kill` is set.
+    JobDelete {
+        /// The deleted job.
+        job: JobId,
+        /// Whether to end the open runs of the job.
+        kill: bool,
+    },
+    /// A fire was decided, so its runs may start.
+    Claim(Claim),
+    /// A run ended, or will never start.
+    Finished(Finished),
+    /// Due times were skipped.
+    Skip(Skip),
+    /// The clock was set back by more than a daylight-saving change. In every job, a
+    /// `decided_until` that is later than `to` is lowered to it.
+    ClockCorrected {
+        /// The current time after the correction.
+        to: Second,
+    },
+    /// The clock was set back by less than that.
+    ClockSetBack(SetBack),
+    /// A change that a client requested with an idempotency key. Its answer is stored with the key.
+    Keyed(Box<KeyedRecord>),
+    /// Every server takes a snapshot of the state after this record.
+    Checkpoint {
+        /// Index of the previous checkpoint, and the SHA-256 of the leader's snapshot there. A
+        /// server whose own snapshot has a different hash has diverged and must stop.
+        previous: Option<(Index, Digest)>,
+    },
+    /// One job of a restore, staged until the restore is committed.
+    RestorePart(Box<RestorePart>),
+    /// A restore is committed or discarded.
+    RestoreCommit(RestoreCommit),
+    /// A failed run is retried.
+    Retry(Retry),
+    /// An operator's decision about a run, a node or the cluster.
+    Operation(Operation),
+    /// The history of this job and its counts are cleared. Runs that may be alive stay.
+    HistoryCleared(JobId),
+    /// For some time the leader could not decide what is due.
+    Interruption(Interruption),
+    /// Notifications were decided, delivered or given up.
+    Notifications(Box<NotificationChanges>),
+}
+
+impl Record {
+    /// The definition that this record stores, if it stores one job at once.
+    pub fn job_put(&self) -> Option<&JobPut> {
+        match self {
+            Self::JobPut(put) => Some(put),
+            Self::Rollback(rollback) => Some(&rollback.put),
+            _ => None,
+        }
+    }
+
+    /// Like [`Record::job_put`], for a change.
+    pub fn job_put_mut(&mut self) -> Option<&mut JobPut> {
+        match self {
+            Self::JobPut(put) => Some(put),
+            Self::Rollback(rollback) => Some(&mut rollback.put),
+            _ => None,
+        }
+    }
+}
+
+/// The servers of a cluster, which store the journal. Each list is in order of node id.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Servers {
+    /// The id of the cluster.
+    pub cluster: ClusterId,
+    /// Servers that vote in elections and on commits.
+    pub voters: Vec<NodeId>,
+    /// Servers that receive the journal but do not vote.
+    pub learners: Vec<NodeId>,
+    /// The voters that the cluster is changing to. Only one voter is added or removed at a time, so
+    /// the change may take several records. A new leader continues it.
+    pub wanted: Vec<NodeId>,
+}
+
+impl Servers {
+    /// A cluster of these `voters`, without learners or a pending change.
+    pub fn of(cluster: ClusterId, voters: Vec<NodeId>) -> Self {
+        Self { cluster, wanted: voters.clone(), voters, learners: Vec::new() }
+    }
+}
+
+/// The jobs that continue at once after the clock was set back a little.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SetBack {
+    /// The current time. In the jobs, a later `decided_until` or start of the `@every` interval is
+    /// lowered to it.
+    pub to: Second,
+    /// The jobs, in order of id without duplicates; at most [`SET_BACK_MAX`].
+    pub jobs: Vec<JobId>,
+}
+
+/// A decision of an operator.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Operation {
+    /// End this run. If it has not started, it never will, and it is not retried.
+    Kill(RunId),
+    /// Remove the node from the registry. Its open runs are marked as lost.
+    Remove(NodeId),
+    /// Drain the node, so that it gets no new runs, or end its draining if the flag is false.
+    Drain(NodeId, bool),
+    /// Pause the cluster: no job is due until it is resumed. The text is a note that explains the
+    /// pause.
+    Pause(String),
+    /// Resume the cluster. Due times during the pause are not caught up.
+    Unpause,
+    /// Like [`Operation::Pause`], but the due times from this second on are run. The leader then
+    /// appends [`Operation::Unpause`].
+    PauseUntil(String, Second),
+    /// Send no notifications about the job before this second. The text is a note.
+    Silence(JobId, Second, String),
+    /// End the silence of the job.
+    Unsilence(JobId),
+    /// Forget the former versions of these jobs, which have or had the same name. Deleted ones are
+    /// forgotten altogether.
+    ClearVersions(Vec<JobId>),
+}
+
+/// A change with the idempotency key of the request for it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct KeyedRecord {
+    /// The idempotency key.
+    pub key: RequestKey,
+    /// The change. It has no key of its own.
+    pub record: Record,
+}
+
+/// A registered node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Member {
+    /// The id of the node.
+    pub id: NodeId,
+    /// The id of its data directory.
+    pub store: StoreId,
+    /// Its newest registered start.
+    pub boot: Boot,
+    /// The newest start from an outdated copy of its data directory, if such a copy was restored.
+    /// Such a start is refused.
+    pub refused: Option<Boot>,
+    /// Its name.
+    pub name: String,
+    /// The address where other nodes reach it; empty if the node uses no network.
+    pub address: String,
+    /// Whether it is a server; otherwise it is a worker.
+    pub server: bool,
+    /// Whether it runs jobs.
+    pub work: bool,
+    /// Its tags, in order of key.
+    pub tags: Vec<(String, String)>,
+    /// The version of its program, for display only.
+    pub version: String,
+    /// The newest schema of records that it can read.
+    pub schema: u16,
+    /// Whether it is expected to be running.
+    pub state: MemberState,
+}
+
+/// Whether a registered node is expected to be running.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MemberState {
+    /// The node is expected to be running.
+    Registered,
+    /// The node left the cluster, or another node took over its name.
+    Left,
+}
+
+/// A job's new definition, with the values that the leader derived from it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct JobPut {
+    /// The job's name. An existing job of this name is replaced.
+    pub name: String,
+    /// The definition in its canonical encoding.
+    pub spec: Vec<u8>,
+    /// When the job is due.
+    pub timing: JobTiming,
+    /// The settings that the state needs without parsing the definition.
+    pub facts: Facts,
+    /// The new `decided_until` of the job, if it changes: due times up to here are not run.
+    pub mark: Option<Second>,
+    /// The new start of the `@every` interval, if it changes.
+    pub anchor: Option<Second>,
+}
+
+/// An earlier definition that is stored as a new version.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Rollback {
+    /// The earlier version.
+    pub to: u64,
+    /// The new one.
+    pub put: JobPut,
+}
+
+/// One job of a restore. Its counts and times are used only if the job does not exist yet.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RestorePart {
+    /// Number of the restore, unique within an epoch.
+    pub restore: u64,
+    /// The definition. Its `mark`, if any, is the `decided_until` of the job in the backup.
+    pub put: JobPut,
+    /// The run counts from the backup.
+    pub counts: Counts,
+    /// When the job was created, if known.
+    pub created: Option<Wall>,
+    /// When the definition was last changed, if known.
+    pub updated: Option<Wall>,
+}
+
+/// The end of a restore.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RestoreCommit {
+    /// Number of the restore.
+    pub restore: u64,
+    /// How many jobs the restore has. If a different number is staged, nothing is restored. `None`
+    /// discards the restore.
+    pub jobs: Option<u32>,
+    /// Whether to delete every job that the restore does not contain.
+    pub replace: bool,
+}
+
+/// What caused a fire.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum FireTrigger {
+    /// The due time was reached.
+    Schedule,
+    /// The due time passed unnoticed, for instance while there was no leader, and is caught up.
+    Catchup,
+    /// A user started the job manually.
+    Manual,
+    /// The parent job succeeded.
+    Parent,
+    /// A user repeats an earlier due time.
+    Rerun,
+}
+
+impl FireTrigger {
+    /// Whether a user has requested the fire.
+    pub fn is_requested(self) -> bool {
+        matches!(self, Self::Manual | Self::Rerun)
+    }
+}
+
+/// A decided fire. Its runs may start once the record is committed.
+///
+/// A claim may be stale when it is applied, because the leader decided it before other records were
+/// applied. It has no effect then, which these fields show: `version` if the job was edited,
+/// `clock_era` if the clock was corrected, `due` if the due time is already decided, and `parent`
+/// if that end of the parent job has already started or skipped the job.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Claim {
+    /// The job.
+    pub job: JobId,
+    /// The version of the definition that the runs use.
+    pub version: u64,
+    /// The due time; `None` for a fire that was started manually or by a parent job.
+    pub due: Option<Second>,
+    /// The clock era in which `due` was computed: see [`super::State::clock_era`].
+    pub clock_era: u32,
+    /// What caused the fire.
+    pub trigger: FireTrigger,
+    /// The nodes that run the job, in order of node id without duplicates; at most [`TARGETS_MAX`].
+    pub targets: Vec<NodeId>,
+    /// The record that ended the successful fire of the parent job, if that caused this fire.
+    pub parent: Option<Index>,
+}
+
+impl Claim {
+    /// The due time that becomes the job's `decided_until`. That of a rerun was decided before.
+    pub fn decides(&self) -> Option<Second> {
+        self.due.filter(|_| self.trigger != FireTrigger::Rerun)
+    }
+}
+
+/// The end of a run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Finished {
+    /// The run.
+    pub run: RunId,
+    /// How the run ended.
+    pub ending: Ending,
+    /// The last bytes of the run's output.
+    pub tail: Vec<u8>,
+}
+
+/// The next attempt after a failed run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Retry {
+    /// The failed run.
+    pub run: RunId,
+    /// The node that makes the next attempt.
+    pub node: NodeId,
+    /// The earliest start of the next attempt.
+    pub not_before: Wall,
+}
+
+/// How a run ended, without its output.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Ending {
+    /// The final state.
+    pub end: FinalState,
+    /// The reason, if the final state alone does not explain the end.
+    pub reason: Option<Reason>,
+    /// The exit code of the process.
+    pub exit_code: Option<i32>,
+    /// The signal that ended the process.
+    pub signal: Option<i32>,
+    /// When the run started. If it never started, when its end was decided.
+    pub started: Wall,
+    /// When the run ended, or when its end was decided.
+    pub finished: Wall,
+    /// How long the run took, in milliseconds.
+    pub duration_ms: u64,
+    /// Processor time, in milliseconds.
+    pub cpu_ms: u64,
+    /// Maximum resident set size, in bytes.
+    pub max_rss_bytes: u64,
+    /// Total size of the output, in bytes.
+    pub output_bytes: u64,
+}
+
+/// The final state of a run.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum FinalState {
+    /// The process exited with one of the `success_codes` of its job.
+    Succeeded,
+    /// The process exited with another code, was ended by a signal, or could not be started.
+    Failed,
+    /// The run was ended on request.
+    Killed,
+    /// The run exceeded its timeout.
+    TimedOut,
+    /// A node accepted the run, but its result can't be determined.
+    Lost,
+    /// The run was deliberately not started.
+    Skipped,
+    /// The run never started because its deadline passed or no node was available.
+    Missed,
+}
+
+/// The reason for the end of a run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Reason {
+    /// The process could not be started within the start deadline.
+    DeadlinePassed,
+    /// Another run of the job was open. In the journal, this is the end of a run that was queued
+    /// for too long; it has no effect on a run whose turn has come.
+    Overlap,
+    /// The process could not be started: the launcher's stage and the errno(3).
+    StartFailed(u8, i32),
+    /// The launcher process that ran the job is gone.
+    LauncherGone,
+    /// The launcher's process table does not match the runs log.
+    Untraceable,
+    /// The node has a new data directory, which has no record of the run.
+    StoreReplaced,
+    /// The node could not be reached within the start deadline, and no start order was sent.
+    Unreachable,
+    /// The job was deleted before this attempt.
+    JobDeleted,
+    /// The run was cancelled before it started.
+    Killed,
+    /// The node could not be reached, and an operator gave up waiting for it.
+    Forgotten,
+    /// The node was removed from the registry.
+    NodeRemoved,
+    /// A later run of the job has replaced it. Only the state has this reason, not the journal.
+    Replaced,
+    /// The processes of the run have reached its `limits.total_memory`, and were killed.
+    MemoryLimit,
+    /// The kernel has killed a process of the run, because the machine or the service had no
+    /// memory.
+    OutOfMemory,
+    /// The run did not get its lock. In the journal, this has no effect on a run that has got it.
+    Lock(LockMiss),
+}
+
+/// Why a run did not get its lock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LockMiss {
+    /// It has waited for its `lock_timeout`.
+    Timeout,
+    /// Too many runs were waiting already.
+    QueueFull,
+}
+
+impl Reason {
+    /// Whether a process was killed for lack of memory.
+    pub fn is_memory(self) -> bool {
+        matches!(self, Self::MemoryLimit | Self::OutOfMemory)
+    }
+}
+
+/// A range of due times that are skipped.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Skip {
+    /// The job.
+    pub job: JobId,
+    /// The clock era in which the range was computed: see [`super::State::clock_era`].
+    pub clock_era: u32,
+    /// The job's `decided_until` before this record. The range starts after it.
+    pub after: Second,
+    /// The last due time of the range, which becomes the job's `decided_until`; later than `after`.
+    pub until: Second,
+    /// The first due time of the range.
+    pub first: Second,
+    /// The number of due times in the range.
+    pub count: u32,
+    /// Whether the range has more due times than were counted.
+    pub more: bool,
+    /// The reason.
+    pub reason: SkipReason,
+    /// Set when the skipped fires would have followed a parent job: the record that ended the
+    /// parent's fire, or the record that cancelled the fires. The times above are then the time of
+    /// the skip, and `decided_until` does not change.
+    pub parent: Option<Index>,
+}
+
+/// The reason for skipped due times.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SkipReason {
+    /// The due times are older than the catch-up window, or the catch-up policy excludes them.
+    WindowPassed,
+    /// No registered node may run the job.
+    NoNode,
+    /// The records of that period are lost, so it is unknown whether the job ran.
+    Lost,
+    /// Too many fires after the parent job are already waiting.
+    Backlog,
+    /// The job was disabled, or no longer has a parent job.
+    Withdrawn,
+    /// None of the nodes that may run the job could be reached in time.
+    Unreachable,
+    /// Another run of the job was open. Only the state has such skips, not the journal.
+    Overlap,
+    /// The nodes could not start the runs in time, because they were away or more was due than they
+    /// could start.
+    DeadlinePassed,
+    /// The runs did not get their lock. Only the state has such skips, not the journal.
+    Lock(LockMiss),
+}
+
+impl SkipReason {
+    /// The state in which the API and the metrics show due times that were skipped for this reason.
+    pub fn outcome(self) -> FinalState {
+        match self {
+            Self::Lost => FinalState::Lost,
+            Self::Overlap => FinalState::Skipped,
+            Self::WindowPassed
+            | Self::NoNode
+            | Self::Backlog
+            | Self::Withdrawn
+            | Self::Unreachable
+            | Self::DeadlinePassed
+            | Self::Lock(_) => FinalState::Missed,
+        }
+    }
+}
+
+impl Ending {
+    /// Whether a later run has replaced this one, so that it is neither a success nor an error.
+    pub fn is_replaced(&self) -> bool {
+        self.end == FinalState::Killed && self.reason == Some(Reason::Replaced)
+    }
+
+    /// The exit code that decides whether the run has succeeded. `None` if there is none, or if the
+    /// run was killed, has timed out or is lost.
+    pub fn own_exit_code(&self) -> Option<i32> {
+        self.exit_code.filter(|_| matches!(self.end, FinalState::Succeeded | FinalState::Failed))
+    }
+
+    /// The end of a run that was decided at `at` without any measurements.
+    pub fn decided(end: FinalState, reason: Reason, at: Wall) -> Self {
+        Self {
+            end,
+            reason: Some(reason),
+            exit_code: None,
+            signal: None,
+            started: at,
+            finished: at,
+            duration_ms: 0,
+            cpu_ms: 0,
+            max_rss_bytes: 0,
+            output_bytes: 0,
+        }
+    }
+}
+
+impl FinalState {
+    /// Whether the run may have started a process.
+    pub fn may_have_started(self) -> bool {
+        match self {
+            Self::Succeeded | Self::Failed | Self::Killed | Self::TimedOut | Self::Lost => true,
+            Self::Skipped | Self::Missed => false,
+        }
+    }
+}

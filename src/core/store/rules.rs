@@ -1,0 +1,84 @@
+//! The rules on which the guarantees of the replicated state depend. A test build can break some of
+//! them on purpose, see [`bellwether_base::fault`]. The simulation of a cluster must then find a
+//! fault.
+
+use bellwether_base::fault;
+use bellwether_base::fault::{InjectedFault, is_injected};
+use bellwether_base::ident::{JobId, RunId};
+use bellwether_base::time::Wall;
+
+use super::State;
+use super::record::{Claim, Entry, Finished, Reason, Retry, Skip};
+use super::runs::fires::Queue;
+
+impl State {
+    /// Whether `claim` has an effect. The leader decided it from an earlier state, and the records
+    /// since then may have made it stale: see [`Claim`].
+    pub(super) fn claim_applies(&self, claim: &Claim) -> bool {
+        let Some(job) = self.job(claim.job) else { return false };
+        let is_current = claim.version == job.version && claim.clock_era == self.clock_era;
+        let is_due = claim.decides().is_none_or(|due| due > job.decided_until);
+        let is_owed = claim.parent.is_none_or(|end| self.chains.owes(claim.job, end));
+        let is_paused = claim.decides().is_some_and(|due| self.owed_until(due) < due);
+        let is_drained = claim.targets.iter().any(|&node| self.is_drained(node));
+        is_current && is_due && is_owed && !is_paused && !is_drained
+    }
+
+    /// Whether `skip`, which is not because of a parent job, has an effect.
+    pub(super) fn skip_applies(&self, skip: &Skip) -> bool {
+        let Some(job) = self.job(skip.job) else { return false };
+        // A range that ends at or before its start would lower `decided_until`.
+        let is_range = skip.after < skip.until;
+        let is_next = skip.clock_era == self.clock_era && skip.after == job.decided_until;
+        let is_paused = self.owed_until(skip.until) < skip.until;
+        is_range && is_next && !is_paused
+    }
+
+    /// Whether `finished` has an effect. A leader ends a run that was queued for too long, but if
+    /// its turn has come before that record, it may have started.
+    pub(super) fn end_applies(&self, Finished { run, ending, .. }: &Finished) -> bool {
+        match ending.reason {
+            Some(Reason::Overlap) => self.queue_of(*run) == Some(Queue::Job),
+            Some(Reason::Lock(_)) => self.queue_of(*run) == Some(Queue::Lock),
+            _ => true,
+        }
+    }
+
+    /// Whether `retry` of a failed run of `job` has an effect: the attempt does not exist yet, and
+    /// no other one occupies the node.
+    pub(super) fn retry_applies(&self, job: JobId, retry: &Retry) -> bool {
+        let fire = self.fire(job, retry.run.group);
+        fire.is_some_and(|fire| fire.may_retry_on(retry.run, retry.node))
+    }
+
+    /// Whether the job `id` exists and can be deleted, because no other job runs after it.
+    pub(super) fn delete_applies(&self, id: JobId) -> bool {
+        self.job(id).is_some_and(|job| self.children(&job.name).next().is_none())
+    }
+}
+
+/// When a record takes effect: at the wall time in it, which is the same on every node.
+pub(super) fn time_of(entry: &Entry) -> Wall {
+    let clock = if is_injected(InjectedFault::ApplyReadsClock) { fault::clock() } else { 0 };
+    Wall(entry.wall.0 + clock)
+}
+
+/// Whether all due times during a pause count as decided, so that they are never run.
+pub(super) fn pause_decides() -> bool {
+    !is_injected(InjectedFault::PauseIsOwed)
+}
+
+/// Whether `run` needs the lock of its job. Every attempt does.
+pub(super) fn needs_lock(run: RunId) -> bool {
+    run.attempt == 1 || !is_injected(InjectedFault::RetrySkipsLock)
+}
+
+/// Whether a run that leaves a lock lets the next one have it.
+pub(super) fn waiters_are_woken() -> bool {
+    !is_injected(InjectedFault::LockWaiterForgotten)
+}
+
+/// Whether a snapshot contains the open fires with their runs.
+pub(super) fn snapshot_has_open_fires() -> bool {
+    !is_injected(InjectedFault::SnapshotWithoutOpenRuns)
+}

@@ -1,0 +1,267 @@
+//! Decides when a run may start. Every run passes here, whatever has triggered it.
+//!
+//! A run first needs its *place* in its job, as `concurrency` says. Two runs of a job overlap if
+//! they are on the same node or, unless the job runs on all nodes, if they are open at the same
+//! time. A rerun is never skipped or replaced, and also waits for all earlier reruns. A run that
+//! has its place then needs a slot of its lock, and keeps the place while it waits for that. A
+//! retry has the place of the failed attempt, and needs a slot again.
+//!
+//! A queued run starts with the record that ends the run before it: no crash can come between the
+//! two.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::Wall;
+
+use super::fires::{Fire, Killed, Queue, RunState};
+use crate::job::Lock;
+use crate::store::jobs::Job;
+use crate::store::jobs::facts::{Facts, Overlap};
+use crate::store::record::{Claim, Ending, FinalState, Finished, FireTrigger, LockMiss, Reason};
+use crate::store::{State, rules};
+
+/// Where runs exclude each other: on a node, or with `None` everywhere.
+pub(super) type Place = Option<NodeId>;
+
+/// The places that are taken, each with the number of fires that count towards `queue_max`.
+struct TakenPlaces {
+    facts: Facts,
+    places: BTreeMap<Place, usize>,
+}
+
+impl Facts {
+    fn place(&self, node: NodeId) -> Place {
+        self.per_node.then_some(node)
+    }
+}
+
+impl TakenPlaces {
+    fn of(job: &Job) -> Self {
+        let mut places = BTreeMap::new();
+        // Such a job may have thousands of open fires.
+        let may_overlap = job.facts.overlap == Overlap::Allow;
+        for fire in job.open_fires().take_while(|_| !may_overlap) {
+            let mut queued = BTreeSet::new();
+            // A queued rerun may wait for an earlier one on another node, while its place is free.
+            for run in fire.unfinished().filter(|run| run.has_place() || !fire.is_rerun()) {
+                let place = job.facts.place(run.node);
+                places.entry(place).or_default();
+                if !run.has_place() {
+                    queued.insert(place);
+                }
+            }
+            for place in queued {
+                *places.entry(place).or_default() += 1;
+            }
+        }
+        Self { facts: job.facts, places }
+    }
+
+    /// The state of a new run on `node`, before its lock is requested.
+    fn admit(&self, node: NodeId, trigger: FireTrigger, wall: Wall) -> RunState {
+        let wait = RunState::Queued(Queue::Job);
+        match (self.facts.overlap, self.places.get(&self.facts.place(node))) {
+            (Overlap::Allow, _) | (_, None) => RunState::Open,
+            _ if trigger == FireTrigger::Rerun => wait,
+            (Overlap::Queue(max), Some(&queued)) if queued < usize::from(max) => wait,
+            (Overlap::Replace, Some(_)) => wait,
+            (Overlap::Forbid | Overlap::Queue(_), Some(_)) => {
+                RunState::Ended(Ending::decided(FinalState::Skipped, Reason::Overlap, wall))
+            }
+        }
+    }
+}
+
+impl Job {
+    /// The open fires that are reruns, in order of claim.
+    pub fn open_reruns(&self) -> impl Iterator<Item = &Fire> {
+        self.open_fires().filter(|fire| fire.is_rerun())
+    }
+
+    /// The queued runs whose place is free, in order of claim. If only the end of a run on the node
+    /// `freed` can have caused that, the other nodes of a job that runs on each are not searched.
+    fn next_runs(&self, freed: Option<NodeId>) -> Vec<RunId> {
+        let Facts { overlap, per_node, .. } = self.facts;
+        let is_active = |fire: &&Fire| fire.unfinished().any(|run| run.has_place());
+        let holds_all = |fire: &Fire| fire.runs_in(Queue::Job).next().is_none();
+        let is_held = || self.open_fires().find(is_active).is_some_and(holds_all);
+        if !per_node && overlap != Overlap::Allow && is_held() {
+            return Vec::new();
+        }
+        let mut taken = BTreeSet::new();
+        let mut queued = Vec::new();
+        let mut follows_rerun = false;
+        for fire in self.open_fires() {
+            let may_start =
+                if fire.is_rerun() { !follows_rerun } else { overlap != Overlap::Forbid };
+            follows_rerun |= fire.is_rerun();
+            for run in fire.runs_on(freed.filter(|_| per_node)) {
+                let at = self.facts.place(run.node);
+                if !run.has_place() {
+                    queued.extend(may_start.then(|| (at, fire.run_id(run))));
+                } else if run.is_open() || fire.owes_retry(run) {
+                    taken.insert((at, fire.group));
+                }
+            }
+        }
+        let mut next = Vec::new();
+        for (at, run) in queued {
+            let mut holders = taken.range((at, Index(0))..=(at, Index(u64::MAX)));
+            // The runs of one fire may overlap.
+            if overlap == Overlap::Allow || holders.all(|&(_, fire)| fire == run.group) {
+                taken.insert((at, run.group));
+                next.push(run);
+            }
+        }
+        next
+    }
+
+    /// The runs in `queue` that `concurrency` may skip, in order of claim.
+    fn skippable_runs(&self, queue: Queue) -> impl Iterator<Item = RunId> + '_ {
+        self.open_fires().filter(|fire| !fire.is_rerun()).flat_map(move |fire| fire.runs_in(queue))
+    }
+
+    /// Whether each run that waits for its place waits for another one.
+    pub(in crate::store) fn has_valid_queue(&self) -> bool {
+        let may_wait = self.facts.overlap != Overlap::Forbid
+            || self.skippable_runs(Queue::Job).next().is_none();
+        may_wait && self.next_runs(None).is_empty()
+    }
+
+    /// The oldest run that waits for its lock.
+    pub fn lock_waiter(&self) -> Option<RunId> {
+        self.open_fires().flat_map(|fire| fire.runs_in(Queue::Lock)).next()
+    }
+
+    /// The runs that wait for their place or their lock, in order of claim.
+    pub fn queued_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.open_fires().flat_map(Fire::queued_runs)
+    }
+}
+
+impl State {
+    /// The state that a new run of `job` would have on each of `targets`, before its lock is
+    /// requested. A run that is refused has ended at `wall`.
+    pub fn admission(
+        &self,
+        job: &Job,
+        (trigger, targets): (FireTrigger, &[NodeId]),
+        wall: Wall,
+    ) -> Vec<RunState> {
+        let taken = TakenPlaces::of(job);
+        let is_full = self.is_lock_full(job);
+        let follows_rerun = trigger == FireTrigger::Rerun && job.open_reruns().next().is_some();
+        let admit = |&node: &NodeId| match taken.admit(node, trigger, wall) {
+            RunState::Open if follows_rerun => RunState::Queued(Queue::Job),
+            RunState::Open if is_full => {
+                let reason = Reason::Lock(LockMiss::QueueFull);
+                RunState::Ended(Ending::decided(FinalState::Missed, reason, wall))
+            }
+            state => state,
+        };
+        targets.iter().map(admit).collect()
+    }
+
+    /// What `run` waits for; `None` if it is not queued.
+    pub fn queue_of(&self, run: RunId) -> Option<Queue> {
+        match self.fire(self.open_run(run)?, run.group)?.run(run)?.state {
+            RunState::Queued(queue) => Some(queue),
+            RunState::Open | RunState::Ended(_) => None,
+        }
+    }
+
+    /// Whether `run` is queued.
+    pub fn is_queued(&self, run: RunId) -> bool {
+        self.queue_of(run).is_some()
+    }
+
+    /// The state of `run`, which has just got its place, after it has requested `lock`.
+    pub(super) fn admit(&mut self, id: JobId, run: RunId, lock: Option<&Lock>) -> RunState {
+        let lock = lock.filter(|_| rules::needs_lock(run));
+        if lock.is_none_or(|lock| self.locks.request(run, lock)) {
+            return RunState::Open;
+        }
+        self.news.enqueued.push((id, run));
+        RunState::Queued(Queue::Lock)
+    }
+
+    /// Admits the queued runs of the job whose place is free because a run of a fire with this
+    /// `trigger` has ended on the node `freed`.
+    pub(super) fn start_queued(
+        &mut self,
+        id: JobId,
+        (trigger, freed): (FireTrigger, NodeId),
+        wall: Wall,
+    ) {
+        let is_rerun = trigger == FireTrigger::Rerun;
+        let job = self.job(id).filter(|job| is_rerun || job.facts.overlap != Overlap::Allow);
+        let freed = Some(freed).filter(|_| !is_rerun);
+        self.start(id, job.map(|job| job.next_runs(freed)).unwrap_or_default(), wall);
+    }
+
+    fn start(&mut self, id: JobId, runs: Vec<RunId>, wall: Wall) {
+        for run in runs {
+            let lock = Lock::of(&self.fire_of(id, run).0.spec);
+            let state = self.admit(id, run, lock.as_ref());
+            self.dequeue(id, run, state, wall);
+        }
+    }
+
+    /// Takes `run` from its queue. It has `state` from `wall` on.
+    pub(super) fn dequeue(&mut self, id: JobId, run: RunId, state: RunState, wall: Wall) {
+        let (fire, at) = self.fire_of(id, run);
+        let kept = &mut fire.runs[at];
+        let backoff = kept.not_before.filter(|_| kept.is_retry());
+        (kept.state, kept.not_before) = (state, backoff.max(Some(wall)));
+        self.news.dequeued.extend((state == RunState::Open).then_some((id, run)));
+    }
+
+    /// Adapts the queue of a job to its new definition, which may start or skip queued runs.
+    pub(in crate::store) fn adapt_queue(&mut self, id: JobId, index: Index, wall: Wall) {
+        let forbids = self.job(id).filter(|job| job.facts.overlap == Overlap::Forbid);
+        let skipped = forbids.into_iter().flat_map(|job| job.skippable_runs(Queue::Job)).collect();
+        self.end_queued(skipped, (FinalState::Skipped, Reason::Overlap), index, wall);
+        self.start(id, self.job(id).map(|job| job.next_runs(None)).unwrap_or_default(), wall);
+    }
+
+    /// If the runs of `claim` replace others, ends those: queued ones at once, the others as
+    /// soon as their nodes have done so.
+    pub(super) fn replace_runs(&mut self, claim: &Claim, index: Index, wall: Wall) {
+        let job = self.job(claim.job).filter(|job| job.facts.overlap == Overlap::Replace);
+        let Some(job) = job.filter(|_| claim.trigger != FireTrigger::Rerun) else { return };
+        let places: BTreeSet<Place> =
+            claim.targets.iter().map(|&node| job.facts.place(node)).collect();
+        let is_replaced = |run: &RunId| places.contains(&job.facts.place(run.node));
+        // In this order, no run that is to end gets the place of another one.
+        let queued = job.skippable_runs(Queue::Job).chain(job.skippable_runs(Queue::Lock));
+        let queued = queued.filter(is_replaced).collect();
+        let fires = job.open_fires().filter(|fire| !fire.is_rerun());
+        let active: Vec<RunId> = fires.flat_map(Fire::active_runs).filter(is_replaced).collect();
+        self.end_queued(queued, (FinalState::Skipped, Reason::Overlap), index, wall);
+        for run in active {
+            if self.owed.contains_key(&run) {
+                self.end_retries(claim.job, run, index, wall);
+                continue;
+            }
+            let (fire, at) = self.fire_of(claim.job, run);
+            if fire.runs[at].killed == Killed::No {
+                fire.runs[at].killed = Killed::Replaced;
+            }
+        }
+    }
+
+    /// Ends `runs`, which are queued.
+    pub(in crate::store) fn end_queued(
+        &mut self,
+        runs: Vec<RunId>,
+        (end, why): (FinalState, Reason),
+        index: Index,
+        wall: Wall,
+    ) {
+        for run in runs {
+            let ending = Ending::decided(end, why, wall);
+            self.finish(Finished { run, ending, tail: Vec::new() }, index, wall);
+        }
+    }
+}

@@ -1,0 +1,375 @@
+//! Fires and their runs.
+
+use std::rc::Rc;
+
+use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::time::{Second, Wall};
+
+use crate::job::Status;
+use crate::store::record::report::RunReport;
+use crate::store::record::{Ending, FinalState, FireTrigger, Reason, SkipReason};
+
+/// A decided fire: a group of runs, one for each target node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Fire {
+    /// Index of the claim record.
+    pub group: Index,
+    /// The due time; `None` if the fire was started manually or by a parent job.
+    pub due: Option<Second>,
+    /// What caused the fire.
+    pub trigger: FireTrigger,
+    /// When the fire was claimed.
+    pub claimed: Wall,
+    /// The job's definition at the time of the claim: a later edit only affects later fires.
+    pub spec: Rc<[u8]>,
+    /// Maximum number of retries for each target.
+    pub retries: u8,
+    /// Whether a lost run counts as failed and may be retried.
+    pub idempotent: bool,
+    /// Whether each node has its own run, which no other node may take over.
+    pub per_node: bool,
+    /// The runs, in order of node and attempt.
+    pub runs: Vec<Run>,
+}
+
+/// One run of a fire.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Run {
+    /// The node that runs the job.
+    pub node: NodeId,
+    /// The number of the attempt, from 1.
+    pub attempt: u32,
+    /// Whether the run has ended.
+    pub state: RunState,
+    /// Index of the record that ended the run, which also contains the end of its output. 0 while
+    /// the run is open, or if the claim itself skipped the run.
+    pub record: Index,
+    /// Whether the run was retried: another attempt exists.
+    pub retried: bool,
+    /// The earliest start of a retry, or when the run last left a queue. Not kept after the fire
+    /// has ended.
+    pub not_before: Option<Wall>,
+    /// Whether the run must end before its time. Not kept after the fire has ended.
+    pub killed: Killed,
+}
+
+/// Whether and why a run must end before its time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Killed {
+    /// It may continue.
+    No,
+    /// An operator requested its end.
+    OnRequest,
+    /// A later run of the job replaces it.
+    Replaced,
+}
+
+/// One run of the history, with the data of its fire.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Execution {
+    /// Index of the claim record.
+    pub group: Index,
+    /// The due time; `None` if the fire was started manually or by a parent job.
+    pub due: Option<Second>,
+    /// When the fire was claimed. After the fire has ended, this is its due time, if it has one.
+    pub claimed: Wall,
+    /// What caused the fire.
+    pub trigger: FireTrigger,
+    /// The run.
+    pub run: Run,
+}
+
+/// Whether a run has ended. The state does not contain whether an open run has started: the leader
+/// learns that from the nodes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RunState {
+    /// The run is claimed and its end is not known.
+    Open,
+    /// The run waits until other runs have ended. No node knows of it yet.
+    Queued(Queue),
+    /// The run has ended. Its final state never changes again.
+    Ended(Ending),
+}
+
+/// What a queued run waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Queue {
+    /// Earlier runs of its job.
+    Job,
+    /// The runs that hold its lock.
+    Lock,
+}
+
+impl Run {
+    /// A new run without a record, a retry or a request to end it.
+    pub(in crate::store) fn new(node: NodeId, attempt: u32, state: RunState) -> Self {
+        let record = Index(0);
+        let retried = false;
+        let not_before = None;
+        let killed = Killed::No;
+        Self { node, attempt, state, record, retried, not_before, killed }
+    }
+
+    /// Whether the run has not ended.
+    pub fn is_open(&self) -> bool {
+        !matches!(self.state, RunState::Ended(_))
+    }
+
+    /// Whether the run waits for other runs.
+    pub fn is_queued(&self) -> bool {
+        matches!(self.state, RunState::Queued(_))
+    }
+
+    /// Whether the run does not wait for other runs of its job.
+    pub(super) fn has_place(&self) -> bool {
+        self.state != RunState::Queued(Queue::Job)
+    }
+
+    /// Whether the run is a retry after a failed attempt.
+    pub fn is_retry(&self) -> bool {
+        self.attempt > 1
+    }
+
+    /// Adds the late `report` of a node to a run that was given up. The final state and the
+    /// reason stay those of a lost run.
+    pub(super) fn told_late(self, report: Ending, record: Index) -> Self {
+        let RunState::Ended(Ending { end, reason, .. }) = self.state else { return self };
+        Self { state: RunState::Ended(Ending { end, reason, ..report }), record, ..self }
+    }
+
+    /// The run after it has ended, as the record at `record` says.
+    pub(in crate::store) fn ended(self, mut ending: Ending, record: Index) -> Self {
+        let was_killed = match ending.end {
+            FinalState::Killed => true,
+            FinalState::Skipped => ending.reason == Some(Reason::Killed),
+            _ => false,
+        };
+        if was_killed && self.killed == Killed::Replaced {
+            ending.reason = Some(Reason::Replaced);
+        }
+        Self { state: RunState::Ended(ending), record, ..self }
+    }
+
+    /// The outcome of the target if this is its last attempt. A retry that never started leaves the
+    /// target failed, like the attempt before it.
+    pub fn outcome(&self) -> Option<Ending> {
+        match self.state {
+            RunState::Open | RunState::Queued(_) => None,
+            RunState::Ended(ending) if self.is_retry() && !ending.end.may_have_started() => {
+                Some(Ending { end: FinalState::Failed, ..ending })
+            }
+            RunState::Ended(ending) => Some(ending),
+        }
+    }
+}
+
+impl Fire {
+    /// The id of `run`, which must belong to this fire.
+    pub fn run_id(&self, run: &Run) -> RunId {
+        RunId { group: self.group, node: run.node, attempt: run.attempt }
+    }
+
+    /// All runs, as the history shows them.
+    pub fn executions(&self) -> impl DoubleEndedIterator<Item = Execution> + '_ {
+        self.runs.iter().map(|run| self.execution(run))
+    }
+
+    /// The run `run` of this fire, as the history shows it.
+    pub(in crate::store) fn execution(&self, run: &Run) -> Execution {
+        let Self { group, due, claimed, trigger, .. } = *self;
+        Execution { group, due, claimed, trigger, run: *run }
+    }
+
+    /// The runs that have not ended, including the queued ones.
+    pub fn open_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.runs.iter().filter(|run| run.is_open()).map(|run| self.run_id(run))
+    }
+
+    /// The open runs that may start or may have started.
+    pub fn started_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.runs.iter().filter(|run| run.state == RunState::Open).map(|run| self.run_id(run))
+    }
+
+    /// The queued runs.
+    pub fn queued_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.runs.iter().filter(|run| run.is_queued()).map(|run| self.run_id(run))
+    }
+
+    /// The runs in `queue`.
+    pub fn runs_in(&self, queue: Queue) -> impl Iterator<Item = RunId> + '_ {
+        let queued = self.runs.iter().filter(move |run| run.state == RunState::Queued(queue));
+        queued.map(|run| self.run_id(run))
+    }
+
+    /// Whether the fire repeats an earlier due time.
+    pub fn is_rerun(&self) -> bool {
+        self.trigger == FireTrigger::Rerun
+    }
+
+    /// The runs that have neither ended nor are queued, and those that need a retry.
+    pub(super) fn active_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+        let is_active = |run: &&Run| !run.is_queued();
+        self.unfinished().filter(is_active).map(|run| self.run_id(run))
+    }
+
+    /// The failed runs that still need a retry.
+    pub fn owed_retries(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.runs.iter().filter(|run| self.owes_retry(run)).map(|run| self.run_id(run))
+    }
+
+    /// The run `id`.
+    pub fn run(&self, id: RunId) -> Option<&Run> {
+        self.runs.get(self.position(id).ok()?)
+    }
+
+    /// The runs on `node`, or all.
+    pub(super) fn runs_on(&self, node: Option<NodeId>) -> &[Run] {
+        let Some(node) = node else { return &self.runs };
+        let first = self.runs.partition_point(|run| run.node < node);
+        let count = self.runs[first..].iter().take_while(|run| run.node == node).count();
+        &self.runs[first..first + count]
+    }
+
+    /// Whether any run was on `node`.
+    pub fn has_run_on(&self, node: NodeId) -> bool {
+        self.runs.binary_search_by_key(&node, |run| run.node).is_ok()
+    }
+
+    /// Whether all runs have ended and none needs a retry.
+    pub fn is_over(&self) -> bool {
+        self.unfinished().next().is_none()
+    }
+
+    /// Whether `run` may be retried on `node`. The node must not have the last attempt of another
+    /// target, nor an attempt with the same number.
+    pub fn may_retry_on(&self, run: RunId, node: NodeId) -> bool {
+        let next = RunId { node, attempt: run.attempt + 1, ..run };
+        let is_other = |other: &&Run| other.node == node && self.run_id(other) != run;
+        let is_taken = self.runs.iter().filter(is_other).any(|other| !other.retried);
+        self.run(run).is_some_and(|run| self.owes_retry(run))
+            && !is_taken
+            && self.run(next).is_none()
+    }
+
+    /// Whether every target has succeeded.
+    pub(super) fn has_succeeded(&self) -> bool {
+        let good =
+            |run: &Run| run.outcome().is_some_and(|ending| ending.end == FinalState::Succeeded);
+        let mut last = self.runs.iter().filter(|run| !run.retried).peekable();
+        last.peek().is_some() && last.all(good)
+    }
+
+    /// Why no run has started, if the nodes or other runs are the reason. `None` if a user
+    /// asked for this fire or for the end of a run, because the user then looks for that run.
+    pub(in crate::store) fn missed(&self) -> Option<SkipReason> {
+        let reason = |run: &Run| match run.state {
+            RunState::Ended(Ending { end, reason, .. })
+                if run.killed == Killed::No && !run.is_retry() && !end.may_have_started() =>
+            {
+                reason
+            }
+            RunState::Open | RunState::Queued(_) | RunState::Ended(_) => None,
+        };
+        let reasons: Option<Vec<Reason>> = self.runs.iter().map(reason).collect();
+        let reasons = reasons.filter(|_| !self.trigger.is_requested())?;
+        let of_lock = reasons.iter().find_map(|reason| match reason {
+            Reason::Lock(miss) => Some(SkipReason::Lock(*miss)),
+            _ => None,
+        });
+        match () {
+            () if reasons.contains(&Reason::Killed) => None,
+            () if of_lock.is_some() => of_lock,
+            () if reasons.contains(&Reason::Unreachable) => Some(SkipReason::Unreachable),
+            () if reasons.contains(&Reason::DeadlinePassed) => Some(SkipReason::DeadlinePassed),
+            () if reasons.contains(&Reason::Overlap) => Some(SkipReason::Overlap),
+            () => None,
+        }
+    }
+
+    /// The number of targets.
+    pub fn targets(&self) -> usize {
+        self.runs.iter().filter(|run| !run.retried).count()
+    }
+
+    /// The runs that have not ended or need a retry.
+    pub(super) fn unfinished(&self) -> impl Iterator<Item = &Run> {
+        self.runs.iter().filter(|run| run.is_open() || self.owes_retry(run))
+    }
+
+    /// Whether `run` has failed and needs a retry.
+    pub(super) fn owes_retry(&self, run: &Run) -> bool {
+        let RunState::Ended(Ending { end, .. }) = run.state else { return false };
+        let failed = match end {
+            FinalState::Failed | FinalState::TimedOut => true,
+            FinalState::Lost => self.idempotent,
+            FinalState::Succeeded
+            | FinalState::Killed
+            | FinalState::Skipped
+            | FinalState::Missed => false,
+        };
+        let may_continue = !run.retried && run.killed == Killed::No;
+        failed && may_continue && run.attempt <= u32::from(self.retries)
+    }
+
+    pub(in crate::store) fn position(&self, id: RunId) -> Result<usize, usize> {
+        self.runs.binary_search_by_key(&(id.node, id.attempt), |run| (run.node, run.attempt))
+    }
+
+    pub(in crate::store) fn runs_are_in_order(&self) -> bool {
+        self.runs.is_sorted_by(|a, b| (a.node, a.attempt) < (b.node, b.attempt))
+    }
+
+    /// The job's status after this fire, from the last attempt of each target. `None` if no run can
+    /// have started.
+    pub(in crate::store) fn verdict(&self) -> Option<Status> {
+        let last = self.runs.iter().filter(|run| !run.retried);
+        let ends = last.filter_map(Run::outcome).filter(|ending| !ending.is_replaced());
+        let ends = ends.map(|ending| ending.end);
+        let started: Vec<FinalState> = ends.filter(|end| end.may_have_started()).collect();
+        let succeeded = started.iter().filter(|&&end| end == FinalState::Succeeded).count();
+        match (succeeded, started.len()) {
+            (_, 0) => None,
+            (0, _) => Some(Status::Failed),
+            (good, all) if good == all => Some(Status::Success),
+            _ => Some(Status::PartiallyFailed),
+        }
+    }
+}
+
+impl From<RunReport> for Execution {
+    fn from(RunReport { run: id, due, claimed, trigger, ended }: RunReport) -> Self {
+        let open = Run::new(id.node, id.attempt, RunState::Open);
+        let run = ended.map_or(open, |(ending, record)| open.ended(ending, record));
+        Self { group: id.group, due, claimed, trigger, run }
+    }
+}
+
+impl Execution {
+    /// The run for a notification.
+    pub fn report(&self) -> RunReport {
+        let Self { due, claimed, trigger, run, .. } = *self;
+        let ended = match run.state {
+            RunState::Open | RunState::Queued(_) => None,
+            RunState::Ended(ending) => Some((ending, run.record)),
+        };
+        RunReport { run: self.id(), due, claimed, trigger, ended }
+    }
+
+    /// The id of the run.
+    pub fn id(&self) -> RunId {
+        RunId { group: self.group, node: self.run.node, attempt: self.run.attempt }
+    }
+
+    /// The due time, or the time of the claim if there is no due time.
+    pub fn scheduled_for(&self) -> Wall {
+        self.due.map_or(self.claimed, |due| due.wall())
+    }
+
+    /// Whether the run wrote output. The record at [`Run::record`] then contains the end of it.
+    pub fn may_have_output(&self) -> bool {
+        match self.run.state {
+            RunState::Open | RunState::Queued(_) => false,
+            RunState::Ended(ending) => ending.output_bytes > 0 && self.run.record != Index(0),
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! The history of a job's fires. Open fires are kept in full, ended ones as summaries.
+//!
+//! Ended fires are only needed for display, so just the [`Summary`] of each run is kept, in order
+//! of claim. The oldest are dropped by number alone, not by age, so all nodes keep the same ones.
+
+use std::collections::VecDeque;
+
+use bellwether_base::ident::{Index, RunId};
+
+use super::fires::{Execution, Fire, RunState};
+use super::summary::Summary;
+use crate::store::record::Ending;
+
+/// Maximum number of runs in all ended fires of one job, however many fires it asks to keep. The
+/// newest fire is kept even if it alone has more.
+pub(super) const SUMMARIES_MAX: usize = 10_000;
+
+/// The fires of one job.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct History {
+    /// The open fires, in order of claim. There are few, and the memory is released after the last
+    /// one.
+    open: VecDeque<Fire>,
+    /// The runs of all ended fires, in order of claim, node and attempt.
+    ended: VecDeque<Summary>,
+    /// The number of fires in `ended`.
+    ended_fires: usize,
+}
+
+impl History {
+    /// All runs in the history, in order of claim, node and attempt.
+    pub(in crate::store) fn executions(&self) -> impl Iterator<Item = Execution> + '_ {
+        let mut open = self.open.iter().flat_map(Fire::executions).peekable();
+        let mut ended = self.ended.iter().map(Summary::execution).peekable();
+        std::iter::from_fn(move || match (open.peek(), ended.peek()) {
+            (Some(one), Some(other)) if one.group < other.group => open.next(),
+            (_, Some(_)) => ended.next(),
+            (_, None) => open.next(),
+        })
+    }
+
+    /// All runs in the history, in the reverse order of [`Self::executions`].
+    pub(in crate::store) fn newest_first(&self) -> impl Iterator<Item = Execution> + '_ {
+        let mut open = self.open.iter().rev().flat_map(|fire| fire.executions().rev()).peekable();
+        let mut ended = self.ended.iter().rev().map(Summary::execution).peekable();
+        std::iter::from_fn(move || match (open.peek(), ended.peek()) {
+            (Some(one), Some(other)) if one.group > other.group => open.next(),
+            (_, Some(_)) => ended.next(),
+            (_, None) => open.next(),
+        })
+    }
+
+    /// The run `id`; `None` if it is not in the history.
+    pub(in crate::store) fn execution(&self, id: RunId) -> Option<Execution> {
+        if let Some(fire) = self.fire(id.group) {
+            return fire.executions().find(|execution| execution.id() == id);
+        }
+        let at = self.ended.binary_search_by_key(&id, Summary::id).ok()?;
+        self.ended.get(at).map(Summary::execution)
+    }
+
+    /// The open fire of the claim at `group`.
+    pub(in crate::store) fn fire(&self, group: Index) -> Option<&Fire> {
+        self.open.get(self.position(group)?)
+    }
+
+    /// The newest claim in the history.
+    pub(in crate::store) fn newest(&self) -> Option<Index> {
+        self.open.back().map(|fire| fire.group).max(self.newest_ended())
+    }
+
+    /// The newest claim whose runs have ended.
+    pub(in crate::store) fn newest_ended(&self) -> Option<Index> {
+        self.ended.back().map(Summary::group)
+    }
+
+    /// The open fires, in order of claim.
+    pub(in crate::store) fn open_fires(&self) -> impl DoubleEndedIterator<Item = &Fire> {
+        self.open.iter()
+    }
+
+    /// The summaries of all ended fires, in order.
+    pub(in crate::store) fn summaries(
+        &self,
+    ) -> impl ExactSizeIterator<Item = &Summary> + DoubleEndedIterator {
+        self.ended.iter()
+    }
+
+    /// Index of the newest record that may contain output of an ended run.
+    pub(in crate::store) fn newest_output(&self) -> Option<Index> {
+        let ended = self.ended.iter().rev().map(Summary::execution);
+        ended.filter(Execution::may_have_output).map(|execution| execution.run.record).next()
+    }
+
+    /// Adds a new fire.
+    pub(in crate::store) fn push(&mut self, fire: Fire) {
+        let newest = self.open.back().map(|fire| fire.group);
+        assert!(newest < Some(fire.group), "claims are in order");
+        if fire.is_over() { self.keep_ended(&fire) } else { self.open.push_back(fire) }
+    }
+
+    /// The open fire of the claim at `group`.
+    pub(in crate::store) fn fire_mut(&mut self, group: Index) -> Option<&mut Fire> {
+        let at = self.position(group)?;
+        self.open.get_mut(at)
+    }
+
+    /// Cancels all retries and queued runs, and closes the fires that have no other open runs.
+    /// `ending` is the end of the queued runs.
+    pub(in crate::store) fn end_waiting(&mut self, ending: Ending) {
+        for fire in &mut self.open {
+            fire.retries = 0;
+            let queued = fire.runs.iter_mut().filter(|run| run.is_queued());
+            queued.for_each(|run| run.state = RunState::Ended(ending));
+        }
+        let over: Vec<Index> =
+            self.open.iter().filter(|fire| fire.is_over()).map(|fire| fire.group).collect();
+        for group in over {
+            if let Some(fire) = self.close(group) {
+                self.keep_ended(&fire);
+            }
+        }
+    }
+
+    /// Drops the ended fires.
+    pub(in crate::store) fn clear_ended(&mut self) {
+        *self = Self { open: std::mem::take(&mut self.open), ..Self::default() };
+    }
+
+    /// Marks all open runs to be ended.
+    pub(in crate::store) fn kill_open(&mut self) {
+        self.open.iter_mut().for_each(Fire::kill);
+    }
+
+    /// Removes the fire of `group` from the open ones and returns it; `None` if it has unfinished
+    /// runs.
+    pub(super) fn close(&mut self, group: Index) -> Option<Fire> {
+        let at = self.position(group)?;
+        let fire = self.open.get(at).is_some_and(Fire::is_over).then(|| self.open.remove(at))??;
+        if self.open.is_empty() {
+            self.open.shrink_to_fit();
+        }
+        Some(fire)
+    }
+
+    /// Adds the late `report` of a node to a run that was given up, if the run is still in the
+    /// history. `record` is the index of the record with the report.
+    pub(super) fn tell_late(&mut self, id: RunId, report: Ending, record: Index) {
+        if let Some(fire) = self.fire_mut(id.group) {
+            if let Ok(at) = fire.position(id) {
+                fire.runs[at] = fire.runs[at].told_late(report, record);
+            }
+        } else if let Ok(at) = self.ended.binary_search_by_key(&id, Summary::id) {
+            let before = self.ended[at].execution();
+            let execution = Execution { run: before.run.told_late(report, record), ..before };
+            if let RunState::Ended(ending) = execution.run.state {
+                self.ended[at] = Summary::new(&execution, &ending);
+            }
+        }
+    }
+
+    /// Drops the oldest ended fires beyond `keep` fires or [`SUMMARIES_MAX`] runs. The limit on
+    /// runs never drops the last ended fire. Open fires are always kept, and their runs do not
+    /// count.
+    pub(in crate::store) fn trim(&mut self, keep: usize) {
+        while self.exceeds(keep) {
+            let Some(oldest) = self.ended.front().map(Summary::group) else { return };
+            let runs = self.ended.partition_point(|summary| summary.group() <= oldest);
+            self.ended.drain(..runs);
+            self.ended_fires -= 1;
+        }
+    }
+
+    /// Whether [`Self::trim`] has something to drop.
+    pub(in crate::store) fn exceeds(&self, keep: usize) -> bool {
+        self.ended_fires > keep || (self.ended.len() > SUMMARIES_MAX && self.ended_fires > 1)
+    }
+
+    /// Adds the next summary of a snapshot. Returns false if it is out of order.
+    pub(in crate::store) fn restore(&mut self, summary: Summary) -> bool {
+        let last = self.ended.back().map(Summary::id);
+        if last >= Some(summary.id()) {
+            return false;
+        }
+        self.ended_fires += usize::from(last.map(|id| id.group) != Some(summary.group()));
+        make_room(&mut self.ended);
+        self.ended.push_back(summary);
+        true
+    }
+
+    /// Checks the invariants that hold after every record.
+    ///
+    /// # Panics
+    /// When an invariant is violated.
+    pub(in crate::store) fn check(&self, keep: usize) {
+        assert!(self.open.iter().is_sorted_by(|a, b| a.group < b.group), "claims are in order");
+        for fire in &self.open {
+            assert!(!fire.is_over(), "ended fires are kept as summaries");
+            assert!(fire.runs_are_in_order(), "the runs of a fire are in order of node");
+        }
+        assert!(self.ended.iter().is_sorted_by(|a, b| a.id() < b.id()), "runs are in order");
+        let mut groups: Vec<Index> = self.ended.iter().map(Summary::group).collect();
+        groups.dedup();
+        assert_eq!(groups.len(), self.ended_fires);
+        assert!(groups.iter().all(|&group| self.fire(group).is_none()));
+        assert!(!self.exceeds(keep), "history is trimmed");
+    }
+
+    /// Adds the summaries of a fire that is over.
+    pub(in crate::store) fn keep_ended(&mut self, fire: &Fire) {
+        if fire.runs.is_empty() {
+            return;
+        }
+        self.ended_fires += 1;
+        // Usually the end, because most fires end in the order in which they were claimed.
+        let mut at = self.ended.partition_point(|summary| summary.group() < fire.group);
+        for execution in fire.executions() {
+            let RunState::Ended(ending) = execution.run.state else { continue };
+            make_room(&mut self.ended);
+            self.ended.insert(at, Summary::new(&execution, &ending));
+            at += 1;
+        }
+    }
+
+    fn position(&self, group: Index) -> Option<usize> {
+        self.open.binary_search_by_key(&group, |fire| fire.group).ok()
+    }
+}
+
+/// Grows the buffer by a quarter instead of doubling it, because summaries take most of the memory.
+fn make_room(ended: &mut VecDeque<Summary>) {
+    if ended.len() == ended.capacity() {
+        ended.reserve_exact((ended.len() / 4).max(2));
+    }
+}

@@ -1,0 +1,264 @@
+//! Locks: which runs hold each, and which wait for it.
+//!
+//! Each run takes one slot of the lock that its job had at the claim, from its admission until its
+//! end is recorded. Waiting runs get a slot in order of claim, with the record that frees it: no
+//! crash can come between the two. A snapshot does not contain this table, which follows from the
+//! jobs and their open fires.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+use std::rc::Rc;
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::Wall;
+
+use super::admission::Place;
+use super::fires::{Queue, RunState};
+use crate::job::{Lock, LockScope};
+use crate::store::jobs::Job;
+use crate::store::{State, rules};
+
+/// A claim is missed if this many runs wait for its lock.
+pub const LOCK_WAITERS_MAX: usize = 16_384;
+/// A claim whose lock is held is missed if this many runs wait for all locks together.
+pub const ALL_LOCK_WAITERS_MAX: usize = 8 * LOCK_WAITERS_MAX;
+
+/// Runs by place and in order of claim, each with the number of slots in its definition.
+type Runs = BTreeMap<(Place, RunId), u16>;
+
+/// The locks of all jobs.
+#[derive(PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct Locks {
+    /// The jobs that have a lock.
+    jobs: BTreeSet<(Lock, JobId)>,
+    /// The locks that a run holds or waits for.
+    used: BTreeMap<Rc<str>, LockUse>,
+    /// The lock of each of these runs, and its place there.
+    runs: BTreeMap<RunId, (Rc<str>, Place)>,
+    waiters: usize,
+    /// Where a run has left a lock during the current record.
+    left: BTreeSet<(Rc<str>, Place)>,
+}
+
+/// The runs that hold a lock or wait for it. While its definition changes, they can differ in
+/// their slots and their scope. The strictest definition among the holders applies then.
+#[derive(PartialEq, Eq, Debug, Default)]
+pub struct LockUse {
+    holders: Runs,
+    waiters: Runs,
+}
+
+impl LockUse {
+    /// The holders, each with its node if the lock is that node's, and its number of slots.
+    pub fn holders(&self) -> impl Iterator<Item = (Option<NodeId>, RunId, u16)> + '_ {
+        self.holders.iter().map(|(&(place, run), &slots)| (place, run, slots))
+    }
+
+    /// How many runs wait for the lock of `node`, or for that of the cluster.
+    pub fn waiting(&self, node: Option<NodeId>) -> usize {
+        at(&self.waiters, node).count()
+    }
+
+    /// The holders that a run at `place` must wait for.
+    fn rivals(&self, place: Place) -> impl Iterator<Item = (Place, RunId, u16)> + '_ {
+        let of_cluster = at(&self.holders, None).filter(move |_| place.is_some());
+        let from = self.holders.range((place, FIRST)..);
+        let others = from.take_while(move |((other, _), _)| place.is_none() || *other == place);
+        of_cluster.chain(others.map(|(&(place, run), &slots)| (place, run, slots)))
+    }
+
+    /// Whether a run at `place` whose definition has `slots` can hold the lock now.
+    fn has_room(&self, place: Place, slots: u16) -> bool {
+        let mut taken = 0;
+        let mut slots = slots;
+        for (other, _, allowed) in self.rivals(place) {
+            if other != place {
+                return false;
+            }
+            (taken, slots) = (taken + 1, slots.min(allowed));
+        }
+        taken < slots
+    }
+
+    /// The first waiter at `place`, if there is room for it.
+    fn next(&self, place: Place) -> Option<(RunId, u16)> {
+        let (_, run, slots) = at(&self.waiters, place).next()?;
+        self.has_room(place, slots).then_some((run, slots))
+    }
+
+    /// The places with waiters.
+    fn places(&self) -> impl Iterator<Item = Place> + '_ {
+        let first = self.waiters.keys().next().map(|&(place, _)| place);
+        std::iter::successors(first, |&place| {
+            let after = self.waiters.range((Excluded((place, LAST)), Unbounded));
+            after.map(|(&(place, _), _)| place).next()
+        })
+    }
+}
+
+const FIRST: RunId = RunId { group: Index(0), node: NodeId::MIN, attempt: 0 };
+const LAST: RunId = RunId { group: Index(u64::MAX), ..FIRST };
+
+fn at(runs: &Runs, place: Place) -> impl Iterator<Item = (Place, RunId, u16)> + '_ {
+    runs.range((place, FIRST)..=(place, LAST)).map(|(&(place, run), &slots)| (place, run, slots))
+}
+
+fn place_of(lock: &Lock, run: RunId) -> Place {
+    (lock.scope == LockScope::Node).then_some(run.node)
+}
+
+impl Locks {
+    /// Notes that the job `id` has the definition `new` instead of `old`.
+    pub(in crate::store) fn define(&mut self, id: JobId, old: Option<&[u8]>, new: Option<&[u8]>) {
+        if let Some(lock) = old.and_then(Lock::of) {
+            self.jobs.remove(&(lock, id));
+        }
+        self.jobs.extend(new.and_then(Lock::of).map(|lock| (lock, id)));
+    }
+
+    /// Adds a job of a snapshot, with its runs.
+    pub(in crate::store) fn load(&mut self, job: &Job, deleted: bool) {
+        self.define(job.id, None, Some(&*job.spec).filter(|_| !deleted));
+        for fire in job.open_fires() {
+            let Some(lock) = Lock::of(&fire.spec) else { continue };
+            for run in &fire.runs {
+                match run.state {
+                    RunState::Open => self.add(fire.run_id(run), &lock, true),
+                    RunState::Queued(Queue::Lock) => self.add(fire.run_id(run), &lock, false),
+                    RunState::Queued(Queue::Job) | RunState::Ended(_) => {}
+                }
+            }
+        }
+    }
+
+    /// Lets `run` hold `lock` if there is room and no other run waits, and otherwise wait for it.
+    /// Returns whether it holds the lock.
+    pub(super) fn request(&mut self, run: RunId, lock: &Lock) -> bool {
+        let place = place_of(lock, run);
+        let is_free = |used: &LockUse| {
+            at(&used.waiters, place).next().is_none() && used.has_room(place, lock.slots)
+        };
+        let holds = self.used.get(&lock.name).is_none_or(is_free);
+        self.add(run, lock, holds);
+        // A retry can be ahead of a waiter that needs more room than it does.
+        self.left.extend((!holds).then(|| (Rc::clone(&lock.name), place)));
+        holds
+    }
+
+    fn add(&mut self, run: RunId, lock: &Lock, holds: bool) {
+        let place = place_of(lock, run);
+        let entry = self.used.entry(Rc::clone(&lock.name));
+        self.runs.insert(run, (Rc::clone(entry.key()), place));
+        let LockUse { holders, waiters } = entry.or_default();
+        if holds { holders } else { waiters }.insert((place, run), lock.slots);
+        self.waiters += usize::from(!holds);
+    }
+
+    /// Ends the hold or the wait of `run`, if it has one.
+    pub(in crate::store) fn release(&mut self, run: RunId) {
+        let Some((name, place)) = self.runs.remove(&run) else { return };
+        let Some(used) = self.used.get_mut(&name) else { unreachable!("the lock has this run") };
+        used.holders.remove(&(place, run));
+        self.waiters -= usize::from(used.waiters.remove(&(place, run)).is_some());
+        if *used == LockUse::default() {
+            self.used.remove(&name);
+        } else {
+            self.left.insert((name, place));
+        }
+    }
+
+    /// Gives the slots that the current record has freed to waiters, and returns these.
+    fn grant(&mut self) -> Vec<RunId> {
+        let mut granted = Vec::new();
+        while let Some((name, freed)) = self.left.pop_first() {
+            let Some(used) = self.used.get_mut(&name) else { continue };
+            // Waiters of the other scope need the whole lock, and the oldest one gets it.
+            let is_whole = freed.is_none() || used.holders.is_empty();
+            let mut places = if is_whole { used.places().collect() } else { vec![freed] };
+            places.sort_by_key(|&place| at(&used.waiters, place).next().map(|(_, run, _)| run));
+            for place in places {
+                while let Some((run, slots)) = used.next(place) {
+                    used.waiters.remove(&(place, run));
+                    used.holders.insert((place, run), slots);
+                    granted.push(run);
+                }
+            }
+        }
+        self.waiters -= granted.len();
+        granted
+    }
+
+    /// Whether no run waits although there is room for it.
+    pub(in crate::store) fn is_settled(&self) -> bool {
+        self.used.values().all(|used| used.places().all(|place| used.next(place).is_none()))
+    }
+
+    pub(in crate::store) fn knows(&self, run: RunId) -> bool {
+        self.runs.contains_key(&run)
+    }
+}
+
+impl State {
+    /// The locks that are held, in order of name.
+    pub fn used_locks(&self) -> impl Iterator<Item = (&str, &LockUse)> {
+        self.locks.used.iter().map(|(name, used)| (&**name, used))
+    }
+
+    /// The name of the lock that `run` waits for, and the runs that hold it.
+    pub fn awaited_lock(&self, run: RunId) -> Option<(&str, impl Iterator<Item = RunId>)> {
+        let (name, place) = self.locks.runs.get(&run)?;
+        let used =
+            self.locks.used.get(name).filter(|it| it.waiters.contains_key(&(*place, run)))?;
+        Some((name, used.rivals(*place).map(|(_, holder, _)| holder)))
+    }
+
+    /// The jobs that have the lock `name`.
+    pub fn jobs_with_lock(&self, name: &Rc<str>) -> impl Iterator<Item = &Job> {
+        let first = Lock { name: Rc::clone(name), slots: 0, scope: LockScope::Cluster };
+        let name = Rc::clone(name);
+        let from = self.locks.jobs.range((first, JobId(0))..);
+        from.take_while(move |(lock, _)| lock.name == name).filter_map(|(_, id)| self.job(*id))
+    }
+
+    /// The jobs that give the name of `lock` other slots or another scope, with their definition.
+    pub fn disagreeing(&self, lock: &Lock) -> impl Iterator<Item = (&Lock, &Job)> {
+        let before = self.locks.jobs.range(..(lock.clone(), JobId(0))).rev();
+        let after = self.locks.jobs.range((lock.clone(), JobId(u64::MAX))..);
+        let name = Rc::clone(&lock.name);
+        let is_named = move |(other, _): &&(Lock, JobId)| other.name == name;
+        let others = before.take_while(is_named.clone()).chain(after.take_while(is_named));
+        others.filter_map(|(lock, id)| Some((lock, self.job(*id)?)))
+    }
+
+    /// Whether so many runs wait that a new fire of `job` can't wait for its lock.
+    pub(super) fn is_lock_full(&self, job: &Job) -> bool {
+        let Locks { used, waiters, .. } = &self.locks;
+        let is_full = |used: &LockUse| {
+            used.waiters.len() >= LOCK_WAITERS_MAX || *waiters >= ALL_LOCK_WAITERS_MAX
+        };
+        *waiters >= LOCK_WAITERS_MAX
+            && Lock::of(&job.spec).and_then(|lock| used.get(&lock.name)).is_some_and(is_full)
+    }
+
+    /// Starts the waiters for which the record that is being applied has made room.
+    pub(in crate::store) fn grant_locks(&mut self, wall: Wall) {
+        if !rules::waiters_are_woken() {
+            return self.locks.left.clear();
+        }
+        for run in self.locks.grant() {
+            let Some(id) = self.open_run(run) else { unreachable!("a waiter is an open run") };
+            self.save_before(id);
+            self.dequeue(id, run, RunState::Open, wall);
+        }
+    }
+
+    /// # Panics
+    /// When the table does not follow from the jobs, or a waiter is forgotten.
+    pub(in crate::store) fn check_locks(&self) {
+        let mut wanted = Locks::default();
+        self.jobs.values().for_each(|job| wanted.load(job, false));
+        self.deleted.values().for_each(|job| wanted.load(job, true));
+        assert_eq!(self.locks, wanted, "the table of locks must agree with the jobs");
+        assert!(self.locks.is_settled(), "no run waits for a lock that has room for it");
+    }
+}

@@ -1,0 +1,110 @@
+//! Runs that were given up because their node could not be reached.
+//!
+//! Such a run is marked as lost for good, and nothing waits for it any more. Its process may still
+//! be alive, though, so the run is remembered until its node reports how it ended. The leader asks
+//! for this report, and an operator can still have the process killed. The late report is added to
+//! the run, but changes neither its outcome nor the job's counts.
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+
+use super::fires::{Execution, Killed, Run, RunState};
+use super::summary::Summary;
+use crate::store::record::{Ending, FinalState, Finished, Reason};
+use crate::store::{State, StateChange};
+
+/// Maximum number of remembered runs. Beyond it, the oldest is forgotten.
+pub const LOST_MAX: usize = 1_000;
+
+/// A run that was given up but may still be alive.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(in crate::store) struct Lost {
+    /// The run as it was when it was given up.
+    pub(in crate::store) summary: Summary,
+    /// Whether an operator asked to end the run.
+    pub(in crate::store) killed: bool,
+}
+
+impl Lost {
+    /// The run, for display.
+    pub(in crate::store) fn execution(&self) -> Execution {
+        let execution = self.summary.execution();
+        let killed = if self.killed { Killed::OnRequest } else { Killed::No };
+        Execution { run: Run { killed, ..execution.run }, ..execution }
+    }
+}
+
+impl Ending {
+    /// Whether the run was given up without a report from its node, which may still have one.
+    pub(super) fn is_given_up(&self) -> bool {
+        let reasons = [Reason::Unreachable, Reason::Forgotten, Reason::NodeRemoved];
+        self.end == FinalState::Lost && self.reason.is_some_and(|reason| reasons.contains(&reason))
+    }
+}
+
+impl State {
+    /// Every run that was given up but may still be alive, with its job, in order of run id.
+    pub fn lost_runs(&self) -> impl ExactSizeIterator<Item = (RunId, JobId)> {
+        self.lost.iter().map(|(&run, &job)| (run, job))
+    }
+
+    /// The job of `run` if the run was given up but may still be alive.
+    pub fn lost_run(&self, run: RunId) -> Option<JobId> {
+        self.lost.get(&run).copied()
+    }
+
+    /// Remembers `run`, which was just given up.
+    pub(super) fn remember_lost(&mut self, id: JobId, run: RunId) {
+        let (fire, at) = self.fire_of(id, run);
+        let Some(execution) = fire.executions().nth(at) else { return };
+        let RunState::Ended(ending) = execution.run.state else { return };
+        let summary = Summary::new(&execution, &ending);
+        let lost = Lost { summary, killed: execution.run.killed != Killed::No };
+        let Some(job) = self.job_mut(id) else { return };
+        job.past_mut().lost.push(lost);
+        self.lost.insert(run, id);
+        if self.lost.len() > LOST_MAX {
+            let oldest = self.lost.keys().next().copied();
+            oldest.into_iter().for_each(|run| self.forget_lost(run));
+        }
+    }
+
+    /// Applies the late report of a node about a run that was given up.
+    pub(super) fn finish_lost(&mut self, finished: &Finished, index: Index) -> StateChange {
+        let Finished { run, ending: report, .. } = *finished;
+        let known = self.lost_run(run).filter(|_| !report.is_given_up());
+        let Some(id) = known else { return StateChange::Void(None) };
+        self.save_before(id);
+        if report.end.may_have_started()
+            && let Some(job) = self.job_mut(id)
+        {
+            job.past_mut().history.tell_late(run, report, index);
+        }
+        self.forget_lost(run);
+        StateChange::Ended(id, run)
+    }
+
+    /// Marks a run that was given up to be ended. Returns its job; `None` if the run is not
+    /// remembered.
+    pub(in crate::store) fn kill_lost(&mut self, run: RunId) -> Option<JobId> {
+        let id = self.lost_run(run)?;
+        self.save_before(id);
+        let lost = self.job_mut(id)?.past_mut().lost.iter_mut();
+        lost.filter(|lost| lost.summary.id() == run).for_each(|lost| lost.killed = true);
+        Some(id)
+    }
+
+    /// Forgets the lost runs of `node`, which can't report them any more.
+    pub(in crate::store) fn forget_lost_of(&mut self, node: NodeId) {
+        let runs: Vec<RunId> = self.lost.keys().filter(|run| run.node == node).copied().collect();
+        runs.into_iter().for_each(|run| self.forget_lost(run));
+    }
+
+    fn forget_lost(&mut self, run: RunId) {
+        let Some(id) = self.lost.remove(&run) else { return };
+        self.save_before(id);
+        if let Some(job) = self.job_mut(id) {
+            job.past_mut().lost.retain(|lost| lost.summary.id() != run);
+        }
+        self.drop_if_over(id);
+    }
+}

@@ -1,0 +1,277 @@
+//! Applies the records that start, retry and end runs, and those that skip due times.
+//!
+//! The `history` of a job holds its open `fires`, and a `summary` of each ended run. `admission`
+//! decides when a run may start, with the table of `locks`, and `lost` keeps the runs whose node
+//! could not be reached.
+
+mod admission;
+pub(super) mod fires;
+pub(super) mod history;
+pub(super) mod locks;
+pub(super) mod lost;
+pub(super) mod summary;
+
+use std::rc::Rc;
+
+use super::jobs::facts::Facts;
+use super::record::{Claim, Ending, FinalState, Finished, Reason, Retry, Skip, SkipReason};
+use super::{State, StateChange};
+use crate::job::Lock;
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::Wall;
+use fires::{Fire, Run, RunState};
+
+/// The oldest schema of records with which skips in a row share one entry, and runs that could not
+/// start are skips. The state of older servers would differ.
+const SHARED_SKIPS_SCHEMA: u16 = 2;
+
+impl State {
+    pub(super) fn claim(&mut self, claim: Claim, group: Index, wall: Wall) -> StateChange {
+        if !self.claim_applies(&claim) {
+            return StateChange::Void(Some(claim.job));
+        }
+        if let Some(end) = claim.parent {
+            self.chains.decide(claim.job, end);
+        }
+        self.save_before(claim.job);
+        if self.skip_refused(&claim, group, wall) {
+            return StateChange::Skipped(claim.job);
+        }
+        self.replace_runs(&claim, group, wall);
+        let runs = self.first_attempts(&claim, group, wall);
+        let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("the claim applies") };
+        match (claim.decides(), claim.due) {
+            (Some(due), _) => job.decided_until = due,
+            (None, Some(due)) => job.note_rerun(due),
+            (None, None) => {}
+        }
+        let due = claim.due;
+        let trigger = claim.trigger;
+        let spec = Rc::clone(&job.spec);
+        let Facts { retries, per_node, ends, .. } = job.facts;
+        let idempotent = ends.is_idempotent();
+        let claimed = wall;
+        let fire = Fire { group, due, trigger, claimed, spec, retries, idempotent, per_node, runs };
+        let skipped = fire.runs.len() - fire.open_runs().count();
+        for run in fire.open_runs() {
+            self.open.insert(run, claim.job);
+        }
+        let keep = usize::from(job.facts.keep);
+        let past = job.past_mut();
+        past.count_missed(skipped as u64);
+        past.history.push(fire);
+        past.history.trim(keep);
+        StateChange::Claimed(claim.job, group)
+    }
+
+    /// Admits the runs of a claim that applies.
+    fn first_attempts(&mut self, claim: &Claim, group: Index, wall: Wall) -> Vec<Run> {
+        let Some(job) = self.job(claim.job) else { unreachable!("the claim applies") };
+        let states = self.admission(job, (claim.trigger, &claim.targets), wall);
+        let lock = Lock::of(&job.spec);
+        let run = |(&node, mut state)| {
+            if state == RunState::Open {
+                state = self.admit(claim.job, RunId { group, node, attempt: 1 }, lock.as_ref());
+            }
+            Run::new(node, 1, state)
+        };
+        claim.targets.iter().zip(states).map(run).collect()
+    }
+
+    /// Adds a claim to the skips of its job if all of its runs are refused for the same reason, so
+    /// that the last real runs stay in the history. Returns false for all other claims, for those
+    /// that a user asked for, and while a server of the cluster can't read such skips.
+    fn skip_refused(&mut self, claim: &Claim, group: Index, wall: Wall) -> bool {
+        let Some(job) = self.job(claim.job).filter(|_| !claim.trigger.is_requested()) else {
+            return false;
+        };
+        let states = self.admission(job, (claim.trigger, &claim.targets), wall);
+        let reason = match states.first().filter(|first| states.iter().all(|one| one == *first)) {
+            Some(RunState::Ended(_)) if !self.shares_skips() => return false,
+            Some(RunState::Ended(Ending { reason: Some(Reason::Lock(miss)), .. })) => {
+                SkipReason::Lock(*miss)
+            }
+            Some(RunState::Ended(_)) => SkipReason::Overlap,
+            Some(RunState::Open | RunState::Queued(_)) | None => return false,
+        };
+        let until = claim.due.unwrap_or(wall.second());
+        let skip = Skip {
+            job: job.id,
+            clock_era: self.clock_era,
+            after: claim.due.map_or(until, |_| job.decided_until),
+            until,
+            first: until,
+            count: 1,
+            more: false,
+            reason,
+            parent: claim.parent,
+        };
+        let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("it was just found") };
+        job.decided_until = claim.due.unwrap_or(job.decided_until);
+        let past = job.past_mut();
+        past.count_missed(claim.targets.len() as u64);
+        past.extend_skip(past.history.newest(), (group, wall), skip);
+        true
+    }
+
+    /// Whether skips in a row share one entry.
+    fn shares_skips(&self) -> bool {
+        self.schema() >= SHARED_SKIPS_SCHEMA
+    }
+
+    pub(super) fn finish(&mut self, finished: Finished, index: Index, wall: Wall) -> StateChange {
+        let Some(&id) = self.open.get(&finished.run) else {
+            return self.finish_lost(&finished, index);
+        };
+        self.save_before(id);
+        self.open.remove(&finished.run);
+        self.locks.release(finished.run);
+        let ephemeral = self.job(id).filter(|job| job.facts.ends.is_ephemeral());
+        let ephemeral = ephemeral.map(|job| Rc::clone(&job.name));
+        let (fire, at) = self.fire_of(id, finished.run);
+        fire.runs[at] = fire.runs[at].ended(finished.ending, index);
+        let owes_retry = fire.owes_retry(&fire.runs[at]);
+        let ended = fire.execution(&fire.runs[at]);
+        self.news.ended.push((id, ended));
+        if finished.ending.is_given_up() {
+            self.remember_lost(id, finished.run);
+        }
+        if owes_retry {
+            self.owed.insert(finished.run, id);
+        } else {
+            self.end_target(id, finished.run, index, wall);
+        }
+        match ephemeral.filter(|_| !self.jobs.contains_key(&id)) {
+            Some(name) => StateChange::Completed(id, finished.run, name),
+            None => StateChange::Ended(id, finished.run),
+        }
+    }
+
+    /// Counts the outcome of a target whose last attempt, `run`, has ended. Closes the fire if that
+    /// was its last unfinished target. An ephemeral job is deleted if the whole fire has succeeded.
+    pub(super) fn end_target(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) {
+        let (fire, at) = self.fire_of(id, run);
+        let outcome = fire.runs[at].outcome();
+        let trigger = fire.trigger;
+        let shares_skips = self.shares_skips();
+        let clock_era = self.clock_era;
+        let deleted = !self.jobs.contains_key(&id);
+        let jobs = if deleted { &mut self.deleted } else { &mut self.jobs };
+        let Some(job) = jobs.get_mut(&id) else { unreachable!("an open run belongs to a job") };
+        let keep = usize::from(job.facts.keep);
+        let past = job.past_mut();
+        if let Some(outcome) = outcome {
+            past.count(&outcome);
+        }
+        let mut has_succeeded = false;
+        if let Some(fire) = past.history.close(run.group) {
+            past.judge(&fire);
+            has_succeeded = fire.has_succeeded();
+            let reason = fire.missed().filter(|_| shares_skips);
+            let until = fire.due.unwrap_or(fire.claimed.second());
+            let missed = reason.map(|reason| Skip {
+                job: id,
+                clock_era,
+                after: until.plus(-1),
+                until,
+                first: until,
+                count: 1,
+                more: false,
+                reason,
+                parent: fire.due.is_none().then_some(index),
+            });
+            past.keep(&fire, (index, wall), missed);
+        }
+        past.history.trim(keep);
+        if deleted {
+            self.drop_if_over(id);
+        } else if has_succeeded && job.facts.ends.is_ephemeral() {
+            self.remove_job(id, wall);
+        } else {
+            let name = Rc::clone(&job.name);
+            self.start_queued(id, (trigger, run.node), wall);
+            if has_succeeded {
+                self.follow(&name, index, wall);
+            }
+        }
+    }
+
+    /// Ends every run that `node`, which is gone, may have started, as lost. Also cancels the
+    /// retries that only this node could make, and its queued runs if the node was removed.
+    pub(super) fn lose_runs(&mut self, node: NodeId, why: Reason, index: Index, wall: Wall) {
+        let open = self.open.keys().copied().filter(|run| run.node == node);
+        let (queued, started): (Vec<_>, Vec<_>) = open.partition(|&run| self.is_queued(run));
+        if why == Reason::NodeRemoved {
+            self.end_queued(queued, (FinalState::Missed, why), index, wall);
+        }
+        for run in started {
+            let ending = Ending::decided(FinalState::Lost, why, wall);
+            self.finish(Finished { run, ending, tail: Vec::new() }, index, wall);
+        }
+        let is_of_each =
+            |run: RunId, id| self.fire(id, run.group).is_some_and(|fire| fire.per_node);
+        let owed = self.owed_retries().filter(|&(run, id)| run.node == node && is_of_each(run, id));
+        for (run, id) in owed.collect::<Vec<_>>() {
+            self.end_retries(id, run, index, wall);
+        }
+    }
+
+    /// Creates the next attempt after a failed run, unless that attempt exists or another one
+    /// occupies the node.
+    pub(super) fn retry(&mut self, retry: Retry, wall: Wall) -> StateChange {
+        let Retry { run, node, not_before } = retry;
+        let Some(&id) = self.owed.get(&run) else { return StateChange::Void(None) };
+        if !self.retry_applies(id, &retry) {
+            return StateChange::Void(Some(id));
+        }
+        self.save_before(id);
+        let next = RunId { node, attempt: run.attempt + 1, ..run };
+        let lock = Lock::of(&self.fire_of(id, run).0.spec);
+        let state = self.admit(id, next, lock.as_ref());
+        let (fire, at) = self.fire_of(id, run);
+        let Err(place) = fire.position(next) else { unreachable!("the retry applies") };
+        fire.runs[at].retried = true;
+        let trigger = fire.trigger;
+        let not_before = Some(not_before);
+        fire.runs.insert(place, Run { not_before, ..Run::new(node, next.attempt, state) });
+        self.owed.remove(&run);
+        self.open.insert(next, id);
+        // The other node may be free now.
+        self.start_queued(id, (trigger, run.node), wall);
+        StateChange::Retried(id, next)
+    }
+
+    pub(super) fn skip(&mut self, skip: Skip, index: Index, wall: Wall) -> StateChange {
+        let id = skip.job;
+        if let Some(end) = skip.parent {
+            return self.skip_chained(skip, end, (index, wall));
+        }
+        if !self.skip_applies(&skip) {
+            return StateChange::Void(Some(id));
+        }
+        self.save_before(id);
+        let shares_skips = self.shares_skips();
+        let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the skip applies") };
+        job.decided_until = skip.until;
+        let past = job.past_mut();
+        let count = u64::from(skip.count);
+        match skip.reason {
+            SkipReason::WindowPassed
+            | SkipReason::NoNode
+            | SkipReason::Backlog
+            | SkipReason::Withdrawn
+            | SkipReason::Unreachable
+            | SkipReason::Overlap
+            | SkipReason::DeadlinePassed
+            | SkipReason::Lock(_) => past.count_missed(count),
+            // These runs may have happened, so they count as errors instead of missed runs.
+            SkipReason::Lost => past.count_lost(count),
+        }
+        if shares_skips {
+            past.extend_skip(past.history.newest(), (index, wall), skip);
+        } else {
+            past.push_skip(index, wall, skip);
+        }
+        StateChange::Skipped(id)
+    }
+}

@@ -1,0 +1,458 @@
+//! Loads the state from the chunks of a snapshot. The chunks are read from a disk, so they are
+//! checked: a state that [`State::check`] would reject is refused.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+
+use bellwether_base::codec::{DecodeError, Decoder};
+use bellwether_base::ident::{Index, JobId, NodeId};
+use bellwether_base::time::{Second, Wall};
+
+use super::{
+    ANSWER, AUDIT, AUDIT_COUNTS, CONTROLS, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS,
+    OPEN_FIRE, PAUSE, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
+};
+use crate::store::State;
+use crate::store::audit::AuditCounts;
+use crate::store::audit::entry::AuditEntry;
+use crate::store::idempotency::{ANSWERS_MAX, StoredResponse};
+use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
+use crate::store::jobs::controls::Controls;
+use crate::store::jobs::revisions::DELETED_MAX;
+use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, Revision, SKIPS_MAX};
+use crate::store::members::FORMER_NAMES_MAX;
+use crate::store::notifications::NotificationEntry;
+use crate::store::record::codec::OF_JOB;
+use crate::store::record::{RestorePart, Skip};
+use crate::store::runs::fires::{Fire, Queue};
+use crate::store::runs::lost::LOST_MAX;
+use crate::store::runs::summary::Summary;
+
+/// Why the chunks of a snapshot are not a valid state.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum SnapshotError {
+    /// The bytes of a chunk are invalid.
+    Bytes(DecodeError),
+    /// A part of the snapshot is out of order or contradicts another part.
+    Order(&'static str),
+}
+
+impl fmt::Display for SnapshotError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Bytes(error) => write!(f, "a chunk of the snapshot {error}"),
+            Self::Order(what) => write!(f, "the snapshot has {what}"),
+        }
+    }
+}
+
+impl std::error::Error for SnapshotError {}
+
+impl From<DecodeError> for SnapshotError {
+    fn from(error: DecodeError) -> Self {
+        Self::Bytes(error)
+    }
+}
+
+/// Builds a state from the chunks of a snapshot, given in order.
+#[derive(Debug, Default)]
+pub struct SnapshotLoader {
+    state: State,
+    /// The position of the newest entry, which limits what may follow.
+    place: LoadPosition,
+    /// The job whose fires and skips follow, and whether it is a deleted job.
+    current: Option<(Box<Job>, bool)>,
+    /// The jobs in order of id. Adding them to the state all at once makes its tree denser.
+    jobs: Vec<(JobId, Box<Job>)>,
+}
+
+/// The order of the entries. The entries from `Job` to `Controls` repeat for each job.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+enum LoadPosition {
+    #[default]
+    Start,
+    Header,
+    Interruptions,
+    Notifications,
+    Job,
+    OpenFires,
+    Summaries,
+    Skips,
+    Revisions,
+    Controls,
+    StoredResponses,
+    Staged,
+    Audit,
+    Versions,
+}
+
+impl SnapshotLoader {
+    /// A loader without any data.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Loads the next chunk.
+    ///
+    /// # Errors
+    /// When the chunk is invalid or out of order. The loader can't be used after that.
+    pub fn chunk(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
+        let mut input = Decoder::new(bytes);
+        while input.remaining() > 0 {
+            let tag = input.u8()?;
+            if self.place == LoadPosition::Start && tag != HEADER {
+                return Err(SnapshotError::Order("no header"));
+            }
+            match tag {
+                HEADER => self.header(&mut input)?,
+                AUDIT_COUNTS => self.add_audit_counts(input.get()?)?,
+                PAUSE => self.add_pause(input.get()?, input.get()?)?,
+                FORMER_NAME => self.add_name((input.get()?, input.get()?), input.get()?)?,
+                INTERRUPTION => self.add_interruption(input.get()?)?,
+                NOTIFICATIONS => self.add_notification(input.get()?)?,
+                JOB => self.open_job(&mut input)?,
+                OPEN_FIRE => self.add_open_fire(input.get()?)?,
+                SUMMARIES => self.add_summaries(&mut input)?,
+                SKIPS => self.add_skips(input.get()?)?,
+                REVISIONS => self.add_revisions(input.get()?)?,
+                CONTROLS => self.add_controls(input.get()?)?,
+                ANSWER => {
+                    self.begin_last(LoadPosition::StoredResponses)?;
+                    self.add_answer(input.get()?, input.get()?)?;
+                }
+                STAGED => {
+                    self.begin_last(LoadPosition::Staged)?;
+                    self.add_staged(input.get()?, input.get()?)?;
+                }
+                AUDIT => {
+                    self.begin_last(LoadPosition::Audit)?;
+                    self.add_audit(input.get()?)?;
+                }
+                VERSION => {
+                    self.begin_last(LoadPosition::Versions)?;
+                    if !self.state.versions.restore(input.get()?) {
+                        return Err(SnapshotError::Order("versions out of order, or too many"));
+                    }
+                }
+                _ => return Err(DecodeError::Invalid("tag").into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the state after the last chunk.
+    ///
+    /// # Errors
+    /// When there was no chunk, the last job is invalid, two jobs have the same name, or the parent
+    /// of a job is invalid.
+    pub fn finish(mut self) -> Result<State, SnapshotError> {
+        if self.place == LoadPosition::Start {
+            return Err(SnapshotError::Order("no header"));
+        }
+        self.close_job()?;
+        self.state.names = by_name(&self.jobs);
+        if self.state.names.len() != self.jobs.len() {
+            return Err(SnapshotError::Order("two jobs with the same name"));
+        }
+        self.state.jobs = self.jobs.into_iter().collect();
+        if !self.state.versions_are_sound() {
+            return Err(SnapshotError::Order("a former version that no job had"));
+        }
+        if !self.state.locks.is_settled() {
+            return Err(SnapshotError::Order("a run that waits for a free lock"));
+        }
+        if self.state.link_all() {
+            Ok(self.state)
+        } else {
+            Err(SnapshotError::Order("a job whose parent is missing or runs after it"))
+        }
+    }
+
+    fn header(&mut self, input: &mut Decoder<'_>) -> Result<(), SnapshotError> {
+        if self.place != LoadPosition::Start {
+            return Err(SnapshotError::Order("two headers"));
+        }
+        self.place = LoadPosition::Header;
+        self.state = input.get()?;
+        Ok(())
+    }
+
+    fn add_name(&mut self, key: (NodeId, Index), name: String) -> Result<(), SnapshotError> {
+        let State { former, applied, .. } = &mut self.state;
+        let follows = former.last_key_value().is_none_or(|(last, _)| *last < key);
+        former.insert(key, name);
+        let is_valid = follows && key.1 <= *applied && former.len() <= FORMER_NAMES_MAX;
+        if self.place == LoadPosition::Header && is_valid {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("former names out of order"))
+        }
+    }
+
+    fn open_job(&mut self, input: &mut Decoder<'_>) -> Result<(), SnapshotError> {
+        let before = self.current.as_ref().map(|(job, _)| job.id);
+        self.close_job()?;
+        let (deleted, mut job): (bool, Box<Job>) = input.get()?;
+        if !deleted {
+            job.timing = self.state.timings.take(job.timing);
+        }
+        if self.place > LoadPosition::Controls || before.is_some_and(|before| before >= job.id) {
+            return Err(SnapshotError::Order("jobs out of order"));
+        }
+        if job.id.0 > self.state.applied.0 {
+            return Err(SnapshotError::Order("a job that is newer than the snapshot"));
+        }
+        self.place = LoadPosition::Job;
+        self.current = Some((job, deleted));
+        Ok(())
+    }
+
+    /// The history of the job that is being loaded. An error if the entry `next` may not follow the
+    /// newest one.
+    fn past(&mut self, next: LoadPosition) -> Result<&mut JobPast, SnapshotError> {
+        if self.place > next {
+            return Err(SnapshotError::Order("the parts of a job out of order"));
+        }
+        self.place = next;
+        let past = self.current.as_mut().and_then(|(job, _)| job.past.as_deref_mut());
+        past.ok_or(SnapshotError::Order("a history without a job"))
+    }
+
+    fn add_open_fire(&mut self, mut fire: Fire) -> Result<(), SnapshotError> {
+        if fire.group > self.state.applied
+            || fire.runs.iter().any(|r| r.record > self.state.applied)
+        {
+            return Err(SnapshotError::Order("a fire that is newer than the snapshot"));
+        }
+        if !fire.runs_are_in_order() || fire.is_over() {
+            return Err(SnapshotError::Order("runs out of order"));
+        }
+        if let Some((job, _)) = self.current.as_ref().filter(|_| *fire.spec == *OF_JOB) {
+            fire.spec = Rc::clone(&job.spec);
+        }
+        let past = self.past(LoadPosition::OpenFires)?;
+        if past.history.open_fires().next_back().is_some_and(|last| last.group >= fire.group) {
+            return Err(SnapshotError::Order("fires out of order"));
+        }
+        past.history.push(fire);
+        Ok(())
+    }
+
+    fn add_summaries(&mut self, input: &mut Decoder<'_>) -> Result<(), SnapshotError> {
+        let applied = self.state.applied;
+        let count = usize::from(input.u16()?);
+        if !(1..=SUMMARIES_PER_ENTRY).contains(&count) {
+            return Err(DecodeError::Invalid("count of summaries").into());
+        }
+        let past = self.past(LoadPosition::Summaries)?;
+        for _ in 0..count {
+            let summary: Summary = input.get()?;
+            if summary.group() > applied || summary.execution().run.record > applied {
+                return Err(SnapshotError::Order("a fire that is newer than the snapshot"));
+            }
+            if past.history.fire(summary.group()).is_some() || !past.history.restore(summary) {
+                return Err(SnapshotError::Order("fires out of order"));
+            }
+        }
+        Ok(())
+    }
+
+    fn add_skips(&mut self, skips: Vec<(Index, Wall, Skip)>) -> Result<(), SnapshotError> {
+        let past = self.past(LoadPosition::Skips)?;
+        for skip in skips {
+            if past.skips.back().is_some_and(|last| last.0 >= skip.0) {
+                return Err(SnapshotError::Order("skips out of order"));
+            }
+            past.skips.push_back(skip);
+        }
+        if past.skips.len() > SKIPS_MAX {
+            Err(SnapshotError::Order("too many skips of a job"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn add_revisions(&mut self, revisions: Vec<Revision>) -> Result<(), SnapshotError> {
+        let applied = self.state.applied;
+        let past = self.past(LoadPosition::Revisions)?;
+        let is_sorted = revisions.is_sorted_by(|a, b| a.index < b.index);
+        let last = revisions.last().map(|last| last.index);
+        // Only the last revision can end with the deletion of the job.
+        let is_deleted = revisions.iter().rev().skip(1).any(|revision| revision.deleted);
+        if !past.revisions.is_empty() || !is_sorted || last > Some(applied) || is_deleted {
+            return Err(SnapshotError::Order("former schedules out of order"));
+        }
+        past.revisions = revisions;
+        if past.revisions.len() > REVISIONS_MAX {
+            Err(SnapshotError::Order("too many former schedules of a job"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn add_controls(&mut self, controls: Box<Controls>) -> Result<(), SnapshotError> {
+        match self.past(LoadPosition::Controls)?.controls.replace(controls) {
+            None => Ok(()),
+            Some(_) => Err(SnapshotError::Order("the parts of a job out of order")),
+        }
+    }
+
+    fn add_pause(&mut self, until: Option<Second>, author: String) -> Result<(), SnapshotError> {
+        let is_first = self.place == LoadPosition::Header && self.state.former.is_empty();
+        let is_empty = |until: Option<Second>, author: &str| until.is_none() && author.is_empty();
+        let paused = self.state.paused.as_mut().filter(|it| is_empty(it.until, &it.author));
+        let Some(paused) = paused.filter(|_| is_first && !is_empty(until, &author)) else {
+            return Err(SnapshotError::Order("the details of a pause out of order"));
+        };
+        (paused.until, paused.author) = (until, author);
+        Ok(())
+    }
+
+    fn add_interruption(&mut self, interruption: Interruption) -> Result<(), SnapshotError> {
+        let is_first = self.place <= LoadPosition::Interruptions;
+        self.place = LoadPosition::Interruptions;
+        self.state.interruptions.push_back(interruption);
+        if is_first && self.state.interruptions.len() <= INTERRUPTIONS_MAX {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("interruptions out of order, or too many"))
+        }
+    }
+
+    fn add_notification(&mut self, entry: NotificationEntry) -> Result<(), SnapshotError> {
+        let is_first = self.place <= LoadPosition::Notifications;
+        self.place = LoadPosition::Notifications;
+        if is_first && self.state.notifications.restore(entry) {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("notifications out of order, or too many"))
+        }
+    }
+
+    fn add_audit_counts(&mut self, counts: AuditCounts) -> Result<(), SnapshotError> {
+        let before = self.state.audit.counts;
+        let none = AuditCounts::default();
+        self.state.audit.counts = counts;
+        let is_first = self.place == LoadPosition::Header && self.state.former.is_empty();
+        if is_first && before == none && counts != none {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("the counts of the audit trail out of order"))
+        }
+    }
+
+    fn add_audit(&mut self, entry: AuditEntry) -> Result<(), SnapshotError> {
+        let State { audit, applied, .. } = &mut self.state;
+        // The entries of a restore have the same index.
+        let is_in_order = audit.newest() <= Some(entry.index) && entry.index <= *applied;
+        let before = audit.len();
+        audit.push(Rc::new(entry));
+        if is_in_order && audit.len() > before {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("an audit trail out of order, or too long"))
+        }
+    }
+
+    /// Begins one of the parts that follow the last job.
+    fn begin_last(&mut self, place: LoadPosition) -> Result<(), SnapshotError> {
+        self.close_job()?;
+        if self.place > place {
+            return Err(SnapshotError::Order("its answers or staged jobs out of order"));
+        }
+        self.place = place;
+        Ok(())
+    }
+
+    fn add_staged(&mut self, index: Index, part: RestorePart) -> Result<(), SnapshotError> {
+        let State { staged, timings, applied, .. } = &mut self.state;
+        if staged.newest() >= Some(index) || index > *applied {
+            return Err(SnapshotError::Order("jobs of a restore out of order"));
+        }
+        if staged.add(index, part, timings) {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("two restores, or one that is too large"))
+        }
+    }
+
+    fn add_answer(&mut self, index: Index, answered: StoredResponse) -> Result<(), SnapshotError> {
+        let newest = self.state.answers.iter().next_back().map(|(index, _)| index);
+        if newest >= Some(index) || index > self.state.applied {
+            return Err(SnapshotError::Order("answers out of order"));
+        }
+        let count = self.state.answers.iter().len();
+        self.state.answers.put(index, answered);
+        if count == ANSWERS_MAX || self.state.answers.iter().len() == count {
+            return Err(SnapshotError::Order("too many answers, or two with the same key"));
+        }
+        Ok(())
+    }
+
+    fn close_job(&mut self) -> Result<(), SnapshotError> {
+        let Some((job, deleted)) = self.current.take() else { return Ok(()) };
+        if let Some(past) = &job.past
+            && past.history.exceeds(usize::from(job.facts.keep))
+        {
+            return Err(SnapshotError::Order("more fires than their job keeps"));
+        }
+        let State { open, owed, lost, locks, .. } = &mut self.state;
+        let is_other = job.open_runs().any(|run| open.insert(run, job.id).is_some())
+            || job.owed_retries().any(|run| owed.insert(run, job.id).is_some())
+            || job.lost_runs().any(|run| lost.insert(run, job.id).is_some());
+        if is_other {
+            return Err(SnapshotError::Order("a run that belongs to two jobs"));
+        }
+        if deleted && job.owed_retries().next().is_some() {
+            return Err(SnapshotError::Order("a deleted job that needs a retry"));
+        }
+        locks.load(&job, deleted);
+        let waits = |fire: &Fire| fire.runs_in(Queue::Lock).all(|run| locks.knows(run));
+        let is_valid = job.has_valid_queue() && job.open_fires().all(waits);
+        if !is_valid || deleted && job.queued_runs().next().is_some() {
+            return Err(SnapshotError::Order("a queued run that waits for no other one"));
+        }
+        if lost.len() > LOST_MAX {
+            return Err(SnapshotError::Order("too many lost runs"));
+        }
+        match (deleted, job.may_have_runs()) {
+            (true, false) if job.deletion().is_none() => {
+                Err(SnapshotError::Order("a deleted job without an open run"))
+            }
+            (true, _) => {
+                let deletion = job.deletion().map(|deletion| (deletion.index, job.id));
+                self.state.deletions.extend(deletion);
+                self.state.deleted.insert(job.id, job);
+                if self.state.deletions.len() > DELETED_MAX {
+                    Err(SnapshotError::Order("too many deleted jobs"))
+                } else {
+                    Ok(())
+                }
+            }
+            (false, _) if job.deletion().is_some() => {
+                Err(SnapshotError::Order("a job that was deleted"))
+            }
+            (false, _) => {
+                self.state.expiries.add(&job);
+                self.jobs.push((job.id, job));
+                Ok(())
+            }
+        }
+    }
+}
+
+/// The jobs by name. They are sorted by the first 16 bytes of the names, which are copied side by
+/// side, because the names themselves are scattered in memory.
+fn by_name(jobs: &[(JobId, Box<Job>)]) -> BTreeMap<Rc<str>, JobId> {
+    let beginning = |name: &str| {
+        let mut bytes = [0; 16];
+        let length = name.len().min(bytes.len());
+        bytes[..length].copy_from_slice(&name.as_bytes()[..length]);
+        u128::from_be_bytes(bytes)
+    };
+    let mut names: Vec<(u128, Rc<str>, JobId)> =
+        jobs.iter().map(|(id, job)| (beginning(&job.name), Rc::clone(&job.name), *id)).collect();
+    names.sort_unstable();
+    names.into_iter().map(|(_, name, id)| (name, id)).collect()
+}
