@@ -23,7 +23,7 @@ release:
 test: setup check
 	CARGO="$(CARGO)" sh tests/run.sh
 
-# The released versions beside this one. Each is a row in tests/golden/baselines.rs.
+# The released versions beside this one. Each is a row in tests/system/golden/baselines.rs.
 RELEASED ?= 8a78954 035225a
 compat:
 	CARGO="$(CARGO)" sh tests/compat.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)
@@ -55,7 +55,7 @@ bench:
 
 # The dashboard with 100,000 jobs: the time until its first rows, and what ten tabs cost.
 bench-dashboard: setup
-	$(CARGO) test --locked --release --test browser cost:: -- --ignored --nocapture
+	$(CARGO) test --locked --release --test system browser::cost:: -- --ignored --nocapture
 
 # The picture of the dashboard in the README. It looks best with Debian's package fonts-inter.
 screenshot: setup build
@@ -70,8 +70,8 @@ SEEDS        ?= 100000
 # cargo-fuzz is installed, guided by coverage. Its sanitizers ask for a nightly compiler, or for a
 # stable one that is told to be one.
 fuzz:
-	CRON_ORACLE_ALL=1 $(CARGO) test --locked --release --test cron_oracle -- --nocapture
-	BELLWETHER_FUZZ_SEEDS=$(SEEDS) $(CARGO) test --locked --release --test fuzz
+	CRON_ORACLE_ALL=1 $(CARGO) test --locked --release --test parsers cron_oracle:: -- --nocapture
+	BELLWETHER_FUZZ_SEEDS=$(SEEDS) $(CARGO) test --locked --release --test parsers fuzz::
 	@if $(CARGO) fuzz --version >/dev/null 2>&1; then set -e; for target in $(FUZZ_TARGETS); do \
 		mkdir -p fuzz/corpus/$$target; \
 		RUSTC_BOOTSTRAP=1 $(CARGO) fuzz run $$target fuzz/corpus/$$target \
@@ -98,18 +98,18 @@ FAILOVERS    ?= 10000
 GOSSIPS      ?= 300
 sim:
 	SIM_SEEDS=$(SEEDS) SIM_FAILOVERS=$(FAILOVERS) SIM_HOURS=1 SIM_GATE=15 \
-		$(CARGO) test --locked --release --lib cluster::tests -- --nocapture
-	CLUSTER_SEEDS=$(SEEDS) $(CARGO) test --locked --release --lib node::tests::cluster
-	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release --lib node::tests::a_node
-	GOSSIP_SEEDS=$(GOSSIPS) $(CARGO) test --locked --release --lib gossip::tests::worlds
+		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --nocapture
+	CLUSTER_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::cluster
+	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::a_node_keeps
+	GOSSIP_SEEDS=$(GOSSIPS) $(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::worlds
 	GOSSIP_NODES=1000 GOSSIP_SEEDS=4 GOSSIP_MINUTES=60 \
-		$(CARGO) test --locked --release --lib gossip::tests::measure -- --nocapture
+		$(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::measure -- --nocapture
 
 # Real agents that are killed, paused and partitioned for so long, in network namespaces of their
 # own. Needs user namespaces and iproute2. SURVIVAL_SEED=n repeats the faults.
 SOAK_SECONDS ?= 600
 soak:
-	SOAK_SECONDS=$(SOAK_SECONDS) $(CARGO) test --locked --test soak
+	SOAK_SECONDS=$(SOAK_SECONDS) $(CARGO) test --locked --test system soak::
 
 # DESTDIR is put before every path, for packages.
 install: release

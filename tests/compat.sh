@@ -34,8 +34,8 @@ for commit; do
     [ -x "$program" ] || build "$commit"
     echo "compat: $commit"
     export GOLDEN_BASELINE="$commit"
-    GOLDEN_PROGRAM=$program "$cargo" test --locked --test golden -- \
-        cluster:: directory:: restore:: sealed:: directory:: restore:: sealed:: || status=1
-    GOLDEN_RELEASED=$program "$cargo" test --locked --test golden -- --ignored || status=1
+    GOLDEN_PROGRAM=$program "$cargo" test --locked --test system -- \
+        golden::cluster:: golden::directory:: golden::restore:: golden::sealed:: || status=1
+    GOLDEN_RELEASED=$program "$cargo" test --locked --test system golden:: -- --ignored || status=1
 done
 exit "$status"

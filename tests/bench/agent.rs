@@ -11,7 +11,8 @@
 
 mod audit;
 mod cluster;
-#[path = "../common/mod.rs"]
+#[path = "../system/common/mod.rs"]
+#[allow(dead_code, unused_imports, reason = "the tests use the rest")]
 mod common;
 mod idle;
 mod large;

@@ -211,7 +211,7 @@ mod tests {
             ("src/core/cron/zones.rs", "use jiff::tz::TimeZone;", 0),
             ("src/agent/mod.rs", "use mio::Poll; let ring = 1; use ::jiff::Zoned;", 1),
             ("src/sys/clock.rs", "use libc::c_int; use mio::Poll;", 1),
-            ("tests/common/mod.rs", "use libc::c_int;", 0),
+            ("tests/system/common/mod.rs", "use libc::c_int;", 0),
         ] {
             check(crates, path, text, complaints);
         }

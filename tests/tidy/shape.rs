@@ -11,7 +11,7 @@ const MAIN_LINES_MAX: usize = 40;
 /// The functions that may sleep, and their files: one of the tests, and one of the client, which no
 /// event tells that a run has ended.
 const SLEEPERS: [(&str, &str); 2] =
-    [("tests/common/mod.rs", "wait_until"), ("src/cli/commands/follow.rs", "pause")];
+    [("tests/system/common/mod.rs", "wait_until"), ("src/cli/commands/follow.rs", "pause")];
 
 /// Code that asks whether there is one voter. A cluster of one goes the same way as a cluster of
 /// seven, or the way of seven is never walked in daily use. Compared without white space.
@@ -169,9 +169,9 @@ mod tests {
     #[test]
     fn a_sleep_is_seen() {
         let helper = "fn wait_until() {\n std::thread::sleep(x);\n}\n";
-        check(sleeps, "tests/common/mod.rs", helper, 0);
+        check(sleeps, "tests/system/common/mod.rs", helper, 0);
         check(sleeps, "tests/other.rs", helper, 1);
-        check(sleeps, "tests/common/mod.rs", "fn f() { sleep(x) } // sleep(y)", 1);
+        check(sleeps, "tests/system/common/mod.rs", "fn f() { sleep(x) } // sleep(y)", 1);
         check(sleeps, "src/agent/mod.rs", "#[cfg(test)]\nmod t { fn f() { sleep(x) } }", 1);
         check(sleeps, "tests/other.rs", "let s = \"sleep(1)\"; let sleep = 2;", 0);
     }

@@ -1,0 +1,174 @@
+//! Walks through the rules, routes and fields of the API on the real program. Each row is a request
+//! with what its answer must have.
+
+use crate::common::{Agent, Client, DEADLINE, wait_until};
+use bellwether::job::FIELDS;
+use serde_json::{Value, json};
+
+/// Sends the requests in order. A request has a line `METHOD target`, lines with header fields, an
+/// empty line and the body. What the answer must have begins with the status; then, each after
+/// ` | `, follow `Name: value` for a header, `= text` for the whole body, and `~ text` for a part.
+fn talk(client: &Client, rows: &[(&str, &str)]) {
+    for (request, wanted) in rows {
+        let (head, body) = request.split_once("\n\n").unwrap_or((request, ""));
+        let mut lines = head.lines();
+        let (method, target) =
+            lines.next().and_then(|line| line.split_once(' ')).expect("a request line");
+        let headers: Vec<(&str, &str)> = lines.filter_map(|line| line.split_once(": ")).collect();
+        let body = Some(body).filter(|body| !body.is_empty());
+        let reply = client.try_request(method, target, &headers, body).expect("an answer");
+        let text = reply.text();
+        let shown = format!("{request}\ngot {}: {text}", reply.status);
+        let mut parts = wanted.split(" | ");
+        assert_eq!(parts.next(), Some(&*reply.status.to_string()), "{shown}");
+        for part in parts {
+            let holds = match part.split_at(2) {
+                ("= ", whole) => text == whole,
+                ("~ ", some) => text.contains(some),
+                _ => {
+                    let (name, value) = part.split_once(": ").expect("a header");
+                    reply.header(&name.to_lowercase()) == Some(value)
+                }
+            };
+            assert!(holds, "wanted {part}\n{shown}");
+        }
+        assert!(reply.header("date").is_some(), "{shown}");
+        if target.starts_with("/v1") {
+            assert_eq!(reply.header("x-whom"), Some("n1"), "{shown}");
+        }
+    }
+}
+
+fn agent() -> Agent {
+    Agent::builder().flag("--node-name", "n1").start()
+}
+
+#[test]
+fn the_general_rules_hold() {
+    let agent = agent();
+    let json = "Content-Type: application/json; charset=utf-8";
+    let tcp = agent.tcp();
+    let new = r#"{"schedule":"@manually","command":"true"}"#;
+    talk(
+        &tcp,
+        &[
+            ("GET /v1/jobs", &format!("200 | = [] | X-Total-Count: 0 | {json}")),
+            ("GET /v1/jobs/", "200 | = []"),
+            ("GET /v1/jobs?pretty=false", "200 | = []\n"),
+            ("GET /v1/nothing", &format!("404 | ~ \"code\":\"not_found\" | {json}")),
+            ("HEAD /v1/jobs", &format!("200 | {json}")),
+            ("HEAD /v1/leave", "405 | Allow: GET, POST, OPTIONS"),
+            ("OPTIONS /v1/jobs", "200 | Allow: GET, HEAD, POST, PATCH, OPTIONS"),
+            ("BREW /v1/jobs", "405 | Allow: GET, HEAD, POST, PATCH, OPTIONS"),
+            // Keys in any letter case, texts for flags and numbers, unknown keys.
+            (
+                "POST /v1/jobs\n\n{\"NAME\":\"a\",\"Schedule\":\"@manually\",\"command\":\"true\",\
+                 \"retries\":\"2\",\"disabled\":\"false\",\"owner\":null,\"timout\":5}",
+                "201 | Location: /v1/jobs/a | X-Ignored-Keys: timout | ~ do you mean timeout? | \
+                 ~ \"retries\":2",
+            ),
+            ("POST /v1/jobs\n\n\u{feff}{\"name\":\"a\"}", "400 | ~ schedule: is missing"),
+            ("POST /v1/jobs\n\n{\"name\":\"a\",\"name\":\"b\"}", "400 | ~ \"code\":\"malformed\""),
+            ("POST /v1/jobs", "400 | ~ \"code\":\"malformed\""),
+            ("POST /v1/jobs\nContent-Encoding: gzip\n\n{}", "415"),
+            (
+                "PUT /v1/jobs/b\nIf-None-Match: *\n\n{\"schedule\":\"@hourly\",\"command\":\"x\"}",
+                "201",
+            ),
+            (&format!("PUT /v1/jobs/b\nIf-None-Match: *\n\n{new}"), "412"),
+            (&format!("PUT /v1/jobs/b\nIf-Match: 1\n\n{new}"), "412 | ~ version_mismatch"),
+            ("PATCH /v1/jobs/b\n\n{}", "201 | X-Unchanged: true"),
+            ("DELETE /v1/jobs/b?dry-run", "200 | ~ \"name\":\"b\""),
+            (
+                "GET /v1/jobs?_start=1&_end=9&_sort=name",
+                "200 | X-Total-Count: 2 | ~ \"name\":\"b\"",
+            ),
+            ("GET /v1/jobs?_start=2&_end=1", "400 | ~ \"code\":\"bad_query\""),
+            ("GET /v1/jobs?_start=x", "400 | ~ \"code\":\"bad_query\""),
+            ("GET /v1/jobs?_sort=color", "400 | ~ \"code\":\"bad_query\""),
+            ("GET /v1/jobs?consistent", "200"),
+            ("POST /v1/jobs/a/toggle\nIdempotency-Key: k", "200 | ~ \"disabled\":true"),
+            (
+                "POST /v1/jobs/a/toggle\nIdempotency-Key: k",
+                "200 | Idempotent-Replayed: true | ~ \"disabled\":true",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn every_route_of_the_document_answers_as_it_says() {
+    let agent = agent();
+    let client = agent.tcp();
+    let job = r#"{"name":"a","schedule":"@manually","command":"echo x"}"#;
+    let run = client.post("/v1/jobs?runoncreate", job).expect(201);
+    let group = run.header("x-execution-group").expect("a group").to_owned();
+    let is_idle = || (client.get("/v1/busy").expect(200).json() == json!([])).then_some(());
+    wait_until(DEADLINE, "the run has ended", is_idle);
+    // Unlike a manual run, a rerun has a due time.
+    client.post(&format!("/v1/jobs/a/executions/{group}-n1-1/rerun"), "").expect(200);
+    wait_until(DEADLINE, "the rerun has ended", is_idle);
+    let document = client.get("/v1/openapi.json").expect(200).json();
+    let first = client.get("/v1/jobs/a/executions").json();
+    let due = format!("?dry-run&at={}", first[0]["scheduled_for"].as_str().expect("a time"));
+    let mut seen = 0;
+    for (path, methods) in document["paths"].as_object().expect("paths") {
+        let path = path
+            .replace("{job}", "a")
+            .replace("{id}", &format!("{group}-n1-1"))
+            .replace("{node}", "n1");
+        for (method, operation) in methods.as_object().expect("methods") {
+            // A change is only tried, so that the next one finds the same.
+            let query = if method == "get" && path != "/v1/leave" { "" } else { "?dry-run" };
+            let query = if path == "/v1/schedule/next" { "?schedule=@daily" } else { query };
+            let is_rerun = (&*path, &**method) == ("/v1/jobs/a/rerun", "post");
+            let query = if is_rerun { &due } else { query };
+            let body = match (&*path, &**method) {
+                ("/v1/jobs" | "/v1/jobs/a", "post" | "put" | "patch") if !path.ends_with("run") => {
+                    Some(job)
+                }
+                ("/v1/restore", _) => Some("[]"),
+                ("/v1/jobs/a/silence", _) => Some(r#"{"for":"1h"}"#),
+                ("/v1/voters", "post") => Some(r#"{"add":"n1"}"#),
+                ("/v1/voters/replace", _) => Some(r#"{"old":"n1","new":"n1"}"#),
+                _ => None,
+            };
+            let target = format!("{path}{query}");
+            let reply = client.request(&method.to_uppercase(), &target, body);
+            let is_success = operation["responses"].get(reply.status.to_string()).is_some();
+            // One node can neither lose its only voter nor be given up.
+            let is_refused = reply.status == 409 && reply.json()["code"] == "conflict";
+            assert!(is_success || is_refused, "{method} {target}: {}", reply.text());
+            seen += 1;
+        }
+    }
+    assert!(seen > 40, "{seen}");
+    assert_eq!(client.get("/v1/jobs").expect(200).json()[0]["success_count"], 2);
+}
+
+#[test]
+fn every_field_of_a_job_comes_back_as_it_was_sent() {
+    let agent = agent();
+    let client = agent.tcp();
+    let base = json!({"schedule": "@manually", "command": "true"});
+    let mut export = base.clone();
+    export["name"] = "export".into();
+    client.post("/v1/jobs", &export).expect(201);
+    for field in FIELDS.iter().filter(|field| !field.example.is_empty() && field.key != "name") {
+        let mut job = base.clone();
+        job["name"] = field.key.into();
+        let example: Value = serde_json::from_str(field.example).expect("an example is JSON");
+        job[field.key] = example.clone();
+        if field.key.starts_with("disabled_") {
+            job["disabled"] = true.into();
+        }
+        if field.key == "executor" {
+            job["executor_config"] = json!({"url": "http://localhost/"});
+        }
+        client.post("/v1/jobs", &job).expect(201);
+        let shown = client.get(&format!("/v1/jobs/{}", field.key)).expect(200).json();
+        assert_eq!(shown[field.key], example, "{}", field.key);
+        client.post("/v1/jobs", &shown).expect(201);
+        assert_eq!(client.get(&format!("/v1/jobs/{}", field.key)).json(), shown, "{}", field.key);
+    }
+}

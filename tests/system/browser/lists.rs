@@ -1,0 +1,94 @@
+//! The filters of the lists of jobs and of the audit log, and the list of problems.
+
+use super::driver::Browser;
+use super::{add_job, open, run_to_end};
+use crate::common::Agent;
+use serde_json::{Value, json};
+
+#[test]
+fn the_filters_show_in_which_set_something_fails() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    for (name, set, team) in [("a", "ops", "red"), ("b", "shop", "red & co"), ("c", "shop", "red")]
+    {
+        add_job(&agent, name, json!({"command": "false", "metadata": {"set": set, "team": team}}));
+    }
+    run_to_end(&agent, "b");
+    let tab = open(&browser, &agent, "#/jobs");
+    tab.sees("1 failing");
+    let chips = ["shop 2 jobs 1 failing", "ops 1 job", "red & co 1 job 1 failing", "red 2 jobs"];
+    assert_eq!(tab.texts(".facets a"), chips);
+    for (chip, count, jobs) in [
+        ("shop", "2 jobs", &["b", "c"][..]),
+        ("red & co", "1 job", &["b"]),
+        ("red & co", "2 jobs", &["b", "c"]),
+    ] {
+        tab.click(".facets", chip);
+        tab.wait(&format!("document.querySelector('[aria-label=Pages]').innerText === '{count}'"));
+        assert_eq!(tab.texts("td .name"), jobs, "{chip}");
+    }
+}
+
+#[test]
+fn the_audit_log_is_filtered_and_paged() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "backup", json!({"command": "true"}));
+    add_job(&agent, "backup", json!({"command": "false"}));
+    let others = (0..50).map(|number| {
+        json!({"name": format!("job-{number}"), "schedule": "@manually", "command": "true"})
+    });
+    agent.post("/v1/restore", Value::from_iter(others)).expect(200);
+    let tab = open(&browser, &agent, "#/audit");
+    tab.sees("job-49");
+    assert!(!tab.text().contains("backup"));
+    tab.click("main", "Older");
+    tab.sees("backup");
+    tab.go("#/audit", "job-49");
+    tab.focus("[name=job]");
+    tab.write("backup");
+    tab.press("Enter");
+    tab.sees("+ command = false");
+    assert_eq!(tab.texts("td[data-label=Action]"), ["change", "create"]);
+    tab.click("main", "Runs and kills");
+    tab.sees("No matching entries");
+    run_to_end(&agent, "backup");
+    tab.wait("document.querySelector('td')?.innerText === 'run'");
+}
+
+#[test]
+fn many_problems_are_folded_and_counted() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    for name in (0..23).map(|number| format!("job-{number}")) {
+        add_job(&agent, &name, json!({"command": "false"}));
+        run_to_end(&agent, &name);
+    }
+    let tab = open(&browser, &agent, "");
+    tab.sees("at least 23 jobs");
+    assert_eq!(tab.texts(".problems h3").len(), 5);
+    tab.click("main", "Show 15 more");
+    tab.wait("document.querySelectorAll('.problems .cause').length === 20");
+}
+
+/// Lets the page see that the job `report` is late. A real one takes longer than a test may.
+const LATE: &str = "const send = window.fetch;
+    window.fetch = async (url, options) => {
+        if (!url.endsWith('summary')) return send(url, options);
+        const attention = [{job_name: 'report', late_since: new Date()}];
+        return Response.json({...await (await send(url)).json(), attention});
+    };";
+
+#[test]
+fn a_job_whose_success_is_overdue_does_not_look_healthy() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "report", json!({"command": "true"}));
+    run_to_end(&agent, "report");
+    let tab = open(&browser, &agent, "#/runs");
+    tab.eval(LATE);
+    tab.go("#/", "should have succeeded");
+    assert!(!tab.text().contains("No job needs attention"));
+    tab.click(".problems", "Explain");
+    tab.sees("Late: should have succeeded");
+}

@@ -1,0 +1,113 @@
+//! What people see when something is wrong.
+
+use super::driver::{Browser, Tab};
+use super::proxy::Proxy;
+use super::{TROUBLE, add_job, open};
+use crate::common::Agent;
+use serde_json::json;
+
+#[test]
+fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
+    let Some(browser) = Browser::start() else { return };
+    let mut agent = Agent::start();
+    add_job(&agent, "backup", json!({"command": "true"}));
+    let proxy = Proxy::start(&agent);
+    let tab = browser.tab();
+    tab.load(proxy.address().trim_end_matches("ui/"));
+    for (view, text) in [
+        ("#/", "No job needs attention"),
+        ("#/jobs", "backup"),
+        ("#/jobs/backup", "Definition"),
+        ("#/runs", "No matching runs"),
+        ("#/nodes", "leader"),
+        ("#/new", "Save"),
+        ("#/jobs", "backup"),
+    ] {
+        tab.go(view, text);
+    }
+    tab.wait("document.activeElement.name === 'q'");
+    tab.write("bac");
+    let other = open(&browser, &agent, "");
+    other.sees("Cluster healthy");
+    agent.kill9();
+    other.sees("does not respond");
+    assert!(!other.text().contains("healthy") && !other.text().contains("No job needs"));
+    tab.wait(&format!("{TROUBLE}.includes('does not respond')"));
+    tab.sees("backup");
+    agent.restart();
+    proxy.lead_to(&agent);
+    tab.wait(&format!("!{TROUBLE}"));
+    assert_eq!(tab.eval("document.activeElement.value"), "bac");
+    assert_eq!(proxy.astray(), Vec::<String>::new());
+    for request in tab.events("Network.requestWillBeSent") {
+        let url = request["request"]["url"].as_str().unwrap_or_default();
+        assert!(url.starts_with(proxy.address().trim_end_matches("ui/")), "{url}");
+    }
+}
+
+/// Lets the page see a notice about the job `backup` that could not be delivered. A real one waits
+/// longer than a test may.
+const UNDELIVERED: &str = "const send = window.fetch;
+    window.fetch = async (url, options) => {
+        if (!/summary|jobs.backup$/.test(url)) return send(url, options);
+        const notice = { job_name: 'backup', to: 'ops@example.com', since: new Date() };
+        return Response.json({ ...await (await send(url)).json(), undelivered: [notice] });
+    };";
+
+#[test]
+fn the_page_says_who_could_not_be_told() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "backup", json!({"command": "true"}));
+    let tab = open(&browser, &agent, "#/runs");
+    tab.eval(UNDELIVERED);
+    tab.resize(360, false);
+    for view in ["#/", "#/jobs/backup"] {
+        tab.go(view, "ops@example.com about backup failed; undelivered since");
+        let is_fitting = "document.documentElement.scrollWidth <= 360";
+        assert_eq!(tab.eval(is_fitting), true, "{view}");
+    }
+}
+
+#[test]
+fn the_second_of_two_editors_sees_what_the_first_has_saved() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "backup", json!({"command": "true"}));
+    let edit = |owner: &str| {
+        let tab = open(&browser, &agent, "#/jobs/backup/edit");
+        tab.wait("document.querySelector('[name=owner]')");
+        tab.eval("document.querySelectorAll('details').forEach((one) => { one.open = true; })");
+        tab.eval("document.querySelector('[name=owner]').focus()");
+        tab.write(owner);
+        tab
+    };
+    let first = edit("ann");
+    let second = edit("ben");
+    let save = |tab: &Tab<'_>| {
+        tab.eval("document.querySelector('form.edit button.main').click()");
+    };
+    save(&first);
+    first.wait("location.hash === '#/jobs/backup'");
+    save(&second);
+    second.sees("This job was changed concurrently");
+    second.sees("ann");
+    let owner = || agent.get("/v1/jobs/backup").json()["owner"].clone();
+    assert_eq!(owner(), "ann");
+    second.eval("document.querySelector('section button').click()");
+    second.wait("!document.body.innerText.includes('meanwhile')");
+    save(&second);
+    second.wait("location.hash === '#/jobs/backup'");
+    assert_eq!(owner(), "ben");
+}
+
+#[test]
+fn a_view_that_cannot_be_loaded_does_not_show_the_one_before() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "backup", json!({"command": "true"}));
+    let tab = open(&browser, &agent, "");
+    tab.sees("No job needs attention");
+    tab.go("#/jobs/none%", "Retry");
+    assert_eq!(tab.texts("main"), ["Jobs none%"]);
+}

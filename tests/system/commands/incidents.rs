@@ -1,0 +1,141 @@
+//! Runs the manual's recipes for rollbacks, reruns, silences and locks, and checks their effect.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use super::{check, check_command};
+use crate::common::{Agent, DEADLINE, wait_until, write_program};
+
+const INCIDENTS: &str = include_str!("../../../docs/incidents.md");
+const JOBS: &str = include_str!("../../../docs/jobs.md");
+
+/// The lines of the first shell block after `heading`.
+fn recipe<'a>(page: &'a str, heading: &str) -> Vec<&'a str> {
+    let (_, section) = page.split_once(&format!("\n## {heading}\n")).expect("the heading");
+    let (_, block) = section.split_once("```sh\n").expect("a recipe");
+    block.lines().take_while(|line| *line != "```").collect()
+}
+
+/// Runs a line of a recipe, which must succeed and print each of `parts`.
+#[track_caller]
+fn follow(agent: &Agent, line: &str, parts: &[&str]) {
+    let bin = Path::new(env!("CARGO_BIN_EXE_bellwether")).parent().expect("a directory");
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", line]).env("PATH", bin);
+    shell.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+    check_command(&mut shell, 0, parts, &[]);
+}
+
+fn job(agent: &Agent, name: &str) -> Value {
+    agent.unix().get(&format!("/v1/jobs/{name}")).expect(200).json()
+}
+
+fn wait_until_idle(agent: &Agent) {
+    let is_idle = || agent.unix().get("/v1/busy").json() == json!([]);
+    wait_until(DEADLINE, "every run has ended", || is_idle().then_some(()));
+}
+
+#[test]
+fn a_bad_edit_and_a_deletion_are_undone() {
+    let agent = Agent::start();
+    check(&agent, &["add", "report", "@daily", "--", "report --all"], 0, &[], &[]);
+    let edit = json!({"name": "report", "schedule": "@daily", "command": "reprot --all"});
+    agent.unix().post("/v1/jobs", edit).expect(201);
+    let [history, dry_run, rollback] = recipe(INCIDENTS, "Undo a change")[..] else {
+        panic!("the recipe has changed")
+    };
+    follow(&agent, history, &["current", "command: report --all -> reprot --all"]);
+    follow(&agent, dry_run, &["reprot --all -> report --all"]);
+    assert_eq!(job(&agent, "report")["command"], "reprot --all");
+    follow(&agent, rollback, &[]);
+    assert_eq!(job(&agent, "report")["command"], "report --all");
+    check(&agent, &["job", "rollback", "report", "1"], 1, &[], &["version 1"]);
+    check(&agent, &["job", "delete", "report"], 0, &[], &[]);
+    follow(&agent, rollback, &[]);
+    assert_eq!(job(&agent, "report")["command"], "report --all");
+}
+
+#[test]
+fn each_failed_due_time_is_repeated_once_and_in_order() {
+    let agent = Agent::start();
+    let client = agent.unix();
+    let witness = agent.home().join("witness");
+    let failing = json!({"name": "report", "schedule": "* * * * * *", "command": "false"});
+    client.post("/v1/jobs", failing).expect(201);
+    let has_failed = || job(&agent, "report")["error_count"].as_u64() >= Some(4);
+    wait_until(2 * DEADLINE, "it has failed four times", || has_failed().then_some(()));
+    let command = format!("echo $BELLWETHER_SCHEDULED_FOR >> {}", witness.display());
+    let mended =
+        json!({"name": "report", "schedule": "@manually", "command": command, "shell": true});
+    client.post("/v1/jobs", mended).expect(201);
+    wait_until_idle(&agent);
+    let runs = client.get("/v1/jobs/report/executions?_sort=started_at&_order=ASC").json();
+    let text = |run: &Value, key: &str| run[key].as_str().expect("a text").to_owned();
+    let runs = runs.as_array().expect("a list").iter().filter(|run| run["state"] == "failed");
+    let (ids, dues): (Vec<_>, Vec<_>) =
+        runs.map(|run| (text(run, "id"), text(run, "scheduled_for"))).unzip();
+    let before = fs::read_to_string(&witness).unwrap_or_default();
+    for line in recipe(INCIDENTS, "Repeat a run") {
+        follow(
+            &agent,
+            &line.replace("8123-db1-1", &ids[0]).replace("yesterday 02:00", &dues[1]),
+            &[],
+        );
+        wait_until_idle(&agent);
+    }
+    check(&agent, &["rerun", "report", "--since", "3d"], 0, &[], &[]);
+    wait_until_idle(&agent);
+    let repeated = fs::read_to_string(&witness).expect("it was written");
+    assert_eq!(repeated[before.len()..].lines().collect::<Vec<_>>(), dues);
+}
+
+#[test]
+fn what_is_suspended_is_listed_and_resumes_after_a_restart() {
+    let mut agent = Agent::start();
+    check(&agent, &["add", "report", "* * * * * *", "--", "true"], 0, &[], &[]);
+    let lines = recipe(INCIDENTS, "Suspend for some time");
+    let [silence, disable, status] = lines[..] else { panic!("the recipe has changed") };
+    follow(&agent, silence, &["silenced until"]);
+    follow(&agent, disable, &["disabled until"]);
+    follow(&agent, status, &["the disk is being replaced", "migration"]);
+    check(&agent, &["job", "disable", "report", "--for", "2s"], 0, &[], &[]);
+    check(&agent, &["pause", "--for", "2s"], 0, &[], &[]);
+    wait_until_idle(&agent);
+    let before = job(&agent, "report")["success_count"].clone();
+    agent.kill9();
+    agent.restart();
+    let runs_again = || job(&agent, "report")["success_count"] != before;
+    wait_until(2 * DEADLINE, "it runs again", || runs_again().then_some(()));
+    let suspended = agent.unix().get("/v1/suspensions").json();
+    assert_eq!((&suspended[0]["kind"], &suspended[1]), (&json!("silenced"), &Value::Null));
+}
+
+#[test]
+fn two_jobs_with_one_lock_run_one_after_the_other() {
+    let agent = Agent::start();
+    let script = agent.home().join("backup");
+    let home = agent.home().display();
+    let text = format!(
+        "#!/bin/sh\ncd {home}\necho begin $1 >> witness\n\
+         until test -e gate; do sleep 0.02; done\necho end $1 >> witness\n"
+    );
+    write_program(&script, &text);
+    let [full, incremental, locks, why] = recipe(JOBS, "Locks")[..] else {
+        panic!("the recipe has changed")
+    };
+    for line in [full, incremental] {
+        follow(&agent, &line.replace("/usr/local/bin/backup", &script.to_string_lossy()), &[]);
+    }
+    check(&agent, &["pause"], 0, &[], &[]);
+    check(&agent, &["run", "full", "--force"], 0, &[], &[]);
+    check(&agent, &["run", "incremental", "--force"], 0, &["is queued"], &[]);
+    follow(&agent, locks, &["database", "full"]);
+    follow(&agent, why, &["waits for the lock database, held by full"]);
+    fs::write(agent.home().join("gate"), "").expect("room");
+    wait_until_idle(&agent);
+    let witness = fs::read_to_string(agent.home().join("witness")).expect("it was written");
+    assert_eq!(witness, "begin --full\nend --full\nbegin\nend\n");
+}

@@ -1,0 +1,131 @@
+//! `migrate cron` with a real agent. A script takes the place of crontab(1); `make vm-test` uses
+//! the real cron.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use super::{check_command, command};
+use crate::common::{Agent, write_program};
+
+/// Keeps the crontab in a file. If `kill` exists, it kills its caller after it has stored one.
+const CRONTAB_PROGRAM: &str = r#"#!/bin/sh
+cd "${0%/*}"
+case $1 in
+-l) cat table 2>/dev/null || { echo "no crontab for you" >&2; exit 1; } ;;
+-) cat >table; if rm kill 2>/dev/null; then kill -9 $PPID; fi ;;
+esac
+"#;
+const CRONTAB: &str = "MAILTO=\"\"\n0 3 1 1 * backup --all\n@reboot start\n#0 4 * * * off\n";
+
+struct Host {
+    agent: Agent,
+}
+
+impl Host {
+    fn new() -> Self {
+        let host = Self { agent: Agent::builder().flag("--node-name", "n1").start() };
+        write_program(&host.file("crontab"), CRONTAB_PROGRAM);
+        host
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.agent.home().join(name)
+    }
+
+    fn migrate(&self, words: &[&str]) -> Command {
+        let mut migrate = command(&self.agent, &["migrate", "cron", "--save-dir"]);
+        migrate.arg(self.file("saved")).args(words);
+        migrate.env("PATH", format!("{}:/usr/bin:/bin", self.agent.home().display()));
+        migrate
+    }
+
+    fn table(&self) -> String {
+        fs::read_to_string(self.file("table")).expect("a crontab")
+    }
+
+    fn jobs(&self) -> Vec<Value> {
+        serde_json::from_value(self.agent.unix().get("/v1/jobs").json()).expect("a list")
+    }
+}
+
+fn own_name() -> String {
+    let output = Command::new("id").arg("-un").output().expect("it runs");
+    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}
+
+#[test]
+fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
+    let host = Host::new();
+    let user = own_name();
+    check_command(&mut host.migrate(&[]), 0, &["There is no line to move from crontab of"], &[]);
+    fs::write(host.file("table"), CRONTAB).expect("room");
+    let taken = format!("backup.{user}.n1");
+    let other = json!({"name": taken, "schedule": "@manually", "command": "true"});
+    host.agent.unix().post("/v1/jobs", other).expect(201);
+    let before = host.jobs();
+    let name = format!("backup-2.{user}.n1");
+    let plan = [&format!("2  {name}  0 3 1 1 * backup --all\n"), "would move 1 line from crontab"];
+    check_command(&mut host.migrate(&["--dry-run"]), 0, &plan, &["line 3: stays in the crontab"]);
+    assert_eq!((&*host.table(), &host.jobs()), (CRONTAB, &before));
+    assert!(!host.file("saved").exists());
+
+    fs::write(host.file("kill"), "").expect("room");
+    assert_eq!(host.migrate(&[]).output().expect("it starts").status.code(), None);
+    assert_eq!(host.jobs()[0]["disabled"], true);
+    check_command(&mut host.migrate(&[]), 0, &[&format!("Enabled 1 job ({name})")], &[]);
+    let [job, unchanged] = &host.jobs()[..] else { panic!("{:?}", host.jobs()) };
+    assert_eq!(*unchanged, before[0]);
+    assert_eq!(job["metadata"]["crontab"], format!("n1:user:{user}"));
+    let found = ["name", "disabled", "run_as_user", "tags", "command"].map(|key| &job[key]);
+    assert_eq!(json!(found), json!([name, false, user, {"node": "n1"}, "backup --all"]));
+    let table = host.table();
+    let (start, end) = table.split_once("Z ").expect("a marker");
+    assert!(start.starts_with(&format!("MAILTO=\"\"\n#bellwether {name} 2")), "{table}");
+    assert_eq!(Some(end), CRONTAB.strip_prefix("MAILTO=\"\"\n"));
+    let saved = fs::read_dir(host.file("saved")).expect("a directory").flatten();
+    assert!(saved.map(|file| fs::read_to_string(file.path()).expect("text")).eq([CRONTAB]));
+
+    fs::write(host.file("table"), "").expect("room");
+    let stays = format!("no crontab has a line for 1 job ({name})");
+    check_command(&mut host.migrate(&["--undo"]), 0, &["no line to move back"], &[&stays]);
+    fs::write(host.file("table"), table).expect("room");
+    let done = ["Moved 1 line back", "Deleted 1 job"];
+    check_command(&mut host.migrate(&["--undo"]), 0, &done, &["will be lost"]);
+    assert_eq!((&*host.table(), &host.jobs()), (CRONTAB, &before));
+}
+
+#[test]
+fn no_line_is_moved_unless_its_job_could_run() {
+    let host = Host::new();
+    fs::write(host.file("table"), CRONTAB).expect("room");
+    for (before, words, code, wanted) in [
+        (None, &["--node", "n2"][..], 1, "no line was moved"),
+        (None, &["/tmp/crontab"], 2, "is neither /etc/crontab nor a file in /etc/cron.d"),
+        (None, &["undo"], 2, "did you mean --undo?"),
+        (None, &["--all", "--user", "ann"], 2, "--all"),
+        (Some("/v1/members/n1/drain"), &[], 1, "no line was moved"),
+        (Some("/v1/members/n1/undrain"), &["--node", "n2"], 1, "no line was moved"),
+        (Some("/v1/pause"), &[], 1, "the cluster is paused"),
+    ] {
+        before.map(|path| host.agent.unix().post(path, "").expect(200));
+        check_command(&mut host.migrate(words), code, &[], &[wanted]);
+        check_command(host.migrate(words).arg("--dry-run"), code, &[], &[wanted]);
+        assert_eq!((&*host.table(), host.jobs().len()), (CRONTAB, 0), "{words:?}");
+    }
+}
+
+#[test]
+fn no_job_is_stored_unless_the_crontab_can_be_saved() {
+    let host = Host::new();
+    fs::write(host.file("table"), "0 3 1 1 * root backup\n").expect("room");
+    fs::write(host.file("saved"), "no directory").expect("room");
+    let said =
+        ["cannot save crontabs in ", "only lines in /etc/crontab and /etc/cron.d name a user"];
+    for words in [&["--dry-run"][..], &[]] {
+        check_command(&mut host.migrate(words), 1, &[], &said);
+        assert_eq!(host.jobs().len(), 0);
+    }
+}

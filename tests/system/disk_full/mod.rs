@@ -1,0 +1,329 @@
+//! Tests the real program on a full, read-only or broken disk. It reports the problem, refuses
+//! changes that it can't store, continues when there is space, and loses no due time and no
+//! answered change.
+//!
+//! Each test has its own small file system, in its own mount namespace.
+
+mod books;
+mod failing;
+mod small_disk;
+
+use crate::common::{Agent, DEADLINE, Reply, wait_until};
+use books::Ticking;
+use serde_json::json;
+use small_disk::SmallDisk;
+use std::fs;
+use std::time::Instant;
+
+/// Bytes of the small disks, and of the ballast on them.
+const DISK_KIB: u64 = 24 * 1024;
+const BALLAST: &str = "2MiB";
+
+const NEARLY_FULL: &str = r#"msg="the disk is nearly full""#;
+const FULL: &str = r#"msg="the disk is full""#;
+const ROOM_AGAIN: &str = r#"msg="the disk has room again""#;
+
+const KEPT: &str = r#"{"name":"kept","schedule":"@manually","command":"true"}"#;
+const OTHER: &str = r#"{"name":"other","schedule":"@manually","command":"true"}"#;
+
+#[track_caller]
+fn refused_for_room(reply: Reply) {
+    let reply = reply.expect(503);
+    assert_eq!(reply.json()["code"], json!("disk_full"), "{}", reply.text());
+    assert!(reply.header("retry-after").is_some(), "{:?}", reply.headers);
+}
+
+/// Checks that the agent refuses changes with a reason, and answers all other requests.
+#[track_caller]
+fn check_full(agent: &Agent) {
+    refused_for_room(agent.post("/v1/jobs", OTHER));
+    refused_for_room(agent.post("/v1/jobs/tick/run", ""));
+    refused_for_room(agent.delete("/v1/jobs/tick", ""));
+    let ready = agent.get("/ready").expect(503).json();
+    let reasons = ready["reasons"].as_array().expect("reasons");
+    assert!(reasons.contains(&json!("disk_full")), "{ready}");
+    agent.get("/health").expect(200);
+    agent.get("/v1/jobs").expect(200);
+    agent.get("/v1/jobs/tick").expect(200);
+    agent.get("/v1/jobs/tick/executions").expect(200);
+    agent.get("/v1/jobs/other").expect(404);
+}
+
+/// Checks that the agent has detected the free space, accepts changes, and has a ballast file
+/// again.
+#[track_caller]
+fn check_recovered(agent: &mut Agent, disk: &SmallDisk) {
+    agent.wait_until_ready();
+    agent.post("/v1/jobs", OTHER).expect(201);
+    wait_until(DEADLINE, "there is a ballast", || disk.has_ballast(BALLAST).then_some(()));
+}
+
+#[test]
+fn a_disk_that_fills_up_stops_changes_then_runs_and_loses_nothing() {
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let mut agent = disk.agent().flag("--ballast", BALLAST).start();
+    let tick = Ticking::create(&agent);
+    tick.wait_for_fires(&agent, 2);
+    assert!(disk.has_ballast(BALLAST));
+
+    // The agent deletes the ballast, and uses its space only for the records of fires and ended
+    // runs.
+    disk.fill();
+    agent.wait_for_log(NEARLY_FULL);
+    wait_until(DEADLINE, "the ballast is gone", || (!disk.has_ballast(BALLAST)).then_some(()));
+    check_full(&agent);
+    tick.wait_for_fires(&agent, 2);
+
+    // Another program uses this space, too.
+    while !agent.log().contains(FULL) {
+        disk.fill();
+    }
+    check_full(&agent);
+    let stands = tick.claimed(&agent);
+    wait_until(DEADLINE, "two seconds have passed", || {
+        check_full(&agent);
+        tick.is_silent_for(&agent, 2).then_some(())
+    });
+    assert!(tick.claimed(&agent) <= stands + 1, "no fire is decided that can't be recorded");
+
+    disk.free();
+    agent.wait_for_log(ROOM_AGAIN);
+    check_recovered(&mut agent, &disk);
+    tick.wait_for_fires(&agent, 2);
+    tick.check_books(&agent);
+    let audited = agent.get("/v1/audit/changes").expect(200).text();
+    assert!(audited.lines().count() == 3 && !audited.contains("\"gap\""), "{audited}");
+    let log = agent.log();
+    for state in [NEARLY_FULL, FULL, ROOM_AGAIN] {
+        assert!(log.matches(state).count() <= 3, "a flood: {log}");
+    }
+}
+
+/// The output of a run is the first thing that gets no space. The run does not notice.
+#[test]
+fn a_run_continues_without_its_output_while_the_disk_is_full() {
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let flags = ["--ballast", BALLAST, "--spool-bytes", "1GiB"];
+    let mut agent = disk.agent().args(flags).start();
+    let steps = [1, 2].map(|step| agent.home().join(format!("step{step}")));
+    let [first, second] = steps.each_ref().map(|step| step.display());
+    let command = format!(
+        "mkfifo {first} {second}; echo begun; read x <{first}; seq 1 200000; echo printed \
+         >{first}.done; read x <{second}; echo end"
+    );
+    let job = json!({"name": "a", "schedule": "@manually", "shell": true, "command": command});
+    agent.post("/v1/jobs", job).expect(201);
+    agent.post("/v1/jobs/a/run", "").expect(200);
+    let id = agent.get("/v1/jobs/a/executions").json()[0]["id"].clone();
+    let path = format!("/v1/jobs/a/executions/{}/output", id.as_str().expect("an id"));
+    let output = |agent: &Agent| agent.get(&path).expect(200).text();
+    wait_until(DEADLINE, "it has begun", || (output(&agent) == "begun\n").then_some(()));
+    disk.fill();
+    fs::write(&steps[0], "go\n").expect("it is read");
+    let printed = steps[0].with_extension("done");
+    wait_until(DEADLINE, "it has printed", || printed.exists().then_some(()));
+    assert_eq!(output(&agent), "begun\n");
+    disk.free();
+    agent.wait_until_ready();
+    fs::write(&steps[1], "go\n").expect("it is read");
+    wait_until(DEADLINE, "it has ended", || {
+        (agent.get("/v1/jobs/a").json()["success_count"] == json!(1)).then_some(())
+    });
+    let all = output(&agent);
+    assert!(all.starts_with("begun\n[") && all.ends_with("\n200000\nend\n"));
+    assert_eq!(all.matches(" bytes of the output are not kept]").count(), 1);
+}
+
+#[test]
+fn an_agent_that_is_killed_on_a_full_disk_restarts_without_loss() {
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let mut agent = disk.agent().flag("--ballast", BALLAST).start();
+    let tick = Ticking::create(&agent);
+    agent.post("/v1/jobs", KEPT).expect(201);
+    for round in 0..3 {
+        tick.wait_for_fires(&agent, 1);
+        disk.fill();
+        agent.wait_for_log(NEARLY_FULL);
+        if round > 0 {
+            while !agent.is_running() || !agent.log().contains(FULL) {
+                disk.fill();
+            }
+        }
+        agent.kill9();
+        // On such a full disk, the start may fail.
+        agent.relaunch();
+        let listens = wait_until(DEADLINE, "it starts or ends", || {
+            match (agent.is_listening(), agent.is_running()) {
+                (true, _) => Some(true),
+                (false, false) => Some(false),
+                (false, true) => None,
+            }
+        });
+        if !listens {
+            assert_eq!(agent.wait().code(), Some(1));
+            agent.wait_for_log("its disk is full");
+        }
+        disk.free();
+        if !listens {
+            agent.relaunch();
+        }
+        agent.wait_until_ready_again();
+        agent.get("/v1/jobs/kept").expect(200);
+    }
+    check_recovered(&mut agent, &disk);
+    tick.check_books(&agent);
+}
+
+#[test]
+fn a_job_that_fills_the_disk_stops_the_other_jobs_only_while_it_runs() {
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let mut agent = disk.agent().flag("--ballast", BALLAST).start();
+    let tick = Ticking::create(&agent);
+    let hog = agent.data_dir().join("hog");
+    let go_on = agent.home().join("go-on");
+    let hog = hog.display();
+    let go_on = go_on.display();
+    // The job uses all space that becomes free until a file tells it to stop. Then it frees
+    // everything.
+    let command = format!(
+        "until test -e {go_on}; do cat /dev/zero >>{hog}; sleep 0.05; done 2>/dev/null; rm {hog}"
+    );
+    // The record of each ended run needs a new block, so the agent soon detects that there is no
+    // space.
+    let loud = json!({"name": "loud", "schedule": "@every 1s", "shell": true,
+                      "command": "head -c 4096 /dev/zero | tr '\\0' x"});
+    agent.post("/v1/jobs", loud).expect(201);
+    let job = json!({"name": "hog", "schedule": "@manually", "shell": true, "command": command});
+    agent.post("/v1/jobs?runoncreate", job).expect(201);
+    agent.wait_for_log(FULL);
+    check_full(&agent);
+    fs::write(agent.home().join("go-on"), "").expect("it can be written");
+    agent.wait_for_log(ROOM_AGAIN);
+    check_recovered(&mut agent, &disk);
+    wait_until(DEADLINE, "the job has ended well", || {
+        let hog = agent.get("/v1/jobs/hog").expect(200).json();
+        (hog["success_count"] == json!(1)).then_some(())
+    });
+    tick.wait_for_fires(&agent, 2);
+    tick.check_books(&agent);
+}
+
+#[test]
+fn a_change_on_a_full_disk_has_an_unknown_outcome_and_is_made_when_there_is_space() {
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let mut agent = disk.agent().flag("--ballast", "0").start();
+    assert!(!disk.has_ballast("0"));
+    disk.fill();
+    // The agent has written nothing since the disk became full, so it does not know that yet. The
+    // job is longer than the rest of a page, which was allocated before.
+    let job = json!({"name": "kept", "schedule": "@manually", "command": "true",
+                     "note": "n".repeat(4_096)});
+    let job = job.to_string();
+    let key = [("Idempotency-Key", "one")];
+    let tcp = agent.tcp();
+    let ask = || tcp.try_request("POST", "/v1/jobs", &key, Some(&job)).expect("an answer");
+    let asked = Instant::now();
+    let first = std::thread::scope(|scope| {
+        let first = scope.spawn(ask);
+        agent.wait_for_log(FULL);
+        refused_for_room(agent.post("/v1/jobs", OTHER));
+        first.join().expect("it is answered")
+    });
+    let code = |reply: &Reply| reply.json()["code"].clone();
+    assert_eq!((first.status, code(&first)), (504, json!("outcome_unknown")));
+    assert!(asked.elapsed() < 2 * DEADLINE, "it took {:?}", asked.elapsed());
+    assert_eq!(ask().status, 504, "it is still not known");
+    agent.get("/v1/jobs/kept").expect(404);
+    disk.free();
+    agent.wait_for_log(ROOM_AGAIN);
+    agent.get("/v1/jobs/kept").expect(200);
+    let again = ask().expect(201);
+    assert_eq!(again.header("idempotent-replayed"), Some("true"), "it was made once");
+    agent.get("/v1/jobs/other").expect(404);
+}
+
+#[test]
+fn a_stop_does_not_wait_for_disk_space() {
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let builder = disk.agent().flag("--ballast", "0").flag("--leave-timeout", "1s");
+    let mut agent = builder.start();
+    let tick = Ticking::create(&agent);
+    tick.wait_for_fires(&agent, 1);
+    disk.fill();
+    agent.wait_for_log(FULL);
+    assert_eq!(agent.stop().code(), Some(0));
+    agent.wait_for_log("shutdown timed out");
+    disk.free();
+    agent.restart();
+    tick.wait_for_fires(&agent, 2);
+    tick.check_books(&agent);
+}
+
+#[test]
+fn a_start_on_a_full_disk_deletes_the_ballast_or_reports_the_disk() {
+    let Some(disk) = SmallDisk::new(DISK_KIB) else { return };
+    let mut agent = disk.agent().flag("--ballast", BALLAST).start();
+    let tick = Ticking::create(&agent);
+    tick.wait_for_fires(&agent, 1);
+    assert!(agent.stop().success());
+
+    assert!(disk.has_ballast(BALLAST));
+    disk.fill();
+    agent.relaunch();
+    agent.wait_for_log("the ballast was deleted");
+    agent.wait_until_listening();
+    disk.take(512 * 1024);
+    agent.wait_for_log(NEARLY_FULL);
+    agent.wait_for_log(r#"msg="leading""#);
+    check_full(&agent);
+    tick.wait_for_fires(&agent, 2);
+    assert!(agent.stop().success());
+
+    assert!(!disk.has_ballast(BALLAST));
+    disk.fill();
+    let before = disk.journal();
+    agent.relaunch();
+    let status = agent.wait();
+    let log = agent.whole_log();
+    assert_eq!(status.code(), Some(1), "{log}");
+    let last = log.lines().last().expect("a line");
+    for part in ["cannot start", "its disk is full", "free at least 16 MiB", "start again"] {
+        assert!(last.contains(part), "{part:?} is not in {last}");
+    }
+    assert_eq!(disk.journal(), before, "it was touched");
+
+    disk.free();
+    agent.relaunch();
+    agent.wait_until_ready_again();
+    check_recovered(&mut agent, &disk);
+    tick.check_books(&agent);
+}
+
+#[test]
+fn a_file_system_that_becomes_read_only_stops_the_agent_without_loss() {
+    let Some(mut disk) = SmallDisk::new(DISK_KIB) else { return };
+    let mut agent = disk.agent().flag("--ballast", BALLAST).start();
+    let tick = Ticking::create(&agent);
+    agent.post("/v1/jobs", KEPT).expect(201);
+    tick.wait_for_fires(&agent, 1);
+    // The kernel refuses to remount a file system to which an agent writes. A failing disk is
+    // different, and has its own tests.
+    if disk.remount("ro") {
+        assert_eq!(agent.wait().code(), Some(1));
+        agent.wait_for_log("read-only");
+    } else {
+        tick.wait_for_fires(&agent, 1);
+        agent.kill9();
+        agent.kill9_launcher_at(&disk.inside("launcher.pid"));
+        assert!(disk.remount("ro"), "no process writes any more");
+    }
+    agent.relaunch();
+    assert_eq!(agent.wait().code(), Some(1));
+    agent.wait_for_log("ead-only file system");
+    assert!(disk.remount("rw"));
+    agent.relaunch();
+    agent.wait_until_ready_again();
+    agent.get("/v1/jobs/kept").expect(200);
+    tick.wait_for_fires(&agent, 1);
+    tick.check_seconds(&agent);
+}

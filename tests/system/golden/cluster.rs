@@ -1,0 +1,97 @@
+//! The data directories of three servers and a worker that the released versions left behind.
+
+use super::answers::{MASKED, answers, entries};
+use super::baselines::{Baseline, selected};
+use super::compare::{check, check_answers};
+use super::directory::{copy, journal};
+use super::{agent, program};
+use crate::common::{Agent, DEADLINE, Net, make_key, wait_until};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+const NODES: [&str; 4] = ["cluster/n1", "cluster/n2", "cluster/n3", "cluster/n4"];
+
+/// What is asked of a server, beside its jobs.
+const TOGETHER: [&str; 5] =
+    ["/v1/jobs?_end=1000", "/v1/busy", "/v1/members", "/v1/voters", "/v1/pause"];
+
+#[test]
+fn each_record_of_a_cluster_says_what_it_said() {
+    for baseline in selected() {
+        let dirs = NODES.map(|name| copy(baseline, name));
+        let told = |verb: &[&str]| dirs.each_ref().map(|dir| journal(verb, dir.path()));
+        check(baseline, "cluster.verify", &told(&["verify"]).join("\n"));
+        check(baseline, "cluster.stats", &told(&["stats"]).concat());
+        check(baseline, "cluster.runs", &told(&["dump", "--runs"]).join("\n"));
+        let records = told(&["dump", "--secrets"]);
+        check(baseline, "cluster.records", &records[0]);
+        // The servers have one journal, of which some have more, and a worker has none.
+        let [first, others @ .., worker] = &records;
+        assert!(others.iter().all(|other| !other.is_empty() && first.starts_with(other)));
+        assert_eq!(worker, "");
+    }
+}
+
+/// Starts all nodes, on addresses that they did not have before, and makes the first one lead.
+fn start(dirs: &[TempDir], home: &TempDir) -> Vec<Agent> {
+    let net = Net::draw();
+    let key = home.path().join("key");
+    make_key(&program(), &key);
+    let launch = |(dir, number): (&TempDir, usize)| {
+        let (tag, expects) = match number {
+            4 => ("role=web".to_owned(), &[][..]),
+            _ => (format!("rack={number}"), &["--bootstrap-expect", "3"][..]),
+        };
+        let agent = agent().flag("--timezone", "UTC").flag("--tag", &tag);
+        let builder = net.node(agent, number, &key);
+        builder.args(expects.iter().copied()).data_dir(dir.path()).launch()
+    };
+    let mut agents: Vec<Agent> = dirs.iter().zip(1..).map(launch).collect();
+    agents.iter_mut().for_each(Agent::wait_until_ready_again);
+    let client = agents[0].unix();
+    wait_until(DEADLINE, "the first server leads", || {
+        if client.get("/v1/isleader").status == 200 {
+            return Some(());
+        }
+        let to = json!({"to": "n1"}).to_string();
+        let _ = client.try_request("POST", "/v1/voters/transfer", &[], Some(&to));
+        None
+    });
+    agents
+}
+
+#[test]
+fn a_cluster_goes_on_where_the_released_one_stopped() {
+    selected().into_iter().for_each(check_cluster);
+}
+
+fn check_cluster(baseline: &Baseline) {
+    let dirs = NODES.map(|name| copy(baseline, name));
+    let home = tempfile::tempdir().expect("a directory");
+    let mut agents = start(&dirs, &home);
+    let client = agents[0].unix();
+    let addresses = || {
+        let members = entries(&client.get("/v1/members").expect(200).json());
+        let there = members.into_iter().filter(|member| member["statusText"] == "alive");
+        there.map(|member| member["Addr"].clone()).collect::<Vec<Value>>()
+    };
+    let bound = |address: &Value| !address.as_str().is_some_and(|ip| ip.starts_with("127.84.86."));
+    wait_until(DEADLINE, "all have registered their new addresses", || {
+        let addresses = addresses();
+        (addresses.len() == NODES.len() && addresses.iter().all(bound)).then_some(())
+    });
+    let without = [&MASKED[..], &["Addr"]].concat();
+    check_answers(baseline, "cluster.answers", &answers(baseline, &client, &TOGETHER, &without));
+
+    client.post("/v1/members/n3/undrain", "").expect(200);
+    let count = || client.get("/v1/jobs/on-each").expect(200).json()["success_count"].as_u64();
+    let before = count().expect("a number");
+    wait_until(DEADLINE, "all nodes can be told to run something", || {
+        (client.post("/v1/jobs/on-each/run", "").status == 200).then_some(())
+    });
+    wait_until(DEADLINE, "each node has run it", || (count()? == before + 4).then_some(()));
+    for (agent, dir) in agents.iter_mut().zip(&dirs) {
+        assert!(agent.stop().success());
+        journal(&["verify"], dir.path());
+    }
+}

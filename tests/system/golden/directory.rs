@@ -1,0 +1,156 @@
+//! Data directories that the released versions left behind.
+
+use super::answers::{ALONE, MASKED, answers, entries, path_of};
+use super::baselines::{Baseline, selected};
+use super::compare::{check, check_answers};
+use super::{agent, program};
+use crate::common::{DEADLINE, wait_until};
+use serde_json::{Value, json};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// A copy of a recorded data directory, private to its owner, as an agent makes it.
+pub(crate) fn copy(baseline: &Baseline, name: &str) -> TempDir {
+    let dir = tempfile::tempdir().expect("a directory can be made");
+    copy_into(&baseline.path(name), dir.path());
+    dir
+}
+
+fn copy_into(from: &Path, to: &Path) {
+    fs::set_permissions(to, Permissions::from_mode(0o700)).expect("it is ours");
+    for entry in fs::read_dir(from).expect("it was recorded") {
+        let from = entry.expect("an entry").path();
+        let to = to.join(from.file_name().expect("it has a name"));
+        if from.is_dir() {
+            fs::create_dir(&to).expect("a folder can be made");
+            copy_into(&from, &to);
+        } else {
+            fs::write(&to, fs::read(&from).expect("it is there")).expect("it can be written");
+            fs::set_permissions(&to, Permissions::from_mode(0o600)).expect("it is ours");
+        }
+    }
+}
+
+/// What `bellwether journal` prints of the directory; it must be sound.
+#[track_caller]
+pub(crate) fn journal(verb: &[&str], dir: &Path) -> String {
+    journal_of(&program(), verb, dir)
+}
+
+/// The same, of another program.
+#[track_caller]
+fn journal_of(program: &Path, verb: &[&str], dir: &Path) -> String {
+    let output = Command::new(program).arg("journal").args(verb).arg(dir).env_clear().output();
+    let output = output.expect("the program can be started");
+    assert!(output.status.success(), "{verb:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("UTF-8")
+}
+
+/// Each file is sound, and each record says what it said.
+#[track_caller]
+fn check_records(baseline: &Baseline, name: &str) {
+    let dir = copy(baseline, name);
+    for (file, verb) in [
+        ("verify", &["verify"][..]),
+        ("stats", &["stats"]),
+        ("records", &["dump", "--secrets"]),
+        ("runs", &["dump", "--runs"]),
+    ] {
+        check(baseline, &format!("{name}.{file}"), &journal(verb, dir.path()));
+    }
+}
+
+#[test]
+fn each_record_of_one_node_says_what_it_said() {
+    for baseline in selected() {
+        baseline.stopped.iter().for_each(|name| check_records(baseline, name));
+    }
+}
+
+#[test]
+fn each_record_of_a_killed_node_says_what_it_said() {
+    for baseline in selected() {
+        check_records(baseline, "killed");
+    }
+}
+
+/// Starts an agent on the directory, compares its answers, changes every job and runs one.
+#[track_caller]
+fn check_agent(baseline: &Baseline, dir: &TempDir) {
+    let flags = ["--node-name", "golden", "--tag", "role=web", "--tag", "zone=a ß"];
+    let mut agent = agent().args(flags).flag("--timezone", "UTC").data_dir(dir.path()).start();
+    let client = agent.unix();
+    // 8a78954 showed no address of a node without a network.
+    let masked = [&MASKED[..], &["Addr", "Port:"]].concat();
+    let paths = [&ALONE, baseline.paths].concat();
+    let got = answers(baseline, &client, &paths, &masked).replace(r#""Port":,"#, r#""Port":0,"#);
+    check_answers(baseline, "single.answers", &got);
+
+    client.post("/v1/unpause", "").expect(200);
+    client.post("/v1/members/golden/undrain", "").expect(200);
+    for job in entries(&client.get("/v1/jobs").expect(200).json()) {
+        let path = path_of(&job);
+        let changed = client.patch(&path, json!({"owner": "nobody"})).expect(201).json();
+        let without = |job: &Value| {
+            let mut job = job.clone();
+            for key in ["owner", "updated_at", "version", "warnings"] {
+                job.as_object_mut().expect("a job").remove(key);
+            }
+            job
+        };
+        assert_eq!(without(&changed), without(&job));
+        assert_eq!(changed["owner"], "nobody");
+    }
+    let before = client.get("/v1/jobs/ends-well").json()["success_count"].clone();
+    client.post("/v1/jobs/ends-well/run", "").expect(200);
+    wait_until(DEADLINE, "the run has ended", || {
+        let count = client.get("/v1/jobs/ends-well").json()["success_count"].clone();
+        (count.as_u64() > before.as_u64()).then_some(())
+    });
+    assert!(agent.stop().success());
+    journal(&["verify"], dir.path());
+}
+
+#[test]
+fn an_agent_goes_on_where_the_released_one_stopped() {
+    for baseline in selected() {
+        check_agent(baseline, &copy(baseline, "single"));
+    }
+}
+
+#[test]
+fn all_records_applied_give_what_is_in_the_snapshot() {
+    for baseline in selected() {
+        let dir = copy(baseline, "single");
+        fs::remove_file(dir.path().join("snapshot")).expect("it was recorded");
+        check_agent(baseline, &dir);
+    }
+}
+
+/// The processes of the runs are gone with the machine that they ran on.
+#[test]
+fn what_a_killed_node_had_begun_ends_as_it_would_have() {
+    for baseline in selected() {
+        let dir = copy(baseline, "killed");
+        let agent = agent().flag("--node-name", "golden").data_dir(dir.path()).start();
+        let client = agent.unix();
+        wait_until(DEADLINE, "every run has ended", || {
+            entries(&client.get("/v1/busy").expect(200).json()).is_empty().then_some(())
+        });
+        let mut ends = String::new();
+        for job in entries(&client.get("/v1/jobs").expect(200).json()) {
+            let name = job["name"].as_str().expect("a name");
+            let runs =
+                client.get(&format!("/v1/jobs/{name}/executions?state=all")).expect(200).json();
+            for run in entries(&runs) {
+                let [id, state, reason] = ["id", "state", "reason"].map(|key| &run[key]);
+                let reason = (baseline.rewrite_reason)(reason.as_str().expect("a text"));
+                ends.push_str(&format!("{name} {id} {state} \"{reason}\"\n"));
+            }
+        }
+        check(baseline, "killed.ends", &ends);
+    }
+}

@@ -1,0 +1,39 @@
+//! The tests that run the program. `cargo test --test system api::` runs those of one module.
+//!
+//! They are threads of one process, and start other processes at any moment. So a test changes
+//! nothing that the whole process has, such as the environment, the umask or the working directory.
+//! It opens descriptors with `O_CLOEXEC`, and makes executable files with
+//! [`common::write_program`] or [`common::copy_program`].
+#![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the test")]
+
+mod answers;
+mod api;
+mod api_walk;
+mod audit;
+mod backup;
+mod bad_input;
+mod browser;
+mod causes;
+mod cli;
+mod cluster;
+mod commands;
+mod common;
+mod crontab;
+mod disk_full;
+mod durability;
+mod golden;
+mod harness;
+mod import;
+mod journal_tools;
+mod metrics;
+mod next;
+mod notify;
+mod outputs;
+mod processes;
+mod security;
+mod service;
+mod setup;
+mod soak;
+mod survival;
+#[cfg(feature = "tls")]
+mod tls;

@@ -1,0 +1,288 @@
+//! Crashes of the agent, the launcher and both, and upgrades, while 50 jobs that are due in one
+//! second start, run and end. Each process leaves a line when it begins and when it ends.
+
+use super::upgrades::{make_pipe, release};
+use super::{executions, has_ended, testify, text, wait_for_state, wait_until_alone};
+use crate::common::{Agent, DEADLINE, pass, send, wait_until};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::time::Duration;
+
+const JOBS: usize = 50;
+/// The crash comes when this many processes have begun.
+const BEGUN: usize = 15;
+
+/// Jobs with an odd number wait for a line from the pipe `go`, and the others end at once.
+fn create_jobs(agent: &Agent) {
+    let home = agent.home().display().to_string();
+    make_pipe(&agent.home().join("go"));
+    // One request creates all of them, long before they are due.
+    let due = jiff::Timestamp::now().as_second() + 5;
+    let at = jiff::Timestamp::from_second(due).expect("a time").to_string();
+    let job = |number| {
+        let wait = if number % 2 == 1 { "read x < go;" } else { "" };
+        let command =
+            format!("cd {home}; echo begun; echo {number} >> begun; {wait} echo {number} >> ended");
+        json!({"name": format!("job-{number}"), "schedule": format!("@at {at}"), "shell": true,
+            "command": command})
+    };
+    agent.post("/v1/restore", Value::from_iter((0..JOBS).map(job))).expect(200);
+    assert!(jiff::Timestamp::now().as_second() < due, "creating the jobs took too long");
+}
+
+/// How many lines each job has left in this file.
+fn lines(agent: &Agent, file: &str) -> BTreeMap<usize, usize> {
+    let text = fs::read_to_string(agent.home().join(file)).unwrap_or_default();
+    let mut counts = BTreeMap::new();
+    for line in text.lines() {
+        *counts.entry(line.parse().expect("a number")).or_insert(0) += 1;
+    }
+    counts
+}
+
+/// The only run of each job, after all have ended.
+#[track_caller]
+fn runs(agent: &Agent) -> Vec<Value> {
+    let _held = release(&agent.home().join("go"), JOBS);
+    let ended = |number: usize| {
+        let name = format!("job-{number}");
+        wait_until(DEADLINE, &format!("{name} has run"), || {
+            let all = executions(agent, &name);
+            let is_over = all.first().is_some_and(has_ended);
+            is_over.then(|| {
+                assert_eq!(all.len(), 1, "{all:?}");
+                all[0].clone()
+            })
+        })
+    };
+    let runs = (0..JOBS).map(ended).collect();
+    wait_until_alone(agent);
+    runs
+}
+
+#[test]
+fn no_run_is_lost_or_repeated_when_the_agent_is_killed() {
+    let mut agent = Agent::start();
+    create_jobs(&agent);
+    wait_until(DEADLINE, "some have begun", || {
+        (lines(&agent, "begun").len() >= BEGUN).then_some(())
+    });
+    agent.kill9();
+    agent.restart();
+    check_each_ran_once(&agent);
+}
+
+/// The agent repeats the orders that the launcher has not read when it becomes the new program.
+#[test]
+fn no_run_is_lost_or_repeated_when_the_launcher_is_upgraded() {
+    let agent = Agent::start();
+    create_jobs(&agent);
+    let launcher = agent.launcher_pid();
+    wait_until(DEADLINE, "one has begun", || (!lines(&agent, "begun").is_empty()).then_some(()));
+    while lines(&agent, "begun").len() < JOBS {
+        send(launcher, libc::SIGHUP).expect("it runs");
+        pass(Duration::from_millis(1));
+    }
+    assert_eq!(agent.launcher_pid(), launcher);
+    check_each_ran_once(&agent);
+}
+
+/// The launcher does not read the order until the agent that has sent it is dead.
+#[test]
+fn an_order_that_outlives_its_agent_starts_one_process() {
+    let mut agent = Agent::start();
+    let witness = agent.home().join("witness");
+    let job = json!({"name": "late", "schedule": "@manually", "shell": true,
+        "command": testify(&witness)});
+    agent.post("/v1/jobs", job).expect(201);
+    let launcher = agent.launcher_pid();
+    send(launcher, libc::SIGSTOP).expect("it runs");
+    agent.post("/v1/jobs/late/run", "").expect(200);
+    // Once a later change is answered, the agent has accepted the order and sent it.
+    let job = json!({"name": "later", "schedule": "@manually", "command": "true"});
+    agent.post("/v1/jobs", job).expect(201);
+    agent.kill9();
+    agent.relaunch();
+    send(launcher, libc::SIGCONT).expect("it runs");
+    agent.wait_until_ready_again();
+    wait_for_state(&agent, "late", "succeeded");
+    assert_eq!(fs::read_to_string(witness).expect("it has run").lines().count(), 1);
+}
+
+/// The launcher reads only some of the orders of a killed agent, because it notices the death when
+/// it answers the first ones. The next agent learns that the others were never started.
+#[test]
+fn an_order_that_its_launcher_has_never_read_is_carried_out_once_by_the_next_agent() {
+    /// More than a launcher reads before it answers.
+    const ORDERS: usize = 300;
+    let mut agent = Agent::builder().flag("--max-running", "1000").start();
+    let witness = agent.home().join("witness");
+    let job = json!({"name": "many", "schedule": "@manually", "shell": true, "keep": 1_000,
+        "command": format!("{}; exec sleep 600", testify(&witness))});
+    agent.post("/v1/jobs", job).expect(201);
+    let launcher = agent.launcher_pid();
+    send(launcher, libc::SIGSTOP).expect("it runs");
+    (0..ORDERS).for_each(|_| drop(agent.post("/v1/jobs/many/run", "").expect(200)));
+    // Once a later change is answered, the agent has accepted the orders and sent them.
+    agent.post("/v1/jobs/many/disable", "").expect(200);
+    agent.kill9();
+    send(launcher, libc::SIGCONT).expect("it runs");
+    let log = agent.data_dir().join("launcher.log");
+    let line = wait_until(DEADLINE, "the launcher has noticed the death", || {
+        let log = fs::read_to_string(&log).ok()?;
+        log.lines().find(|line| line.contains("runs continue")).map(str::to_owned)
+    });
+    let alive = line.split_whitespace().find_map(|word| word.strip_prefix("alive="));
+    let alive: usize = alive.and_then(|count| count.parse().ok()).expect("it says how many");
+    assert!((1..ORDERS).contains(&alive), "{line}");
+    agent.restart();
+    assert_eq!(agent.launcher_pid(), launcher);
+    let started = wait_until(DEADLINE, "all have started", || {
+        let text = fs::read_to_string(&witness).ok()?;
+        (text.lines().count() >= ORDERS).then_some(text)
+    });
+    let ids: BTreeSet<&str> = started.lines().filter_map(|line| line.split(' ').nth(1)).collect();
+    assert_eq!((ids.len(), started.lines().count()), (ORDERS, ORDERS), "each has run once");
+    wait_until(DEADLINE, "the agent knows that all are running", || {
+        let open = agent.get("/v1/busy").expect(200).json();
+        let open = open.as_array().expect("a list");
+        let is_known = open.len() == ORDERS && open.iter().all(|run| run["state"] == "running");
+        is_known.then_some(())
+    });
+}
+
+/// The process ignores SIGTERM.
+#[test]
+fn a_process_whose_launcher_was_killed_can_be_ended() {
+    let mut agent = Agent::start();
+    let job = json!({"name": "deaf", "schedule": "@manually", "shell": true,
+        "command": "trap '' TERM; sleep 600 & wait; sleep 600"});
+    agent.post("/v1/jobs", job).expect(201);
+    agent.post("/v1/jobs/deaf/run", "").expect(200);
+    let run = wait_for_state(&agent, "deaf", "running");
+    agent.kill9_launcher();
+    agent.wait_until_ready_again();
+    let path = format!("/v1/jobs/deaf/executions/{}/kill", text(&run, "id"));
+    agent.post(&path, "").expect(200);
+    assert_eq!(wait_for_state(&agent, "deaf", "killed")["signal"], 9);
+    wait_until_alone(&agent);
+}
+
+/// Whether the kernel tells the exit status of a process to others than its parent: Linux 6.15.
+fn kernel_tells_ends() -> bool {
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease").expect("Linux has it");
+    let mut numbers = release.split(['.', '-']).map(|part| part.trim().parse().unwrap_or(0));
+    (numbers.next(), numbers.next()) >= (Some(6), Some(15))
+}
+
+/// All these processes wait for a line from the pipe `go`, except for the one that takes too long.
+/// The launcher is killed alone, together with its agent, or after a restart of its agent.
+#[test]
+fn the_end_of_a_process_is_known_even_if_its_launcher_was_killed() {
+    for (kills_agent, restarts_agent) in [(false, false), (true, false), (false, true)] {
+        let mut agent = Agent::start();
+        let home = agent.home().display().to_string();
+        make_pipe(&agent.home().join("go"));
+        let jobs = [
+            ("good", "exit 0", "", "succeeded", json!([0, null])),
+            ("bad", "exit 3", "", "failed", json!([3, null])),
+            ("shot", "kill -KILL $$", "", "failed", json!([null, 9])),
+            ("talks", "echo more; exit 0", "", "failed", json!([null, 13])),
+            ("slow", "", "2s", "timed_out", json!([null, 15])),
+        ];
+        for (name, then, timeout, ..) in &jobs {
+            let wait = if timeout.is_empty() { "read x < go;" } else { "exec sleep 600" };
+            let command = format!("cd {home}; echo {name}; {wait} {then}");
+            let job = json!({"name": name, "schedule": "@manually", "shell": true,
+                "command": command, "timeout": timeout});
+            agent.post("/v1/jobs", job).expect(201);
+            agent.post(&format!("/v1/jobs/{name}/run"), "").expect(200);
+        }
+        for (name, ..) in &jobs {
+            wait_for_state(&agent, name, "running");
+        }
+        wait_until(DEADLINE, "all have printed", || {
+            let files = fs::read_dir(agent.data_dir().join("spool")).ok()?;
+            (files.count() == jobs.len()).then_some(())
+        });
+        if restarts_agent {
+            agent.restart();
+        }
+        if kills_agent {
+            agent.kill9();
+        }
+        agent.kill9_launcher();
+        if kills_agent {
+            agent.relaunch();
+        }
+        agent.wait_until_ready_again();
+        let _held = release(&agent.home().join("go"), jobs.len());
+        for (name, _, _, state, status) in jobs {
+            if !kernel_tells_ends() && (kills_agent || restarts_agent) {
+                wait_for_state(&agent, name, "lost");
+                continue;
+            }
+            let run = wait_for_state(&agent, name, state);
+            assert_eq!(json!([run["exit_code"], run["signal"]]), status, "{run}");
+            assert_eq!(text(&run, "output"), format!("{name}\n"), "{run}");
+        }
+        wait_until_alone(&agent);
+    }
+}
+
+#[track_caller]
+fn check_each_ran_once(agent: &Agent) {
+    for run in runs(agent) {
+        assert_eq!((text(&run, "state"), text(&run, "output")), ("succeeded", "begun\n"), "{run}");
+    }
+    let once: BTreeMap<usize, usize> = (0..JOBS).map(|number| (number, 1)).collect();
+    assert_eq!((lines(agent, "begun"), lines(agent, "ended")), (once.clone(), once));
+}
+
+#[test]
+fn a_run_whose_launcher_was_killed_is_not_repeated() {
+    kill_launcher("begun");
+}
+
+#[test]
+fn a_run_whose_launcher_was_killed_keeps_its_output() {
+    kill_launcher("printed");
+}
+
+/// Kills the launcher when some of the runs have come that far.
+#[track_caller]
+fn kill_launcher(when: &str) {
+    for kills_agent in [false, true] {
+        let mut agent = Agent::start();
+        create_jobs(&agent);
+        wait_until(DEADLINE, "some have come that far", || {
+            let spool = || fs::read_dir(agent.data_dir().join("spool")).map_or(0, Iterator::count);
+            let count = if when == "begun" { lines(&agent, "begun").len() } else { spool() };
+            (count >= BEGUN).then_some(())
+        });
+        if kills_agent {
+            agent.kill9();
+        }
+        agent.kill9_launcher();
+        if kills_agent {
+            agent.relaunch();
+        }
+        agent.wait_until_ready_again();
+        let mut with_output = 0;
+        for (number, run) in runs(&agent).iter().enumerate() {
+            let path = format!("/v1/jobs/job-{number}/executions/{}/output", text(run, "id"));
+            let output = agent.get(&path).expect(200).text();
+            assert!(["", "begun\n"].contains(&&*output), "{output}");
+            match text(run, "state") {
+                "succeeded" | "lost" => with_output += usize::from(!output.is_empty()),
+                // It has printed after the death of its reader.
+                "failed" => assert_eq!(run["signal"], libc::SIGPIPE, "{run}"),
+                other => panic!("{other}: {run}"),
+            }
+        }
+        assert!(when == "begun" || with_output >= BEGUN, "only {with_output} runs have output");
+        assert!(lines(&agent, "begun").values().all(|count| *count == 1), "a run was repeated");
+        assert!(lines(&agent, "ended").values().all(|count| *count == 1));
+    }
+}

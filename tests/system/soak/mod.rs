@@ -1,0 +1,210 @@
+//! Runs a cluster of real agents while they are killed, paused and partitioned. The jobs write
+//! witness files, which must agree with the history: no due time starts twice, none is lost
+//! without a record, and no lock has more holders than slots.
+//!
+//! `SOAK_SECONDS` says how long faults are injected. `SURVIVAL_SEED` repeats the same faults, but
+//! not the timing of the processes.
+
+mod checker;
+mod ledger;
+mod locks;
+mod network;
+
+use crate::common::{Agent, Client, Seed, leader_of, make_key, pass, say, wait_until};
+use crate::survival::audit;
+use crate::survival::jobs::{BY_HAND, by_hand, every_second, is_busy, testify};
+use bellwether::rng::Rng;
+use ledger::Ledger;
+use locks::SharedLock;
+use network::Network;
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// The first nodes are servers, and the others workers.
+const SERVERS: usize = 3;
+const NODES: usize = 4;
+/// How long faults are injected without `SOAK_SECONDS`.
+const SECONDS: u64 = 15;
+/// The longest time between two steps of a round. It exceeds the timeouts of elections and streams.
+const STEP_MAX_MS: u64 = 6_000;
+/// How long a cluster may take to run all jobs again after its faults have ended.
+const RECOVERS_WITHIN: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Fault {
+    Kill,
+    Pause,
+    Partition,
+}
+
+#[test]
+fn no_due_time_starts_twice_or_is_lost_while_nodes_are_killed_paused_and_partitioned() {
+    let given = std::env::var("SOAK_SECONDS").ok();
+    let network = match Network::new(NODES) {
+        Ok(network) => network,
+        Err(why) if given.is_none() && std::env::var_os("CI").is_none() => {
+            return say(&format!("SKIPPED, there are no network namespaces: {why}"));
+        }
+        Err(why) => panic!("there are no network namespaces: {why}"),
+    };
+    let seconds = given.map_or(SECONDS, |text| text.parse().expect("SOAK_SECONDS: a number"));
+    let mut seed = Seed::new("soak");
+    say(&format!("faults for {seconds} s, SURVIVAL_SEED={}", seed.value()));
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let mut soak = Soak::begin(&network, home.path());
+    let end = Instant::now() + Duration::from_secs(seconds);
+    while Instant::now() < end {
+        soak.round(&mut seed.rng);
+    }
+    soak.end();
+    seed.passed();
+}
+
+struct Soak<'a> {
+    network: &'a Network,
+    agents: Vec<Agent>,
+    servers: Vec<Client>,
+    ledger: Ledger,
+    locks: [SharedLock; 2],
+    began: Instant,
+}
+
+impl<'a> Soak<'a> {
+    fn begin(network: &'a Network, home: &Path) -> Self {
+        let key = home.join("key");
+        make_key(&crate::common::program(), &key);
+        let address = |at| format!("{}:8946", Network::address(at));
+        let launch = |at| {
+            let agent = Agent::builder()
+                .through(&network.script(at))
+                .flag("--node-name", &format!("n{}", at + 1))
+                .flag("--bind-addr", &address(at))
+                .flag("--join", &(0..SERVERS).map(address).collect::<Vec<_>>().join(","))
+                .flag("--encrypt-file", &key.display().to_string())
+                .flag("--snapshot-after", "65536");
+            match at {
+                ..SERVERS => agent.flag("--bootstrap-expect", &SERVERS.to_string()).launch(),
+                _ => agent.args(["--server=false"]).launch(),
+            }
+        };
+        let mut agents: Vec<Agent> = (0..NODES).map(launch).collect();
+        agents.iter_mut().for_each(Agent::wait_until_ready_on_socket);
+        let servers: Vec<Client> = agents[..SERVERS].iter().map(Agent::unix).collect();
+        let mut jobs: Vec<audit::Job> = (0..6).map(|number| every_second(number, home)).collect();
+        for (number, job) in jobs.iter_mut().enumerate() {
+            job.definition["catchup"] = ["latest", "all", "skip"][number % 3].into();
+            // Half of the jobs have an open run at any moment.
+            if number >= 3 {
+                let command = format!("{}; sleep 1.4", testify(&job.witness));
+                job.definition["command"] = command.into();
+            }
+        }
+        jobs.push(by_hand(home));
+        let locks = [1, 2].map(|slots| SharedLock::new(slots, home));
+        let definitions = jobs.iter().map(|job| job.definition.clone());
+        for job in definitions.chain(locks.iter().flat_map(SharedLock::jobs)) {
+            servers[0].post("/v1/jobs", job).expect(201);
+        }
+        Self { network, agents, servers, ledger: Ledger::new(jobs), locks, began: Instant::now() }
+    }
+
+    /// Injects one or two faults and ends them, while a user starts runs through the servers.
+    fn round(&mut self, rng: &mut Rng) {
+        let leader = leader_of(&self.agents[..SERVERS]);
+        // The leader is hit most often. With a second server, the majority is lost.
+        let first =
+            if rng.chance(1, 2) { leader } else { (leader + rng.below(4) as usize) % NODES };
+        let second = (first + 1 + rng.below(NODES as u64 - 1) as usize) % NODES;
+        let kinds = [Fault::Kill, Fault::Pause, Fault::Partition];
+        let mut faults = [first, second].map(|at| (at, kinds[rng.below(3) as usize])).to_vec();
+        faults.truncate(1 + usize::from(rng.chance(1, 3)));
+        let servers = self.servers.clone();
+        let is_over = AtomicBool::new(false);
+        let answers = std::thread::scope(|scope| {
+            let users: Vec<_> =
+                servers.iter().map(|at| scope.spawn(|| run_by_hand(at, &is_over))).collect();
+            let _stop = SetOnDrop(&is_over);
+            pass(Duration::from_millis(rng.below(1_000)));
+            for is_on in [true, false] {
+                for (number, &(at, fault)) in (1..).zip(&faults) {
+                    self.set(at, fault, is_on, at == leader);
+                    if is_on || number < faults.len() {
+                        pass(Duration::from_millis(rng.below(STEP_MAX_MS)));
+                    }
+                }
+            }
+            is_over.store(true, Ordering::Relaxed);
+            users.into_iter().flat_map(|user| user.join().expect("it ends")).collect::<Vec<_>>()
+        });
+        self.ledger.answers.extend(answers);
+        self.wait_until_jobs_run();
+        self.ledger.read(&self.servers);
+    }
+
+    fn set(&mut self, at: usize, fault: Fault, is_on: bool, has_led: bool) {
+        let time = self.began.elapsed();
+        let role = if has_led { ", the leader" } else { "" };
+        let what = if is_on { "begins" } else { "ends" };
+        say(&format!("{:7.1} s: {fault:?} {what}: n{}{role}", time.as_secs_f64(), at + 1));
+        let agent = &mut self.agents[at];
+        match (fault, is_on) {
+            (Fault::Kill, true) => agent.kill9(),
+            (Fault::Kill, false) => agent.relaunch(),
+            (Fault::Pause, true) => agent.signal(libc::SIGSTOP),
+            (Fault::Pause, false) => agent.signal(libc::SIGCONT),
+            (Fault::Partition, _) => self.network.set_apart(at, is_on),
+        }
+    }
+
+    /// A cluster that starts nothing would break no other rule.
+    fn wait_until_jobs_run(&mut self) {
+        let length = |witness| fs::metadata(witness).map_or(0, |file| file.len());
+        let witnesses = self.ledger.scheduled().map(|job| &job.witness);
+        let witnesses = witnesses.chain(self.locks.iter().map(|lock| &lock.witness));
+        for (witness, before) in witnesses.map(|it| (it, length(it))).collect::<Vec<_>>() {
+            let what = format!("{} grows again", witness.display());
+            wait_until(RECOVERS_WITHIN, &what, || (length(witness) > before).then_some(()));
+        }
+        self.agents.iter_mut().for_each(Agent::wait_until_ready_on_socket);
+    }
+
+    fn end(mut self) {
+        let jobs = self.ledger.scheduled().map(|job| job.definition.clone());
+        for job in jobs.chain(self.locks.iter().flat_map(SharedLock::jobs)) {
+            let path = format!("/v1/jobs/{}/disable", job["name"].as_str().expect("a name"));
+            wait_until(RECOVERS_WITHIN, "a job is disabled", || {
+                (self.servers[0].post(&path, "").status == 200).then_some(())
+            });
+        }
+        let is_idle = || (!is_busy(&self.servers[0])).then_some(());
+        wait_until(RECOVERS_WITHIN, "every run has ended", is_idle);
+        self.ledger.read(&self.servers);
+        say(&self.ledger.summary());
+        self.locks.iter().for_each(|lock| say(&lock.check()));
+        let wrong = self.ledger.faults();
+        let few: Vec<&String> = wrong.iter().take(60).collect();
+        assert!(wrong.is_empty(), "{} things are wrong: {few:#?}", wrong.len());
+    }
+}
+
+/// Starts runs through one server until the round is over.
+fn run_by_hand(server: &Client, is_over: &AtomicBool) -> Vec<ledger::Answer> {
+    let mut answers = Vec::new();
+    while !is_over.load(Ordering::Relaxed) {
+        let reply = server.try_request("POST", &format!("/v1/jobs/{BY_HAND}/run"), &[], None);
+        answers.push(ledger::Answer::of(reply));
+        pass(Duration::from_millis(300));
+    }
+    answers
+}
+
+/// Ends the users even if the round panics.
+struct SetOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
