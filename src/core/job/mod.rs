@@ -23,6 +23,7 @@ pub mod warnings;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
+pub use crate::json::pretty::{Pretty, pretty};
 pub use dkron::spelling::Mode;
 pub use error::DefinitionError;
 pub use fields::lock::LockScope;
@@ -32,8 +33,7 @@ pub use fields::process::{Executor, Shell};
 pub use fields::processors::Processors;
 pub use format::backup::{Kept, render_kept};
 pub use format::render::{
-    Counts, JobSilence, NamedKeys, Pretty, RunTotals, Status, UndeliveredNotification, differences,
-    pretty, render,
+    Counts, JobSilence, NamedKeys, RunTotals, Status, UndeliveredNotification, differences, render,
 };
 pub use format::request::{Context, Draft, known_keys};
 pub use format::schema::{definition_schema, job_schema};

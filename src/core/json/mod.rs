@@ -6,8 +6,11 @@
 //!
 //! [`object`] and [`string`] are what responses are made of. [`write`](mod@write) writes the
 //! canonical form of job definitions, whose bytes must not depend on a library.
+//! [`compact`] finds values in that form, and [`pretty`] indents it.
 
+pub mod compact;
 pub mod object;
+pub mod pretty;
 pub mod rfc3339;
 pub mod string;
 pub mod write;

@@ -20,6 +20,8 @@ use crate::job::error::DefinitionError;
 use crate::job::fields::limits::{MEMORY, TOTAL_MEMORY};
 use crate::job::spec::{FIELDS, FIELDS_COUNT, JobField, STORED_DEFAULTS, Spec};
 use crate::json;
+pub use crate::json::compact::pairs;
+use crate::json::compact::{CompactObject, any_value_len, text_end, value_len};
 use crate::json::quoted;
 use crate::json::write::push_text;
 
@@ -177,42 +179,12 @@ static SHOWN_DEFAULTS: LazyLock<(Vec<u8>, [usize; FIELDS_COUNT + 1])> = LazyLock
 
 /// The values as the client sent them. `rest` is what follows the values of the fields: `None` if
 /// only a newer version can read it.
-fn sent(rest: &[u8]) -> Option<StoredObject<'_>> {
+fn sent(rest: &[u8]) -> Option<CompactObject<'_>> {
     if rest == b"}" {
-        return Some(StoredObject(b"{}"));
+        return Some(CompactObject(b"{}"));
     }
     let json = rest.strip_prefix(SENT)?.strip_suffix(b"}")?;
-    (json.starts_with(b"{") && any_value_len(json) == json.len()).then_some(StoredObject(json))
-}
-
-/// An object in the canonical form. Its values are found and copied without parsing them.
-#[derive(Clone, Copy)]
-struct StoredObject<'s>(&'s [u8]);
-
-impl<'s> StoredObject<'s> {
-    /// The keys, with their escapes, and their JSON values.
-    fn pairs(self) -> impl Iterator<Item = (&'s [u8], &'s [u8])> {
-        let mut at = 1;
-        std::iter::from_fn(move || {
-            self.0.get(at).filter(|&&byte| byte == b'"')?;
-            let start = at + 1;
-            let end = text_end(self.0, at);
-            let value = self.0.get(end + 2..)?;
-            let value = &value[..any_value_len(value)];
-            at = end + 2 + value.len() + 1;
-            Some((&self.0[start..end], value))
-        })
-    }
-
-    /// The JSON value of `key`, which must need no escapes.
-    fn get(self, key: &str) -> Option<&'s [u8]> {
-        self.pairs().find(|(other, _)| *other == key.as_bytes()).map(|(_, value)| value)
-    }
-}
-
-/// The keys of a compact JSON object, with their escapes, and their JSON values. Nothing is parsed.
-pub fn pairs(object: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
-    StoredObject(object).pairs()
+    (json.starts_with(b"{") && any_value_len(json) == json.len()).then_some(CompactObject(json))
 }
 
 /// The canonical form of the same definition without its secrets, see [`Spec::masked`].
@@ -296,73 +268,18 @@ fn next_value<'s>(field: &'static JobField, rest: &mut &'s [u8]) -> Option<&'s [
     Some(value)
 }
 
-/// Length of the value at the start of `json`. An object must have only simple values.
-fn value_len(json: &[u8]) -> usize {
-    if json.starts_with(b"[") {
-        return any_value_len(json);
-    }
-    let is_object = json.starts_with(b"{");
-    let mut at = 0;
-    while let Some(byte) = json.get(at) {
-        match byte {
-            b'"' => at = text_end(json, at),
-            b'}' if is_object => return at + 1,
-            b',' | b'}' if !is_object => return at,
-            _ => {}
-        }
-        at += 1;
-    }
-    json.len()
-}
-
-/// Length of the value at the start of `json`, which may hold others.
-fn any_value_len(json: &[u8]) -> usize {
-    let mut at = 0;
-    let mut depth = 0_usize;
-    while let Some(byte) = json.get(at) {
-        match byte {
-            b'"' => at = text_end(json, at),
-            b'{' | b'[' => depth += 1,
-            b',' | b'}' | b']' if depth == 0 => return at,
-            b'}' | b']' => depth -= 1,
-            _ => {}
-        }
-        at += 1;
-    }
-    json.len()
-}
-
-/// Finds the closing quote of the text that begins at `open`. It skips long texts in blocks because
-/// the compiler can compare all bytes of a block at once.
-fn text_end(json: &[u8], open: usize) -> usize {
-    const BLOCK_BYTES: usize = 16;
-    let is_plain = |byte: &u8| !matches!(byte, b'"' | b'\\');
-    let all_plain = |block: &[u8]| block.iter().fold(true, |all, byte| all & is_plain(byte));
-    let mut at = open + 1;
-    loop {
-        while json.get(at..at + BLOCK_BYTES).is_some_and(all_plain) {
-            at += BLOCK_BYTES;
-        }
-        at += json.get(at..).map_or(0, |rest| rest.iter().take_while(|b| is_plain(b)).count());
-        match json.get(at) {
-            Some(b'\\') => at += 2,
-            Some(_) | None => return at,
-        }
-    }
-}
-
 /// Appends `executor_config`: some fields under Dkron's keys, followed by `rest`. All its values
 /// are strings. Unless the client sent other keys, it always has the flags, but other values only
 /// if they differ from their defaults.
-fn show_config(values: &[Option<&[u8]>], sent: StoredObject<'_>, rest: &[u8], out: &mut Vec<u8>) {
-    let config = sent.get(CONFIG).map(StoredObject);
+fn show_config(values: &[Option<&[u8]>], sent: CompactObject<'_>, rest: &[u8], out: &mut Vec<u8>) {
+    let config = sent.get(CONFIG).map(CompactObject);
     out.push(b'{');
     for (field, value) in FIELDS.iter().zip(values) {
         let Some(key) = field.dkron else { continue };
         let value = match value.unwrap_or(field.stored_default.as_bytes()) {
             // Dkron has only one of the limits.
             limits if field.key == "limits" => {
-                let get = |key| StoredObject(limits).get(key);
+                let get = |key| CompactObject(limits).get(key);
                 get(TOTAL_MEMORY).or_else(|| get(MEMORY)).unwrap_or(b"{}")
             }
             other => other,
@@ -520,29 +437,6 @@ mod tests {
         // If the default of new jobs changes, the canonical form of a new job has the new value.
         let new = Spec { keep: 200, retry_backoff: Duration::from_secs(2), ..stored };
         assert_eq!(new.to_bytes(), br#"{"name":"a","retry_backoff":"2s","keep":200}"#);
-    }
-
-    /// The lengths include the limits of the blocks in which long texts are skipped.
-    #[test]
-    fn the_end_of_a_value_is_found_at_any_length() {
-        for length in 0..100 {
-            let plain = "x".repeat(length);
-            for value in [
-                plain.clone(),
-                format!("\"{plain}\""),
-                format!("\"{plain}\\\\\""),
-                format!("\"{plain}\\\",}}{plain}\\n\""),
-                format!("{{\"{plain}\":\"}}{plain}\",\"b\":\",\"}}"),
-            ] {
-                for rest in [",\"k\":1}", "}"] {
-                    let json = format!("{value}{rest}");
-                    assert_eq!(value_len(json.as_bytes()), value.len(), "{json}");
-                    // A truncated value must not be read beyond its end.
-                    let cut = &json.as_bytes()[..value.len() / 2];
-                    assert!(value_len(cut) <= cut.len(), "{json}");
-                }
-            }
-        }
     }
 
     #[test]

@@ -8,7 +8,8 @@ use crate::job::fields::process::Shell;
 use crate::job::fields::processors::Processors;
 use crate::job::spec::SPEC_MAX_BYTES;
 use crate::job::testing::{context, random_hot, random_spec, random_text};
-use crate::job::{Pretty, RunTotals, pretty, render, spec};
+use crate::job::{RunTotals, render, spec};
+use crate::json::pretty::{Pretty, pretty};
 
 /// Reads and checks a definition in one step.
 fn read(
