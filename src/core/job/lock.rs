@@ -4,10 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::fields::lock::LockScope;
-use super::fields::value::Word;
-use crate::cron::duration;
-use crate::job::Spec;
-use crate::job::format::canonical::peek;
+use crate::job::{Spec, SpecReader};
 
 /// A lock as a job defines it. All jobs with the same `name` must have the same definition.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -27,20 +24,19 @@ impl Lock {
         if !std::str::from_utf8(stored).ok()?.contains(",\"lock\":") {
             return None;
         }
-        let [name, slots, scope] = peek(stored, ["lock", "lock_slots", "lock_scope"]);
-        let name = serde_json::from_slice::<String>(name).ok().filter(|name| !name.is_empty())?;
-        Some(Self {
-            name: name.into(),
-            slots: serde_json::from_slice(slots).ok().filter(|&slots| slots > 0)?,
-            scope: LockScope::from_word(serde_json::from_slice(scope).ok()?)?,
-        })
+        let mut spec = SpecReader::new(stored);
+        let name = spec.lock().get();
+        let slots = u16::try_from(spec.lock_slots().get()).ok()?;
+        if name.is_empty() || slots == 0 {
+            return None;
+        }
+        Some(Self { name: name.into(), slots, scope: spec.lock_scope().try_get()? })
     }
 
     /// How long a run of the definition `stored` may wait for its lock; `None` if the definition
     /// can't be read.
     pub fn timeout_of(stored: &[u8]) -> Option<Duration> {
-        let [timeout] = peek(stored, ["lock_timeout"]);
-        duration::parse(serde_json::from_slice(timeout).ok()?).ok()
+        SpecReader::new(stored).lock_timeout().try_get()
     }
 }
 

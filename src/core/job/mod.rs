@@ -6,6 +6,8 @@
 //! that [`Spec::to_bytes`] returns. The JSON keys and their special cases follow Dkron's REST API,
 //! 0.7.2 and v4.
 //!
+//! [`SpecReader`] reads single fields of these bytes.
+//!
 //! [`spec`] has the table of fields, [`fields`] their types, [`format`](mod@format) the forms of a
 //! whole job, and `dkron` the spellings of Dkron's clients.
 
@@ -38,5 +40,6 @@ pub use format::render::{
 pub use format::request::{Context, Draft, known_keys};
 pub use format::schema::{definition_schema, job_schema};
 pub use lock::Lock;
+pub use spec::reader::{FromStored, SpecReader, StoredValue};
 pub use spec::{FIELDS, JobField, Spec};
 pub use valid::ValidJob;

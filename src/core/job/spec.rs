@@ -3,6 +3,8 @@
 //! Requests, stored bytes, API responses and the manual all follow this table. To add a field, add
 //! a row.
 
+pub(super) mod reader;
+
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -27,6 +29,7 @@ use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
 use super::shell_words::command_words;
 use crate::json::{quoted, shown_name};
+use reader::{SpecReader, StoredValue};
 
 /// Largest stored form of a definition without `note` and the keys that disable it, in bytes.
 /// An API response contains `command`, `env` and `payload` twice, and all defaults, so it is at
@@ -106,7 +109,8 @@ pub struct JobField {
     describe: fn() -> String,
 }
 
-/// Generates the type [`Spec`] and the table [`FIELDS`] from the same rows. A row is:
+/// Generates the type [`Spec`], the table [`FIELDS`] and the accessors of [`SpecReader`] from the
+/// same rows. A row is:
 ///
 /// `key: type = default of new jobs, bounds, JSON omitted from stored bytes, more columns;`
 ///
@@ -139,6 +143,21 @@ macro_rules! job_fields {
             fn blank() -> Self {
                 Self { $($key: Default::default(),)+ sent: SentValues::default() }
             }
+        }
+
+        /// The position of each field in [`FIELDS`].
+        #[expect(non_camel_case_types, reason = "the variants are the keys")]
+        enum Position {
+            $($key,)+
+        }
+
+        impl<'s> SpecReader<'s> {
+            $(
+                #[doc = concat!("Finds [`Spec::", stringify!($key), "`].")]
+                pub fn $key(&mut self) -> StoredValue<'s, $type> {
+                    self.value_at(Position::$key as usize)
+                }
+            )+
         }
 
         /// The number of fields of a job.

@@ -9,10 +9,10 @@ use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
 use super::fields::limits::RUN_LIMITS_SCHEMA;
 use super::fields::processors::Processors;
-use super::format::canonical::peek;
+use super::spec::reader::SpecReader;
 use super::spec::{DISABLED_REASON_SCHEMA, FIELDS, SPEC_MAX_BYTES, Spec};
 
-/// The keys that enabling and disabling a job changes, in the order of [`FIELDS`]. No other key
+/// The keys that enabling and disabling a job changes. No other key
 /// depends on them, and they do not count towards [`SPEC_MAX_BYTES`]. So every job can be disabled.
 const ANNOTATIONS: [&str; 4] = ["disabled", "note", "disabled_reason", "disabled_until"];
 
@@ -163,10 +163,13 @@ fn excess_size(canonical: &[u8]) -> Option<usize> {
     if canonical.len() <= SPEC_MAX_BYTES {
         return None;
     }
-    let fields = FIELDS.iter().filter(|field| ANNOTATIONS.contains(&field.key));
-    let stored = fields.zip(peek(canonical, ANNOTATIONS));
-    let stored = stored.filter(|(field, value)| *value != field.stored_default.as_bytes());
-    let annotations: usize =
-        stored.map(|(field, value)| ",".len() + field.label.len() + value.len()).sum();
-    Some(canonical.len() - annotations).filter(|size| *size > SPEC_MAX_BYTES)
+    let mut size = canonical.len();
+    let mut reader = SpecReader::new(canonical);
+    for (at, field) in FIELDS.iter().enumerate() {
+        let value = reader.json_at(at);
+        if ANNOTATIONS.contains(&field.key) && value != field.stored_default.as_bytes() {
+            size -= ",".len() + field.label.len() + value.len();
+        }
+    }
+    (size > SPEC_MAX_BYTES).then_some(size)
 }

@@ -15,8 +15,8 @@ use super::fields::mailbox::mailboxes;
 use super::fields::policy::{Catchup, Concurrency, RunOn};
 use super::fields::process::{Executor, RUN_VARIABLES};
 use super::fields::value::Texts;
-use super::format::canonical;
 use super::shell_words::command_words;
+use super::spec::reader::SpecReader;
 use super::spec::{FIELDS, NEW_JOB, Spec};
 use crate::json::{quoted, shown_name};
 
@@ -73,17 +73,19 @@ pub fn limited(warnings: impl IntoIterator<Item = String>) -> Vec<String> {
 ///
 /// Lists call this for every job, so it parses only values that may need a warning.
 pub fn lasting(stored: &[u8], has_node: TagLookup<'_>) -> Vec<String> {
-    let keys = ["command", "shell", "tags", "executor"];
-    let [command, shell, tags, executor] = canonical::peek(stored, keys);
+    let mut spec = SpecReader::new(stored);
+    let command = spec.command();
+    let has_shell = !spec.shell().is_default();
+    let tags = spec.tags();
     let mut warnings = Vec::new();
-    if may_need_warning(command)
-        && executor == b"\"shell\""
-        && let Ok(command) = serde_json::from_slice::<String>(command)
+    if may_need_warning(command.json())
+        && spec.executor().try_get() == Some(Executor::Shell)
+        && let Some(command) = command.try_get()
     {
-        warnings.extend(about_command(&command, shell != b"false"));
+        warnings.extend(about_command(&command, has_shell));
     }
-    if tags != b"{}" && !has_node(tags) {
-        warnings.push(about_tags(&serde_json::from_slice(tags).unwrap_or_default()));
+    if !tags.is_default() && !has_node(tags.json()) {
+        warnings.push(about_tags(&tags.get()));
     }
     warnings
 }

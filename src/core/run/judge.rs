@@ -7,8 +7,7 @@ use super::launch::claimed_spec;
 use super::memory;
 use crate::job::fields::http;
 use crate::job::fields::success_codes::SuccessCodes;
-use crate::job::format::canonical::peek;
-use crate::job::{Executor, Spec};
+use crate::job::{Executor, Spec, SpecReader};
 use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
 
 /// Changes `report` into the record of the run's end. Returns the definition that ran, if it has
@@ -16,19 +15,27 @@ use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
 pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Option<Spec> {
     let Finished { ending, tail, .. } = report;
     *ending = memory::unpack(*ending, state.schema());
-    // Reading the whole definition takes longer than everything else here.
-    let is_special = |fire: &&Fire| {
-        let usual = [&b"{}"[..], b"\"shell\"", b"[0]"];
-        peek(&fire.spec, ["processors", "executor", "success_codes"]) != usual
-    };
+
     // With another reason, there is no output of a process.
     let has_run = ending.reason.is_none_or(Reason::is_memory);
-    let spec = fire.filter(|_| has_run).filter(is_special).and_then(claimed_spec)?;
+    let fire = fire?;
+    if !has_run || !has_keys_about_result(fire) {
+        return None;
+    }
+    let spec = claimed_spec(fire)?;
     match spec.executor {
         Executor::Shell => *ending = judge_exit(&spec.success_codes, *ending),
         Executor::Http => judge_response(&spec, ending, tail),
     }
     Some(spec)
+}
+
+/// Few jobs have such keys, and parsing a whole definition takes longer than all else here.
+fn has_keys_about_result(fire: &Fire) -> bool {
+    let mut spec = SpecReader::new(&fire.spec);
+    !spec.processors().is_default()
+        || !spec.executor().is_default()
+        || !spec.success_codes().is_default()
 }
 
 /// The end of a run whose job has these `success_codes`.

@@ -11,8 +11,8 @@ use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
 
 use super::{Scheduler, timeline, whole_seconds};
-use crate::cron::duration;
-use crate::job::format::canonical::peek;
+
+use crate::job::SpecReader;
 use crate::store::{Ending, Execution, FinalState, Job, Overlap, Reason, RunState, Status};
 
 /// How many of the last successful runs say how long a run takes.
@@ -145,7 +145,7 @@ impl RecentRuns {
         let runs =
             job.open_fires().flat_map(|fire| fire.runs.iter().map(|run| (fire.claimed, run)));
         let first = runs.filter_map(started).min()?;
-        if let Some(warn_after) = own_duration(job, "warn_after") {
+        if let Some(warn_after) = SpecReader::new(&job.spec).warn_after().get() {
             return Some((first + warn_after).second());
         }
         let is_known = self.successes >= SUCCESSES_MIN;
@@ -182,12 +182,6 @@ fn active_since(job: &Job) -> Wall {
     later.map_or(job.created, |later| later.max(job.created))
 }
 
-/// A duration that the definition of `job` has under `key`, if it has one.
-fn own_duration(job: &Job, key: &str) -> Option<Duration> {
-    let [text] = peek(&job.spec, [key]);
-    duration::parse(std::str::from_utf8(text).ok()?.trim_matches('"')).ok()
-}
-
 impl Scheduler {
     /// Like [`Scheduler::late_from`], but only for a job that is already expected to succeed: a due
     /// time has passed without a success, or the job itself says how often it must succeed.
@@ -197,7 +191,8 @@ impl Scheduler {
         recent: &RecentRuns,
         after: u32,
     ) -> Option<Second> {
-        let is_expected = recent.unsettled.is_some() || own_duration(job, "expect").is_some();
+        let is_expected =
+            recent.unsettled.is_some() || SpecReader::new(&job.spec).expect().get().is_some();
         is_expected.then(|| self.late_from(job, recent, after))?
     }
 
@@ -208,7 +203,7 @@ impl Scheduler {
         if job.facts.disabled {
             return None;
         }
-        match (own_duration(job, "expect"), recent.last_success) {
+        match (SpecReader::new(&job.spec).expect().get(), recent.last_success) {
             (None, _) => self.late_by_schedule(job, recent, after),
             (Some(expect), Some(success)) => Some((success + expect).second()),
             // A job that is new, or whose history was cleared, first gets a chance to run.
@@ -234,7 +229,8 @@ impl Scheduler {
             }
         };
         let due = (1..after).try_fold(first, |due, _| timeline.next_after(due))?;
-        let spare = own_duration(job, "start_deadline")? + (2 * recent.longest).max(SPARE_MIN);
+        let start_deadline = SpecReader::new(&job.spec).start_deadline().try_get()?;
+        let spare = start_deadline + (2 * recent.longest).max(SPARE_MIN);
         Some(due.plus(whole_seconds(spare)))
     }
 }

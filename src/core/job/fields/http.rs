@@ -8,11 +8,11 @@
 use std::ops::Range;
 
 use super::expression;
-use super::process::HEADERS;
+use super::process::{Executor, HEADERS};
 use super::value;
 use crate::job::error::DefinitionError;
-use crate::job::format::canonical::peek;
 use crate::job::spec::Spec;
+use crate::job::spec::reader::SpecReader;
 use crate::json::quoted;
 
 /// The keys in `executor_config` that have a meaning only here.
@@ -325,7 +325,7 @@ pub fn has_status(output: &[u8]) -> bool {
 
 /// Whether the definition with the canonical form `stored` sends a request.
 pub fn is_request(stored: &[u8]) -> bool {
-    peek(stored, ["executor"]) == [b"\"http\""]
+    SpecReader::new(stored).executor().try_get() == Some(Executor::Http)
 }
 
 /// Why a request failed whose run exited with `code`, as a clause. `stored` is the canonical form

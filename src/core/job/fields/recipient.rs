@@ -6,9 +6,7 @@ use bellwether_base::ident::RecipientId;
 use bellwether_base::rng::stable_hash;
 
 use super::mailbox::mailboxes;
-use super::notify::stored_rules;
-use crate::job::NotificationRule;
-use crate::job::format::canonical::peek;
+use crate::job::{NotificationRule, SpecReader};
 
 /// A recipient of notifications.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -56,8 +54,9 @@ pub const OWNER: &str = "owner_email";
 /// The rules of a job with the stored definition `spec`: its own, or else `defaults`. Those for
 /// Dkron's webhooks apply to every job, because programs keep their records by them.
 pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [NotificationRule]> {
-    let [owner, own] = peek(spec, [OWNER, "notify"]);
-    match stored_rules(own) {
+    let mut spec = SpecReader::new(spec);
+    let owner = spec.owner_email();
+    match spec.notify().get() {
         mut rules if !rules.is_empty() => {
             for each_run in defaults.iter().filter(|rule| rule.each_run) {
                 // The webhook would hear of a run twice.
@@ -69,7 +68,7 @@ pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [Noti
             Cow::Owned(rules)
         }
         _ if defaults.iter().any(|rule| names_owner(&rule.mail)) => {
-            let owner: String = serde_json::from_slice(owner).unwrap_or_default();
+            let owner = owner.get();
             defaults.iter().map(|rule| for_owner(rule, &owner)).collect()
         }
         _ => Cow::Borrowed(defaults),
@@ -78,8 +77,7 @@ pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [Noti
 
 /// The rules in the stored definition `spec`.
 pub fn own_rules(spec: &[u8]) -> Vec<NotificationRule> {
-    let [own] = peek(spec, ["notify"]);
-    stored_rules(own)
+    SpecReader::new(spec).notify().get()
 }
 
 /// The rules for notifications about nodes, which have no owner.
@@ -118,15 +116,15 @@ mod tests {
     use crate::job::Spec;
 
     #[test]
-    fn stored_rules_can_be_peeked_at() {
+    fn stored_rules_can_be_read_by_themselves() {
         let rule =
             |mail: &str| NotificationRule { mail: mail.into(), ..NotificationRule::default() };
         let notify = vec![rule("a, b"), rule("c")];
         let expect = Some(std::time::Duration::from_secs(3_600));
         let spec = Spec { name: "x".into(), notify: notify.clone(), expect, ..Spec::default() };
         let bytes = spec.to_bytes();
-        let [own, next] = peek(&bytes, ["notify", "expect"]);
-        assert_eq!(stored_rules(own), notify);
-        assert_eq!(next, b"\"1h0m0s\"");
+        let mut reader = SpecReader::new(&bytes);
+        assert_eq!(reader.notify().get(), notify);
+        assert_eq!(reader.expect().json(), b"\"1h0m0s\"");
     }
 }

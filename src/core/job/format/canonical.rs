@@ -14,14 +14,14 @@ use serde_json::{Map, Value};
 use bellwether_base::text::to_base64;
 use bellwether_base::time::{Second, Wall};
 
-use crate::cron::civil;
 use crate::job::dkron::as_sent::{CONFIG, SentValues};
 use crate::job::error::DefinitionError;
 use crate::job::fields::limits::{MEMORY, TOTAL_MEMORY};
-use crate::job::spec::{FIELDS, FIELDS_COUNT, JobField, STORED_DEFAULTS, Spec};
+use crate::job::spec::reader::SpecReader;
+use crate::job::spec::{FIELDS, FIELDS_COUNT, STORED_DEFAULTS, Spec};
 use crate::json;
 pub use crate::json::compact::pairs;
-use crate::json::compact::{CompactObject, any_value_len, text_end, value_len};
+use crate::json::compact::{CompactObject, any_value_len, text_end};
 use crate::json::quoted;
 use crate::json::write::push_text;
 
@@ -189,29 +189,31 @@ fn sent(rest: &[u8]) -> Option<CompactObject<'_>> {
 
 /// The canonical form of the same definition without its secrets, see [`Spec::masked`].
 pub fn masked(stored: &[u8]) -> Cow<'_, [u8]> {
-    let [executor, env, notify] = peek(stored, ["executor", "env", "notify"]);
-    let has_secrets = executor != b"\"shell\"" || env != b"{}" || notify != b"[]";
+    let mut spec = SpecReader::new(stored);
+    let has_secrets =
+        !spec.executor().is_default() || !spec.env().is_default() || !spec.notify().is_default();
     if !has_secrets && values(stored).1 == b"}" {
         return stored.into();
     }
     match Spec::from_bytes(stored) {
         Ok(spec) => spec.masked().to_bytes().into(),
         // This is shown as the name with an error.
-        Err(_) => [b"{\"name\":", peek(stored, ["name"])[0], b",0}"].concat().into(),
+        Err(_) => [b"{\"name\":", spec.name().json(), b",0}"].concat().into(),
     }
 }
 
 /// Why the job with the canonical form `stored` is disabled: its `disabled_reason`, or else its
 /// `note`, in which older clients give the reason.
 pub fn disabled_reason(stored: &[u8]) -> String {
-    let [note, reason] = peek(stored, ["note", "disabled_reason"]);
-    serde_json::from_slice(if reason == b"\"\"" { note } else { reason }).unwrap_or_default()
+    let mut spec = SpecReader::new(stored);
+    let note = spec.note();
+    let reason = spec.disabled_reason();
+    if reason.is_default() { note.get() } else { reason.get() }
 }
 
 /// The first second that is not before the `disabled_until` of the canonical form `stored`.
 pub fn disabled_until(stored: &[u8]) -> Option<Second> {
-    let [until] = peek(stored, ["disabled_until"]);
-    civil::parse_rfc3339(serde_json::from_slice(until).ok()?).map(Wall::second_rounded_up)
+    SpecReader::new(stored).disabled_until().get().map(Wall::second_rounded_up)
 }
 
 /// The oldest schema of records that has all values of the definition with the canonical form
@@ -233,7 +235,7 @@ fn values(stored: &[u8]) -> ([Option<&[u8]>; FIELDS_COUNT], &[u8]) {
         if rest == b"}" {
             break;
         }
-        *value = next_value(field, &mut rest);
+        *value = field.take_value(&mut rest);
     }
     (values, rest)
 }
@@ -246,7 +248,7 @@ pub fn peek<'s, const N: usize>(stored: &'s [u8], keys: [&str; N]) -> [&'s [u8];
     let mut found = [&b""[..]; N];
     let mut at = 0;
     for field in &FIELDS {
-        let value = next_value(field, &mut rest);
+        let value = field.take_value(&mut rest);
         if Some(&field.key) == keys.get(at) {
             found[at] = value.unwrap_or(field.stored_default.as_bytes());
             at += 1;
@@ -256,16 +258,6 @@ pub fn peek<'s, const N: usize>(stored: &'s [u8], keys: [&str; N]) -> [&'s [u8];
         }
     }
     found
-}
-
-/// Removes the value of `field` from the start of `rest`; `None` if another key is there.
-fn next_value<'s>(field: &'static JobField, rest: &mut &'s [u8]) -> Option<&'s [u8]> {
-    let label = field.label.as_bytes();
-    // Most fields are missing, and a comparison of one letter finds most of those.
-    let after = (rest.get(1) == label.get(1)).then(|| rest.strip_prefix(label))??;
-    let (value, after) = after.split_at(value_len(after));
-    *rest = after.strip_prefix(b",").unwrap_or(after);
-    Some(value)
 }
 
 /// Appends `executor_config`: some fields under Dkron's keys, followed by `rest`. All its values
@@ -352,8 +344,8 @@ mod tests {
             let bytes = spec.to_bytes();
             assert_eq!(Spec::from_bytes(&bytes).as_ref(), Ok(&spec), "seed {seed}");
             assert_eq!(spec == other, bytes == other.to_bytes(), "seed {seed}");
-            for field in FIELDS.iter().filter(|field| !field.json(&spec).is_empty()) {
-                assert_eq!(peek(&bytes, [field.key]), [field.json(&spec)], "seed {seed}");
+            for (at, field) in FIELDS.iter().enumerate() {
+                assert_eq!(SpecReader::new(&bytes).json_at(at), field.json(&spec), "seed {seed}");
             }
             // An API response contains a definition but is not a canonical form.
             let mut shown = Vec::new();

@@ -7,7 +7,7 @@ use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::{Mono, Now};
 
 use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked};
-use crate::job::format::canonical::peek;
+use crate::job::SpecReader;
 use crate::run::session::{Order, SessionBody};
 use crate::run::{launch, rules};
 use crate::schedule::Scheduler;
@@ -39,7 +39,7 @@ impl Dispatch {
         let tracked = self.runs.get_mut(&(run.node, run)).filter(|tracked| !tracked.is_ordered);
         let Some(tracked) = tracked else { return };
         tracked.is_ordered = true;
-        let has_timeout = |fire: &&Fire| peek(&fire.spec, ["timeout"]) != [b"\"\""];
+        let has_timeout = |fire: &&Fire| !SpecReader::new(&fire.spec).timeout().is_default();
         let spec = state.fire(job, run.group).filter(has_timeout).and_then(launch::claimed_spec);
         let spawn = spec.and_then(|spec| launch::spawn_order(state, job, run, &spec));
         if let Some(spawn) = spawn.filter(|spawn| launch::can_be_read(state, spawn)) {
