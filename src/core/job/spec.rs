@@ -87,6 +87,9 @@ pub struct JobField {
     /// Whether clients without the right to see secrets get [`MASK`] instead of the field's
     /// strings.
     pub is_secret: bool,
+    /// Whether a value such as 0 or `false` is checked like any other. In other fields that version
+    /// 0.1.0 did not have, it stands for a missing value.
+    pub(super) is_strict: bool,
     /// The oldest schema of records that has this stored value, given as JSON.
     pub(super) schema: fn(&[u8]) -> u16,
     /// The quoted key with its colon, as in `"name":`.
@@ -114,8 +117,8 @@ pub struct JobField {
 ///
 /// `key: type = default of new jobs, bounds, JSON omitted from stored bytes, more columns;`
 ///
-/// "More columns" are the fields `dkron`, `example`, `is_secret` and `schema` of [`JobField`], if
-/// they differ from `None`, an empty string, `false` and 1.
+/// "More columns" are the fields `dkron`, `example`, `is_secret`, `is_strict` and `schema` of
+/// [`JobField`], if they differ from `None`, an empty string, `false`, `false` and 1.
 macro_rules! job_fields {
     ($(
         $(#[doc = $meaning:literal])+
@@ -172,6 +175,7 @@ macro_rules! job_fields {
                 dkron: None,
                 example: "",
                 is_secret: false,
+                is_strict: false,
                 schema: |_| 1,
                 label: concat!("\"", stringify!($key), "\":"),
                 write: |spec, out| spec.$key.write(out),
@@ -338,7 +342,9 @@ job_fields! {
     /// other, in order.
     lock: String = String::new(), NAME_MAX_BYTES, EMPTY, schema = |_| 8, example = r#""database""#;
     /// How many runs may hold the lock at once. All jobs with the lock must agree.
-    lock_slots: u64 = 1, 1..=SLOTS_MAX, "1", schema = |_| 8, example = "2";
+    lock_slots: u64 = 1, 1..=SLOTS_MAX, "1", schema = |_| 8, example = "2",
+        // Whoever gives a lock no slots does not want it to have one.
+        is_strict = true;
     /// Whether the cluster has one such lock, or each node its own. All jobs with the lock must
     /// agree.
     lock_scope: LockScope = LockScope::Cluster, (), "\"cluster\"", schema = |_| 8,

@@ -418,9 +418,7 @@ fn is_unset(value: &Value) -> bool {
 /// Version 0.1.0 accepted this for fields that it did not have.
 fn is_old_nothing(field: &JobField, value: &Value) -> bool {
     let has_other_type = matches!(value, Value::Bool(_) | Value::Number(_) | Value::Array(_));
-    // Whoever gives a lock no slots does not want it to have one.
-    let has_other_type = has_other_type && field.key != "lock_slots";
-    has_other_type && (field.schema)(b"0") > 1 && asks_for_nothing(value)
+    has_other_type && !field.is_strict && (field.schema)(b"0") > 1 && asks_for_nothing(value)
 }
 
 /// Checks the schedule with its time zone, sets the zone in `spec`, and returns both, unless
