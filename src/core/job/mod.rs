@@ -13,6 +13,7 @@
 
 mod dkron;
 mod error;
+mod feature;
 pub mod fields;
 pub mod format;
 mod lock;
@@ -28,6 +29,7 @@ pub mod testing;
 pub use crate::json::pretty::{Pretty, pretty};
 pub use dkron::spelling::Mode;
 pub use error::DefinitionError;
+pub use feature::Feature;
 pub use fields::lock::LockScope;
 pub use fields::notify::{NotificationKind, NotificationRule};
 pub use fields::policy::{Catchup, Concurrency, RunOn};

@@ -28,6 +28,7 @@ use super::fields::success_codes::SuccessCodes;
 use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
 use super::shell_words::command_words;
+use crate::job::Feature;
 use crate::json::{quoted, shown_name};
 use reader::{SpecReader, StoredValue};
 
@@ -43,8 +44,6 @@ pub const LABEL_MAX_BYTES: usize = 256;
 pub const NOTE_MAX_BYTES: usize = 4_096;
 /// Longest `disabled_reason`, in bytes.
 pub const REASON_MAX_BYTES: usize = 4_096;
-/// The oldest schema of records with which servers can read `disabled_reason`.
-pub(super) const DISABLED_REASON_SCHEMA: u16 = 6;
 /// Most keys in each of `tags`, `metadata` and `executor_config`.
 pub const KEYS_MAX: usize = 64;
 /// Longest key in `tags`, `metadata` and `executor_config`, in bytes.
@@ -325,7 +324,7 @@ job_fields! {
     note: String = String::new(), NOTE_MAX_BYTES, EMPTY, example = r#""See the wiki""#;
     /// Why the job is disabled; it is removed when the job is enabled.
     disabled_reason: String = String::new(), REASON_MAX_BYTES, EMPTY,
-        schema = |_| DISABLED_REASON_SCHEMA, example = r#""Until the disk is replaced""#;
+        schema = |_| Feature::DisabledReason.schema(), example = r#""Until the disk is replaced""#;
     /// The exit codes with which a run has succeeded. 0 counts only if it is listed. An HTTP job
     /// cannot have this key.
     success_codes: SuccessCodes = SuccessCodes::default(), (), "[0]", schema = |_| 7,

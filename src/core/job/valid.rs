@@ -7,10 +7,10 @@ use bellwether_base::time::Wall;
 
 use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
-use super::fields::limits::RUN_LIMITS_SCHEMA;
 use super::fields::processors::Processors;
 use super::spec::reader::SpecReader;
-use super::spec::{DISABLED_REASON_SCHEMA, FIELDS, SPEC_MAX_BYTES, Spec};
+use super::spec::{FIELDS, SPEC_MAX_BYTES, Spec};
+use crate::job::Feature;
 
 /// The keys that enabling and disabling a job changes. No other key
 /// depends on them, and they do not count towards [`SPEC_MAX_BYTES`]. So every job can be disabled.
@@ -120,8 +120,9 @@ impl ValidJob {
     /// of processors, and values as the client sent them. `mem_limit` keeps the meaning that it has
     /// for that server.
     pub fn canonical_for(&self, schema: u16) -> Vec<u8> {
-        let loses_reason = schema < DISABLED_REASON_SCHEMA && !self.spec.disabled_reason.is_empty();
-        let has_old_limit = schema < RUN_LIMITS_SCHEMA && self.has_mem_limit;
+        let loses_reason =
+            !Feature::DisabledReason.is_in(schema) && !self.spec.disabled_reason.is_empty();
+        let has_old_limit = !Feature::RunLimits.is_in(schema) && self.has_mem_limit;
         if schema > 2 && !loses_reason && !has_old_limit {
             return self.canonical.clone();
         }

@@ -19,7 +19,7 @@ use crate::job::fields::process::RUN_VARIABLES;
 use crate::job::fields::request::secret_options;
 use crate::job::fields::success_codes::SuccessCodes;
 use crate::job::spec::RETRY_WAIT_MAX;
-use crate::job::{Concurrency, Executor, Lock, Shell, Spec};
+use crate::job::{Concurrency, Executor, Feature, Lock, Shell, Spec};
 use crate::schedule::{Scheduler, choose_other};
 use crate::store::{Fire, Queue, Run, RunState, State};
 
@@ -108,7 +108,7 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
     let fire = state.fire(job, run.group)?;
     let (program, input) = match (spec.executor, &spec.shell) {
         (Executor::Http, _) => {
-            let is_new = schema_of(state, run.node) >= http::REQUEST_SCHEMA;
+            let is_new = Feature::Request.is_in(schema_of(state, run.node));
             let secrets = secret_options(&spec.secrets);
             let wraps = !secrets.is_empty()
                 || http::needs_more_than_curl(spec) && (is_new || !http::works_with_curl(spec));
@@ -148,7 +148,7 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
 
 /// Whether the node of the run can read the order.
 pub(super) fn can_be_read(state: &State, order: &SpawnOrder) -> bool {
-    let of_program = if order.program.wraps_curl() { http::REQUEST_SCHEMA } else { 1 };
+    let of_program = if order.program.wraps_curl() { Feature::Request.schema() } else { 1 };
     order.extras.schema().max(of_program) <= schema_of(state, order.run.node)
 }
 

@@ -7,12 +7,10 @@ use bellwether_base::codec::Codec;
 use bellwether_base::exec::Tracking;
 
 use super::wire::MEMBER_MAX_BYTES;
-use crate::store::Member;
+use crate::store::{Feature, Member};
 
 /// The key of the tag.
 const TAG: &str = "bellwether.tracking";
-/// Nodes that read an older schema of records know only the process group of a run.
-const SCHEMA: u16 = 7;
 
 /// Adds the tag for `method` to a registration, unless that would become too large.
 pub fn register(member: &mut Member, method: Tracking) {
@@ -31,7 +29,7 @@ pub fn tagged(member: &Member) -> Option<Tracking> {
 
 /// The method of a node; `None` if its own tags have left no room to say it.
 pub fn method_of(member: &Member) -> Option<Tracking> {
-    if member.schema < SCHEMA {
+    if !member.supports(Feature::Tracking) {
         return Some(Tracking::ProcessGroup);
     }
     tagged(member).or_else(|| has_room(member).then_some(Tracking::Session))

@@ -9,10 +9,8 @@ use bellwether_base::time::Second;
 use bellwether_base::timer::TimerQueue;
 
 use super::{CLAIMS_PER_DECISION, STALE_ALARMS_MAX, Scheduler};
+use crate::job::Feature;
 use crate::store::{Record, SkipReason, State};
-
-/// The oldest schema of records with which servers can read the reason of these skips.
-const LATE_SKIPS_SCHEMA: u16 = 2;
 
 /// The due times that wait for room.
 #[derive(Debug)]
@@ -86,7 +84,7 @@ impl Scheduler {
     /// Why the due times up to `until` are skipped that are too old to be claimed.
     pub(super) fn why_too_old(&self, state: &State, until: Second) -> SkipReason {
         let waited = self.backlog.as_ref().is_some_and(|backlog| backlog.since <= until);
-        if waited && state.schema() >= LATE_SKIPS_SCHEMA {
+        if waited && state.supports(Feature::LateSkips) {
             SkipReason::DeadlinePassed
         } else {
             SkipReason::WindowPassed

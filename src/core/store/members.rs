@@ -11,12 +11,10 @@ use bellwether_base::time::Wall;
 
 use super::record::{Member, Reason};
 use super::{State, StateChange};
+use crate::job::Feature;
 
 /// Maximum number of former names of all nodes. Beyond it, the oldest is forgotten.
 pub const FORMER_NAMES_MAX: usize = 1_000;
-
-/// The oldest schema of records with which servers can read former names.
-const FORMER_NAMES_SCHEMA: u16 = 2;
 
 /// Each former name, by its node and the record that ended it.
 pub(super) type FormerNames = BTreeMap<(NodeId, Index), String>;
@@ -67,7 +65,7 @@ impl State {
 
     /// Remembers that `node` had this `name` until the record at `until`.
     pub(super) fn keep_name(&mut self, node: NodeId, name: String, until: Index) {
-        if self.schema() < FORMER_NAMES_SCHEMA {
+        if !self.supports(Feature::FormerNames) {
             return;
         }
         self.former.insert((node, until), name);

@@ -23,7 +23,7 @@ mod runs;
 mod snapshot;
 mod unapplied;
 
-pub use crate::job::{Counts, Status};
+pub use crate::job::{Counts, Feature, Status};
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent};
 pub use audit::{AUDIT_LOG_SCHEMA, AUDIT_MAX, AuditCounts};
 pub use idempotency::{ANSWERS_MAX, KEY_MAX_BYTES, RequestKey, StoredResponse};

@@ -16,8 +16,8 @@ use bellwether_base::time::Wall;
 
 use super::State;
 use super::record::report::RunReport;
+use crate::job::Feature;
 use crate::job::NotificationKind;
-use crate::job::fields::notify::REPORTS_SCHEMA;
 pub use addresses::{AddressChange, SUBSCRIPTIONS_MAX, Subscriber, Subscription};
 use addresses::{DEFERRED_MAX, GIVEN_UP_MAX, GivenUp, deferred_id};
 
@@ -26,7 +26,7 @@ use addresses::{DEFERRED_MAX, GIVEN_UP_MAX, GivenUp, deferred_id};
 pub const WAITING_MAX: usize = 20_000;
 /// Notifications about single runs are only counted from this number on, to leave room for alerts.
 pub const RUNS_WAITING_MAX: usize = 10_000;
-/// The limit for all notifications while a server is older than [`REPORTS_SCHEMA`].
+/// The limit for all notifications while a server is older than [`Feature::Reports`].
 const OLD_WAITING_MAX: usize = 1_000;
 /// Maximum number of pairs of a job and a recipient that knows of its alert. Beyond it, further
 /// alerts are not sent.
@@ -35,7 +35,7 @@ pub const TOLD_MAX: usize = 100_000;
 const ENDS_WAITING_MAX: usize = WAITING_MAX + TOLD_MAX;
 
 /// The oldest schema with which servers know that a notification may be about a node.
-pub const NODE_ALERTS_SCHEMA: u16 = 7;
+pub const NODE_ALERTS_SCHEMA: u16 = Feature::NodeAlerts.schema();
 /// Marks the subjects that are nodes. The id of a job is the index of a record, which is lower.
 const NODE_SUBJECT: u64 = 1 << 62;
 
@@ -131,7 +131,7 @@ pub struct RunPosition {
 }
 
 impl NotificationChanges {
-    /// Whether only servers with [`REPORTS_SCHEMA`] can read the record.
+    /// Whether only servers with [`Feature::Reports`] can read the record.
     pub fn needs_reports(&self) -> bool {
         use NotificationKind::{Output, Resolved, Silent};
         let is_new = |one: &Notification| {
@@ -246,7 +246,7 @@ impl Notifications {
             }
         }
         for settled in settled {
-            if schema >= REPORTS_SCHEMA {
+            if Feature::Reports.is_in(schema) {
                 self.note_result(&settled, wall);
             }
             self.settle(settled, &mut changed);
@@ -288,7 +288,7 @@ impl Notifications {
         }
         let max = match notification.kind {
             NotificationKind::Silent => return,
-            _ if schema < REPORTS_SCHEMA => OLD_WAITING_MAX,
+            _ if !Feature::Reports.is_in(schema) => OLD_WAITING_MAX,
             NotificationKind::Start | NotificationKind::Success => RUNS_WAITING_MAX,
             _ if notification.report.is_some() => RUNS_WAITING_MAX,
             kind if kind.ends_alert() => ENDS_WAITING_MAX,
@@ -674,7 +674,7 @@ mod tests {
     #[test]
     fn runs_leave_room_for_alerts_and_alerts_for_their_ends() {
         use NotificationKind::{Failure, Recovery, Resolved, Success};
-        let old = REPORTS_SCHEMA - 1;
+        let old = Feature::Reports.schema() - 1;
         for (schema, kind, max) in [
             (SCHEMA, Success, RUNS_WAITING_MAX),
             (SCHEMA, Resolved, ENDS_WAITING_MAX),

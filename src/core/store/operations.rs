@@ -9,10 +9,10 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 
 use super::interruptions::Paused;
-use super::record::codec::CONTROLS_SCHEMA;
 use super::record::{FinalState, Operation, Reason};
 use super::runs::fires::{Fire, Killed, RunState};
 use super::{State, StateChange, rules};
+use crate::job::Feature;
 
 impl State {
     /// The current pause, if the cluster is paused.
@@ -73,7 +73,7 @@ impl State {
 
     fn pause(&mut self, note: String, until: Option<Second>, wall: Wall) -> StateChange {
         let since = self.owed_until(wall.second());
-        let has_author = self.schema() >= CONTROLS_SCHEMA;
+        let has_author = self.supports(Feature::Controls);
         let author = if has_author { self.news.actor.clone() } else { String::new() };
         self.paused = Some(Paused { since, note, until, author });
         StateChange::Paused

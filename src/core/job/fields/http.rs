@@ -40,8 +40,6 @@ pub const OPTIONS_MAX_BYTES: usize = 64 * 1024;
 const SECONDS_MAX: &str = "30";
 /// Like Dkron, curl follows so many redirections.
 pub const REDIRECTIONS_MAX: u32 = 10;
-/// The oldest schema of records whose nodes have [`REQUEST`](bellwether_base::exec::REQUEST).
-pub const REQUEST_SCHEMA: u16 = 7;
 /// The exit code of a run with an unexpected response. With its option `--fail`, curl has the same.
 pub const UNEXPECTED: i32 = 22;
 /// The exit code of curl when nobody reads its output.
@@ -387,7 +385,7 @@ fn unexpected_status(spec: &Spec, output: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::Executor;
+    use crate::job::Feature;
     use crate::job::spec::VALUE_MAX_BYTES;
 
     fn spec(config: &[(&str, &str)]) -> Spec {
@@ -483,12 +481,12 @@ mod tests {
         let long = "x".repeat(VALUE_MAX_BYTES + 1);
         for (config, needed, is_more, works) in [
             (("body", &*longest), 3, true, true),
-            (("body", &long), REQUEST_SCHEMA, true, true),
+            (("body", &long), Feature::Request.schema(), true, true),
             (("method", "POST"), 3, false, true),
             (("method", "DELETE"), 3, true, true),
             (("expectBody", "ok"), 3, true, true),
-            (("expectBody", "{\"a\""), REQUEST_SCHEMA, true, false),
-            (("expectBody", ".{1,100}"), REQUEST_SCHEMA, true, false),
+            (("expectBody", "{\"a\""), Feature::Request.schema(), true, false),
+            (("expectBody", ".{1,100}"), Feature::Request.schema(), true, false),
         ] {
             let spec = with(&[config]);
             let schema = crate::job::format::canonical::schema(&spec.to_bytes());

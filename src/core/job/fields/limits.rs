@@ -7,11 +7,10 @@ use serde_json::{Map, Value, json};
 use bellwether_base::exec::{NICE_MAX, ProcessLimits, RunLimits};
 
 use super::value::{FieldType, Invalid, asks_for_nothing};
+use crate::job::Feature;
 use crate::json::shown;
 use crate::json::write::Object;
 
-/// The oldest schema of records with the keys of [`RunLimits`].
-pub(in crate::job) const RUN_LIMITS_SCHEMA: u16 = 7;
 /// The key of the limit on the memory of each process.
 pub(in crate::job) const MEMORY: &str = "memory";
 /// The key of the limit on the memory of the whole run.
@@ -46,7 +45,7 @@ impl Limits {
     pub(in crate::job) fn schema(json: &[u8]) -> u16 {
         let mut limits = Self::default();
         let _ = serde_json::from_slice(json).map(|json| limits.read(&json, &()));
-        if limits.run == RunLimits::default() { 2 } else { RUN_LIMITS_SCHEMA }
+        if limits.run == RunLimits::default() { 2 } else { Feature::RunLimits.schema() }
     }
 }
 

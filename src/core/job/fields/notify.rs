@@ -11,6 +11,7 @@ use super::mailbox::mailboxes;
 use super::value::{
     FieldType, Invalid, MASK, OptionalDuration, Word, asks_for_nothing, check_text,
 };
+use crate::job::Feature;
 use crate::job::shell_words::command_words;
 use crate::json::write::Object;
 use crate::json::{kind, quoted, shown};
@@ -29,7 +30,7 @@ const REMIND: OptionalDuration = OptionalDuration {
 /// The value that stands for no notifications at all.
 const NONE: &str = "none";
 /// The oldest schema of records with `output`, `resolved`, silent alerts and reports of runs.
-pub const REPORTS_SCHEMA: u16 = 7;
+pub const REPORTS_SCHEMA: u16 = Feature::Reports.schema();
 
 /// What a notification is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -224,7 +225,11 @@ pub fn stored_rules(json: &[u8]) -> Vec<NotificationRule> {
 /// The oldest schema of records that has the stored value of `notify`.
 pub(in crate::job) fn schema(json: &[u8]) -> u16 {
     let has_output = |rule: &NotificationRule| rule.on.contains(&NotificationKind::Output);
-    if stored_rules(json).iter().any(has_output) { REPORTS_SCHEMA } else { 5 }
+    if stored_rules(json).iter().any(has_output) {
+        Feature::Reports.schema()
+    } else {
+        Feature::Notifications.schema()
+    }
 }
 
 /// Mail addresses or names of local users, separated by `, `. Display names are left out.
@@ -452,7 +457,10 @@ mod tests {
     fn only_the_event_output_needs_a_newer_schema() {
         for (json, wanted) in [
             (r#"[{"mail":"output","on":["success"]}]"#, 5),
-            (r#"[{"mail":"a"},{"mail":"root","on":["failure","output"]}]"#, REPORTS_SCHEMA),
+            (
+                r#"[{"mail":"a"},{"mail":"root","on":["failure","output"]}]"#,
+                Feature::Reports.schema(),
+            ),
         ] {
             assert_eq!(schema(json.as_bytes()), wanted, "{json}");
         }

@@ -4,14 +4,11 @@ use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::ident::{JobId, RunId};
 
 use super::{Dispatch, DispatchTask};
-use crate::job::{Processors, Spec};
+use crate::job::{Feature, Processors, Spec};
 use crate::run::judge::judge;
 use crate::run::launch::{execution_id, schema_of};
 use crate::run::session::SessionBody;
 use crate::store::{Ending, Finished, State};
-
-/// A node that reads this schema of the records knows [`SessionBody::Publish`].
-const PUBLISH_SCHEMA: u16 = 3;
 
 impl Dispatch {
     /// Records the end of `run`, whose node has reported it.
@@ -35,7 +32,7 @@ impl Dispatch {
     fn publish(&mut self, state: &State, job: JobId, run: RunId, spec: &Spec) {
         let Processors { log: to_log, syslog: to_syslog, .. } = spec.processors;
         let Some(job) = state.job_or_deleted(job).filter(|_| to_log || to_syslog) else { return };
-        if schema_of(state, run.node) < PUBLISH_SCHEMA {
+        if !Feature::Publish.is_in(schema_of(state, run.node)) {
             return;
         }
         let logged = LoggedRun {

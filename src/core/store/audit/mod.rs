@@ -12,6 +12,7 @@ use std::rc::Rc;
 
 use super::record::{FireTrigger, Operation, Reason, Record};
 use super::{State, StateChange};
+use crate::job::Feature;
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::text::shortened;
@@ -19,10 +20,10 @@ use bellwether_base::time::Wall;
 use entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Audited};
 
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
-/// Before [`AUDIT_LOG_SCHEMA`], this limits their sum.
+/// Before [`Feature::AuditLog`], this limits their sum.
 pub const AUDIT_MAX: usize = 10_000;
 /// The oldest schema with which servers number the entries, and add one for each job of a restore.
-pub const AUDIT_LOG_SCHEMA: u16 = 7;
+pub const AUDIT_LOG_SCHEMA: u16 = Feature::AuditLog.schema();
 /// Maximum length of the note of a pause in an entry, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
 
@@ -115,7 +116,7 @@ impl State {
 
     /// Whether the entries are numbered. Once that has begun, it continues.
     pub fn has_audit_log(&self) -> bool {
-        self.audit.counts != AuditCounts::default() || self.schema() >= AUDIT_LOG_SCHEMA
+        self.audit.counts != AuditCounts::default() || self.supports(Feature::AuditLog)
     }
 
     /// The numbers of the newest entries.

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use super::facts::JobTiming;
 use super::{Job, Revision};
+use crate::job::Feature;
 use crate::store::State;
 
 use bellwether_base::ident::JobId;
@@ -15,9 +16,6 @@ use bellwether_base::time::Wall;
 
 use crate::job::format::canonical::disabled_reason;
 
-/// The oldest schema of records with which servers can read the past that the state keeps: former
-/// schedules, deleted jobs, interruptions, and the audit trail.
-const PAST_SCHEMA: u16 = 4;
 /// Maximum number of deleted jobs that are kept. Beyond it, the one that was deleted first is
 /// forgotten when its runs have ended.
 pub const DELETED_MAX: usize = 1_000;
@@ -35,7 +33,7 @@ pub(in crate::store) fn note_of(disabled: bool, spec: &[u8]) -> String {
 impl State {
     /// Whether all servers can read the past that the state keeps.
     pub(in crate::store) fn keeps_past(&self) -> bool {
-        self.schema() >= PAST_SCHEMA
+        self.supports(Feature::Past)
     }
 
     /// The deleted jobs that are kept for their history or because their runs may be alive, in

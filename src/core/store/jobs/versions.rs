@@ -11,7 +11,7 @@ use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
 
 use super::Job;
-use crate::store::record::codec::CONTROLS_SCHEMA;
+use crate::job::Feature;
 use crate::store::{State, StateChange};
 
 /// Maximum number of former versions of one job. Beyond it, the oldest is forgotten.
@@ -169,7 +169,7 @@ impl State {
                 Some(last) => last.version.spec != job.spec,
                 None => self.versions.bytes < VERSIONS_MAX_BYTES / 2,
             };
-        if is_needed && self.schema() >= CONTROLS_SCHEMA {
+        if is_needed && self.supports(Feature::Controls) {
             let version = self.current_version(job);
             let replaced = self.applying();
             let replaced_by = self.news.actor();

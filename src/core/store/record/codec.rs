@@ -23,9 +23,8 @@ use super::{
     MemberState, Operation, Reason, Record, RestoreCommit, RestorePart, Retry, Rollback,
     SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
-use crate::job::fields::notify::REPORTS_SCHEMA;
 use crate::job::format::canonical;
-use crate::job::{Counts, Status};
+use crate::job::{Counts, Feature, Status};
 use crate::store::interruptions::PauseNote;
 use crate::store::jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 use crate::store::jobs::{Job, JobPast};
@@ -42,15 +41,15 @@ use crate::store::runs::lost::Lost;
 /// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
 /// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
-/// Schema 8 is [`CONTROLS_SCHEMA`].
+/// Schema 8 is [`Feature::Controls`].
 pub const SCHEMA: u16 = 8;
 /// The oldest schema with locks, reruns, former versions and rollbacks, silences, and pauses and
 /// disabled jobs that end by themselves.
-pub const CONTROLS_SCHEMA: u16 = 8;
+pub const CONTROLS_SCHEMA: u16 = Feature::Controls.schema();
 /// The oldest schema with [`Reason::MemoryLimit`] and [`Reason::OutOfMemory`].
-pub const MEMORY_SCHEMA: u16 = 7;
+pub const MEMORY_SCHEMA: u16 = Feature::Memory.schema();
 /// The oldest schema with which servers can read notifications.
-pub const NOTIFICATIONS_SCHEMA: u16 = 5;
+pub const NOTIFICATIONS_SCHEMA: u16 = Feature::Notifications.schema();
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 
@@ -90,6 +89,18 @@ impl State {
         let read = servers.map(|&node| self.member(node).map_or(1, |member| member.schema));
         read.min().unwrap_or(1).min(SCHEMA)
     }
+
+    /// Whether every server has `feature`.
+    pub fn supports(&self, feature: Feature) -> bool {
+        feature.is_in(self.schema())
+    }
+}
+
+impl Member {
+    /// Whether this node has `feature`.
+    pub fn supports(&self, feature: Feature) -> bool {
+        feature.is_in(self.schema)
+    }
 }
 
 impl Record {
@@ -111,17 +122,19 @@ impl Record {
                 | Operation::Silence(..)
                 | Operation::Unsilence(_)
                 | Operation::ClearVersions(_),
-            ) => CONTROLS_SCHEMA,
+            ) => Feature::Controls.schema(),
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,
-            Self::Interruption(_) => 4,
-            Self::Notifications(changes) if changes.needs_reports() => REPORTS_SCHEMA,
-            Self::Notifications(_) => NOTIFICATIONS_SCHEMA,
-            Self::Skip(skip) if skip.reason == SkipReason::DeadlinePassed => 2,
+            Self::Interruption(_) => Feature::Past.schema(),
+            Self::Notifications(changes) if changes.needs_reports() => Feature::Reports.schema(),
+            Self::Notifications(_) => Feature::Notifications.schema(),
+            Self::Skip(skip) if skip.reason == SkipReason::DeadlinePassed => {
+                Feature::LateSkips.schema()
+            }
             // Older servers would end the run even if its turn has come.
             Self::Finished(finished) if finished.ending.reason == Some(Reason::Overlap) => 3,
             Self::Finished(finished) if finished.ending.reason.is_some_and(Reason::is_memory) => {
-                MEMORY_SCHEMA
+                Feature::Memory.schema()
             }
             Self::EpochStart { .. }
             | Self::Config(_)

@@ -16,14 +16,11 @@ use std::rc::Rc;
 use super::jobs::facts::Facts;
 use super::record::{Claim, Ending, FinalState, Finished, Reason, Retry, Skip, SkipReason};
 use super::{State, StateChange};
+use crate::job::Feature;
 use crate::job::Lock;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use fires::{Fire, Run, RunState};
-
-/// The oldest schema of records with which skips in a row share one entry, and runs that could not
-/// start are skips. The state of older servers would differ.
-const SHARED_SKIPS_SCHEMA: u16 = 2;
 
 impl State {
     pub(super) fn claim(&mut self, claim: Claim, group: Index, wall: Wall) -> StateChange {
@@ -116,7 +113,7 @@ impl State {
 
     /// Whether skips in a row share one entry.
     fn shares_skips(&self) -> bool {
-        self.schema() >= SHARED_SKIPS_SCHEMA
+        self.supports(Feature::SharedSkips)
     }
 
     pub(super) fn finish(&mut self, finished: Finished, index: Index, wall: Wall) -> StateChange {

@@ -18,7 +18,7 @@ fn numbers(world: &World, job: u64) -> Vec<u64> {
 fn a_job_keeps_the_first_version_with_each_definition_if_all_servers_can() {
     for (schema, wanted, of_runs) in [
         (SCHEMA, &[3, 5, 7, 9][..], [Some(3), Some(7), Some(9)]),
-        (CONTROLS_SCHEMA - 1, &[9], [None, None, Some(9)]),
+        (Feature::Controls.schema() - 1, &[9], [None, None, Some(9)]),
     ] {
         let mut world = world(schema);
         let run = "claim 3 hand";

@@ -1,0 +1,75 @@
+//! What was added to the records and to the messages between nodes, and with which schema.
+//!
+//! Nodes are upgraded one by one. So a feature is used only if all nodes that it concerns read its
+//! schema: see `State::supports` and `Member::supports` in the module `store`. The schemas of the
+//! keys of a job are in the table of fields.
+
+/// Something that older nodes do not know.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Feature {
+    /// The state keeps the former names of nodes.
+    FormerNames,
+    /// Skips because the start deadline has passed.
+    LateSkips,
+    /// A node reads the output of its runs for another node.
+    Outputs,
+    /// Skips in a row share one entry, and runs that could not start are skips.
+    SharedSkips,
+    /// A node writes the output of a run to its logs when the leader requests it.
+    Publish,
+    /// The state keeps its past: former schedules, deleted jobs, interruptions and the audit trail.
+    Past,
+    /// The field `X-Unchanged` in the response to a forwarded request.
+    Unchanged,
+    /// Notifications, and their recipients in jobs.
+    Notifications,
+    /// The key `disabled_reason` of a job.
+    DisabledReason,
+    /// The entries of the audit trail are numbered, and a restore adds one for each job.
+    AuditLog,
+    /// A leader serves all reads for other servers, and refuses a request that was meant for
+    /// another epoch.
+    Forward,
+    /// The reasons of runs that have lacked memory.
+    Memory,
+    /// Notifications about nodes.
+    NodeAlerts,
+    /// The events `output` and `resolved`, silent alerts, and reports of runs.
+    Reports,
+    /// A node has the program [`REQUEST`](bellwether_base::exec::REQUEST) for HTTP jobs.
+    Request,
+    /// Limits of a whole run.
+    RunLimits,
+    /// A node finds the processes of a run by more than their process group.
+    Tracking,
+    /// Locks, reruns, former versions and rollbacks, silences, and pauses and disabled jobs that
+    /// end by themselves.
+    Controls,
+}
+
+impl Feature {
+    /// The oldest schema of records with this feature. It must never change.
+    pub const fn schema(self) -> u16 {
+        match self {
+            Self::FormerNames | Self::LateSkips | Self::Outputs | Self::SharedSkips => 2,
+            Self::Publish => 3,
+            Self::Past | Self::Unchanged => 4,
+            Self::Notifications => 5,
+            Self::DisabledReason => 6,
+            Self::AuditLog
+            | Self::Forward
+            | Self::Memory
+            | Self::NodeAlerts
+            | Self::Reports
+            | Self::Request
+            | Self::RunLimits
+            | Self::Tracking => 7,
+            Self::Controls => 8,
+        }
+    }
+
+    /// Whether a node that reads records of `schema` has this feature.
+    pub const fn is_in(self, schema: u16) -> bool {
+        schema >= self.schema()
+    }
+}
