@@ -315,6 +315,16 @@ impl Consensus {
         self.log.unfollow_before(self.election.promise().epoch);
         self.log.acknowledge(promised, self.now.wall, &mut self.out);
         self.log.feed(&mut self.out);
+        self.assert_invariants();
+    }
+
+    fn assert_invariants(&self) {
+        self.log.assert_invariants();
+        if let Some(leadership) = &self.log.leadership {
+            let own = Promise { epoch: leadership.epoch, to: Some(self.me) };
+            assert_eq!(self.election.promise(), own, "invariant: a leader supports no other node");
+            debug_assert_eq!(self.durable_promise(), own, "invariant: a leader's vote is durable");
+        }
     }
 
     /// The election, and the data about the rest of the node that it needs.
@@ -333,6 +343,7 @@ impl Consensus {
     }
 
     fn won(&mut self, epoch: Epoch) {
+        assert!(self.log.leadership.is_none(), "invariant: a node leads one epoch at a time");
         let first = Index(self.log.shape.last().index.0 + 1);
         let mut leadership = Leadership::new(epoch, first, self.log.durable, self.now.mono);
         if let Some(config) = self.configs.newest() {

@@ -276,6 +276,10 @@ impl Election {
                 self.writes.pop_front();
             }
         }
+        debug_assert!(
+            (self.durable.epoch..=self.promise.epoch).contains(&promise.epoch),
+            "invariant: promises become durable in the order in which they were made"
+        );
         self.durable = promise;
         self.answer_candidates(promise, context);
         let VoterRole::Candidate { epoch, .. } = self.role else { return false };
@@ -451,7 +455,11 @@ impl Election {
             }
             return;
         }
-        assert!(promise.epoch >= self.promise.epoch, "a promise never decreases");
+        assert!(promise.epoch >= self.promise.epoch, "invariant: a promised epoch never decreases");
+        assert!(
+            promise.epoch > self.promise.epoch || self.promise.to.is_none(),
+            "invariant: a voter votes once in an epoch"
+        );
         self.promise = promise;
         self.written_at = context.now;
         context.out.push_back(ConsensusAction::Promise(promise));

@@ -66,7 +66,7 @@ impl Replication {
     /// in a snapshot.
     pub fn new(me: NodeId, shape: LogShape, committed: Index) -> Self {
         let durable = shape.last().index;
-        assert!(committed <= durable, "committed records are in the journal");
+        assert!(committed <= durable, "invariant: committed records are in the journal");
         Self {
             me,
             shape,
@@ -109,12 +109,16 @@ impl Replication {
     /// See [`super::Consensus::append`].
     pub(super) fn append(&mut self) -> EntryId {
         let epoch = self.leadership.as_ref().map(|leadership| leadership.epoch);
-        assert!(epoch.is_some(), "only a leader appends");
+        assert!(epoch.is_some(), "invariant: only a leader appends");
         self.shape.push(epoch.unwrap_or_default())
     }
 
     /// Keeps a record in memory for the followers.
     pub(super) fn keep(&mut self, raw: RawRecord) {
+        debug_assert!(
+            self.recent.back().is_none_or(|last| last.index.0 + 1 == raw.index.0),
+            "invariant: the records in memory have no gap"
+        );
         self.recent_bytes += raw.payload.len();
         self.recent.push_back(raw);
         while self.recent_bytes > RECENT_MAX_BYTES && self.recent.len() > 1 {
@@ -156,13 +160,14 @@ impl Replication {
         }
         let end = self.shape.last().index;
         let is_current = generation == self.generation;
-        assert!(last <= end || !is_current, "the disk has no record before it gets it");
+        assert!(last <= end || !is_current, "invariant: the disk has no record before it gets it");
         self.durable = self.durable.max(last.min(end));
     }
 
     /// Handles an Append of the leader of `epoch`. The promise of this epoch is durable, or is
     /// being written.
     pub(super) fn take(&mut self, leader: NodeId, epoch: Epoch, append: Append, out: &mut Out) {
+        assert!(self.leadership.is_none(), "invariant: a leader takes no records of another node");
         let Append { prev, records, commit, round } = append;
         let verified = Index(0);
         let acked = Index(0);
@@ -187,7 +192,7 @@ impl Replication {
         following.verified = following.verified.max(end);
         let committed = commit.min(following.verified);
         if self.merge(records, end, out) && committed > self.committed {
-            self.committed = committed;
+            self.commit_up_to(committed);
             out.push_back(ConsensusAction::Committed(committed));
         }
     }
@@ -223,6 +228,8 @@ impl Replication {
 
     /// Removes all records after `keep`.
     fn cut(&mut self, keep: Index, out: &mut Out) {
+        assert!(self.leadership.is_none(), "invariant: a leader never removes a record");
+        assert!(keep >= self.committed, "invariant: a committed record is never removed");
         self.shape.cut(keep);
         self.durable = self.durable.min(keep);
         self.generation += 1;
@@ -272,8 +279,33 @@ impl Replication {
         if !may_commit(index, leadership.first) || index <= self.committed {
             return false;
         }
-        self.committed = index;
+        self.commit_up_to(index);
         true
+    }
+
+    fn commit_up_to(&mut self, index: Index) {
+        assert!(index >= self.committed, "invariant: the commit index never decreases");
+        self.committed = index;
+    }
+
+    /// Checks what holds between any two inputs. What a faulty peer could break is checked only in
+    /// debug builds.
+    pub(super) fn assert_invariants(&self) {
+        let base = self.shape.base().index;
+        let last = self.shape.last().index;
+        assert!(self.durable <= last, "invariant: durable records are in the journal");
+        debug_assert!(self.committed <= last, "invariant: committed records are in the journal");
+        debug_assert!(base <= self.committed, "invariant: records in a snapshot are committed");
+        if let Some(leadership) = &self.leadership {
+            debug_assert!(
+                self.shape.last().epoch <= leadership.epoch,
+                "invariant: a leader has no record of a later epoch"
+            );
+            debug_assert!(
+                leadership.followers.values().all(|peer| peer.matched <= last),
+                "invariant: a leader has all records that were acknowledged to it"
+            );
+        }
     }
 
     /// A snapshot of the leader contains the records up to `last`. It is in force here, or was not
@@ -294,7 +326,7 @@ impl Replication {
             self.durable = self.durable.max(last.index);
             self.shape.rebase(last.index);
         }
-        self.committed = self.committed.max(last.index);
+        self.commit_up_to(self.committed.max(last.index));
         if let Some(following) = &mut self.following {
             following.verified = following.verified.max(last.index);
             following.owes_answer = true;

@@ -72,7 +72,10 @@ impl LogShape {
     /// When the last record has a higher epoch.
     pub fn push(&mut self, epoch: Epoch) -> EntryId {
         let last = self.last();
-        assert!(may_follow(last.epoch, epoch), "epochs never decrease");
+        assert!(
+            may_follow(last.epoch, epoch),
+            "invariant: epochs never decrease along the journal"
+        );
         let entry = EntryId { epoch, index: Index(last.index.0 + 1) };
         if epoch != last.epoch {
             self.epochs.push(entry);
@@ -83,7 +86,7 @@ impl LogShape {
 
     /// Removes all records after `index`, which is not below the base.
     pub fn cut(&mut self, index: Index) {
-        assert!(index >= self.base.index, "the records in a snapshot are committed");
+        assert!(index >= self.base.index, "invariant: records in a snapshot are never removed");
         self.last = self.last.min(index);
         self.epochs.retain(|first| first.index <= index);
     }
