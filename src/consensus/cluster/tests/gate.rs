@@ -3,7 +3,7 @@
 //!
 //! Each fault is tested in random simulations with the kinds of failures that can reveal it, or in
 //! a scripted scenario if random faults reveal it too rarely. The same simulation without the
-//! fault must succeed. `SIM_GATE=n` measures n times how many seeds each fault needs.
+//! fault must succeed. An ignored test measures `SIM_GATE` times how many seeds each fault needs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -150,8 +150,9 @@ caught! {
 
 /// Prints how many seeds each fault needs. This helps to tune the simulations.
 #[test]
-fn each_fault_is_found_within_a_few_seeds() {
-    let Some(times) = number("SIM_GATE") else { return };
+#[ignore = "a long measurement, which `make sim` runs"]
+fn measure_the_seeds_that_each_fault_needs() {
+    let times = number("SIM_GATE").unwrap_or(1);
     for &fault in ALL {
         let Shown::Worlds(kinds) = shown_by(fault) else { continue };
         let mut took = Vec::new();
