@@ -110,10 +110,13 @@ impl StoredResponses {
     }
 
     pub(super) fn check(&self) {
-        assert_eq!(self.by_index.len(), self.by_key.len(), "each key has one answer");
-        assert!(self.by_index.len() <= ANSWERS_MAX);
+        assert_eq!(self.by_index.len(), self.by_key.len(), "invariant: each key has one answer");
+        assert!(self.by_index.len() <= ANSWERS_MAX, "invariant: few responses are kept");
         for (text, index) in &self.by_key {
-            assert_eq!(&self.by_index[index].key.text, text);
+            assert_eq!(
+                &self.by_index[index].key.text, text,
+                "invariant: the index of keys agrees with the responses"
+            );
         }
     }
 }

@@ -161,9 +161,13 @@ impl State {
     /// When `entry` does not directly follow the newest applied record, or that record has steps
     /// left.
     pub fn begin(&mut self, entry: Entry, jobs: usize) -> Option<StateChange> {
-        assert!(!self.is_applying(), "the previous record must be fully applied first");
-        assert_eq!(entry.index.0, self.applied.0 + 1, "records are applied in order, each once");
-        assert!(entry.epoch >= self.epoch, "epochs never decrease along the journal");
+        assert!(!self.is_applying(), "invariant: the previous record must be fully applied first");
+        assert_eq!(
+            entry.index.0,
+            self.applied.0 + 1,
+            "invariant: records are applied in order, each once"
+        );
+        assert!(entry.epoch >= self.epoch, "invariant: epochs never decrease along the journal");
         self.epoch = entry.epoch;
         let audited = self.audited(&entry.record);
         let wall = rules::time_of(&entry);
@@ -180,10 +184,20 @@ impl State {
         let Some(change) = self.apply_record(entry.record, entry.index, wall) else {
             return self.step(jobs);
         };
-        self.grant_locks(wall);
-        self.applied = entry.index;
-        self.keep_audit(&change, entry.index, wall);
+        self.complete_record(&change, entry.index, wall);
         Some(change)
+    }
+
+    /// The last step of each record. Of the invariants, it asserts those that take constant time;
+    /// [`State::check`] has the others.
+    fn complete_record(&mut self, change: &StateChange, index: Index, wall: Wall) {
+        assert_eq!(index, self.applying(), "invariant: applied records have consecutive indexes");
+        self.grant_locks(wall);
+        self.applied = index;
+        self.keep_audit(change, index, wall);
+        self.locks.assert_counts(self.open.len());
+        assert!(self.lost.len() <= LOST_MAX, "invariant: few lost runs are remembered");
+        debug_assert_eq!(self.names.len(), self.jobs.len(), "invariant: each job has one name");
     }
 
     /// Applies a record, or prepares its steps and returns `None`.
@@ -463,9 +477,12 @@ impl State {
     /// # Panics
     /// When an invariant is violated.
     pub fn check(&self) {
-        assert_eq!(self.names.len(), self.jobs.len());
+        assert_eq!(self.names.len(), self.jobs.len(), "invariant: each job has one name");
         for (name, id) in &self.names {
-            assert_eq!(&self.jobs[id].name, name);
+            assert_eq!(
+                &self.jobs[id].name, name,
+                "invariant: the index of names agrees with the jobs"
+            );
         }
         self.timings.check(self.jobs.len() + self.staged.len());
         let mut open = BTreeSet::new();
@@ -475,43 +492,66 @@ impl State {
             open.extend(job.open_runs().map(|run| (run, job.id)));
             owed.extend(job.owed_retries().map(|run| (run, job.id)));
             lost.extend(job.lost_runs().map(|run| (run, job.id)));
-            assert!(job.has_valid_queue(), "a queued run waits for another one");
+            assert!(job.has_valid_queue(), "invariant: a queued run waits for another one");
             if let Some(past) = &job.past {
                 past.history.check(usize::from(job.facts.keep));
             }
         }
         let indexed: BTreeSet<_> = self.open_runs().collect();
-        assert_eq!(open, indexed, "the index of open runs must agree with the fires");
+        assert_eq!(open, indexed, "invariant: the index of open runs must agree with the fires");
         let indexed: BTreeSet<_> = self.owed_retries().collect();
-        assert_eq!(owed, indexed, "the index of retries must agree with the fires");
+        assert_eq!(owed, indexed, "invariant: the index of retries must agree with the fires");
         let indexed: BTreeSet<_> = self.lost_runs().collect();
-        assert_eq!(lost, indexed, "the index of lost runs must agree with the jobs");
-        assert!(self.drained.iter().all(|node| self.members.contains_key(node)));
+        assert_eq!(lost, indexed, "invariant: the index of lost runs must agree with the jobs");
+        assert!(
+            self.drained.iter().all(|node| self.members.contains_key(node)),
+            "invariant: drained nodes are members"
+        );
         let deletions =
             self.deleted.values().filter_map(|job| Some((job.deletion()?.index, job.id)));
-        assert_eq!(self.deletions, deletions.collect(), "the newest deletions are kept");
-        assert!(self.deletions.len() <= DELETED_MAX && self.audit.len() <= 2 * AUDIT_MAX);
+        assert_eq!(self.deletions, deletions.collect(), "invariant: the newest deletions are kept");
+        assert!(self.deletions.len() <= DELETED_MAX, "invariant: few deletions are kept");
+        assert!(self.audit.len() <= 2 * AUDIT_MAX, "invariant: the audit trail is limited");
         self.check_locks();
-        assert!(self.versions_are_sound(), "former versions belong to jobs");
+        assert!(self.versions_are_sound(), "invariant: former versions belong to jobs");
         let mut expiries = Expiries::default();
         self.jobs().for_each(|job| expiries.add(job));
-        assert_eq!(self.expiries, expiries, "the index of expiries must agree with the jobs");
+        assert_eq!(
+            self.expiries, expiries,
+            "invariant: the index of expiries must agree with the jobs"
+        );
         self.answers.check();
         self.staged.check();
-        assert!(self.jobs.keys().all(|id| !self.deleted.contains_key(id)));
-        assert!(self.chains_are_sound(), "every parent exists, and no chain is a cycle");
+        assert!(
+            self.jobs.keys().all(|id| !self.deleted.contains_key(id)),
+            "invariant: a job exists or is deleted, not both"
+        );
+        self.check_chains();
+        self.check_deleted();
+    }
+
+    fn check_chains(&self) {
+        assert!(self.chains_are_sound(), "invariant: every parent exists, and no chain is a cycle");
         let children = self.jobs.values().filter(|job| !job.timing.parent.is_empty());
         let linked = |job: &Job| self.children(&job.timing.parent).any(|other| other.id == job.id);
-        assert!(children.clone().all(|job| linked(job)));
+        assert!(children.clone().all(|job| linked(job)), "invariant: a parent knows its children");
         assert_eq!(
             children.count(),
-            self.names.keys().flat_map(|name| self.children(name)).count()
+            self.names.keys().flat_map(|name| self.children(name)).count(),
+            "invariant: a parent knows no other jobs"
         );
+    }
+
+    fn check_deleted(&self) {
         for job in self.deleted.values() {
             let is_kept = job.may_have_runs() || job.deletion().is_some();
-            assert!(is_kept, "a deleted job may have runs, or is one of the newest");
-            assert_eq!(job.owed_retries().next(), None, "a deleted job has no retries left");
-            assert_eq!(job.queued_runs().next(), None, "a deleted job has no queue");
+            assert!(is_kept, "invariant: a deleted job may have runs, or is one of the newest");
+            assert_eq!(
+                job.owed_retries().next(),
+                None,
+                "invariant: a deleted job has no retries left"
+            );
+            assert_eq!(job.queued_runs().next(), None, "invariant: a deleted job has no queue");
         }
     }
 }

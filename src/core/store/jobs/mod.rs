@@ -522,7 +522,7 @@ impl Timings {
     }
 
     pub(super) fn check(&self, jobs: usize) {
-        assert_eq!(self.0.values().sum::<usize>(), jobs, "each job has one timing");
-        assert!(self.0.values().all(|&count| count > 0));
+        assert_eq!(self.0.values().sum::<usize>(), jobs, "invariant: each job has one timing");
+        assert!(self.0.values().all(|&count| count > 0), "invariant: each timing has a job");
     }
 }

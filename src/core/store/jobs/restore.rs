@@ -153,8 +153,14 @@ impl Staged {
         let bytes =
             |part: &StagedJob| bytes_of(&part.name, &part.definition.timing, &part.definition.spec);
         let sum: usize = self.parts.values().map(|part| bytes(part)).sum();
-        assert!(sum == self.bytes && sum <= STAGED_MAX_BYTES);
-        assert!(self.names.iter().all(|(name, index)| self.parts[index].name == *name));
+        assert!(
+            sum == self.bytes && sum <= STAGED_MAX_BYTES,
+            "invariant: staged jobs are counted and limited"
+        );
+        assert!(
+            self.names.iter().all(|(name, index)| self.parts[index].name == *name),
+            "invariant: the index of staged jobs agrees with them"
+        );
     }
 }
 
@@ -263,9 +269,7 @@ impl State {
             return None;
         };
         let Joining { index, wall, key, .. } = *joining;
-        self.grant_locks(wall);
-        self.applied = index;
-        self.keep_audit(&change, index, wall);
+        self.complete_record(&change, index, wall);
         Some(match key {
             Some(key) => self.remember(key, change, None, index, wall),
             None => change,

@@ -212,6 +212,7 @@ impl State {
     pub(super) fn dequeue(&mut self, id: JobId, run: RunId, state: RunState, wall: Wall) {
         let (fire, at) = self.fire_of(id, run);
         let kept = &mut fire.runs[at];
+        debug_assert!(kept.is_queued(), "invariant: only a queued run leaves a queue");
         let backoff = kept.not_before.filter(|_| kept.is_retry());
         (kept.state, kept.not_before) = (state, backoff.max(Some(wall)));
         self.news.dequeued.extend((state == RunState::Open).then_some((id, run)));

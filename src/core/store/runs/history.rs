@@ -95,7 +95,7 @@ impl History {
     /// Adds a new fire.
     pub(in crate::store) fn push(&mut self, fire: Fire) {
         let newest = self.open.back().map(|fire| fire.group);
-        assert!(newest < Some(fire.group), "claims are in order");
+        assert!(newest < Some(fire.group), "invariant: claims are in order");
         if fire.is_over() { self.keep_ended(&fire) } else { self.open.push_back(fire) }
     }
 
@@ -193,17 +193,26 @@ impl History {
     /// # Panics
     /// When an invariant is violated.
     pub(in crate::store) fn check(&self, keep: usize) {
-        assert!(self.open.iter().is_sorted_by(|a, b| a.group < b.group), "claims are in order");
+        assert!(
+            self.open.iter().is_sorted_by(|a, b| a.group < b.group),
+            "invariant: claims are in order"
+        );
         for fire in &self.open {
-            assert!(!fire.is_over(), "ended fires are kept as summaries");
-            assert!(fire.runs_are_in_order(), "the runs of a fire are in order of node");
+            assert!(!fire.is_over(), "invariant: ended fires are kept as summaries");
+            assert!(fire.runs_are_in_order(), "invariant: the runs of a fire are in order of node");
         }
-        assert!(self.ended.iter().is_sorted_by(|a, b| a.id() < b.id()), "runs are in order");
+        assert!(
+            self.ended.iter().is_sorted_by(|a, b| a.id() < b.id()),
+            "invariant: runs are in order"
+        );
         let mut groups: Vec<Index> = self.ended.iter().map(Summary::group).collect();
         groups.dedup();
-        assert_eq!(groups.len(), self.ended_fires);
-        assert!(groups.iter().all(|&group| self.fire(group).is_none()));
-        assert!(!self.exceeds(keep), "history is trimmed");
+        assert_eq!(groups.len(), self.ended_fires, "invariant: ended fires are counted");
+        assert!(
+            groups.iter().all(|&group| self.fire(group).is_none()),
+            "invariant: an ended fire is not open"
+        );
+        assert!(!self.exceeds(keep), "invariant: history is trimmed");
     }
 
     /// Adds the summaries of a fire that is over.

@@ -80,6 +80,13 @@ impl LockUse {
         taken < slots
     }
 
+    /// Whether the runs at `place` that hold the lock are as few as each of them allows, and no
+    /// run of the other scope holds it.
+    fn is_within_slots(&self, place: Place) -> bool {
+        let holders = self.rivals(place).count();
+        self.rivals(place).all(|(other, _, slots)| other == place && holders <= usize::from(slots))
+    }
+
     /// The first waiter at `place`, if there is room for it.
     fn next(&self, place: Place) -> Option<(RunId, u16)> {
         let (_, run, slots) = at(&self.waiters, place).next()?;
@@ -140,6 +147,10 @@ impl Locks {
         };
         let holds = self.used.get(&lock.name).is_none_or(is_free);
         self.add(run, lock, holds);
+        debug_assert!(
+            !holds || self.used[&lock.name].is_within_slots(place),
+            "invariant: a lock has no more holders than slots"
+        );
         // A retry can be ahead of a waiter that needs more room than it does.
         self.left.extend((!holds).then(|| (Rc::clone(&lock.name), place)));
         holds
@@ -148,7 +159,8 @@ impl Locks {
     fn add(&mut self, run: RunId, lock: &Lock, holds: bool) {
         let place = place_of(lock, run);
         let entry = self.used.entry(Rc::clone(&lock.name));
-        self.runs.insert(run, (Rc::clone(entry.key()), place));
+        let other = self.runs.insert(run, (Rc::clone(entry.key()), place));
+        debug_assert!(other.is_none(), "invariant: a run requests its lock once");
         let LockUse { holders, waiters } = entry.or_default();
         if holds { holders } else { waiters }.insert((place, run), lock.slots);
         self.waiters += usize::from(!holds);
@@ -181,11 +193,22 @@ impl Locks {
                     used.waiters.remove(&(place, run));
                     used.holders.insert((place, run), slots);
                     granted.push(run);
+                    debug_assert!(
+                        used.is_within_slots(place),
+                        "invariant: a lock has no more holders than slots"
+                    );
                 }
             }
         }
         self.waiters -= granted.len();
         granted
+    }
+
+    /// Checks the table after a record that has left `open` runs open.
+    pub(in crate::store) fn assert_counts(&self, open: usize) {
+        assert!(self.left.is_empty(), "invariant: the record that frees a slot also grants it");
+        debug_assert!(self.runs.len() <= open, "invariant: only open runs hold or await a lock");
+        debug_assert!(self.waiters <= self.runs.len(), "invariant: waiters are counted once");
     }
 
     /// Whether no run waits although there is room for it.
@@ -247,6 +270,11 @@ impl State {
         }
         for run in self.locks.grant() {
             let Some(id) = self.open_run(run) else { unreachable!("a waiter is an open run") };
+            debug_assert_eq!(
+                self.queue_of(run),
+                Some(Queue::Lock),
+                "invariant: the table of locks agrees with the runs"
+            );
             self.save_before(id);
             self.dequeue(id, run, RunState::Open, wall);
         }
@@ -258,7 +286,7 @@ impl State {
         let mut wanted = Locks::default();
         self.jobs.values().for_each(|job| wanted.load(job, false));
         self.deleted.values().for_each(|job| wanted.load(job, true));
-        assert_eq!(self.locks, wanted, "the table of locks must agree with the jobs");
-        assert!(self.locks.is_settled(), "no run waits for a lock that has room for it");
+        assert_eq!(self.locks, wanted, "invariant: the table of locks must agree with the jobs");
+        assert!(self.locks.is_settled(), "invariant: no run waits for a lock that has room for it");
     }
 }

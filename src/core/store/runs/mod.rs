@@ -38,7 +38,10 @@ impl State {
         let runs = self.first_attempts(&claim, group, wall);
         let Some(job) = self.jobs.get_mut(&claim.job) else { unreachable!("the claim applies") };
         match (claim.decides(), claim.due) {
-            (Some(due), _) => job.decided_until = due,
+            (Some(due), _) => {
+                debug_assert!(due > job.decided_until, "invariant: a due time is decided once");
+                job.decided_until = due;
+            }
             (None, Some(due)) => job.note_rerun(due),
             (None, None) => {}
         }
@@ -51,7 +54,8 @@ impl State {
         let fire = Fire { group, due, trigger, claimed, spec, retries, idempotent, per_node, runs };
         let skipped = fire.runs.len() - fire.open_runs().count();
         for run in fire.open_runs() {
-            self.open.insert(run, claim.job);
+            let other = self.open.insert(run, claim.job);
+            assert!(other.is_none(), "invariant: a run is claimed once");
         }
         let keep = usize::from(job.facts.keep);
         let past = job.past_mut();
@@ -126,6 +130,7 @@ impl State {
         let ephemeral = self.job(id).filter(|job| job.facts.ends.is_ephemeral());
         let ephemeral = ephemeral.map(|job| Rc::clone(&job.name));
         let (fire, at) = self.fire_of(id, finished.run);
+        assert!(fire.runs[at].is_open(), "invariant: a run ends once");
         fire.runs[at] = fire.runs[at].ended(finished.ending, index);
         let owes_retry = fire.owes_retry(&fire.runs[at]);
         let ended = fire.execution(&fire.runs[at]);
@@ -232,7 +237,8 @@ impl State {
         let not_before = Some(not_before);
         fire.runs.insert(place, Run { not_before, ..Run::new(node, next.attempt, state) });
         self.owed.remove(&run);
-        self.open.insert(next, id);
+        let other = self.open.insert(next, id);
+        debug_assert!(other.is_none(), "invariant: an attempt is created once");
         // The other node may be free now.
         self.start_queued(id, (trigger, run.node), wall);
         StateChange::Retried(id, next)
@@ -249,6 +255,7 @@ impl State {
         self.save_before(id);
         let shares_skips = self.shares_skips();
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the skip applies") };
+        assert!(skip.until > job.decided_until, "invariant: a due time is decided once");
         job.decided_until = skip.until;
         let past = job.past_mut();
         let count = u64::from(skip.count);
