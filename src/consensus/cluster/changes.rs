@@ -35,7 +35,7 @@ impl Config {
         let is_full = voters.len() >= VOTERS_MAX;
         let is_carried = |next: &Self| next.voters.carried(&is_reachable);
         let is_ready = |node: &&NodeId| self.learners.contains(node) && is_near(**node);
-        if let Some(&node) = missing.iter().find(is_ready).filter(|_| !is_full) {
+        if !is_full && let Some(&node) = missing.iter().find(is_ready) {
             return self.with(node).filter(is_carried);
         }
         if missing.is_empty() || is_full {
@@ -82,7 +82,10 @@ impl Consensus {
     /// The configuration to append next, so that in the end the nodes `wanted` vote, and other
     /// `servers` learn. `None` if there is none, or none is possible now.
     pub fn next_config(&self, wanted: &[NodeId], servers: &[NodeId]) -> Option<Config> {
-        let config = self.configs.newest().filter(|_| self.may_change_voters())?;
+        if !self.may_change_voters() {
+            return None;
+        }
+        let config = self.configs.newest()?;
         let is_reachable = |node| node == self.me || self.is_heard(node);
         let last = self.log.shape.last().index;
         let is_near = |node| {
@@ -115,8 +118,8 @@ impl Consensus {
         let last = self.log.shape.last().index;
         let until = self.now.mono + super::election::CANDIDACY;
         let votes = self.configs.voters().is_some_and(|voters| voters.contains(to));
-        let Some(leadership) = self.log.leadership.as_mut().filter(|_| votes) else { return false };
-        if leadership.followers.get(&to).is_none_or(|peer| peer.matched < last) {
+        let Some(leadership) = &mut self.log.leadership else { return false };
+        if !votes || leadership.followers.get(&to).is_none_or(|peer| peer.matched < last) {
             return false;
         }
         leadership.transfer = Some((to, until));

@@ -234,8 +234,11 @@ impl Consensus {
         self.now = now;
         let is_established = self.log.is_established();
         let committed = self.log.committed;
-        let leadership = self.log.leadership.as_mut().filter(|_| is_established);
-        if !leadership.is_some_and(|leadership| leadership.read(id, committed, now.mono)) {
+        let is_waiting = match &mut self.log.leadership {
+            Some(leadership) if is_established => leadership.read(id, committed, now.mono),
+            Some(_) | None => false,
+        };
+        if !is_waiting {
             self.out.push_back(ConsensusAction::ReadFailed(id));
         }
         self.count_rounds();
@@ -302,7 +305,7 @@ impl Consensus {
             }
             let leadership = self.log.leadership.as_ref()?;
             let peer = leadership.followers.get(&node)?;
-            peer.clock(now.mono).filter(|_| leadership.has_heard(node, now.mono))
+            if leadership.has_heard(node, now.mono) { peer.clock(now.mono) } else { None }
         };
         voters.iter().filter_map(move |&node| Some((node, clock(node)?)))
     }
@@ -419,9 +422,10 @@ impl Consensus {
     }
 
     fn commit(&mut self) {
-        let Some(voters) = self.configs.voters().filter(|voters| self.log.commit(voters)) else {
+        let Some(voters) = self.configs.voters() else { return };
+        if !self.log.commit(voters) {
             return;
-        };
+        }
         self.out.push_back(ConsensusAction::Committed(self.log.committed));
         // A leader steps down after it has committed its own removal.
         let is_settled = self.configs.newest_at() <= self.log.committed;

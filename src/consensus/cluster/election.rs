@@ -252,14 +252,19 @@ impl Election {
         let VoterRole::Candidate { epoch: wanted, promised, .. } = &mut self.role else {
             return false;
         };
-        let Some(voters) = context.voters.filter(|_| *wanted == epoch) else { return false };
+        let Some(voters) = context.voters else { return false };
+        if *wanted != epoch {
+            return false;
+        }
         promised.insert(from);
         let has_promised = |node| promised.contains(&node);
         if !has_promised(self.me) || !electorate(voters, has_promised).carried(has_promised) {
             return false;
         }
         self.role = VoterRole::Leader(epoch);
-        (self.leader, self.deadline, self.failures) = (None, None, 0);
+        self.leader = None;
+        self.deadline = None;
+        self.failures = 0;
         true
     }
 
@@ -331,7 +336,8 @@ impl Election {
     /// still hear the leader, and do not vote for this one.
     pub(super) fn process_gone(&mut self, node: NodeId, now: Mono) {
         if self.leader.is_some_and(|(leader, _)| leader == node) && self.leads().is_none() {
-            (self.leader, self.heard) = (None, None);
+            self.leader = None;
+            self.heard = None;
             if self.role == VoterRole::Follower {
                 self.deadline = Some(now + LEADER_GONE);
             }

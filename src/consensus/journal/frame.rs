@@ -211,7 +211,8 @@ pub fn in_groups<T>(records: &[T], bytes: impl Fn(&T) -> usize) -> Vec<&[T]> {
         let size = bytes(record);
         if at > from && sum + size > GROUP_MAX_BYTES / 2 {
             parts.push(&records[from..at]);
-            (from, sum) = (at, 0);
+            from = at;
+            sum = 0;
         }
         sum += size;
     }

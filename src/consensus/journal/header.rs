@@ -92,8 +92,8 @@ impl FileHeader {
     ) -> Result<Self, OpenError> {
         let mut bytes = [0; FILE_HEADER_BYTES];
         let length = storage.read_at(file, 0, &mut bytes)?;
-        let complete = bytes.get(..).filter(|_| length == FILE_HEADER_BYTES);
-        let header: Self = unseal(file, complete.unwrap_or_default(), magic)?;
+        let complete: &[u8] = if length == FILE_HEADER_BYTES { &bytes } else { &[] };
+        let header: Self = unseal(file, complete, magic)?;
         if !(1..=INDEX_MAX + 1).contains(&header.index.0) {
             let what = "the index in its header is out of range";
             return Err(Damage { file: file.to_owned(), offset: 0, what }.into());

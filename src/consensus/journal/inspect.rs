@@ -155,7 +155,8 @@ impl<'s> Inspection<'s> {
         visit(JournalItem::SnapshotEnd).map_err(|what| refused(0, what))?;
         summary.indexes = Some((Index(1), meta.position.index));
         summary.epochs = Some((Epoch(0), meta.position.epoch));
-        (self.snapshot, self.kept) = (reader.installed(), meta.position);
+        self.snapshot = reader.installed();
+        self.kept = meta.position;
         Ok(())
     }
 
@@ -185,12 +186,12 @@ impl<'s> Inspection<'s> {
         };
         // A journal with all records from the first one on does not need the snapshot.
         let is_detached = self.is_broken && !(first == Index(1) && self.segments.is_empty());
-        let mut read = match is_detached {
-            _ if log.before.next() != first => {
-                Err(damage(&log.name, 0, "its first index is not the one in its name"))
-            }
-            true => log.read(self.storage, following.is_none(), &mut |_, _, _| Ok(())),
-            false => self.read_segment(&mut log, following.is_none(), visit),
+        let mut read = if log.before.next() != first {
+            Err(damage(&log.name, 0, "its first index is not the one in its name"))
+        } else if is_detached {
+            log.read(self.storage, following.is_none(), &mut |_, _, _| Ok(()))
+        } else {
+            self.read_segment(&mut log, following.is_none(), visit)
         };
         if self.is_mismatch && self.may_replace_log() {
             // The next start discards all segments, so the others are not checked.

@@ -94,7 +94,8 @@ pub struct FileSummary {
 impl FileSummary {
     /// A file of which only the length is known.
     pub(crate) fn new(storage: &dyn Storage, file: &str) -> Self {
-        let (file, bytes) = (file.to_owned(), storage.length(file).unwrap_or(0));
+        let bytes = storage.length(file).unwrap_or(0);
+        let file = file.to_owned();
         Self { file, bytes, records: 0, indexes: None, epochs: None, torn: None, wrong: None }
     }
 }
@@ -233,9 +234,9 @@ impl LogFile {
         let has_records = last.index >= first;
         FileSummary {
             records: last.index.0 - self.before.index.0,
-            indexes: has_records.then_some((first, last.index)),
-            epochs: has_records.then_some((self.first_epoch, last.epoch)),
-            torn: (!self.torn.is_empty()).then_some(self.length),
+            indexes: if has_records { Some((first, last.index)) } else { None },
+            epochs: if has_records { Some((self.first_epoch, last.epoch)) } else { None },
+            torn: if self.torn.is_empty() { None } else { Some(self.length) },
             wrong,
             ..FileSummary::new(storage, &self.name)
         }
@@ -278,7 +279,9 @@ impl LogFile {
             let group = reader.frames()?.take_while(|(header, _)| header.index < index);
             let group: Vec<_> = group.collect();
             if group.last().is_some_and(|(header, _)| header.last) {
-                group.iter().for_each(|(header, _)| shorter.add(header));
+                for (header, _) in &group {
+                    shorter.add(header);
+                }
             } else {
                 let records: Vec<_> = group.iter().map(|(header, p)| header.record(p)).collect();
                 rest = encode_group(shorter.end, &records);
@@ -299,7 +302,9 @@ impl LogFile {
     }
 
     fn add_group(&mut self, group: &[u8]) {
-        frames(group).for_each(|(header, _)| self.add(&header));
+        for (header, _) in frames(group) {
+            self.add(&header);
+        }
     }
 
     fn add(&mut self, header: &RecordHeader) {

@@ -63,9 +63,11 @@ impl<'s> GroupReader<'s> {
             if at - start > GROUP_MAX_BYTES as u64 {
                 return Err(self.damage(start, "a group exceeds the maximum length", false));
             }
-            (position, first) = (Some(header.position()), Some(header.group));
+            position = Some(header.position());
+            first = Some(header.group);
             if header.last {
-                (self.group, self.position) = (start..at, position);
+                self.group = start..at;
+                self.position = position;
                 return Ok(true);
             }
         }

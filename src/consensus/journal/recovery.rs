@@ -53,7 +53,8 @@ impl Journal {
             remove_if_there(storage, leftover)?;
         }
         let mut report = RecoveryReport::default();
-        let newest = match older.pop().filter(|_| !is_mismatch) {
+        let usable = if is_mismatch { None } else { older.pop() };
+        let newest = match usable {
             Some(mut newest) => {
                 report.torn = newest.repair(storage, torn_name(newest.end.next()))?;
                 for file in obsolete {
@@ -64,7 +65,8 @@ impl Journal {
             None => {
                 // The snapshot must be durable under its name before the log is removed.
                 storage.sync_dir_of(SNAPSHOT_FILE)?;
-                (older, bytes_since_snapshot) = (Vec::new(), 0);
+                older = Vec::new();
+                bytes_since_snapshot = 0;
                 let position = snapshot.map_or(LogPosition::default(), |found| found.meta.position);
                 replace_log(storage, settings.owner, position)?
             }

@@ -345,7 +345,9 @@ impl Storage for SimStorage {
                 let (now, later) = std::mem::take(&mut self.names).into_iter().partition(here);
                 self.names = later;
                 let now: Vec<NameChange> = now;
-                now.iter().for_each(|change| change.apply(&mut self.durable));
+                for change in &now {
+                    change.apply(&mut self.durable);
+                }
                 Ok(())
             }
             Some(DiskFault::NoSpace | DiskFault::ShortNoSpace) => Err(StorageError::NoSpace),

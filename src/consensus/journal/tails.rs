@@ -132,7 +132,7 @@ impl Tails {
         };
         let mut place = None;
         walk(storage, &file.name, offset, &mut |frame| {
-            place = (frame.index == index).then_some(frame);
+            place = if frame.index == index { Some(frame) } else { None };
             if frame.index < index { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         Ok(place.map(|frame| frame.read(storage, &file.name)).transpose()?.flatten())
@@ -188,7 +188,9 @@ impl Tails {
             if !is_complete {
                 for (header, payload) in groups.frames()? {
                     let output = extract(&header.record(payload)).filter(|o| !o.is_empty());
-                    output.into_iter().for_each(|o| put_frame(&mut copied, header.index, o));
+                    if let Some(output) = output {
+                        put_frame(&mut copied, header.index, output);
+                    }
                 }
             }
         }
@@ -210,10 +212,11 @@ impl Tails {
     ) -> Stored<bool> {
         let next = self.files.iter().skip(1).map(|file| file.first);
         let old = next.take_while(|&first| first <= outputs.keep_before).count();
-        let Some(first) = self.files.first().map(|file| file.first).filter(|_| old > 0) else {
+        if old == 0 {
             return Ok(true);
-        };
-        if let Some(file) = self.files.get(progress.files).filter(|_| progress.files < old) {
+        }
+        let first = self.files[0].first;
+        if let Some(file) = self.files[..old].get(progress.files) {
             // If the selected outputs are still too large, only the newest ones are kept.
             let budget = (self.max_bytes / 2).saturating_sub(progress.written);
             let frames = kept_frames(storage, &file.name, outputs.keep, budget)?;
@@ -225,7 +228,8 @@ impl Tails {
         }
         self.complete(storage, first, progress.written)?;
         // The new file, if there is one, has replaced the first one.
-        for file in self.files.drain(usize::from(progress.written > 0)..old) {
+        let replaced = if progress.written > 0 { 1 } else { 0 };
+        for file in self.files.drain(replaced..old) {
             remove_if_there(storage, &file.name)?;
         }
         Ok(true)

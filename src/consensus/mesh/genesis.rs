@@ -157,7 +157,8 @@ impl Founding {
     pub fn seen(&mut self, others: impl IntoIterator<Item = NodeId>, now: Now) {
         let seen: BTreeSet<NodeId> = others.into_iter().chain([self.me]).collect();
         if seen != self.seen {
-            (self.seen, self.seen_since) = (seen, now.mono);
+            self.seen = seen;
+            self.seen_since = now.mono;
         }
         self.tick(now);
     }
@@ -221,8 +222,9 @@ impl Founding {
     pub fn poll_timeout(&self) -> Option<Mono> {
         match &self.agreed {
             _ if self.stands => None,
-            None => Some(self.seen_since + CALM).filter(|_| self.is_first_of_all()),
-            Some((_, durable)) => Some(self.ask_at).filter(|_| *durable),
+            None if self.is_first_of_all() => Some(self.seen_since + CALM),
+            Some((_, true)) => Some(self.ask_at),
+            None | Some((_, false)) => None,
         }
     }
 

@@ -244,8 +244,11 @@ impl Mesh {
         let LocalNode { identity, meta, ring, join, agreed } = me;
         let NodeIdentity { node, boot, cluster, .. } = identity;
         let founds = cluster == ClusterId(0) && meta.server && meta.expect > 1;
-        let founding =
-            founds.then(|| Founding::new(node, meta.expect, agreed, randoms.cluster, now.mono));
+        let founding = if founds {
+            Some(Founding::new(node, meta.expect, agreed, randoms.cluster, now.mono))
+        } else {
+            None
+        };
         let name = meta.name.clone();
         let mut gossip = Gossip::new(LocalMember { node, boot, meta }, randoms.seed)?;
         let seeks = cluster == ClusterId(0) && founding.is_none();
@@ -291,7 +294,9 @@ impl Mesh {
             link.session().is_some_and(|session| !self.ring.accepts(&session.proof, session.key))
         };
         let over = self.links.iter().filter(|(_, link)| is_over(link)).map(|(&id, _)| id);
-        over.collect::<Vec<_>>().into_iter().for_each(|id| self.close(id));
+        for id in over.collect::<Vec<_>>() {
+            self.close(id);
+        }
     }
 
     /// Replaces the addresses at which this node looks for other members.
@@ -356,7 +361,7 @@ impl Mesh {
             self.unproved.front().map(|(deadline, _)| *deadline),
             self.deadlines.next_deadline(),
             self.connect_at,
-            founding.filter(|_| !self.has_begun),
+            if self.has_begun { None } else { founding },
         ];
         deadlines.into_iter().flatten().min()
     }

@@ -63,8 +63,11 @@ impl Mesh {
         (role, known): (Option<&ProvenRole>, Option<SocketAddr>),
         now: Mono,
     ) {
-        self.registered
-            .extend(known.filter(|_| role == Some(&ProvenRole::Server)).map(|at| (to, at)));
+        if let Some(address) = known
+            && role == Some(&ProvenRole::Server)
+        {
+            self.registered.insert(to, address);
+        }
         let mut current = self.current.get(&(to, lane)).copied();
         if let Some(id) = current.filter(|&id| !self.has_role(id, role)) {
             let why = "its key is that of another worker than the node whose number it uses";
@@ -163,10 +166,14 @@ impl Mesh {
         if !link.is_accepted() && !is_reopened && matches!(link.stage, LinkStage::Proving(_)) {
             self.hung_up.push(link.address);
         }
-        let peer = lost.filter(|_| link.session().is_some());
+        let had_session = link.session().is_some();
         self.remove(id);
-        let last = peer.filter(|&node| !self.current.contains_key(&(node, Lane::Talk)));
-        self.actions.extend(last.map(MeshAction::Disconnected));
+        if let Some(node) = lost
+            && had_session
+            && !self.current.contains_key(&(node, Lane::Talk))
+        {
+            self.actions.push_back(MeshAction::Disconnected(node));
+        }
     }
 
     /// Notes that the machine of the peer has refused a stream: no process listens at its address.
@@ -347,9 +354,10 @@ impl Mesh {
         self.lost.remove(&peer.node);
         let mut theirs = Vec::new();
         for (&other, link) in self.links.iter().filter(|(_, link)| !link.is_refused) {
-            let of_peer = link.session().filter(|session| session.peer.node == peer.node);
-            let alike = of_peer.filter(|_| self.peer(other).is_some_and(|(_, is)| is == role));
-            let Some(session) = alike else { continue };
+            let Some(session) = link.session() else { continue };
+            if session.peer.node != peer.node || self.peer(other).is_none_or(|(_, is)| is != role) {
+                continue;
+            }
             if session.peer.boot != peer.boot {
                 let node = peer.node;
                 let first = link.address.ip();
@@ -360,10 +368,14 @@ impl Mesh {
                 );
                 return self.refuse(id, why, now);
             }
-            theirs.extend(Some(other).filter(|_| link.is_accepted()));
+            if link.is_accepted() {
+                theirs.push(other);
+            }
         }
         let too_many = theirs.len().saturating_sub(PER_NODE_MAX);
-        theirs.into_iter().take(too_many).for_each(|oldest| self.close(oldest));
+        for oldest in theirs.into_iter().take(too_many) {
+            self.close(oldest);
+        }
         self.met(&peer, &role);
     }
 
@@ -381,7 +393,8 @@ impl Mesh {
         let frame = self.own_frame(REFUSAL, why.as_bytes());
         self.send_over(id, frame);
         let Some(link) = self.links.get_mut(&id) else { return };
-        (link.is_refused, link.lane) = (true, None);
+        link.is_refused = true;
+        link.lane = None;
         let address = link.address;
         self.deadlines.arm(now + OPEN_WITHIN, id);
         self.replace_current(id);

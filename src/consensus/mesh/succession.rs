@@ -62,7 +62,10 @@ impl Mesh {
     /// if its leader cannot reach the new one, and no new node joins it.
     fn supersede(&mut self, by: SocketAddr) {
         self.is_superseded = true;
-        self.links.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.close(id));
+        let links: Vec<_> = self.links.keys().copied().collect();
+        for id in links {
+            self.close(id);
+        }
         self.actions.push_back(MeshAction::Superseded(by));
     }
 }

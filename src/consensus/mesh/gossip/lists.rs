@@ -88,7 +88,7 @@ impl Gossip {
             let update = Update { version, ..member.update };
             let start = (update.node, update.boot);
             let is_missing = described.is_some_and(|described| !described.contains(&start));
-            let description = member.description.as_deref().filter(|_| is_missing);
+            let description = if is_missing { member.description.as_deref() } else { None };
             entries.push((update, description.cloned()));
         }
         List { header: self.header(), is_answer: described.is_some(), entries }.encode()
@@ -119,7 +119,9 @@ impl Gossip {
             if update.version > 0 {
                 described.insert((update.node, update.boot));
             }
-            description.into_iter().for_each(|description| self.receive_description(description));
+            if let Some(description) = description {
+                self.receive_description(description);
+            }
         }
         self.arm_timers(now);
         Some(described)

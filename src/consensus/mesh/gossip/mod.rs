@@ -356,7 +356,9 @@ impl Gossip {
         if rounds == 0 || to.is_empty() {
             return self.report(MembershipEvent::LeaveAnnounced);
         }
-        to.into_iter().for_each(|node| self.send_to(node, GossipBody::Updates));
+        for node in to {
+            self.send_to(node, GossipBody::Updates);
+        }
         self.leave_rounds = Some(rounds - 1);
         self.timers.arm(Timer::Leave, now + LEAVE_EVERY);
     }

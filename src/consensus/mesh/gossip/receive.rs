@@ -47,7 +47,9 @@ impl Gossip {
         };
         let via = Via { source: from, is_list: false, is_news: true };
         if sender.is_trusted {
-            updates.into_iter().for_each(|update| self.receive_update(update, via, now));
+            for update in updates {
+                self.receive_update(update, via, now);
+            }
         }
         self.receive_body(&sender, from, body, now);
         self.arm_timers(now);
@@ -251,7 +253,7 @@ impl Gossip {
         let Some(&first) = nodes.first() else { return };
         self.last_queried = nodes.last().copied();
         let random = self.round.sample(1, None, &mut self.rng).first().copied();
-        let chosen = random.filter(|_| self.query_random);
+        let chosen = if self.query_random { random } else { None };
         self.query_random = !self.query_random;
         match (chosen, self.members.get(first)) {
             (Some(node), _) => self.send_to(node, GossipBody::Query(nodes)),

@@ -84,7 +84,10 @@ impl Timers {
     /// Removes and returns the earliest timer that is due at `now`.
     pub(super) fn pop_due(&mut self, now: Mono) -> Option<Timer> {
         let (&timer, &at) = self.0.iter().min_by_key(|&(_, at)| at)?;
-        (at <= now).then(|| self.disarm(timer))?;
+        if at > now {
+            return None;
+        }
+        self.disarm(timer);
         Some(timer)
     }
 }

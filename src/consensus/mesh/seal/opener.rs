@@ -101,7 +101,7 @@ impl Opener {
             return Err(SealError::Misdirected);
         }
         let verified = self.verify(&header, &inner, now)?;
-        let challenge = (!verified).then(|| self.cookie(&header.origin, slot(now)));
+        let challenge = if verified { None } else { Some(self.cookie(&header.origin, slot(now))) };
         Ok(OpenedDatagram {
             sender: header.origin.sender,
             payload,
@@ -166,8 +166,8 @@ impl Opener {
             }
             Some(_) | None => {}
         }
-        let echo = inner.cookies.echo.filter(|_| is_addressed);
-        if !echo.is_some_and(|cookie| self.is_fresh(cookie, origin, now)) {
+        let echo = inner.cookies.echo;
+        if !is_addressed || !echo.is_some_and(|cookie| self.is_fresh(cookie, origin, now)) {
             return Ok(false);
         }
         self.make_room(origin.sender, now)?;
