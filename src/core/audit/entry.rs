@@ -245,14 +245,6 @@ pub fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
 
 /// One change for a value, or one for each changed part of an object.
 fn parts(key: &str, values: [&Value; 2], shown: [&Value; 2]) -> Vec<KeyChange> {
-    let change = |key: String, values: [&Value; 2], shown: [&Value; 2]| {
-        // A definition that cannot be read cannot be masked either.
-        let [old, new] = [0, 1].map(|at| match shown[at] {
-            Value::Null if !values[at].is_null() => MASK.into(),
-            shown => shown.clone(),
-        });
-        KeyChange { key: key.into(), old, new }
-    };
     if !values.iter().all(|value| value.is_object() || value.is_null()) {
         return vec![change(key.to_owned(), values, shown)];
     }
@@ -263,6 +255,17 @@ fn parts(key: &str, values: [&Value; 2], shown: [&Value; 2]) -> Vec<KeyChange> {
         change(format!("{key}.{name}"), values.map(|all| &all[name]), shown.map(|all| &all[name]))
     };
     changed.map(part).collect()
+}
+
+fn change(key: String, values: [&Value; 2], shown: [&Value; 2]) -> KeyChange {
+    let old = shown_or_mask(values[0], shown[0]);
+    let new = shown_or_mask(values[1], shown[1]);
+    KeyChange { key: key.into(), old, new }
+}
+
+/// A definition that cannot be read cannot be masked either: `shown` is then null.
+fn shown_or_mask(value: &Value, shown: &Value) -> Value {
+    if shown.is_null() && !value.is_null() { MASK.into() } else { shown.clone() }
 }
 
 fn object(definition: &[u8]) -> Map<String, Value> {

@@ -234,7 +234,9 @@ impl Log {
             tip = tip_of(whole, newest.first);
             break;
         }
-        (self.segments, self.tip, self.is_loaded) = (segments.into(), tip, true);
+        self.segments = segments.into();
+        self.tip = tip;
+        self.is_loaded = true;
         self.forget_written();
         Ok(())
     }
@@ -253,7 +255,9 @@ impl Log {
             newest.first == first || !is_full(newest.bytes, tip.begun, &self.waiting[&first])
         });
         let mut segment = open.unwrap_or(Segment { first, bytes: 0 });
-        tip.begun = tip.begun.filter(|_| open.is_some());
+        if open.is_none() {
+            tip.begun = None;
+        }
         let mut out = Vec::new();
         while let Some(body) = self.waiting.get(&(tip.number + 1)) {
             if !out.is_empty() && is_full(segment.bytes + out.len() as u64, tip.begun, body) {

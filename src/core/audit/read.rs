@@ -130,8 +130,11 @@ impl Log {
                 } else {
                     *wanted.start()..=numbers.start() - 1
                 };
-                count += usize::from(line.is_some());
-                found.extend(line.into_iter().flat_map(|line| line.into_iter().chain([b'\n'])));
+                if let Some(line) = line {
+                    count += 1;
+                    found.extend(line);
+                    found.push(b'\n');
+                }
                 if is_full(&found, count) {
                     break;
                 }
@@ -158,14 +161,18 @@ impl Log {
         let mut items = Vec::new();
         for line in lines(&bytes) {
             let is_due = number_of(line).is_some_and(|number| (next..=last).contains(&number));
-            let Some(entry) = is_due.then(|| parse(line)).flatten() else { continue };
+            if !is_due {
+                continue;
+            }
+            let Some(entry) = parse(line) else { continue };
             if entry.first() > end {
                 break;
             }
             if entry.first() > next {
                 items.push(self.gap(next..=entry.first() - 1, DAMAGED));
             }
-            let line = (entry.is_gap() || filter.admits(&entry)).then(|| line.to_vec());
+            let is_wanted = entry.is_gap() || filter.admits(&entry);
+            let line = if is_wanted { Some(line.to_vec()) } else { None };
             items.push(Item { numbers: entry.first()..=entry.number, line });
             next = next.max(entry.number + 1);
         }

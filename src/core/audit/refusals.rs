@@ -46,7 +46,8 @@ impl Refusals {
     pub fn add(&mut self, actor: &str, request: &str, status: u16, now: Now) -> Option<Refusal> {
         self.ends.get_or_insert(now.mono + WINDOW);
         let is_known = self.counted.len() < CALLERS_MAX || self.counted.contains_key(actor);
-        let requests = self.counted.entry(if is_known { actor } else { "" }.into()).or_default();
+        let caller = if is_known { actor } else { "" };
+        let requests = self.counted.entry(caller.into()).or_default();
         let kind = (request.to_owned(), status);
         if let Some(count) = requests.get_mut(&kind) {
             *count += 1;

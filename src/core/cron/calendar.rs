@@ -198,14 +198,16 @@ impl Calendar {
         self.add_covered_weekdays();
         let any_full = days.iter().any(|&field| self.is_full(field));
         if either && any_full {
-            days.iter().for_each(|&field| self.add(field, field.full()));
+            for field in days {
+                self.add(field, field.full());
+            }
         }
         self.either = either && !any_full;
         self.drop_covered_days();
         kept.retain(|spread| spread.reach() & !self.plain(spread.field) != 0);
         kept.sort_unstable();
         kept.dedup();
-        self.spreads = (!kept.is_empty()).then(|| kept.into());
+        self.spreads = if kept.is_empty() { None } else { Some(kept.into()) };
         self
     }
 
@@ -248,6 +250,8 @@ impl Calendar {
         }
         let other = !(self.plain(Field::DayOfWeek) as u8);
         self.last_day_of_week &= other;
-        self.nth.iter_mut().for_each(|nth| *nth &= other);
+        for nth in &mut self.nth {
+            *nth &= other;
+        }
     }
 }

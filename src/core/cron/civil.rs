@@ -82,7 +82,7 @@ pub fn parse_rfc3339(text: &str) -> Option<Wall> {
 /// must pass this, because clients and older servers read it.
 pub fn parse_rfc3339_strict(text: &str) -> Option<Wall> {
     let has_full_offset = matches!(text.as_bytes(), [.., b'Z' | b'z'] | [.., b':', _, _]);
-    parse_rfc3339(text).filter(|_| has_full_offset && !text.contains(' '))
+    if has_full_offset && !text.contains(' ') { parse_rfc3339(text) } else { None }
 }
 
 /// Converts seconds since 1970 to a date and time on the same clock.

@@ -89,9 +89,8 @@ impl Calendar {
             let is_set = bits >> value & 1;
             (u64::from((bits & !(!0 << value)).count_ones()), is_set)
         };
-        let minutes = self.plain(Field::Minute);
-        let seconds = self.plain(Field::Second);
-        let [minutes, seconds] = [minutes, seconds].map(|bits| u64::from(bits.count_ones()));
+        let minutes = u64::from(self.plain(Field::Minute).count_ones());
+        let seconds = u64::from(self.plain(Field::Second).count_ones());
         let (hours_before, in_hour) = split(Field::Hour, at.hour());
         let (minutes_before, in_minute) = split(Field::Minute, at.minute());
         let (seconds_before, _) = split(Field::Second, at.second());
@@ -107,7 +106,8 @@ impl Calendar {
         let TimeOfDay { mut hour, mut minute, mut second } = from;
         if hours & (1 << hour) == 0 {
             hour = next_bit(hours, hour)?;
-            (minute, second) = (0, 0);
+            minute = 0;
+            second = 0;
         }
         // The loop runs at most three times: for a later second, a later minute and a later hour.
         loop {
@@ -119,10 +119,12 @@ impl Calendar {
                 if let Some(second) = next_bit(seconds, second) {
                     return Some(TimeOfDay { hour, minute, second });
                 }
-                (minute, second) = (minute + 1, 0);
+                minute += 1;
+                second = 0;
             } else {
                 hour = next_bit(hours, hour + 1)?;
-                (minute, second) = (0, 0);
+                minute = 0;
+                second = 0;
             }
         }
     }
@@ -250,7 +252,10 @@ fn next_bit(bits: u64, from: u8) -> Option<u8> {
 /// The positions of the set bits, lowest first.
 fn ones(mut bits: u32) -> impl Iterator<Item = u8> {
     std::iter::from_fn(move || {
-        let lowest = (bits != 0).then(|| bits.trailing_zeros() as u8)?;
+        if bits == 0 {
+            return None;
+        }
+        let lowest = bits.trailing_zeros() as u8;
         bits &= bits - 1;
         Some(lowest)
     })

@@ -48,7 +48,8 @@ fn write_calendar(calendar: &Calendar, f: &mut fmt::Formatter<'_>) -> fmt::Resul
     *hour = if calendar.wild_hours { Star::Required } else { Star::Forbidden };
     let partial = |field| !calendar.is_full(field);
     if calendar.either {
-        (*dom, *dow) = (Star::Forbidden, Star::Forbidden);
+        *dom = Star::Forbidden;
+        *dow = Star::Forbidden;
     } else if partial(Field::DayOfMonth) && partial(Field::DayOfWeek) {
         // Both fields must match, so one of them must begin with `*`. If possible, this is a field
         // that is written with `*` anyway.
@@ -157,7 +158,9 @@ fn special_items(calendar: &Calendar, field: Field, items: &mut Vec<String>) {
                 0 => "L".to_owned(),
                 before => format!("L-{before}"),
             }));
-            items.extend(calendar.last_weekday.then(|| "LW".to_owned()));
+            if calendar.last_weekday {
+                items.push("LW".to_owned());
+            }
             items.extend(set(calendar.nearest).map(|day| format!("{day}W")));
         }
         Field::DayOfWeek => {

@@ -63,7 +63,7 @@ pub fn parse(text: &str) -> Result<Duration, DurationError> {
     if text.len() > TEXT_MAX_BYTES {
         return wrong(0, "the interval string is too long");
     }
-    let mut at = usize::from(text.starts_with(['+', '-']));
+    let mut at = if text.starts_with(['+', '-']) { 1 } else { 0 };
     if text.get(at..) == Some("0") {
         return Ok(Duration::ZERO);
     }

@@ -63,7 +63,9 @@ fn calendar_sentence(calendar: &Calendar, zone: Option<&str>) -> String {
     let days = days::days(calendar, clock.names_times);
     let mut sentence = clock.text;
     sentence.push_str(&days);
-    if let Some(zone) = zone.filter(|_| !clock.is_everywhere || !days.is_empty()) {
+    if let Some(zone) = zone
+        && (!clock.is_everywhere || !days.is_empty())
+    {
         sentence.push_str(", ");
         sentence.push_str(zone);
     }

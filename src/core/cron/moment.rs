@@ -123,7 +123,8 @@ fn dated(text: &str, today: i64, zone: &Zone) -> Option<Moment> {
         Some((midnight.second().0 / DAY_SECONDS, rest))
     })?;
     if rest.is_empty() {
-        let [start, end] = [day, day + 1].map(|day| zone.first_instant(day * DAY_SECONDS));
+        let start = zone.first_instant(day * DAY_SECONDS);
+        let end = zone.first_instant((day + 1) * DAY_SECONDS);
         return Some(Moment { at: start.wall(), form: Form::Day { end }, is_local: true });
     }
     let clock = Clock::parse(rest.strip_prefix([' ', 'T', 't'])?)?;

@@ -43,7 +43,10 @@ impl Lock {
 impl Spec {
     /// The lock of the job; `None` if it has none.
     pub fn lock(&self) -> Option<Lock> {
-        let slots = u16::try_from(self.lock_slots).ok().filter(|_| !self.lock.is_empty())?;
+        if self.lock.is_empty() {
+            return None;
+        }
+        let slots = u16::try_from(self.lock_slots).ok()?;
         Some(Lock { name: self.lock.as_str().into(), slots, scope: self.lock_scope })
     }
 

@@ -58,7 +58,10 @@ pub(super) fn unmask_password(spec: &mut Spec, stored: &Spec) -> Result<(), Defi
 
 /// The position of the password in the URL of an HTTP job; `None` if it has none.
 fn password(spec: &Spec) -> Option<Range<usize>> {
-    let url = Some(get(spec, URL)).filter(|_| spec.executor == Executor::Http)?;
+    if spec.executor != Executor::Http {
+        return None;
+    }
+    let url = get(spec, URL);
     let start = url.find("://")? + "://".len();
     let authority = url[start..].split(['/', '?', '#']).next()?;
     let (credentials, _) = authority.rsplit_once('@')?;

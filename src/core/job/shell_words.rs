@@ -99,7 +99,10 @@ impl CommandWord {
     /// The character that makes the word deceptive. Long dashes and curly quotes are often meant,
     /// but not at the beginning of a word without quotes.
     fn deceptive(&self) -> Option<char> {
-        let mut chars = self.text.chars().filter(|_| self.is_plain);
+        if !self.is_plain {
+            return None;
+        }
+        let mut chars = self.text.chars();
         let first = chars.next()?;
         let is_typed = !matches!(first, '\u{2010}'..='\u{201f}' | '\u{2212}');
         match chars.next() {
@@ -133,7 +136,10 @@ fn redirections(words: &[CommandWord]) -> usize {
 /// The file or descriptor in a redirection such as `2>&1`. It is empty if it is the next word, as
 /// in `> /dev/null`. `None` if the word is no redirection.
 fn redirection(word: &CommandWord) -> Option<&str> {
-    let word = Some(word.text.as_str()).filter(|_| word.is_plain)?;
+    if !word.is_plain {
+        return None;
+    }
+    let word = word.text.as_str();
     let operator = match word.strip_prefix('&') {
         Some(rest) => rest,
         None => word.trim_start_matches(|c: char| c.is_ascii_digit()),

@@ -88,14 +88,17 @@ impl ValidJob {
     /// `disabled_until` has passed.
     pub fn rolled_back(mut spec: Spec, stored: Option<&Spec>, now: Wall) -> Self {
         if let Some(stored) = stored {
-            (spec.disabled, spec.disabled_until) = (stored.disabled, stored.disabled_until);
+            spec.disabled = stored.disabled;
+            spec.disabled_until = stored.disabled_until;
             spec.disabled_reason.clone_from(&stored.disabled_reason);
         } else if spec.disabled_until.is_some_and(|until| until <= now) {
             spec.disabled = false;
             clear_disabling(&mut spec, None);
         }
-        let warnings =
-            Vec::from_iter(spec.disabled.then(|| "disabled: the job stays disabled".into()));
+        let mut warnings = Vec::new();
+        if spec.disabled {
+            warnings.push("disabled: the job stays disabled".into());
+        }
         Self {
             canonical: spec.to_bytes(),
             spec,
@@ -154,9 +157,13 @@ fn clear_disabling(spec: &mut Spec, stored: Option<&Spec>) -> Vec<String> {
     let until = spec.disabled_until.take();
     let has_reason = !reason.is_empty() && stored.is_none_or(|old| old.disabled_reason != reason);
     let has_end = until.is_some() && stored.is_none_or(|old| old.disabled_until != until);
-    let keys = [has_reason.then_some("disabled_reason"), has_end.then_some("disabled_until")];
-    let warning = |key| format!("{key}: is not stored, because the job is enabled");
-    keys.into_iter().flatten().map(warning).collect()
+    let mut warnings = Vec::new();
+    for (key, is_new) in [("disabled_reason", has_reason), ("disabled_until", has_end)] {
+        if is_new {
+            warnings.push(format!("{key}: is not stored, because the job is enabled"));
+        }
+    }
+    warnings
 }
 
 /// The size of a definition without its [`ANNOTATIONS`], if that exceeds [`SPEC_MAX_BYTES`].

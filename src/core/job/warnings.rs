@@ -57,10 +57,13 @@ pub fn limited(warnings: impl IntoIterator<Item = String>) -> Vec<String> {
         if let Some((end, _)) = warning.char_indices().nth(WARNING_MAX_CHARS) {
             warning.truncate(end);
         }
-        match kept.len() < WARNINGS_MAX {
-            _ if kept.contains(&warning) => {}
-            true => kept.push(warning),
-            false => more += 1,
+        if kept.contains(&warning) {
+            continue;
+        }
+        if kept.len() < WARNINGS_MAX {
+            kept.push(warning);
+        } else {
+            more += 1;
         }
     }
     if more > 0 {
@@ -130,32 +133,34 @@ pub(super) fn about_command(command: &str, shell: bool) -> Vec<String> {
             quoted(word)
         )
     });
+    let mut warnings = Vec::new();
     if shell {
-        let has_returns = command.contains("\r\n") || command.ends_with('\r');
-        let returns = has_returns.then(|| {
-            "command: its lines end in carriage returns, which the shell takes for a part of the \
-             words; use Unix line ends"
-                .to_owned()
-        });
-        return returns.into_iter().chain(deceptive).collect();
+        if command.contains("\r\n") || command.ends_with('\r') {
+            let warning = "command: its lines end in carriage returns, which the shell takes for a \
+                           part of the words; use Unix line ends";
+            warnings.push(warning.to_owned());
+        }
+        warnings.extend(deceptive);
+        return warnings;
     }
-    let syntax = words.shell_syntax().map(|(at, word)| {
+    if let Some((at, word)) = words.shell_syntax() {
         let what = if at == 0 { "the name" } else { "an argument" };
-        format!(
+        warnings.push(format!(
             "command: no shell reads it, so that {} is {what} of the program; set \"shell\": true \
              if a shell is meant",
             quoted(word)
-        )
-    });
+        ));
+    }
     let redirections = words.redirections().join(" ");
-    let redirections = (!redirections.is_empty()).then(|| {
-        format!(
+    if !redirections.is_empty() {
+        warnings.push(format!(
             "command: no shell reads it, so that {} is left out; the history keeps the end of the \
              output; set \"shell\": true if a shell is meant",
             quoted(&redirections)
-        )
-    });
-    syntax.into_iter().chain(redirections).chain(deceptive).collect()
+        ));
+    }
+    warnings.extend(deceptive);
+    warnings
 }
 
 fn about_tags(tags: &Texts) -> String {
@@ -216,10 +221,14 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
         ),
         ("retry_backoff", has_backoff && spec.retries == 0, "retries"),
     ] {
-        warnings.extend(is_unused.then(|| format!("{key}: has no effect without {needed}")));
+        if is_unused {
+            warnings.push(format!("{key}: has no effect without {needed}"));
+        }
     }
     for (key, is_unused) in spec.unused_lock_keys(&NEW_JOB) {
-        warnings.extend(is_unused.then(|| format!("{key}: has no effect without lock")));
+        if is_unused {
+            warnings.push(format!("{key}: has no effect without lock"));
+        }
     }
     for (name, value) in &spec.env {
         if RUN_VARIABLES.contains(&name.as_str()) {
@@ -241,9 +250,11 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
     }
     if let RunOn::Count(count) = spec.run_on {
         let is_more = nodes > 0 && usize::try_from(count).is_ok_and(|count| count > nodes);
-        warnings.extend(is_more.then(|| {
-            format!("run_on: each run waits 10 seconds for {count} nodes, and there are {nodes}")
-        }));
+        if is_more {
+            warnings.push(format!(
+                "run_on: each run waits 10 seconds for {count} nodes, and there are {nodes}"
+            ));
+        }
     }
     warnings
 }
@@ -272,8 +283,12 @@ fn unexpanded(text: &str, spec: &Spec) -> Option<String> {
         let name = &rest[..end.unwrap_or(rest.len())];
         is_known(name).then(|| format!("${name}"))
     });
-    let home = (text == "~" || text.starts_with("~/")).then(|| "~".to_owned());
-    variable.or(home).map(|what| format!("\"{what}\" is not expanded; write the whole value"))
+    let what = match variable {
+        Some(variable) => variable,
+        None if text == "~" || text.starts_with("~/") => "~".to_owned(),
+        None => return None,
+    };
+    Some(format!("\"{what}\" is not expanded; write the whole value"))
 }
 
 /// The key of a job for what other schedulers call `key`.
@@ -289,8 +304,10 @@ pub(super) fn about_nodes(default: RunOn, nodes: usize) -> Option<String> {
         RunOn::All => ("each of the", "\"run_on\": \"any\" runs it on one"),
         RunOn::Any | RunOn::Count(_) => ("one of the", "\"run_on\": \"all\" runs it on each"),
     };
-    (nodes > 1)
-        .then(|| format!("run_on: is not set, so the job runs on {runs} {nodes} nodes; {other}"))
+    if nodes <= 1 {
+        return None;
+    }
+    Some(format!("run_on: is not set, so the job runs on {runs} {nodes} nodes; {other}"))
 }
 
 /// The warning about a schedule in the format of AWS: minute, hour, day, month, weekday and year.
@@ -300,15 +317,16 @@ pub(super) fn about_schedule(schedule: &str) -> Option<String> {
     let is_zone = |field: &&str| field.starts_with("TZ=") || field.starts_with("CRON_TZ=");
     let fields: Vec<&str> = schedule.split_whitespace().skip_while(is_zone).collect();
     let [minute, hour, day, month, weekday, _] = fields[..] else { return None };
-    (day == "?" || weekday == "?").then(|| {
-        let meant = quoted(&[minute, hour, day, month, weekday].join(" "));
-        let has_number = weekday.contains(|c: char| c.is_ascii_digit());
-        let names = if has_number { ", with names for the weekdays" } else { "" };
-        format!(
-            "schedule: the first of six fields is the second, not the minute as in AWS; if that is \
-             meant, use {meant}{names}"
-        )
-    })
+    if day != "?" && weekday != "?" {
+        return None;
+    }
+    let meant = quoted(&[minute, hour, day, month, weekday].join(" "));
+    let has_number = weekday.contains(|c: char| c.is_ascii_digit());
+    let names = if has_number { ", with names for the weekdays" } else { "" };
+    Some(format!(
+        "schedule: the first of six fields is the second, not the minute as in AWS; if that is \
+         meant, use {meant}{names}"
+    ))
 }
 
 #[cfg(test)]

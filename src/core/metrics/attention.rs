@@ -71,10 +71,16 @@ impl Attention {
             // The runs of a node may be lost.
             StateChange::Members => {
                 let jobs: BTreeSet<JobId> = ends.jobs().collect();
-                jobs.into_iter().for_each(|job| self.read(state, scheduler, job));
+                for job in jobs {
+                    self.read(state, scheduler, job);
+                }
             }
             StateChange::Restored(_) => *self = Self::default(),
-            _ => change.job().into_iter().for_each(|job| self.read(state, scheduler, job)),
+            _ => {
+                if let Some(job) = change.job() {
+                    self.read(state, scheduler, job);
+                }
+            }
         }
     }
 
@@ -109,8 +115,9 @@ impl Attention {
     /// then those with a run that takes too long. Of each kind, the oldest come first.
     pub(super) fn worst(&self, state: &State, now: Second, max: usize) -> Vec<JobId> {
         let [failing, late, long] = &self.in_order;
-        let is_paused = state.paused().is_some();
-        let late = late.range(..(now.plus(1), JobId(0))).take_while(|_| !is_paused);
+        let none = BTreeSet::new();
+        let late = if state.paused().is_some() { &none } else { late };
+        let late = late.range(..(now.plus(1), JobId(0)));
         let others = late.chain(long.range(..(now.plus(1), JobId(0))));
         let mut known = BTreeSet::new();
         let mut worst = Vec::new();

@@ -65,7 +65,8 @@ impl JobSeries {
         let recent = RecentRuns::of(job);
         let counts = job.counts();
         let at = |second: Second| second.0 as f64;
-        let late_from = scheduler.late_from(job, &recent, 1).filter(|_| state.paused().is_none());
+        let late_from =
+            if state.paused().is_some() { None } else { scheduler.late_from(job, &recent, 1) };
         let values = [
             late_from.map(at),
             recent.long_from(job).map(at),

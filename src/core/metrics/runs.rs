@@ -141,14 +141,19 @@ fn finished_run(state: &State, finished: &Finished) -> Option<RunEnd> {
     let Finished { run, ending, .. } = finished;
     let job = state.open_run(*run)?;
     let fire = state.fire(job, run.group)?;
-    let due = fire.due.filter(|_| run.attempt == 1 && !fire.is_rerun());
-    let has_run = ending.end.may_have_started() && ending.reason.is_none();
-    let delay_ms = due.map(|due| u64::try_from(ending.started.ms_since(due.wall())).unwrap_or(0));
-    Some(RunEnd {
-        delay: delay_ms.filter(|_| has_run).map(Duration::from_millis),
-        duration: has_run.then(|| Duration::from_millis(ending.duration_ms)),
-        ..RunEnd::new(job, ending.end, ending.finished)
-    })
+    let mut end = RunEnd::new(job, ending.end, ending.finished);
+    if !ending.end.may_have_started() || ending.reason.is_some() {
+        return Some(end);
+    }
+    end.duration = Some(Duration::from_millis(ending.duration_ms));
+    if let Some(due) = fire.due
+        && run.attempt == 1
+        && !fire.is_rerun()
+    {
+        let delay_ms = u64::try_from(ending.started.ms_since(due.wall())).unwrap_or(0);
+        end.delay = Some(Duration::from_millis(delay_ms));
+    }
+    Some(end)
 }
 
 /// The ends of all runs of a node that is gone.
@@ -176,8 +181,12 @@ impl RunCounts {
         for end in &ends.ends {
             self.ended[usize::from(end.end.kind())].0 += end.count;
             self.see(end.end, end.at);
-            end.delay.into_iter().for_each(|delay| self.start_delays.observe(delay));
-            end.duration.into_iter().for_each(|duration| self.durations.observe(duration));
+            if let Some(delay) = end.delay {
+                self.start_delays.observe(delay);
+            }
+            if let Some(duration) = end.duration {
+                self.durations.observe(duration);
+            }
         }
         let gone = ends.queued.iter().filter(|(_, run)| state.open_run(*run).is_none());
         for _ in gone {

@@ -24,7 +24,8 @@ pub struct ScopedJobs {
 impl ScopedJobs {
     /// A scan that finds at most `max` jobs for metrics of their own.
     pub fn new(max: usize) -> Self {
-        let (first, troubled) = Default::default();
+        let first = Vec::new();
+        let troubled = Vec::new();
         Self { cursor: JobCursor::START, max, count: 0, disabled: 0, first, troubled }
     }
 
@@ -44,8 +45,12 @@ impl ScopedJobs {
             }
             budget.read_job(scheduler, job);
             self.count += 1;
-            self.disabled += usize::from(job.facts.disabled);
-            self.first.extend((self.first.len() < self.max).then_some(job.id));
+            if job.facts.disabled {
+                self.disabled += 1;
+            }
+            if self.first.len() < self.max {
+                self.first.push(job.id);
+            }
             let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), 1);
             let times = health.active(state.paused().is_some()).at(now.wall.second()).times();
             if times != [None; 3] && self.troubled.len() < self.max {

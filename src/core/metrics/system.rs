@@ -66,7 +66,9 @@ impl SystemMeasures {
             (FREE, number(self.free_bytes)),
             (SPOOL, number(self.spool_bytes)),
         ] {
-            value.into_iter().for_each(|value| metric.single(out, value));
+            if let Some(value) = value {
+                metric.single(out, value);
+            }
         }
         EXPIRY.describe(out);
         if let Some(at) = self.certificate_expiry {

@@ -43,7 +43,8 @@ impl Blockage {
                 format!("the parent job {} waits for {node}", holder.name)
             };
             // The next fire of a job that runs on each node would wait for this node again.
-            let advice = advice(state, run.node, Some(run).filter(|_| !holder.facts.per_node));
+            let to_forget = if holder.facts.per_node { None } else { Some(run) };
+            let advice = advice(state, run.node, to_forget);
             let reason = format!("{reason}, which does not respond");
             Self { node, holder: holder.id, since: execution.claimed, reason, advice }
         };
@@ -68,7 +69,10 @@ impl Blockage {
     fn by_lock(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Self> {
         let (lock, mut holders) = state.awaited_lock(job.lock_waiter()?)?;
         let run = holders.next().filter(|first| has_failed(first.node))?;
-        let holder = state.open_run(run).filter(|_| holders.all(|run| has_failed(run.node)))?;
+        let holder = state.open_run(run)?;
+        if !holders.all(|run| has_failed(run.node)) {
+            return None;
+        }
         let node = name(state, run.node);
         let since = state.fire(holder, run.group)?.claimed;
         let reason = format!("its lock {lock} is held on {node}, which does not respond");
@@ -91,9 +95,11 @@ pub fn advice(state: &State, node: NodeId, run: Option<RunId>) -> String {
 
 /// A run on a failed node beside which `job` can start no other.
 fn exclusive_run(job: &Job, has_failed: HasFailed<'_>) -> Option<Execution> {
-    let fires = job.open_fires().take_while(|_| job.facts.overlap != Overlap::Allow);
+    if job.facts.overlap == Overlap::Allow {
+        return None;
+    }
     // A job that runs on each of several nodes continues on the others.
-    let fires = fires.filter(|fire| !job.facts.per_node || fire.targets() == 1);
+    let fires = job.open_fires().filter(|fire| !job.facts.per_node || fire.targets() == 1);
     let mut runs = fires.flat_map(|fire| fire.started_runs());
     job.execution(runs.find(|run| has_failed(run.node))?)
 }

@@ -124,7 +124,9 @@ impl Dispatch {
             let is_ordered = false;
             new.track(run, Tracked { contact, manual, not_before, deadline, is_ordered });
             new.checks.arm(now.mono + LOST_GRACE, run);
-            new.lost.extend(state.lost_run(run).map(|_| run));
+            if state.lost_run(run).is_some() {
+                new.lost.insert(run);
+            }
         }
         if rules::retries_are_owed() {
             new.retry_all(state, now);
@@ -151,8 +153,11 @@ impl Dispatch {
             }
             StateChange::JobDeleted(job) => self.job_deleted(state, *job, now),
             StateChange::Restored(jobs) => {
-                let removed = jobs.iter().filter(|(.., how)| *how == Restored::Removed);
-                removed.for_each(|(_, job, _)| self.job_deleted(state, *job, now));
+                for (_, job, how) in jobs.iter() {
+                    if *how == Restored::Removed {
+                        self.job_deleted(state, *job, now);
+                    }
+                }
             }
             StateChange::Members
             | StateChange::Paused
@@ -218,9 +223,11 @@ impl Dispatch {
 
     /// When [`Dispatch::tick`] must be called at the latest.
     pub fn poll_timeout(&self) -> Option<Mono> {
-        let may_continue = !self.waits_for_disk && self.tasks.len() < ORDERS_PER_TURN;
+        if self.waits_for_disk || self.tasks.len() >= ORDERS_PER_TURN {
+            return None;
+        }
         let next = [self.checks.next_deadline(), self.queued.next_deadline()];
-        next.into_iter().flatten().min().filter(|_| may_continue)
+        next.into_iter().flatten().min()
     }
 
     /// Orders retries whose time has come, and gives up the runs of nodes without a session. Runs
@@ -233,10 +240,12 @@ impl Dispatch {
         self.end_late_waits(state, now);
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
-            let tracked = self.runs.get(&(run.node, run));
-            let Some(tracked) = tracked.filter(|_| state.open_run(run).is_some()) else {
-                self.retry(state, run, now);
-                continue;
+            let tracked = match self.runs.get(&(run.node, run)) {
+                Some(tracked) if state.open_run(run).is_some() => tracked,
+                Some(_) | None => {
+                    self.retry(state, run, now);
+                    continue;
+                }
             };
             if self.sessions.contains(&run.node) {
                 if tracked.contact == RunContact::Unsent {
@@ -371,7 +380,9 @@ impl Dispatch {
     fn forget_ended(&mut self, state: &State) {
         let is_over = |run: &RunId| state.open_run(*run).or(state.lost_run(*run)).is_none();
         let over: Vec<RunId> = self.runs.keys().map(|key| key.1).filter(is_over).collect();
-        over.into_iter().for_each(|run| self.forget(run));
+        for run in over {
+            self.forget(run);
+        }
     }
 
     /// Forgets `run`, and lets its node do the same.

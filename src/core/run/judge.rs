@@ -40,7 +40,10 @@ fn has_keys_about_result(fire: &Fire) -> bool {
 
 /// The end of a run whose job has these `success_codes`.
 pub fn judge_exit(codes: &SuccessCodes, ending: Ending) -> Ending {
-    match ending.own_exit_code().filter(|_| ending.reason != Some(Reason::MemoryLimit)) {
+    if ending.reason == Some(Reason::MemoryLimit) {
+        return ending;
+    }
+    match ending.own_exit_code() {
         None => ending,
         Some(code) if codes.contains(code) => {
             Ending { end: FinalState::Succeeded, reason: None, ..ending }
@@ -51,7 +54,10 @@ pub fn judge_exit(codes: &SuccessCodes, ending: Ending) -> Ending {
 
 /// Changes the end of a run with an HTTP request if the response is not as expected.
 fn judge_response(spec: &Spec, ending: &mut Ending, tail: &mut Vec<u8>) {
-    let Some(code) = ending.own_exit_code().filter(|_| ending.reason.is_none()) else { return };
+    if ending.reason.is_some() {
+        return;
+    }
+    let Some(code) = ending.own_exit_code() else { return };
     if matches!(code, 0 | http::WRITE_FAILED) && !http::has_status(tail) {
         // Nobody has read the whole response, because the launcher was killed.
         let lost = Ending::decided(FinalState::Lost, Reason::LauncherGone, ending.finished);

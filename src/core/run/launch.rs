@@ -75,8 +75,10 @@ pub fn retry_time_left(state: &State, job: JobId, run: RunId, now: Wall) -> Dura
 /// How long after `now` a retry must wait: at most [`RETRY_WAIT_MAX`], even if the clock was set
 /// back. Other runs do not wait.
 pub fn wait_left(run: &Run, now: Wall) -> Duration {
-    let not_before = run.not_before.filter(|_| run.is_retry());
-    let ahead = not_before.map_or(0, |not_before| not_before.ms_since(now));
+    if !run.is_retry() {
+        return Duration::ZERO;
+    }
+    let ahead = run.not_before.map_or(0, |not_before| not_before.ms_since(now));
     Duration::from_millis(u64::try_from(ahead).unwrap_or(0)).min(RETRY_WAIT_MAX)
 }
 

@@ -349,14 +349,18 @@ impl Worker {
         if let Some(phase) = next {
             self.runs.insert(run, HeldRun { phase, ..held });
         }
-        tasks.into_iter().for_each(|task| self.push(task));
+        for task in tasks {
+            self.push(task);
+        }
         self.accept_orders(now);
     }
 
     /// Accepts waiting orders, oldest first, while a launcher is connected and the limits allow it.
     fn accept_orders(&mut self, now: Now) {
-        let may_start = self.epoch_durable && !self.is_retired;
-        let Some(instance) = self.launcher.filter(|_| may_start) else { return };
+        if !self.epoch_durable || self.is_retired {
+            return;
+        }
+        let Some(instance) = self.launcher else { return };
         while self.runs.has_room(self.running_max) {
             let Some(mut order) = self.waiting.take_next() else { return };
             let run = order.spawn.run;
@@ -402,7 +406,9 @@ impl Worker {
     fn report_ends(&mut self) {
         let held = self.runs.iter().filter(|(_, held)| matches!(held.phase, RunPhase::Ended(..)));
         let ended: Vec<RunId> = held.map(|(run, _)| run).collect();
-        ended.into_iter().for_each(|run| self.report(run));
+        for run in ended {
+            self.report(run);
+        }
     }
 
     fn report(&mut self, run: RunId) {

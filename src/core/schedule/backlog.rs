@@ -58,7 +58,9 @@ impl Scheduler {
     pub(super) fn arm_due(&mut self, id: JobId, due: Second) {
         let turn = self.backlog.as_ref().map_or(due, |backlog| backlog.turn.max(due));
         self.arm_at(id, turn);
-        if let Some(backlog) = self.backlog.as_mut().filter(|_| turn > due) {
+        if let Some(backlog) = &mut self.backlog
+            && turn > due
+        {
             backlog.late.arm(due, (id, self.next_token));
         }
     }

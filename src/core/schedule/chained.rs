@@ -11,7 +11,9 @@ use crate::store::{Job, Record, State, Unapplied};
 impl Scheduler {
     /// Must be called after each record that may end a run: jobs may have to follow their parent.
     pub fn run_ended(&mut self, state: &State) {
-        state.followers().iter().for_each(|&id| self.note_chained(state, id));
+        for &id in state.followers() {
+            self.note_chained(state, id);
+        }
     }
 
     /// Notes that `job` has fires to decide after its parent job, unless all of them wait.

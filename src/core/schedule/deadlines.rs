@@ -90,7 +90,8 @@ impl RecentRuns {
             recent.dropped_since = recent.last_success.or(Some(job.created));
             let has_failed = matches!(counts.status, Status::Failed | Status::PartiallyFailed);
             if has_failed && recent.failures == 0 {
-                (recent.failures, recent.failing_since) = (1, counts.last_error);
+                recent.failures = 1;
+                recent.failing_since = counts.last_error;
             }
         }
         due_times.extend(job.open_fires().filter_map(|fire| fire.due));
@@ -113,7 +114,9 @@ impl RecentRuns {
             return;
         }
         self.last = self.last.or(Some(ending));
-        fire.started += usize::from(!run.run.is_retry());
+        if !run.run.is_retry() {
+            fire.started += 1;
+        }
         fire.finished = fire.finished.max(ending.finished);
         if ending.end == FinalState::Succeeded {
             fire.succeeded += 1;
@@ -139,12 +142,11 @@ impl RecentRuns {
     /// The time from which an open run of `job` takes much longer than usual. `None` if no run has
     /// started, or too few have succeeded.
     pub fn long_from(&self, job: &Job) -> Option<Second> {
-        let started = |(claimed, run): (Wall, &crate::store::Run)| {
-            (run.state == RunState::Open).then(|| run.not_before.unwrap_or(claimed))
-        };
-        let runs =
-            job.open_fires().flat_map(|fire| fire.runs.iter().map(|run| (fire.claimed, run)));
-        let first = runs.filter_map(started).min()?;
+        let starts = job.open_fires().flat_map(|fire| {
+            let started = fire.runs.iter().filter(|run| run.state == RunState::Open);
+            started.map(|run| run.not_before.unwrap_or(fire.claimed))
+        });
+        let first = starts.min()?;
         if let Some(warn_after) = SpecReader::new(&job.spec).warn_after().get() {
             return Some((first + warn_after).second());
         }
@@ -159,8 +161,10 @@ pub fn usual_duration(job: &Job) -> Option<Duration> {
     let searched = job.success_durations().take(LISTED_SEARCHED_MAX);
     let mut durations: Vec<u64> = searched.flatten().take(SUCCESSES).collect();
     durations.sort_unstable();
-    let middle = durations.get(durations.len() / 2).filter(|_| durations.len() >= SUCCESSES_MIN);
-    middle.copied().map(Duration::from_millis)
+    if durations.len() < SUCCESSES_MIN {
+        return None;
+    }
+    Some(Duration::from_millis(durations[durations.len() / 2]))
 }
 
 /// How many of the newest ended fires of `job` were all replaced before they ended. `None` if they
@@ -193,7 +197,7 @@ impl Scheduler {
     ) -> Option<Second> {
         let is_expected =
             recent.unsettled.is_some() || SpecReader::new(&job.spec).expect().get().is_some();
-        is_expected.then(|| self.late_from(job, recent, after))?
+        if is_expected { self.late_from(job, recent, after) } else { None }
     }
 
     /// The time from which a success of `job` is overdue. `None` for disabled jobs, and for those
@@ -218,8 +222,10 @@ impl Scheduler {
     /// to start and to end.
     fn late_by_schedule(&self, job: &Job, recent: &RecentRuns, after: u32) -> Option<Second> {
         let timeline = timeline(self.jobs.get(&job.id)?.plan_of(job)?, job);
-        let dropped = recent.dropped_since.and_then(|since| timeline.next_after(since.second()));
-        let dropped = dropped.filter(|_| recent.failures > 0);
+        let dropped = match recent.dropped_since {
+            Some(since) if recent.failures > 0 => timeline.next_after(since.second()),
+            Some(_) | None => None,
+        };
         let first = match dropped.into_iter().chain(recent.unsettled).min() {
             Some(first) => first,
             // Due times during a pause, or while the job was disabled, do not count.

@@ -37,7 +37,9 @@ impl Scheduler {
         let mut records = Vec::with_capacity(claimed.len() + 1);
         let mut after = job.decided_until;
         let skipped = undecided.before(claimed.first().copied(), timeline);
-        if let Some(skipped) = skipped.filter(|_| rules::skip_needs_record(&claimed)) {
+        if let Some(skipped) = skipped
+            && rules::skip_needs_record(&claimed)
+        {
             records.push(Record::Skip(Skip {
                 job: job.id,
                 clock_era: state.clock_era(),
@@ -51,7 +53,10 @@ impl Scheduler {
             }));
             after = skipped.last;
         }
-        let mut wait = (has_waited && more).then_some(NodeWait { since: second, until: second });
+        let mut wait = None;
+        if has_waited && more {
+            wait = Some(NodeWait { since: second, until: second });
+        }
         for due in claimed {
             match self.fire((state, now), (job, &spec), FireCause::Due(due, after), reach) {
                 Ok(record) => records.push(record),

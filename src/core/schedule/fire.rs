@@ -76,11 +76,11 @@ impl Scheduler {
                 choice = choose(state, spec, job.id, salt, &|_| true);
             }
         }
-        Ok(match choice.targets.is_empty() {
-            true if choice.missing > 0 => skip(state, job.id, cause, SkipReason::Unreachable, now),
-            true => skip(state, job.id, cause, SkipReason::NoNode, now),
-            false => self.claim(state, job, cause, choice.targets),
-        })
+        if !choice.targets.is_empty() {
+            return Ok(self.claim(state, job, cause, choice.targets));
+        }
+        let reason = if choice.missing > 0 { SkipReason::Unreachable } else { SkipReason::NoNode };
+        Ok(skip(state, job.id, cause, reason, now))
     }
 
     fn claim(&self, state: &State, job: &Job, cause: FireCause, targets: Vec<NodeId>) -> Record {

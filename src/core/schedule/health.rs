@@ -23,7 +23,7 @@ impl JobHealth {
     /// row to make the job failing or late.
     pub fn of(scheduler: &Scheduler, job: &Job, recent: &RecentRuns, after: u32) -> Self {
         Self {
-            failing_since: recent.failing_since.filter(|_| recent.failures >= after),
+            failing_since: if recent.failures >= after { recent.failing_since } else { None },
             late_from: scheduler.overdue_from(job, recent, after),
             long_from: recent.long_from(job),
             is_disabled: job.facts.disabled,
@@ -34,8 +34,8 @@ impl JobHealth {
     /// job of a paused cluster is late.
     pub fn active(self, is_paused: bool) -> Self {
         Self {
-            failing_since: self.failing_since.filter(|_| !self.is_disabled),
-            late_from: self.late_from.filter(|_| !is_paused),
+            failing_since: if self.is_disabled { None } else { self.failing_since },
+            late_from: if is_paused { None } else { self.late_from },
             ..self
         }
     }

@@ -161,7 +161,8 @@ impl Scheduler {
     /// Must be called after the clock was set or the machine slept: the scheduler has not checked
     /// the due times before `now`.
     pub fn clock_jumped(&mut self, state: &State, now: Now) {
-        (self.live_since, self.checks_clock) = (now.wall.second(), true);
+        self.live_since = now.wall.second();
+        self.checks_clock = true;
         self.waits.clear();
         self.backlog = None;
         self.arm_all(state);
@@ -169,7 +170,9 @@ impl Scheduler {
 
     /// Sets the alarms of all jobs. Must be called when a pause begins or ends.
     pub fn arm_all(&mut self, state: &State) {
-        state.jobs().for_each(|job| self.arm_job(state, job));
+        for job in state.jobs() {
+            self.arm_job(state, job);
+        }
     }
 
     /// Parses every schedule again, because the time zones on disk may have changed.
@@ -231,7 +234,9 @@ impl Scheduler {
         if is_idle && self.look_at.take_if(|at| *at <= second).is_some() {
             self.looked = second;
             let waiting: BTreeSet<JobId> = self.waits.keys().map(|&(id, _)| id).collect();
-            waiting.into_iter().for_each(|id| self.arm_at(id, second));
+            for id in waiting {
+                self.arm_at(id, second);
+            }
         }
         while looks < JOBS_PER_POLL && runs < room {
             let Some((_, (id, token))) = self.alarms.pop_due(second) else { break };
@@ -353,7 +358,8 @@ impl Scheduler {
     /// Must be called when a restore has stored or deleted many jobs at once. [`Scheduler::step`]
     /// then reads them in steps. Due times in the meantime are decided afterwards.
     pub fn jobs_restored(&mut self) {
-        (self.outdated, self.checks_clock) = (JobCursor::START, true);
+        self.outdated = JobCursor::START;
+        self.checks_clock = true;
     }
 
     /// Whether [`Scheduler::step`] has jobs to read.
@@ -368,7 +374,9 @@ impl Scheduler {
         let to = self.outdated.position().unwrap_or(JobId(u64::MAX));
         let known = self.jobs.range(from..to).map(|(&id, _)| id);
         let gone: Vec<JobId> = known.filter(|&id| state.job(id).is_none()).collect();
-        gone.into_iter().for_each(|id| self.job_deleted(id));
+        for id in gone {
+            self.job_deleted(id);
+        }
         for job in next {
             self.forget_waits(job.id);
             self.plan(state, job, zones);
@@ -426,9 +434,10 @@ impl Scheduler {
         let Some(scheduled) = self.jobs.get_mut(&job.id) else { return };
         // This cancels the current alarm.
         scheduled.token = 0;
-        let Some(plan) = scheduled.plan_of(job).filter(|_| !job.facts.disabled).cloned() else {
+        if job.facts.disabled {
             return;
-        };
+        }
+        let Some(plan) = scheduled.plan_of(job).cloned() else { return };
         let timeline = rules::owed_timeline(timeline(&plan, job), self.live_since);
         let due = timeline.next_after(job.decided_until);
         if let Some(due) = due.filter(|&due| state.owed_until(due) == due) {

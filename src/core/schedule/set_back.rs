@@ -48,7 +48,10 @@ impl Scheduler {
         let mut found = SetBackJobs { is_pause_ahead, ..SetBackJobs::default() };
         for job in state.jobs().filter(|job| is_ahead(job.decided_until.max(job.anchor))) {
             let plan = self.jobs.get(&job.id).and_then(|scheduled| scheduled.plan_of(job));
-            let Some(plan) = plan.filter(|_| !job.waits_for_start()) else { continue };
+            let Some(plan) = plan else { continue };
+            if job.waits_for_start() {
+                continue;
+            }
             let timeline = timeline(plan, job);
             if can_continue && timeline.may_continue(job, now) {
                 found.continuing.push(job.id);

@@ -71,7 +71,9 @@ impl State {
         self.former.insert((node, until), name);
         if self.former.len() > FORMER_NAMES_MAX {
             let oldest = self.former.keys().min_by_key(|(_, until)| *until).copied();
-            oldest.into_iter().for_each(|key| drop(self.former.remove(&key)));
+            if let Some(key) = oldest {
+                self.former.remove(&key);
+            }
         }
     }
 }

@@ -515,7 +515,9 @@ impl State {
         self.check_locks();
         assert!(self.versions_are_sound(), "invariant: former versions belong to jobs");
         let mut expiries = Expiries::default();
-        self.jobs().for_each(|job| expiries.add(job));
+        for job in self.jobs() {
+            expiries.add(job);
+        }
         assert_eq!(
             self.expiries, expiries,
             "invariant: the index of expiries must agree with the jobs"

@@ -241,7 +241,9 @@ impl Notifications {
                 }
                 AddressChange::Deferred(to, addresses) => {
                     let message = settled.iter().find(|settled| settled.recipient == to);
-                    message.into_iter().for_each(|message| self.defer(message, &addresses));
+                    if let Some(message) = message {
+                        self.defer(message, &addresses);
+                    }
                 }
             }
         }
@@ -258,7 +260,9 @@ impl Notifications {
             changed.push((notification.job, notification.recipient));
             self.add(notification, wall, schema);
         }
-        changed.into_iter().for_each(|key| self.release(key));
+        for key in changed {
+            self.release(key);
+        }
     }
 
     fn settle(&mut self, settled: SettledNotifications, changed: &mut Vec<AlertKey>) {
@@ -380,7 +384,8 @@ impl Notifications {
         match entry {
             NotificationEntry::Head(until, last) => {
                 let is_first = *self == Self::default();
-                (self.until, self.last) = (until, last);
+                self.until = until;
+                self.last = last;
                 is_first
             }
             NotificationEntry::Position(position) => self.position.replace(position).is_none(),
@@ -525,7 +530,9 @@ enum AtEnd {}
 
 impl AtEnd {
     fn encode(position: &Option<RunPosition>, out: &mut Encoder) {
-        position.iter().for_each(|position| position.encode(out));
+        if let Some(position) = position {
+            position.encode(out);
+        }
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Option<RunPosition>> {

@@ -134,7 +134,10 @@ impl State {
 impl Fire {
     /// Marks all open runs of the fire to be ended.
     pub(super) fn kill(&mut self) {
-        let open = self.runs.iter_mut().filter(|run| run.state == RunState::Open);
-        open.for_each(|run| run.killed = Killed::OnRequest);
+        for run in &mut self.runs {
+            if run.state == RunState::Open {
+                run.killed = Killed::OnRequest;
+            }
+        }
     }
 }

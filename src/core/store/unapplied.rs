@@ -123,7 +123,9 @@ impl Unapplied {
         let entry = self.records.pop_front()?;
         self.runs -= entry.record.due_runs();
         if self.records.is_empty() {
-            (self.jobs, self.completed, self.members) = Default::default();
+            self.jobs = BTreeMap::new();
+            self.completed = BTreeMap::new();
+            self.members = BTreeMap::new();
             // After a start, this has had the whole journal since the snapshot.
             self.records.shrink_to(KEPT_ROOM);
             return Some(entry);
@@ -145,7 +147,9 @@ impl Unapplied {
     pub fn keep(&mut self, range: &RangeInclusive<u64>, state: &State) {
         let records = std::mem::take(self).records;
         let kept = records.into_iter().filter(|entry| range.contains(&entry.index.0));
-        kept.for_each(|entry| self.push(entry, state));
+        for entry in kept {
+            self.push(entry, state);
+        }
     }
 
     /// A copy of `state` with all these records applied; `None` while it applies a record in steps.

@@ -19,8 +19,9 @@ pub(super) struct ClockPhrase {
 }
 
 pub(super) fn clock(calendar: &Calendar) -> ClockPhrase {
-    let [seconds, minutes, hours] =
-        [Field::Second, Field::Minute, Field::Hour].map(|field| calendar.plain(field));
+    let seconds = calendar.plain(Field::Second);
+    let minutes = calendar.plain(Field::Minute);
+    let hours = calendar.plain(Field::Hour);
     let every_hour = calendar.is_full(Field::Hour);
     let is_clock = |spread: &Spread| spread.field <= Field::Hour;
     if calendar.spreads().iter().any(is_clock) {
@@ -33,9 +34,9 @@ pub(super) fn clock(calendar: &Calendar) -> ClockPhrase {
         return ClockPhrase { text, names_times: true, is_everywhere: false };
     }
     let single = seconds == ZERO && minutes.count_ones() == 1;
-    let text = match progression(hours).filter(|_| single) {
-        Some((0, 23, 1)) if minutes == ZERO => "every hour".to_owned(),
-        Some((first, last, step)) if !every_hour => {
+    let text = match progression(hours) {
+        Some((0, 23, 1)) if single && minutes == ZERO => "every hour".to_owned(),
+        Some((first, last, step)) if single && !every_hour => {
             let minute = minutes.trailing_zeros() as u8;
             let head = every(step, "hour");
             let evenly = first == 0 && minute == 0 && last + step == 24;
@@ -100,7 +101,7 @@ fn spread_text(calendar: &Calendar) -> String {
     let field_text = |field: Field| {
         let spreads = calendar.spreads().iter().filter(|spread| spread.field == field);
         let plain = calendar.plain(field);
-        let plain = (plain != 0).then(|| noun(field, plain));
+        let plain = if plain == 0 { None } else { Some(noun(field, plain)) };
         join(plain.into_iter().chain(spreads.map(spread_noun)))
     };
     let has_second = calendar.spreads().iter().any(|spread| spread.field == Field::Second);
@@ -128,18 +129,18 @@ impl Pattern {
         let cycle = field.max() + 1;
         let first = bits.trailing_zeros() as u8;
         let last = 63 - bits.leading_zeros() as u8;
-        let even = progression(bits)
-            .filter(|&(first, last, step)| last + step == first + cycle)
-            .filter(|_| bits.count_ones() > 2 || first == 0);
-        if let Some((_, _, step)) = even {
+        if let Some((_, _, step)) = progression(bits)
+            && last + step == first + cycle
+            && (bits.count_ones() > 2 || first == 0)
+        {
             return Self { field, head: every(step, unit(field)), first, last, is_even: true };
         }
         let unit = unit(field);
-        let head = match progression(bits).filter(|_| bits.count_ones() > 3) {
-            Some((first, last, step)) => {
+        let head = match progression(bits) {
+            Some((first, last, step)) if bits.count_ones() > 3 => {
                 format!("{} from {unit} {first} to {unit} {last}", every(step, unit))
             }
-            None => format!("at {}", noun(field, bits)),
+            Some(_) | None => format!("at {}", noun(field, bits)),
         };
         Self { field, head, first, last, is_even: false }
     }

@@ -33,12 +33,12 @@ pub(super) fn warnings(expression: &Expression, zone: &Zone, from: Second) -> Ve
 
 fn every_second(calendar: &Calendar) -> Option<String> {
     let whole_day = calendar.is_full(Field::Minute) && calendar.is_full(Field::Hour);
-    let trapped = calendar.is_full(Field::Second) && !whole_day;
-    trapped.then(|| {
-        "the first of six fields is the second, and * there fires 60 times in each minute that \
-         matches; write 0 for once"
-            .to_owned()
-    })
+    if !calendar.is_full(Field::Second) || whole_day {
+        return None;
+    }
+    let warning = "the first of six fields is the second, and * there fires 60 times in each \
+                   minute that matches; write 0 for once";
+    Some(warning.to_owned())
 }
 
 /// Warns if Dkron 0.7.2 accepts the same five fields with a different meaning.
@@ -60,11 +60,12 @@ pub(super) fn seconds_first(expression: &Expression) -> Option<String> {
 }
 
 fn either_day(calendar: &Calendar) -> Option<String> {
-    calendar.either.then(|| {
-        "day of month and day of week are both restricted: a day matches when either does, it \
-         need not be both"
-            .to_owned()
-    })
+    if !calendar.either {
+        return None;
+    }
+    let warning = "day of month and day of week are both restricted: a day matches when either \
+                   does, it need not be both";
+    Some(warning.to_owned())
 }
 
 fn never(expression: &Expression, zone: &Zone, from: Second) -> Option<String> {

@@ -90,8 +90,16 @@ impl SentValues {
 fn mask_texts(value: &mut Value) {
     match value {
         Value::String(text) => *text = MASK.into(),
-        Value::Array(values) => values.iter_mut().for_each(mask_texts),
-        Value::Object(values) => values.values_mut().for_each(mask_texts),
+        Value::Array(values) => {
+            for value in values {
+                mask_texts(value);
+            }
+        }
+        Value::Object(values) => {
+            for value in values.values_mut() {
+                mask_texts(value);
+            }
+        }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
@@ -114,7 +122,9 @@ pub(super) fn push_json(out: &mut Vec<u8>, value: &Value) {
 fn push_object(out: &mut Vec<u8>, values: &Map<String, Value>) {
     out.push(b'{');
     for (at, (key, value)) in values.iter().enumerate() {
-        out.extend((at > 0).then_some(b','));
+        if at > 0 {
+            out.push(b',');
+        }
         push_text(out, key);
         out.push(b':');
         push_json(out, value);

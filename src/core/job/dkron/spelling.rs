@@ -157,7 +157,8 @@ fn sent_config(
         let Some(key) = field.dkron else { continue };
         let stored_value = |stored: &Spec| match stored.sent.config() {
             Some(config) => config.get(key).cloned(),
-            None => is_shown(field, stored).then_some(Value::Null),
+            None if is_shown(field, stored) => Some(Value::Null),
+            None => None,
         };
         let is_shown = is_shown(field, spec);
         let value = request.as_mut().and_then(|request| request[at].take());

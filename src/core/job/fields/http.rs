@@ -243,12 +243,16 @@ fn response(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
             "cert" => path.replace('\\', "\\\\").replace(':', "\\:"),
             _ => path.to_owned(),
         };
-        options.extend((!path.is_empty()).then_some((name, Some(path))));
+        if !path.is_empty() {
+            options.push((name, Some(path)));
+        }
     }
     let details = if has_debug(spec) { DETAILS } else { "" };
     options.push(("write-out", Some(format!("{STATUS}%{{http_code}}{details}\n"))));
     let expected = get(spec, "expectBody");
-    options.extend((!expected.is_empty()).then(|| (EXPECT_BODY, Some(expected.to_owned()))));
+    if !expected.is_empty() {
+        options.push((EXPECT_BODY, Some(expected.to_owned())));
+    }
     Ok(options)
 }
 
@@ -293,14 +297,22 @@ fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
     })
 }
 
+/// `output` without the line that says whether the body matches, and what that line says.
+fn split_verdict(output: &[u8]) -> (&[u8], Option<bool>) {
+    if has_status(output) {
+        for (line, matches) in [(BODY_MATCHES, true), (BODY_DIFFERS, false)] {
+            if let Some(rest) = output.strip_suffix(line.as_bytes()) {
+                return (rest, Some(matches));
+            }
+        }
+    }
+    (output, None)
+}
+
 /// The exit code of a run whose curl has exited with `code` and printed `output`, and how many
 /// bytes of that output to show. The status is shown only if it matters.
 pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
-    let verdicts = [(BODY_MATCHES, true), (BODY_DIFFERS, false)];
-    let mut verdicts = verdicts.into_iter().filter(|_| has_status(output));
-    let searched =
-        verdicts.find_map(|(line, it)| Some((output.strip_suffix(line.as_bytes())?, it)));
-    let (output, matches) = searched.map_or((output, None), |(rest, it)| (rest, Some(it)));
+    let (output, matches) = split_verdict(output);
     let verdict = match code {
         0 if unexpected_status(spec, output).is_some() => Some(UNEXPECTED),
         0 => match matches.or_else(|| end_matches(spec, output)) {
@@ -332,9 +344,13 @@ pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String
     if code != UNEXPECTED {
         let is_unsearched = code == NOT_SEARCHED && has_status(output);
         let output = String::from_utf8_lossy(output);
-        let message = curl_error(&output, code).map(|line| output[line].to_owned());
-        let message = message.or_else(|| is_unsearched.then(|| OLD_LAUNCHER.to_owned()));
-        return message.or_else(|| stored.map(|_| format!("curl failed with error {code}")));
+        if let Some(line) = curl_error(&output, code) {
+            return Some(output[line].to_owned());
+        }
+        if is_unsearched {
+            return Some(OLD_LAUNCHER.to_owned());
+        }
+        return stored.map(|_| format!("curl failed with error {code}"));
     }
     let Some((_, status)) = status(output) else {
         return stored.map(|_| "the response was not as expected".into());

@@ -35,7 +35,9 @@ impl Limits {
     /// These limits with another [`Limits::mem_limit`]. A new value is always `total_memory`.
     pub(in crate::job) fn with_mem_limit(mut self, bytes: Option<u64>) -> Self {
         if bytes != self.mem_limit() {
-            self.process.memory.take_if(|_| self.run.memory.is_none());
+            if self.run.memory.is_none() {
+                self.process.memory = None;
+            }
             self.run.memory = bytes;
         }
         self
@@ -87,7 +89,7 @@ impl FieldType for Limits {
                 continue;
             }
             let mut number = 0;
-            let size = value.as_str().and_then(parse_size).filter(|_| is_size(key));
+            let size = if is_size(key) { value.as_str().and_then(parse_size) } else { None };
             number.read(&size.map_or_else(|| value.clone(), Value::from), range).map_err(|_| {
                 let value = shown(value);
                 let bounds = u64::describe(range);
@@ -160,8 +162,9 @@ fn parse_size(text: &str) -> Option<u64> {
     let factor = u128::from(UNITS.iter().find(is_unit)?.1);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
     let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    let [whole, fraction] = [whole, fraction].map(|digits| digits.parse::<u64>().ok());
-    (u128::from(whole?) * factor + u128::from(fraction?) * factor / scale).try_into().ok()
+    let whole: u64 = whole.parse().ok()?;
+    let fraction: u64 = fraction.parse().ok()?;
+    (u128::from(whole) * factor + u128::from(fraction) * factor / scale).try_into().ok()
 }
 
 /// The text for a number of bytes, with the largest unit that needs no fraction.

@@ -120,8 +120,15 @@ pub struct NotificationRule {
 
 impl Default for NotificationRule {
     fn default() -> Self {
-        let (mail, command, webhook) = Default::default();
-        Self { mail, command, webhook, on: USUAL.into(), after: 1, remind: None, each_run: false }
+        Self {
+            mail: String::new(),
+            command: String::new(),
+            webhook: String::new(),
+            on: USUAL.into(),
+            after: 1,
+            remind: None,
+            each_run: false,
+        }
     }
 }
 
@@ -336,7 +343,9 @@ impl FieldType for Vec<NotificationRule> {
     fn write(&self, out: &mut Vec<u8>) {
         out.push(b'[');
         for (at, rule) in self.iter().enumerate() {
-            out.extend((at > 0).then_some(b','));
+            if at > 0 {
+                out.push(b',');
+            }
             rule.write(out);
         }
         out.push(b']');

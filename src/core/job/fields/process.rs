@@ -42,8 +42,10 @@ pub(in crate::job) fn secret_headers(
     executor: Executor,
     config: &mut Texts,
 ) -> Vec<(&'static str, &mut String)> {
-    let headers = config.get_mut(HEADERS).filter(|_| executor == Executor::Http);
-    headers.map(|headers| (HEADERS, headers)).into_iter().collect()
+    match config.get_mut(HEADERS) {
+        Some(headers) if executor == Executor::Http => vec![(HEADERS, headers)],
+        Some(_) | None => Vec::new(),
+    }
 }
 
 /// Checks the user of a job. Dkron also takes a group after a colon.

@@ -132,16 +132,18 @@ fn usable(folder: &str) -> Option<&str> {
 /// The warnings about the processors in a request that have no effect.
 pub(in crate::job) fn warnings(request: &Map<String, Value>) -> Vec<String> {
     let Some(Value::Object(processors)) = request.get("processors") else { return Vec::new() };
-    let warning = |(name, config): (&String, &Value)| {
-        if let (FILES, Value::Object(config)) = (&**name, config) {
-            let what = "processors: \"files\" has no effect: log_dir must be an absolute path";
-            return folder(config).is_none().then(|| what.to_owned());
-        }
-        let asks = |config: &Map<String, Value>| !config.is_empty() || name == FLUENT;
-        let has_effect = Processors::default().place(name).is_some();
-        let is_wanted = !has_effect && config.as_object().is_some_and(asks);
-        let name = is_wanted.then(|| quoted(name))?;
-        Some(format!("processors: {name} has no effect; the history keeps the output"))
-    };
-    processors.iter().filter_map(warning).collect()
+    processors.iter().filter_map(|(name, config)| warning(name, config)).collect()
+}
+
+fn warning(name: &str, config: &Value) -> Option<String> {
+    let config = config.as_object()?;
+    if name == FILES {
+        let what = "processors: \"files\" has no effect: log_dir must be an absolute path";
+        return if folder(config).is_none() { Some(what.to_owned()) } else { None };
+    }
+    let is_wanted = !config.is_empty() || name == FLUENT;
+    if !is_wanted || Processors::default().place(name).is_some() {
+        return None;
+    }
+    Some(format!("processors: {} has no effect; the history keeps the output", quoted(name)))
 }

@@ -60,9 +60,11 @@ pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [Noti
         mut rules if !rules.is_empty() => {
             for each_run in defaults.iter().filter(|rule| rule.each_run) {
                 // The webhook would hear of a run twice.
-                let is_same = |own: &&mut NotificationRule| own.webhook == each_run.webhook;
-                let own = rules.iter_mut().filter(|rule| !rule.each_run);
-                own.filter(is_same).for_each(|own| own.webhook.clear());
+                for own in &mut rules {
+                    if !own.each_run && own.webhook == each_run.webhook {
+                        own.webhook.clear();
+                    }
+                }
                 rules.push(each_run.clone());
             }
             Cow::Owned(rules)

@@ -66,7 +66,9 @@ impl HttpRequest {
         for (_, text) in self.options.extract_if(.., |(name, _)| name == SECRET_HEADER) {
             let text = text.unwrap_or_default();
             let mut words = text.splitn(3, ' ');
-            let [name, key, start] = [(); 3].map(|()| words.next().unwrap_or_default());
+            let name = words.next().unwrap_or_default();
+            let key = words.next().unwrap_or_default();
+            let start = words.next().unwrap_or_default();
             let line = variable(key).and_then(|value| header(&format!("{start} {}", value.trim())));
             let why = || format!("secrets.{name}: a header needs one line of UTF-8 text");
             self.secret_headers.push(line.ok_or_else(why)?);
@@ -108,10 +110,13 @@ impl HttpRequest {
             }
             (name, value) => (name, value.clone()),
         });
-        let heads =
-            [("dump-header", Some("/dev/stderr".into())), ("suppress-connect-headers", None)];
+        let mut heads = Vec::new();
+        if self.needs_heads() {
+            heads.push(("dump-header", Some("/dev/stderr".into())));
+            heads.push(("suppress-connect-headers", None));
+        }
         let secrets = self.secret_headers.iter().map(|line| ("header", Some(line.clone())));
-        config(options.chain(secrets).chain(heads.into_iter().filter(|_| self.needs_heads())))
+        config(options.chain(secrets).chain(heads))
     }
 
     /// Becomes the request that follows a redirect, as in Go's package `net/http`. Returns false if

@@ -21,7 +21,9 @@ impl SuccessCodes {
     /// The set of `codes`; `None` if there is none.
     pub fn new(codes: impl IntoIterator<Item = u8>) -> Option<Self> {
         let mut bits = [0; 4];
-        codes.into_iter().for_each(|code| bits[usize::from(code / 64)] |= 1 << (code % 64));
+        for code in codes {
+            bits[usize::from(code / 64)] |= 1 << (code % 64);
+        }
         (bits != [0; 4]).then_some(Self(bits))
     }
 

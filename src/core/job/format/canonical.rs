@@ -111,7 +111,10 @@ impl Spec {
 /// if it has no NUL. Version 0.1.0 stored such notes when a job was enabled or disabled.
 pub(super) fn repair_note(object: &mut Map<String, Value>) -> Option<String> {
     let Value::String(note) = object.get_mut("note")? else { return None };
-    let repaired = note.contains('\0').then(|| note.replace('\0', " "))?;
+    if !note.contains('\0') {
+        return None;
+    }
+    let repaired = note.replace('\0', " ");
     Some(std::mem::replace(note, repaired))
 }
 
@@ -279,7 +282,8 @@ fn show_config(values: &[Option<&[u8]>], sent: CompactObject<'_>, rest: &[u8], o
         let is_flag = matches!(value, b"true" | b"false");
         let text = match config {
             Some(config) => config.get(key),
-            None => (is_flag || value != field.stored_default.as_bytes()).then_some(&b"null"[..]),
+            None if is_flag || value != field.stored_default.as_bytes() => Some(&b"null"[..]),
+            None => None,
         };
         let Some(text) = text else { continue };
         push_text(out, key);

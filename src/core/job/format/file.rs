@@ -97,7 +97,10 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<Fil
     };
     let line_end = if content.trim_end().contains('\n') { '\n' } else { '\r' };
     let mut lines = content.split(line_end).zip(1..);
-    while let Some((line, number)) = lines.next().filter(|_| mistakes.len() < ERRORS_MAX) {
+    while let Some((line, number)) = lines.next() {
+        if mistakes.len() >= ERRORS_MAX {
+            break;
+        }
         let trimmed = line.trim();
         if trimmed.is_empty() || trimmed.starts_with('#') {
             continue;
@@ -214,12 +217,12 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
         }
         Some(part) => {
             let object = keys.entry(own).or_insert_with(|| Map::new().into());
-            let (object, part) = match part.split_once('.').filter(|_| own == "processors") {
-                Some((plugin, option)) => {
+            let (object, part) = match part.split_once('.') {
+                Some((plugin, option)) if own == "processors" => {
                     let plugins = object.as_object_mut().ok_or("is not an object")?;
                     (plugins.entry(plugin).or_insert_with(|| Map::new().into()), option)
                 }
-                None => (object, part),
+                Some(_) | None => (object, part),
             };
             let object = object.as_object_mut().ok_or("is not an object")?;
             let value = match (own, value.parse::<u64>()) {

@@ -78,8 +78,12 @@ impl Draft {
 
     /// The text of the job file that the body has instead of the keys of a job.
     pub fn file(&self) -> Option<&str> {
-        let (key, value) = self.object.iter().next().filter(|_| self.object.len() == 1)?;
-        value.as_str().filter(|_| key.eq_ignore_ascii_case("file"))
+        let (key, value) = self.object.iter().next()?;
+        if self.object.len() == 1 && key.eq_ignore_ascii_case("file") {
+            value.as_str()
+        } else {
+            None
+        }
     }
 
     /// The names under the read-only key `dependent_jobs`.
@@ -223,7 +227,7 @@ impl Draft {
             let nodes = if stored.is_none() { context.nodes } else { 0 };
             warnings.extend(warnings::about_nodes(spec.run_on, nodes));
         }
-        let changed = stored.filter(|_| mode == Mode::Merge);
+        let changed = if mode == Mode::Merge { stored } else { None };
         let has_mem_limit = given.has_only_mem_limit();
         spec.sent = sent_values(given, changed, &spec);
         let mut job = ValidJob { has_mem_limit, ..ValidJob::new(spec, stored)? };
@@ -276,9 +280,10 @@ fn read_fields(
     match_keys(&mut config, dkron_keys);
     let own = take_fields(object, |field| Some(field.key));
     object.retain(|key, _| !read_only_keys().any(|known| known == key));
-    let in_config = has_config.then(|| take_fields(&mut config, |field| field.dkron));
+    let in_config =
+        if has_config { Some(take_fields(&mut config, |field| field.dkron)) } else { None };
     for (at, field) in FIELDS.iter().enumerate() {
-        let zone = zone.as_ref().filter(|_| field.key == "timezone");
+        let zone = if field.key == "timezone" { zone.as_ref() } else { None };
         let in_config = in_config.as_ref().and_then(|values| values[at].as_ref());
         let values = (zone.or(own[at].as_ref()), in_config);
         if values != (None, None) {
@@ -331,7 +336,9 @@ fn read_field(
     let mut given = given.filter(is_set);
     let in_config = in_config.filter(is_set);
     let env;
-    if let Some(value @ Value::String(_)) = given.filter(|_| field.key == "env") {
+    if field.key == "env"
+        && let Some(value @ Value::String(_)) = given
+    {
         env = variables(field.key, value, [&base.env, &spec.env], warnings)?;
         given = Some(&env);
     }
@@ -398,7 +405,9 @@ fn has_mask(value: &Value) -> bool {
 
 /// Lets a client send back a stored note with a NUL, see [`repair_note`]. A new one stays invalid.
 fn keep_stored_note(object: &mut Map<String, Value>, stored: &Spec) {
-    if let Some(sent) = repair_note(object).filter(|_| object["note"] != stored.note) {
+    if let Some(sent) = repair_note(object)
+        && object["note"] != stored.note
+    {
         object.insert("note".into(), sent.into());
     }
 }

@@ -126,8 +126,12 @@ impl Dispatch {
         let before = std::mem::replace(&mut tracked.contact, contact);
         let waiting =
             if tracked.manual { &mut self.waiting.manual } else { &mut self.waiting.others };
-        *waiting -= usize::from(before == RunContact::Ordered);
-        *waiting += usize::from(contact == RunContact::Ordered);
+        if before == RunContact::Ordered {
+            *waiting -= 1;
+        }
+        if contact == RunContact::Ordered {
+            *waiting += 1;
+        }
     }
 }
 

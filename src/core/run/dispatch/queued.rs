@@ -26,7 +26,9 @@ impl QueueDeadlines {
     pub(super) fn extend_to(&mut self, until: Mono) {
         let early: Vec<_> =
             self.in_order.iter().take_while(|(at, _)| *at < until).copied().collect();
-        early.into_iter().for_each(|(_, run)| self.set(run, Some(until)));
+        for (_, run) in early {
+            self.set(run, Some(until));
+        }
     }
 
     /// Removes the deadlines of the runs that the deletion of their job has ended.

@@ -22,7 +22,9 @@ impl Dispatch {
     ) {
         let mut report = Finished { run, ending, tail };
         let spec = judge(state, state.fire(job, run.group), &mut report);
-        if let Some(spec) = spec.filter(|_| !report.tail.is_empty()) {
+        if let Some(spec) = spec
+            && !report.tail.is_empty()
+        {
             self.publish(state, job, run, &spec);
         }
         self.finish(run, report.ending, report.tail);
@@ -31,7 +33,10 @@ impl Dispatch {
     /// Has the node of `run` write the output to its logs, if the job wants that.
     fn publish(&mut self, state: &State, job: JobId, run: RunId, spec: &Spec) {
         let Processors { log: to_log, syslog: to_syslog, .. } = spec.processors;
-        let Some(job) = state.job_or_deleted(job).filter(|_| to_log || to_syslog) else { return };
+        if !to_log && !to_syslog {
+            return;
+        }
+        let Some(job) = state.job_or_deleted(job) else { return };
         if !Feature::Publish.is_in(schema_of(state, run.node)) {
             return;
         }

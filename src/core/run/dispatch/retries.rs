@@ -55,13 +55,17 @@ impl PendingRetries {
     pub(super) fn forget_cancelled(&mut self, state: &State, job: JobId) {
         let runs = self.of_jobs.get(&job).into_iter().flat_map(BTreeMap::values);
         let cancelled = runs.filter(|run| state.owed_retry(**run).is_none());
-        cancelled.copied().collect::<Vec<_>>().into_iter().for_each(|run| self.forget(run));
+        for run in cancelled.copied().collect::<Vec<_>>() {
+            self.forget(run);
+        }
     }
 
     /// Forgets the retries of all jobs that are no longer needed.
     pub(super) fn forget_all_cancelled(&mut self, state: &State) {
         let jobs: Vec<JobId> = self.of_jobs.keys().copied().collect();
-        jobs.into_iter().for_each(|job| self.forget_cancelled(state, job));
+        for job in jobs {
+            self.forget_cancelled(state, job);
+        }
     }
 
     /// Returns the runs that have waited for the session of `node`.
@@ -80,19 +84,26 @@ impl Dispatch {
     /// Decides all outstanding retries.
     pub(super) fn retry_all(&mut self, state: &State, now: Now) {
         let owed: Vec<RunId> = state.owed_retries().map(|(run, _)| run).collect();
-        owed.into_iter().for_each(|run| self.retry(state, run, now));
+        for run in owed {
+            self.retry(state, run, now);
+        }
     }
 
     /// Decides the retries that have waited for the session of `node`.
     pub(super) fn retry_waiting(&mut self, state: &State, node: NodeId, now: Now) {
         let waiting = self.retries.take_waiting(node);
-        waiting.into_iter().for_each(|run| self.retry(state, run, now));
+        for run in waiting {
+            self.retry(state, run, now);
+        }
     }
 
     /// Decides the retry of `run` if it is outstanding, unless the disk is full.
     pub(super) fn retry(&mut self, state: &State, run: RunId, now: Now) {
         self.retries.by_node.remove(&(run.node, run));
-        let Some(job) = state.owed_retry(run).filter(|_| !self.waits_for_disk) else { return };
+        if self.waits_for_disk {
+            return;
+        }
+        let Some(job) = state.owed_retry(run) else { return };
         let Some(fire) = state.fire(job, run.group) else { return };
         if self.retries.decided.contains_key(&run) {
             return;
@@ -124,7 +135,9 @@ impl Dispatch {
         now: Now,
     ) {
         let failed = self.retries.retried_by(job, run.group, run.node);
-        failed.into_iter().for_each(|failed| self.retries.forget(failed));
+        if let Some(failed) = failed {
+            self.retries.forget(failed);
+        }
         if state.is_queued(run) {
             return;
         }

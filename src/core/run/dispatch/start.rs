@@ -21,14 +21,18 @@ impl Dispatch {
         self.start(state, scheduler, job, fire, runs, now);
         if state.job(job).is_some_and(|job| job.facts.overlap == Overlap::Replace) {
             self.retries.forget_cancelled(state, job);
-            fire.runs_in(Queue::Job).for_each(|run| self.limit_wait(state, job, run, now));
+            for run in fire.runs_in(Queue::Job) {
+                self.limit_wait(state, job, run, now);
+            }
             let replaced: Vec<RunId> = state
                 .job(job)
                 .into_iter()
                 .flat_map(Job::open_runs)
                 .filter(|&run| state.is_to_end(run))
                 .collect();
-            replaced.into_iter().for_each(|run| self.killed(run, now));
+            for run in replaced {
+                self.killed(run, now);
+            }
         }
     }
 
@@ -68,8 +72,10 @@ impl Dispatch {
         let manual = fire.trigger.is_requested();
         for run in runs {
             // One record can both create a run and take it from a queue.
-            let is_new = !self.runs.contains_key(&(run.node, run));
-            let Some(kept) = fire.run(run).filter(|_| is_new) else { continue };
+            if self.runs.contains_key(&(run.node, run)) {
+                continue;
+            }
+            let Some(kept) = fire.run(run) else { continue };
             let mut left = if state.applied() <= self.held_up {
                 launch::late_time_left(state, scheduler, job, run, now.wall)
             } else {

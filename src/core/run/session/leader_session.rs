@@ -124,7 +124,8 @@ impl LeaderSession {
         match self.phase {
             SessionPhase::Away(at) if at <= now && may_greet => {
                 self.session = self.rng.next_u64();
-                (self.next_sent, self.next_received) = (0, 0);
+                self.next_sent = 0;
+                self.next_received = 0;
                 self.phase = SessionPhase::Greeting(now + GREETING_WAIT);
                 self.received = now;
                 self.message(SessionBody::Greeting(Box::new(me.clone())))
@@ -163,7 +164,7 @@ impl LeaderSession {
         let SessionMessage { epoch, session, number, mut body } = message;
         if self.leader != Some((from, epoch)) || session != self.session {
             let is_order = matches!(body, SessionBody::Order(_));
-            return (is_order && !rules::order_needs_session()).then_some(body);
+            return if is_order && !rules::order_needs_session() { Some(body) } else { None };
         }
         if let SessionBody::Over(why) = body {
             let wait = GREETING_WAIT * (1 << self.refusals.min(REFUSED_DOUBLINGS_MAX));
@@ -184,7 +185,8 @@ impl LeaderSession {
         }
         match body {
             SessionBody::Welcome(..) => {
-                (self.phase, self.refusals) = (SessionPhase::Open(self.next_beat(now)), 0);
+                self.phase = SessionPhase::Open(self.next_beat(now));
+                self.refusals = 0;
             }
             SessionBody::Beat(..) if self.is_open() => self.phase = SessionPhase::Open(now),
             _ => {}

@@ -43,13 +43,17 @@ impl HeldRuns {
     /// Adds a run, or replaces what is known about it.
     pub(super) fn insert(&mut self, run: RunId, held: HeldRun) {
         self.remove(run);
-        self.ended += usize::from(has_ended(&held));
+        if has_ended(&held) {
+            self.ended += 1;
+        }
         self.runs.insert(run, held);
     }
 
     pub(super) fn remove(&mut self, run: RunId) -> Option<HeldRun> {
         let held = self.runs.remove(&run)?;
-        self.ended -= usize::from(has_ended(&held));
+        if has_ended(&held) {
+            self.ended -= 1;
+        }
         Some(held)
     }
 

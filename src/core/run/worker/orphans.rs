@@ -34,8 +34,13 @@ impl Worker {
             let deadline = process.started().zip(held.timeout).map(|(at, timeout)| at + timeout);
             let is_late = deadline.is_some_and(|at| at <= now.mono);
             if held.orphan.end.is_none() {
-                let killed = held.killed.then_some(RunEvent::Killed);
-                held.orphan.owed = killed.or(is_late.then_some(RunEvent::TimedOut));
+                held.orphan.owed = if held.killed {
+                    Some(RunEvent::Killed)
+                } else if is_late {
+                    Some(RunEvent::TimedOut)
+                } else {
+                    None
+                };
             }
         }
         if end.is_some() || held.orphan.end.is_none() {

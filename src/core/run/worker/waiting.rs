@@ -58,7 +58,9 @@ impl WaitingOrders {
         let is_old = |order: &Order| order.epoch < epoch;
         let orders = self.orders.iter().filter(|(_, (order, _))| is_old(order));
         let old: Vec<RunId> = orders.map(|(&run, _)| run).collect();
-        old.into_iter().for_each(|run| drop(self.remove(run)));
+        for run in old {
+            self.remove(run);
+        }
     }
 
     /// The first deadline.

@@ -164,7 +164,7 @@ impl State {
 
     fn about_to(&self, action: AuditAction, subject: String) -> Audited {
         let is_definition = action.defines_job() || action == AuditAction::Delete;
-        let job = is_definition.then(|| self.job_named(&subject)).flatten();
+        let job = if is_definition { self.job_named(&subject) } else { None };
         let before = job.map(|job| Rc::clone(&job.spec));
         Audited { action, before, subject, details: AuditDetails::default() }
     }
@@ -249,7 +249,7 @@ impl State {
         if !has_log && !self.keeps_past() {
             return;
         }
-        let job = action.defines_job().then(|| self.job_named(&subject)).flatten();
+        let job = if action.defines_job() { self.job_named(&subject) } else { None };
         let after = job.map(|job| Rc::clone(&job.spec));
         let actor = self.news.actor.clone();
         let entry = Rc::new(AuditEntry { index, wall, actor, action, subject });

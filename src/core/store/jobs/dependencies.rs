@@ -52,7 +52,8 @@ pub fn check_chain<'a>(
                 if !path.insert(at) {
                     return Err(ChainError::Cycle(job.to_owned()));
                 }
-                (child, at) = (at, parent);
+                child = at;
+                at = parent;
             }
         }
     }
@@ -249,7 +250,9 @@ impl State {
             .filter(|job| !job.timing.parent.is_empty())
             .map(|job| (job.id, Rc::clone(&job.name), job.timing.parent.clone()))
             .collect();
-        names.iter().for_each(|(id, _, parent)| self.chains.link(*id, parent));
+        for (id, _, parent) in &names {
+            self.chains.link(*id, parent);
+        }
         self.chains_are_sound()
     }
 

@@ -416,9 +416,12 @@ impl State {
             return StateChange::Void(Some(id));
         }
         let change = self.remove_job(id, wall);
-        if let Some(past) = self.deleted.get_mut(&id).filter(|_| kill).map(|job| job.past_mut()) {
+        if kill && let Some(job) = self.deleted.get_mut(&id) {
+            let past = job.past_mut();
             past.history.kill_open();
-            past.lost.iter_mut().for_each(|lost| lost.killed = true);
+            for lost in &mut past.lost {
+                lost.killed = true;
+            }
         }
         change
     }
@@ -432,12 +435,14 @@ impl State {
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the job is there") };
         let is_needed =
             job.may_have_runs() || !job.revisions().is_empty() || job.last_silence().is_some();
-        let past = job.past.take().filter(|_| is_needed);
-        job.past = past.map(|mut past| {
+        if let Some(mut past) = job.past.take()
+            && is_needed
+        {
             past.history.clear_ended();
             let JobPast { history, lost, revisions, controls, .. } = *past;
-            Box::new(JobPast { history, lost, revisions, controls, ..JobPast::default() })
-        });
+            let kept = JobPast { history, lost, revisions, controls, ..JobPast::default() };
+            job.past = Some(Box::new(kept));
+        }
         StateChange::Cleared(id)
     }
 

@@ -334,7 +334,7 @@ impl State {
     fn check_staged(&self, joining: &mut Joining, record: Index) -> Result<(), ChainError> {
         let Joining { staged, replace, sound, .. } = joining;
         let Some(part) = staged.parts.get(&record) else { return Ok(()) };
-        let stored = |name: &str| self.job_named(name).filter(|_| !*replace);
+        let stored = |name: &str| if *replace { None } else { self.job_named(name) };
         let link = |name: &str| match staged.definition(name) {
             Some(definition) => Some((&definition.timing, definition.facts)),
             None => stored(name).map(|job| (&job.timing, job.facts)),
@@ -347,10 +347,12 @@ impl State {
             return refused(name, &timing.parent);
         }
         let is_kept = |child: &&Job| !*replace && staged.definition(&child.name).is_none();
-        match self.children(name).find(is_kept).filter(|_| facts.ends.is_ephemeral()) {
-            Some(child) => refused(&child.name, name),
-            None => check_chain(name, &|name| Some(&*link(name)?.0.parent), sound),
+        if facts.ends.is_ephemeral()
+            && let Some(child) = self.children(name).find(is_kept)
+        {
+            return refused(&child.name, name);
         }
+        check_chain(name, &|name| Some(&*link(name)?.0.parent), sound)
     }
 
     /// Creates or replaces one job. A new job gets the id `new`.

@@ -77,9 +77,10 @@ impl State {
         job.add_revision(self.revision(before, true, wall));
         job.facts.keep = job.facts.keep.min(DELETED_KEEP);
         self.deletions.insert((self.applying(), job.id));
-        if self.deletions.len() > DELETED_MAX {
-            let oldest = self.deletions.pop_first();
-            oldest.into_iter().for_each(|(_, id)| self.forget_deleted(id));
+        if self.deletions.len() > DELETED_MAX
+            && let Some((_, oldest)) = self.deletions.pop_first()
+        {
+            self.forget_deleted(oldest);
         }
     }
 

@@ -85,7 +85,9 @@ impl Versions {
         if self.of(id).len() > VERSIONS_MAX {
             self.forget_oldest(id);
         }
-        while let Some(&(_, id)) = self.by_age.first().filter(|_| self.bytes > VERSIONS_MAX_BYTES) {
+        while self.bytes > VERSIONS_MAX_BYTES
+            && let Some(&(_, id)) = self.by_age.first()
+        {
             self.forget_oldest(id);
         }
         self.by_age.len() > count

@@ -177,8 +177,11 @@ impl Notifications {
     pub(super) fn note_result(&mut self, settled: &SettledNotifications, wall: Wall) {
         let to = settled.recipient;
         self.given_up.remove(&to);
+        if settled.delivered {
+            return;
+        }
         let oldest = settled.notifications.first().and_then(|id| self.get(to, *id));
-        let Some(oldest) = oldest.filter(|_| !settled.delivered) else { return };
+        let Some(oldest) = oldest else { return };
         let job = oldest.job;
         let since = oldest.at;
         let until = wall + GIVEN_UP_KEPT;

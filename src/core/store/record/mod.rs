@@ -329,7 +329,7 @@ pub struct Claim {
 impl Claim {
     /// The due time that becomes the job's `decided_until`. That of a rerun was decided before.
     pub fn decides(&self) -> Option<Second> {
-        self.due.filter(|_| self.trigger != FireTrigger::Rerun)
+        if self.trigger == FireTrigger::Rerun { None } else { self.due }
     }
 }
 
@@ -527,7 +527,8 @@ impl Ending {
     /// The exit code that decides whether the run has succeeded. `None` if there is none, or if the
     /// run was killed, has timed out or is lost.
     pub fn own_exit_code(&self) -> Option<i32> {
-        self.exit_code.filter(|_| matches!(self.end, FinalState::Succeeded | FinalState::Failed))
+        let has_exited = matches!(self.end, FinalState::Succeeded | FinalState::Failed);
+        if has_exited { self.exit_code } else { None }
     }
 
     /// The end of a run that was decided at `at` without any measurements.

@@ -39,9 +39,11 @@ impl Facts {
 impl TakenPlaces {
     fn of(job: &Job) -> Self {
         let mut places = BTreeMap::new();
-        // Such a job may have thousands of open fires.
-        let may_overlap = job.facts.overlap == Overlap::Allow;
-        for fire in job.open_fires().take_while(|_| !may_overlap) {
+        if job.facts.overlap == Overlap::Allow {
+            // Such a job may have thousands of open fires.
+            return Self { facts: job.facts, places };
+        }
+        for fire in job.open_fires() {
             let mut queued = BTreeSet::new();
             // A queued rerun may wait for an earlier one on another node, while its place is free.
             for run in fire.unfinished().filter(|run| run.has_place() || !fire.is_rerun()) {
@@ -89,6 +91,7 @@ impl Job {
         if !per_node && overlap != Overlap::Allow && is_held() {
             return Vec::new();
         }
+        let searched = if per_node { freed } else { None };
         let mut taken = BTreeSet::new();
         let mut queued = Vec::new();
         let mut follows_rerun = false;
@@ -96,10 +99,12 @@ impl Job {
             let may_start =
                 if fire.is_rerun() { !follows_rerun } else { overlap != Overlap::Forbid };
             follows_rerun |= fire.is_rerun();
-            for run in fire.runs_on(freed.filter(|_| per_node)) {
+            for run in fire.runs_on(searched) {
                 let at = self.facts.place(run.node);
                 if !run.has_place() {
-                    queued.extend(may_start.then(|| (at, fire.run_id(run))));
+                    if may_start {
+                        queued.push((at, fire.run_id(run)));
+                    }
                 } else if run.is_open() || fire.owes_retry(run) {
                     taken.insert((at, fire.group));
                 }
@@ -178,8 +183,8 @@ impl State {
 
     /// The state of `run`, which has just got its place, after it has requested `lock`.
     pub(super) fn admit(&mut self, id: JobId, run: RunId, lock: Option<&Lock>) -> RunState {
-        let lock = lock.filter(|_| rules::needs_lock(run));
-        if lock.is_none_or(|lock| self.locks.request(run, lock)) {
+        let Some(lock) = lock else { return RunState::Open };
+        if !rules::needs_lock(run) || self.locks.request(run, lock) {
             return RunState::Open;
         }
         self.news.enqueued.push((id, run));
@@ -194,10 +199,12 @@ impl State {
         (trigger, freed): (FireTrigger, NodeId),
         wall: Wall,
     ) {
-        let is_rerun = trigger == FireTrigger::Rerun;
-        let job = self.job(id).filter(|job| is_rerun || job.facts.overlap != Overlap::Allow);
-        let freed = Some(freed).filter(|_| !is_rerun);
-        self.start(id, job.map(|job| job.next_runs(freed)).unwrap_or_default(), wall);
+        let Some(job) = self.job(id) else { return };
+        if trigger == FireTrigger::Rerun {
+            self.start(id, job.next_runs(None), wall);
+        } else if job.facts.overlap != Overlap::Allow {
+            self.start(id, job.next_runs(Some(freed)), wall);
+        }
     }
 
     fn start(&mut self, id: JobId, runs: Vec<RunId>, wall: Wall) {
@@ -213,24 +220,34 @@ impl State {
         let (fire, at) = self.fire_of(id, run);
         let kept = &mut fire.runs[at];
         debug_assert!(kept.is_queued(), "invariant: only a queued run leaves a queue");
-        let backoff = kept.not_before.filter(|_| kept.is_retry());
-        (kept.state, kept.not_before) = (state, backoff.max(Some(wall)));
-        self.news.dequeued.extend((state == RunState::Open).then_some((id, run)));
+        let backoff = if kept.is_retry() { kept.not_before } else { None };
+        kept.state = state;
+        kept.not_before = backoff.max(Some(wall));
+        if state == RunState::Open {
+            self.news.dequeued.push((id, run));
+        }
     }
 
     /// Adapts the queue of a job to its new definition, which may start or skip queued runs.
     pub(in crate::store) fn adapt_queue(&mut self, id: JobId, index: Index, wall: Wall) {
-        let forbids = self.job(id).filter(|job| job.facts.overlap == Overlap::Forbid);
-        let skipped = forbids.into_iter().flat_map(|job| job.skippable_runs(Queue::Job)).collect();
-        self.end_queued(skipped, (FinalState::Skipped, Reason::Overlap), index, wall);
-        self.start(id, self.job(id).map(|job| job.next_runs(None)).unwrap_or_default(), wall);
+        if let Some(job) = self.job(id)
+            && job.facts.overlap == Overlap::Forbid
+        {
+            let skipped = job.skippable_runs(Queue::Job).collect();
+            self.end_queued(skipped, (FinalState::Skipped, Reason::Overlap), index, wall);
+        }
+        if let Some(job) = self.job(id) {
+            self.start(id, job.next_runs(None), wall);
+        }
     }
 
     /// If the runs of `claim` replace others, ends those: queued ones at once, the others as
     /// soon as their nodes have done so.
     pub(super) fn replace_runs(&mut self, claim: &Claim, index: Index, wall: Wall) {
-        let job = self.job(claim.job).filter(|job| job.facts.overlap == Overlap::Replace);
-        let Some(job) = job.filter(|_| claim.trigger != FireTrigger::Rerun) else { return };
+        let Some(job) = self.job(claim.job) else { return };
+        if job.facts.overlap != Overlap::Replace || claim.trigger == FireTrigger::Rerun {
+            return;
+        }
         let places: BTreeSet<Place> =
             claim.targets.iter().map(|&node| job.facts.place(node)).collect();
         let is_replaced = |run: &RunId| places.contains(&job.facts.place(run.node));

@@ -262,6 +262,9 @@ impl Fire {
     /// Why no run has started, if the nodes or other runs are the reason. `None` if a user
     /// asked for this fire or for the end of a run, because the user then looks for that run.
     pub(in crate::store) fn missed(&self) -> Option<SkipReason> {
+        if self.trigger.is_requested() {
+            return None;
+        }
         let reason = |run: &Run| match run.state {
             RunState::Ended(Ending { end, reason, .. })
                 if run.killed == Killed::No && !run.is_retry() && !end.may_have_started() =>
@@ -270,19 +273,23 @@ impl Fire {
             }
             RunState::Open | RunState::Queued(_) | RunState::Ended(_) => None,
         };
-        let reasons: Option<Vec<Reason>> = self.runs.iter().map(reason).collect();
-        let reasons = reasons.filter(|_| !self.trigger.is_requested())?;
+        let reasons: Vec<Reason> = self.runs.iter().map(reason).collect::<Option<_>>()?;
         let of_lock = reasons.iter().find_map(|reason| match reason {
             Reason::Lock(miss) => Some(SkipReason::Lock(*miss)),
             _ => None,
         });
-        match () {
-            () if reasons.contains(&Reason::Killed) => None,
-            () if of_lock.is_some() => of_lock,
-            () if reasons.contains(&Reason::Unreachable) => Some(SkipReason::Unreachable),
-            () if reasons.contains(&Reason::DeadlinePassed) => Some(SkipReason::DeadlinePassed),
-            () if reasons.contains(&Reason::Overlap) => Some(SkipReason::Overlap),
-            () => None,
+        if reasons.contains(&Reason::Killed) {
+            None
+        } else if of_lock.is_some() {
+            of_lock
+        } else if reasons.contains(&Reason::Unreachable) {
+            Some(SkipReason::Unreachable)
+        } else if reasons.contains(&Reason::DeadlinePassed) {
+            Some(SkipReason::DeadlinePassed)
+        } else if reasons.contains(&Reason::Overlap) {
+            Some(SkipReason::Overlap)
+        } else {
+            None
         }
     }
 

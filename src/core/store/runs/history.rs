@@ -110,8 +110,11 @@ impl History {
     pub(in crate::store) fn end_waiting(&mut self, ending: Ending) {
         for fire in &mut self.open {
             fire.retries = 0;
-            let queued = fire.runs.iter_mut().filter(|run| run.is_queued());
-            queued.for_each(|run| run.state = RunState::Ended(ending));
+            for run in &mut fire.runs {
+                if run.is_queued() {
+                    run.state = RunState::Ended(ending);
+                }
+            }
         }
         let over: Vec<Index> =
             self.open.iter().filter(|fire| fire.is_over()).map(|fire| fire.group).collect();
@@ -129,14 +132,19 @@ impl History {
 
     /// Marks all open runs to be ended.
     pub(in crate::store) fn kill_open(&mut self) {
-        self.open.iter_mut().for_each(Fire::kill);
+        for fire in &mut self.open {
+            fire.kill();
+        }
     }
 
     /// Removes the fire of `group` from the open ones and returns it; `None` if it has unfinished
     /// runs.
     pub(super) fn close(&mut self, group: Index) -> Option<Fire> {
         let at = self.position(group)?;
-        let fire = self.open.get(at).is_some_and(Fire::is_over).then(|| self.open.remove(at))??;
+        if !self.open.get(at)?.is_over() {
+            return None;
+        }
+        let fire = self.open.remove(at)?;
         if self.open.is_empty() {
             self.open.shrink_to_fit();
         }

@@ -61,10 +61,14 @@ impl LockUse {
 
     /// The holders that a run at `place` must wait for.
     fn rivals(&self, place: Place) -> impl Iterator<Item = (Place, RunId, u16)> + '_ {
-        let of_cluster = at(&self.holders, None).filter(move |_| place.is_some());
+        // For a run of the cluster, `others` has all holders.
+        let of_cluster = if place.is_some() { Some(at(&self.holders, None)) } else { None };
         let from = self.holders.range((place, FIRST)..);
         let others = from.take_while(move |((other, _), _)| place.is_none() || *other == place);
-        of_cluster.chain(others.map(|(&(place, run), &slots)| (place, run, slots)))
+        of_cluster
+            .into_iter()
+            .flatten()
+            .chain(others.map(|(&(place, run), &slots)| (place, run, slots)))
     }
 
     /// Whether a run at `place` whose definition has `slots` can hold the lock now.
@@ -75,7 +79,8 @@ impl LockUse {
             if other != place {
                 return false;
             }
-            (taken, slots) = (taken + 1, slots.min(allowed));
+            taken += 1;
+            slots = slots.min(allowed);
         }
         taken < slots
     }
@@ -120,12 +125,16 @@ impl Locks {
         if let Some(lock) = old.and_then(Lock::of) {
             self.jobs.remove(&(lock, id));
         }
-        self.jobs.extend(new.and_then(Lock::of).map(|lock| (lock, id)));
+        if let Some(lock) = new.and_then(Lock::of) {
+            self.jobs.insert((lock, id));
+        }
     }
 
     /// Adds a job of a snapshot, with its runs.
     pub(in crate::store) fn load(&mut self, job: &Job, deleted: bool) {
-        self.define(job.id, None, Some(&*job.spec).filter(|_| !deleted));
+        if !deleted {
+            self.define(job.id, None, Some(&job.spec));
+        }
         for fire in job.open_fires() {
             let Some(lock) = Lock::of(&fire.spec) else { continue };
             for run in &fire.runs {
@@ -151,8 +160,10 @@ impl Locks {
             !holds || self.used[&lock.name].is_within_slots(place),
             "invariant: a lock has no more holders than slots"
         );
-        // A retry can be ahead of a waiter that needs more room than it does.
-        self.left.extend((!holds).then(|| (Rc::clone(&lock.name), place)));
+        if !holds {
+            // A retry can be ahead of a waiter that needs more room than it does.
+            self.left.insert((Rc::clone(&lock.name), place));
+        }
         holds
     }
 
@@ -161,9 +172,13 @@ impl Locks {
         let entry = self.used.entry(Rc::clone(&lock.name));
         let other = self.runs.insert(run, (Rc::clone(entry.key()), place));
         debug_assert!(other.is_none(), "invariant: a run requests its lock once");
-        let LockUse { holders, waiters } = entry.or_default();
-        if holds { holders } else { waiters }.insert((place, run), lock.slots);
-        self.waiters += usize::from(!holds);
+        let used = entry.or_default();
+        if holds {
+            used.holders.insert((place, run), lock.slots);
+        } else {
+            used.waiters.insert((place, run), lock.slots);
+            self.waiters += 1;
+        }
     }
 
     /// Ends the hold or the wait of `run`, if it has one.
@@ -171,7 +186,9 @@ impl Locks {
         let Some((name, place)) = self.runs.remove(&run) else { return };
         let Some(used) = self.used.get_mut(&name) else { unreachable!("the lock has this run") };
         used.holders.remove(&(place, run));
-        self.waiters -= usize::from(used.waiters.remove(&(place, run)).is_some());
+        if used.waiters.remove(&(place, run)).is_some() {
+            self.waiters -= 1;
+        }
         if *used == LockUse::default() {
             self.used.remove(&name);
         } else {
@@ -266,7 +283,8 @@ impl State {
     /// Starts the waiters for which the record that is being applied has made room.
     pub(in crate::store) fn grant_locks(&mut self, wall: Wall) {
         if !rules::waiters_are_woken() {
-            return self.locks.left.clear();
+            self.locks.left.clear();
+            return;
         }
         for run in self.locks.grant() {
             let Some(id) = self.open_run(run) else { unreachable!("a waiter is an open run") };
@@ -284,8 +302,12 @@ impl State {
     /// When the table does not follow from the jobs, or a waiter is forgotten.
     pub(in crate::store) fn check_locks(&self) {
         let mut wanted = Locks::default();
-        self.jobs.values().for_each(|job| wanted.load(job, false));
-        self.deleted.values().for_each(|job| wanted.load(job, true));
+        for job in self.jobs.values() {
+            wanted.load(job, false);
+        }
+        for job in self.deleted.values() {
+            wanted.load(job, true);
+        }
         assert_eq!(self.locks, wanted, "invariant: the table of locks must agree with the jobs");
         assert!(self.locks.is_settled(), "invariant: no run waits for a lock that has room for it");
     }

@@ -62,17 +62,20 @@ impl State {
         let Some(job) = self.job_mut(id) else { return };
         job.past_mut().lost.push(lost);
         self.lost.insert(run, id);
-        if self.lost.len() > LOST_MAX {
-            let oldest = self.lost.keys().next().copied();
-            oldest.into_iter().for_each(|run| self.forget_lost(run));
+        if self.lost.len() > LOST_MAX
+            && let Some(&oldest) = self.lost.keys().next()
+        {
+            self.forget_lost(oldest);
         }
     }
 
     /// Applies the late report of a node about a run that was given up.
     pub(super) fn finish_lost(&mut self, finished: &Finished, index: Index) -> StateChange {
         let Finished { run, ending: report, .. } = *finished;
-        let known = self.lost_run(run).filter(|_| !report.is_given_up());
-        let Some(id) = known else { return StateChange::Void(None) };
+        if report.is_given_up() {
+            return StateChange::Void(None);
+        }
+        let Some(id) = self.lost_run(run) else { return StateChange::Void(None) };
         self.save_before(id);
         if report.end.may_have_started()
             && let Some(job) = self.job_mut(id)
@@ -88,15 +91,20 @@ impl State {
     pub(in crate::store) fn kill_lost(&mut self, run: RunId) -> Option<JobId> {
         let id = self.lost_run(run)?;
         self.save_before(id);
-        let lost = self.job_mut(id)?.past_mut().lost.iter_mut();
-        lost.filter(|lost| lost.summary.id() == run).for_each(|lost| lost.killed = true);
+        for lost in &mut self.job_mut(id)?.past_mut().lost {
+            if lost.summary.id() == run {
+                lost.killed = true;
+            }
+        }
         Some(id)
     }
 
     /// Forgets the lost runs of `node`, which can't report them any more.
     pub(in crate::store) fn forget_lost_of(&mut self, node: NodeId) {
         let runs: Vec<RunId> = self.lost.keys().filter(|run| run.node == node).copied().collect();
-        runs.into_iter().for_each(|run| self.forget_lost(run));
+        for run in runs {
+            self.forget_lost(run);
+        }
     }
 
     fn forget_lost(&mut self, run: RunId) {

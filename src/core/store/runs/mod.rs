@@ -83,9 +83,10 @@ impl State {
     /// that the last real runs stay in the history. Returns false for all other claims, for those
     /// that a user asked for, and while a server of the cluster can't read such skips.
     fn skip_refused(&mut self, claim: &Claim, group: Index, wall: Wall) -> bool {
-        let Some(job) = self.job(claim.job).filter(|_| !claim.trigger.is_requested()) else {
+        if claim.trigger.is_requested() {
             return false;
-        };
+        }
+        let Some(job) = self.job(claim.job) else { return false };
         let states = self.admission(job, (claim.trigger, &claim.targets), wall);
         let reason = match states.first().filter(|first| states.iter().all(|one| one == *first)) {
             Some(RunState::Ended(_)) if !self.shares_skips() => return false,
@@ -99,7 +100,7 @@ impl State {
         let skip = Skip {
             job: job.id,
             clock_era: self.clock_era,
-            after: claim.due.map_or(until, |_| job.decided_until),
+            after: if claim.due.is_some() { job.decided_until } else { until },
             until,
             first: until,
             count: 1,
@@ -143,9 +144,11 @@ impl State {
         } else {
             self.end_target(id, finished.run, index, wall);
         }
-        match ephemeral.filter(|_| !self.jobs.contains_key(&id)) {
-            Some(name) => StateChange::Completed(id, finished.run, name),
-            None => StateChange::Ended(id, finished.run),
+        match ephemeral {
+            Some(name) if !self.jobs.contains_key(&id) => {
+                StateChange::Completed(id, finished.run, name)
+            }
+            Some(_) | None => StateChange::Ended(id, finished.run),
         }
     }
 
@@ -169,7 +172,7 @@ impl State {
         if let Some(fire) = past.history.close(run.group) {
             past.judge(&fire);
             has_succeeded = fire.has_succeeded();
-            let reason = fire.missed().filter(|_| shares_skips);
+            let reason = if shares_skips { fire.missed() } else { None };
             let until = fire.due.unwrap_or(fire.claimed.second());
             let missed = reason.map(|reason| Skip {
                 job: id,
@@ -180,7 +183,7 @@ impl State {
                 count: 1,
                 more: false,
                 reason,
-                parent: fire.due.is_none().then_some(index),
+                parent: if fire.due.is_none() { Some(index) } else { None },
             });
             past.keep(&fire, (index, wall), missed);
         }

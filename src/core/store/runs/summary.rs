@@ -110,11 +110,20 @@ impl Summary {
     fn unpack(&self) -> Result<Execution, DecodeError> {
         let mut input = Reader { bytes: &self.0, at: 0 };
         let group = Index(input.take(8));
-        let [at, started, finished] = [6; 3].map(|width| Wall(input.take_signed(width)));
-        let [duration_ms, cpu_ms, rss_kib, output_bytes, node, attempt, behind] =
-            [5, 5, 4, 6, 4, 3, 4].map(|width| input.take(width));
+        let at = Wall(input.take_signed(6));
+        let started = Wall(input.take_signed(6));
+        let finished = Wall(input.take_signed(6));
+        let duration_ms = input.take(5);
+        let cpu_ms = input.take(5);
+        let rss_kib = input.take(4);
+        let output_bytes = input.take(6);
+        let node = input.take(4);
+        let attempt = input.take(3);
+        let behind = input.take(4);
         let number = input.take_signed(4) as i32;
-        let [codes, reason, stage] = [1; 3].map(|width| input.take(width) as u8);
+        let codes = input.take(1) as u8;
+        let reason = input.take(1) as u8;
+        let stage = input.take(1) as u8;
         let number_is = |kind| (reason >> 4 == kind).then_some(number);
         let [a, b, c, d] = number.to_le_bytes();
         let reason = match reason & 15 {
@@ -137,7 +146,7 @@ impl Summary {
         let record = Index(if behind == 0 { 0 } else { group.0.saturating_add(behind) });
         Ok(Execution {
             group,
-            due: (codes & 64 != 0).then(|| at.second()),
+            due: if codes & 64 != 0 { Some(at.second()) } else { None },
             claimed: at,
             trigger: FireTrigger::from_bytes(&[codes >> 3 & 7])?,
             run: Run { record, ..Run::new(node, attempt as u32, RunState::Ended(ending)) },

@@ -228,7 +228,9 @@ impl SnapshotLoader {
         if !fire.runs_are_in_order() || fire.is_over() {
             return Err(SnapshotError::Order("runs out of order"));
         }
-        if let Some((job, _)) = self.current.as_ref().filter(|_| *fire.spec == *OF_JOB) {
+        if let Some((job, _)) = &self.current
+            && *fire.spec == *OF_JOB
+        {
             fire.spec = Rc::clone(&job.spec);
         }
         let past = self.past(LoadPosition::OpenFires)?;
@@ -301,12 +303,18 @@ impl SnapshotLoader {
     fn add_pause(&mut self, until: Option<Second>, author: String) -> Result<(), SnapshotError> {
         let is_first = self.place == LoadPosition::Header && self.state.former.is_empty();
         let is_empty = |until: Option<Second>, author: &str| until.is_none() && author.is_empty();
-        let paused = self.state.paused.as_mut().filter(|it| is_empty(it.until, &it.author));
-        let Some(paused) = paused.filter(|_| is_first && !is_empty(until, &author)) else {
-            return Err(SnapshotError::Order("the details of a pause out of order"));
-        };
-        (paused.until, paused.author) = (until, author);
-        Ok(())
+        match &mut self.state.paused {
+            Some(paused)
+                if is_first
+                    && is_empty(paused.until, &paused.author)
+                    && !is_empty(until, &author) =>
+            {
+                paused.until = until;
+                paused.author = author;
+                Ok(())
+            }
+            Some(_) | None => Err(SnapshotError::Order("the details of a pause out of order")),
+        }
     }
 
     fn add_interruption(&mut self, interruption: Interruption) -> Result<(), SnapshotError> {

@@ -171,7 +171,9 @@ impl State {
 impl Cursor {
     fn new(state: &State, outputs_before: Index) -> Self {
         let mut out = Chunks::default();
-        head_entries(state).for_each(|entry| out.push(entry));
+        for entry in head_entries(state) {
+            out.push(entry);
+        }
         Self {
             walk: JobWalk::new(state.applied),
             place: SnapshotPosition::Jobs,
@@ -205,7 +207,9 @@ impl Cursor {
         let at_end = walk.step(state, &mut |step| {
             match step {
                 WalkStep::Before(before) => {
-                    before.entries.into_iter().for_each(|entry| out.push(entry));
+                    for entry in before.entries {
+                        out.push(entry);
+                    }
                     outputs.extend(before.newest_output);
                 }
                 WalkStep::Unchanged(job, deleted) => {
@@ -288,7 +292,9 @@ pub(super) fn entries(state: &State) -> Vec<Vec<u8>> {
     let mut jobs: Vec<(&Job, bool)> = state.jobs.values().map(|job| (&**job, false)).collect();
     jobs.extend(state.deleted.values().map(|job| (&**job, true)));
     jobs.sort_by_key(|(job, _)| job.id);
-    jobs.iter().for_each(|(job, deleted)| job_entries(job, *deleted, &mut |one| all.push(one)));
+    for (job, deleted) in jobs {
+        job_entries(job, deleted, &mut |one| all.push(one));
+    }
     all.extend(state.answers.iter().map(|(index, answered)| answer_entry(index, answered)));
     let staged = state.staged.entries(Index(0), state.applied);
     all.extend(staged.map(|(index, part)| staged_entry(index, &part)));
@@ -340,8 +346,10 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     let mut out = Encoder::with_capacity(job.name.len() + job.spec.len() + 256);
     emit(out.u8(JOB).bool(deleted).put(job).take());
     let Some(past) = &job.past else { return };
-    let has_open_fires = rules::snapshot_has_open_fires();
-    for fire in past.history.open_fires().filter(|_| has_open_fires) {
+    for fire in past.history.open_fires() {
+        if !rules::snapshot_has_open_fires() {
+            break;
+        }
         // Write the definition only if the job has been edited since the claim.
         let spec = if fire.spec == job.spec { OF_JOB.into() } else { Rc::clone(&fire.spec) };
         emit(out.u8(OPEN_FIRE).put(&Fire { spec, ..fire.clone() }).take());
