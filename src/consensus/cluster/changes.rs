@@ -19,7 +19,7 @@ pub const LAG_MAX: u64 = 1_000;
 impl Config {
     /// The next step towards a configuration where the nodes `wanted` vote, and other `servers`
     /// learn. `None` if no step is left, or none is possible now. The leader `me` is removed last.
-    /// `is_reachable` says whether a node has answered lately, `is_near` whether it lacks few
+    /// `is_reachable` says whether a node has responded lately, `is_caught_up` whether it lacks few
     /// records.
     pub(super) fn step(
         &self,
@@ -27,14 +27,14 @@ impl Config {
         servers: &[NodeId],
         me: NodeId,
         is_reachable: impl Fn(NodeId) -> bool,
-        is_near: impl Fn(NodeId) -> bool,
+        is_caught_up: impl Fn(NodeId) -> bool,
     ) -> Option<Self> {
         let voters = self.voters.nodes();
         let missing = wanted.iter().copied().filter(|&node| !self.voters.contains(node));
         let missing: Vec<NodeId> = missing.collect();
         let is_full = voters.len() >= VOTERS_MAX;
         let is_carried = |next: &Self| next.voters.carried(&is_reachable);
-        let is_ready = |node: &&NodeId| self.learners.contains(node) && is_near(**node);
+        let is_ready = |node: &&NodeId| self.learners.contains(node) && is_caught_up(**node);
         if !is_full && let Some(&node) = missing.iter().find(is_ready) {
             return self.with(node).filter(is_carried);
         }
@@ -88,14 +88,14 @@ impl Consensus {
         let config = self.configs.newest()?;
         let is_reachable = |node| node == self.me || self.is_heard(node);
         let last = self.log.shape.last().index;
-        let is_near = |node| {
+        let is_caught_up = |node| {
             let matched = self.matched(node).unwrap_or_default();
             is_reachable(node) && matched.0 + LAG_MAX >= last.0
         };
-        config.step(wanted, servers, self.me, is_reachable, is_near)
+        config.step(wanted, servers, self.me, is_reachable, is_caught_up)
     }
 
-    /// The voter that this leader should hand over to: of those that have answered lately, the one
+    /// The voter that this leader should hand over to: of those that have responded lately, the one
     /// with the most records. `None` if this node does not lead, or there is no such voter.
     pub fn transfer_target(&self) -> Option<NodeId> {
         let leadership = self.log.leadership.as_ref()?;
@@ -105,7 +105,7 @@ impl Consensus {
         able.max_by_key(|(node, peer)| (peer.matched, **node)).map(|(&node, _)| node)
     }
 
-    /// The next voter after this leader, in the order of ids, that has answered lately.
+    /// The next voter after this leader, in the order of ids, that has responded lately.
     pub fn next_voter(&self) -> Option<NodeId> {
         let others = self.configs.voters()?.nodes().iter().copied();
         let able = others.filter(|&node| node != self.me && self.is_heard(node));
@@ -149,7 +149,7 @@ impl Consensus {
         leadership.followers.get(&node).map(|peer| peer.matched)
     }
 
-    /// Whether this node leads, and a follower has answered lately.
+    /// Whether this node leads, and a follower has responded lately.
     pub fn is_heard(&self, node: NodeId) -> bool {
         let leadership = self.log.leadership.as_ref();
         leadership.is_some_and(|leadership| leadership.has_heard(node, self.now.mono))
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn each_step_keeps_a_reachable_majority() {
         let all = "1,2,3,4,5,6,7,8,9";
-        for (why, from, wanted, servers, there, near, next) in [
+        for (why, from, wanted, servers, there, caught_up, next) in [
             ("nothing is wanted", "1+", "1", "1", all, "", None),
             ("a new server learns", "1+", "1", "1,2", all, "", Some("1+2")),
             ("two learn at a time", "1+", "1", "1,2,3,4", all, "", Some("1+2,3")),
@@ -202,13 +202,13 @@ mod tests {
             ),
         ] {
             let there = nodes(there);
-            let near = nodes(near);
+            let caught_up = nodes(caught_up);
             let is_reachable = |node| there.contains(&node);
-            let is_near = |node| near.contains(&node);
+            let is_caught_up = |node| caught_up.contains(&node);
             let wanted = nodes(wanted);
             let servers = nodes(servers);
             let me = NodeId::new(1).unwrap();
-            let step = config(from).step(&wanted, &servers, me, is_reachable, is_near);
+            let step = config(from).step(&wanted, &servers, me, is_reachable, is_caught_up);
             assert_eq!(step, next.map(config), "{why}");
             if let Some(step) = step {
                 assert!(config(from).may_become(&step), "{why}");
@@ -232,10 +232,10 @@ mod tests {
             let me = at.voters.nodes()[0];
             for turn in 0..60 {
                 let there = if turn < 20 { some(&mut rng) } else { all.clone() };
-                let near = if turn < 40 { some(&mut rng) } else { all.clone() };
+                let caught_up = if turn < 40 { some(&mut rng) } else { all.clone() };
                 let there = |node| there.contains(&node);
-                let near = |node| near.contains(&node);
-                if let Some(next) = at.step(&wanted, &all, me, there, near) {
+                let caught_up = |node| caught_up.contains(&node);
+                if let Some(next) = at.step(&wanted, &all, me, there, caught_up) {
                     assert!(at.may_become(&next) && next.learners.len() <= LEARNERS_MAX);
                     at = next;
                 }

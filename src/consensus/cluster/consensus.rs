@@ -73,8 +73,8 @@ impl Consensus {
                 election.pre_vote_requested(from, (nonce, epoch, tail), context);
             }
             Message::PreVote { nonce, promised, log_ok, sticky, outranks } => {
-                let answer = PreVote { granted: log_ok && !sticky, outranks };
-                election.pre_vote_received(from, (nonce, promised), answer, context);
+                let response = PreVote { granted: log_ok && !sticky, outranks };
+                election.pre_vote_received(from, (nonce, promised), response, context);
             }
             Message::VoteRequest { tail, transfer_of } => {
                 election.vote_requested(from, epoch, (tail, transfer_of), context);
@@ -218,7 +218,7 @@ impl Consensus {
     /// Handles a snapshot of the leader up to the record `last`. The snapshot must be in use and
     /// durable here, and records that contradict it must be removed. If all its records were
     /// committed here before, nothing changes; in that case, call [`Consensus::rebased`] if the
-    /// snapshot is in use nevertheless. The leader gets an answer in any case.
+    /// snapshot is in use nevertheless. The leader gets a response in any case.
     pub fn replaced(&mut self, last: EntryId, config: Config) {
         let is_new = last.index > self.log.committed;
         let is_kept = self.log.replaced(last);
@@ -229,7 +229,7 @@ impl Consensus {
         self.settle();
     }
 
-    /// Handles a read. It is answered when a majority has confirmed that this node still leads.
+    /// Handles a read. It is served when a majority has confirmed that this node still leads.
     pub fn read(&mut self, id: u64, now: Now) {
         self.now = now;
         let is_established = self.log.is_established();
@@ -275,7 +275,7 @@ impl Consensus {
         self.configs.newest_at()
     }
 
-    /// The median of the voters' wall clocks, by their last answers. If their number is even, the
+    /// The median of the voters' wall clocks, by their last responses. If their number is even, the
     /// earlier of the two clocks in the middle. `None` if fewer than two are known.
     ///
     /// One clock that is wrong by hours must not start jobs. The median is right as long as most
@@ -296,7 +296,7 @@ impl Consensus {
         off.min_by_key(|&(node, off)| (off, node))
     }
 
-    /// The present wall clocks of this node and of the voters that have answered lately.
+    /// The present wall clocks of this node and of the voters that have responded lately.
     fn clocks(&self, now: Now) -> impl Iterator<Item = (NodeId, Wall)> + '_ {
         let voters = self.configs.voters().map(|voters| voters.nodes()).unwrap_or_default();
         let clock = move |node: NodeId| {
@@ -358,7 +358,8 @@ impl Consensus {
 
     fn append_received(&mut self, from: NodeId, epoch: Epoch, append: super::Append) {
         if is_deposed(epoch, self.election.promise().epoch) {
-            // If the higher promise is not durable yet, the sender gets no answer, and sends again.
+            // If the higher promise is not durable yet, the sender gets no response, and sends
+            // again.
             let promised = self.durable_promise().epoch;
             if promised > epoch {
                 let message = Message::Stale { promised };
@@ -393,7 +394,7 @@ impl Consensus {
         let leadership = leadership.filter(|leadership| leadership.epoch == epoch && is_possible);
         let peer = leadership.and_then(|leadership| leadership.followers.get_mut(&from));
         let Some(peer) = peer else { return };
-        peer.answered(wall, self.now.mono);
+        peer.responded(wall, self.now.mono);
         peer.round = peer.round.max(round);
         peer.acked(matched);
         self.count_rounds();

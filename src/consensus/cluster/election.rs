@@ -33,7 +33,7 @@ pub(super) const STICKY: Duration = Duration::from_millis(1_500);
 /// How long a voter waits after the end of the leader's process, so that the others learn of it,
 /// too. Those that still expect a message from the leader would vote for nobody.
 const LEADER_GONE: Duration = Duration::from_millis(50);
-/// How long a voter waits for the answers to a pre-vote.
+/// How long a voter waits for the responses to a pre-vote.
 pub(super) const PRE_VOTE: Duration = Duration::from_millis(500);
 /// How long a voter waits for a better one to become a candidate.
 pub(super) const BULLY: Duration = Duration::from_millis(200);
@@ -51,7 +51,7 @@ const WRITES_KEPT: usize = 10;
 const WRITES_FACTOR: u32 = 6;
 /// Failed candidacies count as at most this many failures for the next wait.
 const CANDIDACY_FAILURES_MAX: u32 = 2;
-/// Most candidates that wait for an answer. Others must ask again.
+/// Most candidates that wait for a response. Others must ask again.
 const CANDIDATES_MAX: usize = 16;
 
 /// The role of a voter.
@@ -63,8 +63,8 @@ pub enum VoterRole {
     PreCandidate {
         /// The number of this pre-vote.
         nonce: u64,
-        /// The answers so far, with its own.
-        answers: BTreeMap<NodeId, PreVote>,
+        /// The responses so far, with its own.
+        responses: BTreeMap<NodeId, PreVote>,
         /// Until when it lets a better voter go first.
         yields_until: Option<Mono>,
     },
@@ -76,8 +76,8 @@ pub enum VoterRole {
         promised: BTreeSet<NodeId>,
         /// The epoch of the leader that hands over to it, if one does.
         transfer_of: Option<Epoch>,
-        /// When it repeats its request to the voters that have not answered.
-        ask_at: Mono,
+        /// When it repeats its request to the voters that have not responded.
+        repeat_at: Mono,
     },
     /// It leads this epoch.
     Leader(Epoch),
@@ -91,7 +91,7 @@ pub(super) struct ElectionContext<'a> {
     pub(super) voters: Option<&'a Voters>,
     /// The last durable record.
     pub(super) tail: EntryId,
-    /// Whether this node leads, and a majority has answered lately.
+    /// Whether this node leads, and a majority has responded lately.
     pub(super) is_leading: bool,
     /// Whether this node may lead.
     pub(super) electable: bool,
@@ -125,8 +125,8 @@ pub struct Election {
     pub(super) deadline: Option<Mono>,
     pub(super) nonce: u64,
     failures: u32,
-    /// Candidates that get an answer when the promise is durable.
-    unanswered: BTreeMap<NodeId, Epoch>,
+    /// Candidates that get a response when the promise is durable.
+    waiting: BTreeMap<NodeId, Epoch>,
 }
 
 impl Election {
@@ -147,7 +147,7 @@ impl Election {
             deadline: Some(now),
             nonce: 0,
             failures: 0,
-            unanswered: BTreeMap::new(),
+            waiting: BTreeMap::new(),
         }
     }
 
@@ -174,7 +174,7 @@ impl Election {
     /// When [`Election::tick`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
         let earlier = match self.role {
-            VoterRole::Candidate { ask_at, .. } => self.deadline.map(|_| ask_at),
+            VoterRole::Candidate { repeat_at, .. } => self.deadline.map(|_| repeat_at),
             VoterRole::PreCandidate { yields_until, .. } => yields_until,
             VoterRole::Follower | VoterRole::Leader(_) => None,
         };
@@ -198,7 +198,9 @@ impl Election {
                 self.failures = self.failures.min(CANDIDACY_FAILURES_MAX);
                 self.fail(now);
             }
-            VoterRole::Candidate { ask_at, .. } if *ask_at <= now => self.request_votes(context),
+            VoterRole::Candidate { repeat_at, .. } if *repeat_at <= now => {
+                self.request_votes(context);
+            }
             VoterRole::Follower
             | VoterRole::PreCandidate { .. }
             | VoterRole::Candidate { .. }
@@ -206,8 +208,8 @@ impl Election {
         }
     }
 
-    /// Handles a request of the candidate `from` for a vote in `epoch`. The answer follows when the
-    /// promise is durable.
+    /// Handles a request of the candidate `from` for a vote in `epoch`. The response follows when
+    /// the promise is durable.
     pub(super) fn vote_requested(
         &mut self,
         from: NodeId,
@@ -216,8 +218,8 @@ impl Election {
         context: &mut ElectionContext<'_>,
     ) {
         if epoch < self.promise.epoch {
-            self.answer_later(from, epoch);
-            return self.answer_candidates(self.durable, context);
+            self.respond_later(from, epoch);
+            return self.respond_to_candidates(self.durable, context);
         }
         let mut promise = self.promise;
         if epoch > promise.epoch {
@@ -235,10 +237,10 @@ impl Election {
             promise.to = Some(from);
             self.follow(context.now);
         }
-        self.answer_later(from, epoch);
+        self.respond_later(from, epoch);
         self.make_promise(promise, context);
         if !vote_waits_for_disk() {
-            self.answer_candidates(promise, context);
+            self.respond_to_candidates(promise, context);
         }
     }
 
@@ -286,7 +288,7 @@ impl Election {
             "invariant: promises become durable in the order in which they were made"
         );
         self.durable = promise;
-        self.answer_candidates(promise, context);
+        self.respond_to_candidates(promise, context);
         let VoterRole::Candidate { epoch, .. } = self.role else { return false };
         if promise != (Promise { epoch, to: Some(self.me) }) {
             return false;
@@ -410,8 +412,8 @@ impl Election {
         let epoch = Epoch(self.highest.max(self.promise.epoch).0 + 1);
         self.make_promise(Promise { epoch, to: Some(self.me) }, context);
         let promised = BTreeSet::new();
-        let ask_at = context.now;
-        self.role = VoterRole::Candidate { epoch, promised, transfer_of, ask_at };
+        let repeat_at = context.now;
+        self.role = VoterRole::Candidate { epoch, promised, transfer_of, repeat_at };
         self.deadline = None;
         if !own_copy_waits_for_disk() {
             self.request_votes(context);
@@ -422,10 +424,11 @@ impl Election {
     /// Asks all voters that have not promised this epoch yet.
     fn request_votes(&mut self, context: &mut ElectionContext<'_>) {
         let tail = self.tail(context);
-        let VoterRole::Candidate { epoch, promised, transfer_of, ask_at } = &mut self.role else {
+        let VoterRole::Candidate { epoch, promised, transfer_of, repeat_at } = &mut self.role
+        else {
             return;
         };
-        *ask_at = context.now + HEARTBEAT;
+        *repeat_at = context.now + HEARTBEAT;
         for &node in context.voters.map(Voters::nodes).unwrap_or_default() {
             if node != self.me && !promised.contains(&node) {
                 let message = Message::VoteRequest { tail, transfer_of: *transfer_of };
@@ -434,30 +437,31 @@ impl Election {
         }
     }
 
-    fn answer_later(&mut self, candidate: NodeId, epoch: Epoch) {
-        if self.unanswered.len() < CANDIDATES_MAX || self.unanswered.contains_key(&candidate) {
-            self.unanswered.insert(candidate, epoch);
+    fn respond_later(&mut self, candidate: NodeId, epoch: Epoch) {
+        if self.waiting.len() < CANDIDATES_MAX || self.waiting.contains_key(&candidate) {
+            self.waiting.insert(candidate, epoch);
         }
     }
 
-    /// Answers the candidates that have waited for the durable `promise`.
-    fn answer_candidates(&mut self, promise: Promise, context: &mut ElectionContext<'_>) {
-        self.unanswered.retain(|&node, &mut epoch| {
-            let is_answered = epoch <= promise.epoch;
-            if is_answered {
+    /// Responds to the candidates that have waited for the durable `promise`.
+    fn respond_to_candidates(&mut self, promise: Promise, context: &mut ElectionContext<'_>) {
+        self.waiting.retain(|&node, &mut epoch| {
+            let has_response = epoch <= promise.epoch;
+            if has_response {
                 let granted = promise == Promise { epoch, to: Some(node) };
                 let message = Message::Vote { granted, promised: promise.epoch };
                 context.send(node, epoch, message);
             }
-            !is_answered
+            !has_response
         });
     }
 
-    /// Writes a new promise to the disk. If it is there already, answers the candidates at once.
+    /// Writes a new promise to the disk. If it is there already, responds to the candidates at
+    /// once.
     fn make_promise(&mut self, promise: Promise, context: &mut ElectionContext<'_>) {
         if promise == self.promise {
             if promise == self.durable {
-                self.answer_candidates(promise, context);
+                self.respond_to_candidates(promise, context);
             }
             return;
         }

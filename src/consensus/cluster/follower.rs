@@ -13,7 +13,7 @@ pub(super) const IN_FLIGHT_MAX: usize = 8;
 /// Most bytes of encoded records in one Append, unless a single record is larger.
 pub const APPEND_MAX_BYTES: usize = 256 * 1024;
 
-/// The clock of a follower is estimated from this many of its last answers.
+/// The clock of a follower is estimated from this many of its last responses.
 const CLOCKS_KEPT: usize = 8;
 
 /// How a leader sends records to a follower.
@@ -34,12 +34,12 @@ pub(super) struct Follower {
     pub(super) next: Index,
     /// The last record that is known to be on its disk.
     pub(super) matched: Index,
-    /// The newest heartbeat round that it has answered.
+    /// The newest heartbeat round to which it has responded.
     pub(super) round: u64,
     pub(super) feed: Feed,
     /// The last record of each Append that is on its way.
     in_flight: VecDeque<Index>,
-    /// While probing: whether an Append was sent since the last answer or heartbeat.
+    /// While probing: whether an Append was sent since the last response or heartbeat.
     pub(super) has_probed: bool,
     /// Whether it must get a heartbeat.
     pub(super) heartbeat_due: bool,
@@ -47,8 +47,8 @@ pub(super) struct Follower {
     pub(super) commit_sent: Index,
     /// When its last message arrived.
     pub(super) heard: Option<Mono>,
-    /// For the last answers: its wall clock minus this node's monotonic one, in milliseconds. Each
-    /// value is too low by the delay of the answer.
+    /// For the last responses: its wall clock minus this node's monotonic one, in milliseconds.
+    /// Each value is too low by the delay of the response.
     clocks: VecDeque<i64>,
 }
 
@@ -69,8 +69,8 @@ impl Follower {
         }
     }
 
-    /// An answer has arrived, which was sent when its wall clock showed `wall`.
-    pub(super) fn answered(&mut self, wall: Wall, now: Mono) {
+    /// A response has arrived, which was sent when its wall clock showed `wall`.
+    pub(super) fn responded(&mut self, wall: Wall, now: Mono) {
         self.heard = Some(now);
         if self.clocks.len() >= CLOCKS_KEPT {
             self.clocks.pop_front();
@@ -78,7 +78,7 @@ impl Follower {
         self.clocks.push_back(wall.0.saturating_sub(millis(now)));
     }
 
-    /// The present time of its wall clock, estimated from the answer with the shortest delay.
+    /// The present time of its wall clock, estimated from the response with the shortest delay.
     pub(super) fn clock(&self, now: Mono) -> Option<Wall> {
         let ahead = self.clocks.iter().max()?;
         Some(Wall(ahead.saturating_add(millis(now))))
@@ -107,7 +107,7 @@ impl Follower {
         self.has_probed = false;
         self.matched = self.matched.max(matched);
         if self.feed == Feed::Snapshot && self.matched < self.next {
-            // This only answers a heartbeat. The snapshot has not arrived yet.
+            // This only responds to a heartbeat. The snapshot has not arrived yet.
             return;
         }
         while self.in_flight.front().is_some_and(|&last| last <= self.matched) {
@@ -171,7 +171,7 @@ fn resume_at(prev: Index, found: EntryId, first: Index, log: &LogShape) -> Index
 mod tests {
     use super::*;
 
-    /// A leader treated each answer of a follower that waits for a snapshot as a request for
+    /// A leader treated each response of a follower that waits for a snapshot as a request for
     /// records. It had none to send, and sent another heartbeat instead. As soon as some messages
     /// were duplicated, this caused a storm of heartbeats.
     #[test]
@@ -186,21 +186,21 @@ mod tests {
         assert_eq!((peer.feed, peer.next), (Feed::Streaming, Index(31)));
     }
 
-    /// The estimated clock of a follower was behind by the delay of its answer. The time by which
+    /// The estimated clock of a follower was behind by the delay of its response. The time by which
     /// the leader decides depends on this estimate, and went back.
     #[test]
     fn a_delayed_answer_does_not_change_the_estimated_clock() {
         let second = |at: u64| Mono(at * 1_000_000_000);
         let mut peer = Follower::new(Index(1));
         assert_eq!(peer.clock(second(1)), None);
-        // Each row, in seconds: the time in the answer, when it arrived, and the estimate after
+        // Each row, in seconds: the time in the response, when it arrived, and the estimate after
         // that.
         for (showed, heard, shows) in [(100, 1, 100), (101, 4, 103), (104, 5, 104), (109, 6, 109)] {
-            peer.answered(Wall(showed * 1_000), second(heard));
+            peer.responded(Wall(showed * 1_000), second(heard));
             assert_eq!(peer.clock(second(heard)), Some(Wall(shows * 1_000)));
         }
-        // The clock is set back. The estimate follows after enough answers.
-        (7..15).for_each(|at| peer.answered(Wall(at as i64 * 1_000), second(at)));
+        // The clock is set back. The estimate follows after enough responses.
+        (7..15).for_each(|at| peer.responded(Wall(at as i64 * 1_000), second(at)));
         assert_eq!(peer.clock(second(20)), Some(Wall(20_000)));
     }
 }

@@ -1,7 +1,7 @@
 //! What a leader keeps for its epoch: the followers, the heartbeat rounds, and reads that wait.
 //!
-//! Only nodes that still follow the leader answer a round. So if a majority has answered a round,
-//! there was no other leader when the round began (Raft's dissertation, section 6.4).
+//! Only nodes that still follow the leader respond to a round. So if a majority has responded to a
+//! round, there was no other leader when the round began (Raft's dissertation, section 6.4).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -14,8 +14,8 @@ use super::follower::Follower;
 use super::message::ConsensusAction;
 use super::voters::{Config, Voters};
 
-/// A leader steps down if no majority has answered for this time. A follower counts as reachable if
-/// it has answered within this time.
+/// A leader steps down if no majority has responded for this time. A follower counts as reachable
+/// if it has responded within this time.
 pub(super) const QUORUM: Duration = Duration::from_millis(1_500);
 /// A leader steps down if its disk has written nothing for this time, and a majority could elect
 /// another leader.
@@ -26,7 +26,7 @@ const RESEND: Duration = Duration::from_millis(1_000);
 
 /// Most reads that wait for a round. Further ones fail.
 pub const READS_MAX: usize = 1_024;
-/// Most unanswered rounds that are remembered.
+/// Most unconfirmed rounds that are remembered.
 const ROUNDS_MAX: usize = 64;
 
 /// The state of a leader in one epoch.
@@ -36,13 +36,13 @@ pub(super) struct Leadership {
     /// The first record of the epoch.
     pub(super) first: Index,
     pub(super) followers: BTreeMap<NodeId, Follower>,
-    /// The newest heartbeat round. `unanswered` contains the start time of each unanswered round.
+    /// The newest heartbeat round. `unconfirmed` contains the start time of each unconfirmed round.
     pub(super) round: u64,
-    unanswered: VecDeque<(u64, Mono)>,
-    /// When the newest round that a majority has answered began.
+    unconfirmed: VecDeque<(u64, Mono)>,
+    /// When the newest round that a majority has confirmed began.
     pub(super) confirmed: Mono,
     heartbeat_at: Mono,
-    /// The waiting reads. Each has its number, the round that must be answered first, and the
+    /// The waiting reads. Each has its number, the round that must be confirmed first, and the
     /// commit index at its arrival.
     reads: VecDeque<(u64, u64, Index)>,
     /// The last durable record of this node, and when it changed or there was nothing to write.
@@ -59,7 +59,7 @@ impl Leadership {
             first,
             followers: BTreeMap::new(),
             round: 0,
-            unanswered: VecDeque::new(),
+            unconfirmed: VecDeque::new(),
             confirmed: now,
             heartbeat_at: now,
             reads: VecDeque::new(),
@@ -107,7 +107,7 @@ impl Leadership {
             return false;
         }
         // Reads that arrive at the same time share a round.
-        if self.unanswered.back().is_none_or(|&(_, at)| at < now) {
+        if self.unconfirmed.back().is_none_or(|&(_, at)| at < now) {
             self.begin_round(now);
         }
         self.reads.push_back((id, self.round, committed));
@@ -119,7 +119,7 @@ impl Leadership {
         self.reads.drain(..).map(|(id, ..)| id)
     }
 
-    /// Checks which rounds a majority has answered, and answers the reads that have waited for
+    /// Checks which rounds a majority has confirmed, and serves the reads that have waited for
     /// them.
     pub(super) fn count_rounds(
         &mut self,
@@ -127,17 +127,17 @@ impl Leadership {
         voters: &Voters,
         out: &mut VecDeque<ConsensusAction>,
     ) {
-        let answered = |node| {
+        let responded = |node| {
             if node == me {
                 Index(self.round)
             } else {
                 Index(self.followers.get(&node).map_or(0, |peer| peer.round))
             }
         };
-        let round = voters.durable_on_majority(answered).0;
-        while let Some(&(_, at)) = self.unanswered.front().filter(|(begun, _)| *begun <= round) {
+        let round = voters.durable_on_majority(responded).0;
+        while let Some(&(_, at)) = self.unconfirmed.front().filter(|(begun, _)| *begun <= round) {
             self.confirmed = self.confirmed.max(at);
-            self.unanswered.pop_front();
+            self.unconfirmed.pop_front();
         }
         while let Some(&(id, _, index)) = self.reads.front().filter(|(_, of, _)| *of <= round) {
             self.reads.pop_front();
@@ -145,13 +145,13 @@ impl Leadership {
         }
     }
 
-    /// Whether a follower has answered lately.
+    /// Whether a follower has responded lately.
     pub(super) fn has_heard(&self, node: NodeId, now: Mono) -> bool {
         let heard = self.followers.get(&node).and_then(|peer| peer.heard);
         heard.is_some_and(|at| now.since(at) <= QUORUM)
     }
 
-    /// Whether a majority has answered lately.
+    /// Whether a majority has responded lately.
     pub(super) fn is_confirmed(&self, now: Mono) -> bool {
         self.followers.is_empty() || now.since(self.confirmed) < QUORUM
     }
@@ -159,9 +159,9 @@ impl Leadership {
     fn begin_round(&mut self, now: Mono) {
         self.round += 1;
         self.heartbeat_at = now + HEARTBEAT;
-        // If there are too many, the oldest ones are kept: they will be answered first.
-        if self.unanswered.len() < ROUNDS_MAX {
-            self.unanswered.push_back((self.round, now));
+        // If there are too many, the oldest ones are kept: they will be confirmed first.
+        if self.unconfirmed.len() < ROUNDS_MAX {
+            self.unconfirmed.push_back((self.round, now));
         }
         for peer in self.followers.values_mut() {
             peer.heartbeat_due = true;

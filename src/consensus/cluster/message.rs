@@ -24,7 +24,7 @@ impl RawRecord {
 /// A message between two servers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Envelope {
-    /// The epoch of the candidate or leader that the message comes from or answers. For a
+    /// The epoch of the candidate or leader that the message comes from or responds to. For a
     /// [`Message::PreVoteRequest`], the epoch that the sender has promised.
     pub epoch: Epoch,
     /// The content.
@@ -41,7 +41,7 @@ pub enum Message {
         /// The last durable record of the sender.
         tail: EntryId,
     },
-    /// The answer to a [`Message::PreVoteRequest`].
+    /// The response to a [`Message::PreVoteRequest`].
     PreVote {
         /// The number of the request.
         nonce: u64,
@@ -63,7 +63,7 @@ pub enum Message {
         /// may vote at once.
         transfer_of: Option<Epoch>,
     },
-    /// The answer to a [`Message::VoteRequest`], which is durable.
+    /// The response to a [`Message::VoteRequest`], which is durable.
     Vote {
         /// Whether the sender votes for the receiver.
         granted: bool,
@@ -122,7 +122,7 @@ pub struct Promise {
     pub to: Option<NodeId>,
 }
 
-/// The parts of an answer to a pre-vote that are counted.
+/// The parts of a response to a pre-vote that are counted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PreVote {
     pub(super) granted: bool,
@@ -152,9 +152,9 @@ pub enum ConsensusAction {
     Read(Index),
     /// Send a snapshot to this follower. It lacks records that are only in a snapshot.
     Snapshot(NodeId),
-    /// This read may be answered as soon as records up to this index are applied.
+    /// This read may be served as soon as records up to this index are applied.
     ReadReady(u64, Index),
-    /// This read can't be answered here, because this node has stopped leading.
+    /// This read can't be served here, because this node has stopped leading.
     ReadFailed(u64),
     /// Stop at once, because an invariant is violated.
     Halt(&'static str),

@@ -15,7 +15,7 @@ use super::rules::{electorate, is_up_to_date, ranks_higher};
 use super::voters::Voters;
 
 impl Election {
-    /// Answers a request for a pre-vote. Requests pre-votes itself, if this node is a better
+    /// Responds to a request for a pre-vote. Requests pre-votes itself, if this node is a better
     /// leader.
     pub(super) fn pre_vote_requested(
         &mut self,
@@ -32,25 +32,25 @@ impl Election {
         let sticky = self.hears_leader(context);
         let outranks = is_better && context.electable;
         let promised = self.promise.epoch;
-        let answer = Message::PreVote { nonce, promised, log_ok, sticky, outranks };
-        context.send(from, promised, answer);
+        let response = Message::PreVote { nonce, promised, log_ok, sticky, outranks };
+        context.send(from, promised, response);
         if outranks && !sticky && self.role == VoterRole::Follower {
             self.request_pre_votes(context);
         }
     }
 
-    /// Handles an answer to the pre-vote with this number.
+    /// Handles a response to the pre-vote with this number.
     pub(super) fn pre_vote_received(
         &mut self,
         from: NodeId,
         (nonce, promised): (u64, Epoch),
-        answer: PreVote,
+        response: PreVote,
         context: &mut ElectionContext<'_>,
     ) {
         self.highest = self.highest.max(promised);
         match &mut self.role {
-            VoterRole::PreCandidate { nonce: own, answers, .. } if *own == nonce => {
-                answers.insert(from, answer);
+            VoterRole::PreCandidate { nonce: own, responses, .. } if *own == nonce => {
+                responses.insert(from, response);
                 self.count_pre_votes(context);
             }
             _ => {}
@@ -61,8 +61,8 @@ impl Election {
         self.nonce += 1;
         let nonce = self.nonce;
         let tail = self.tail(context);
-        let answers = BTreeMap::from([(self.me, PreVote { granted: true, outranks: false })]);
-        self.role = VoterRole::PreCandidate { nonce, answers, yields_until: None };
+        let responses = BTreeMap::from([(self.me, PreVote { granted: true, outranks: false })]);
+        self.role = VoterRole::PreCandidate { nonce, responses, yields_until: None };
         self.deadline = Some(context.now + PRE_VOTE);
         for &node in context.voters.map(Voters::nodes).unwrap_or_default() {
             if node != self.me {
@@ -76,14 +76,16 @@ impl Election {
     /// Becomes a candidate if a majority would vote for this node. Waits for a moment before that,
     /// if one of them is a better leader.
     fn count_pre_votes(&mut self, context: &mut ElectionContext<'_>) {
-        let VoterRole::PreCandidate { answers, yields_until, .. } = &mut self.role else { return };
+        let VoterRole::PreCandidate { responses, yields_until, .. } = &mut self.role else {
+            return;
+        };
         let Some(voters) = context.voters else { return };
-        let granted = |node| answers.get(&node).is_some_and(|answer| answer.granted);
-        let is_carried = electorate(voters, |node| answers.contains_key(&node)).carried(granted);
+        let granted = |node| responses.get(&node).is_some_and(|response| response.granted);
+        let is_carried = electorate(voters, |node| responses.contains_key(&node)).carried(granted);
         if !is_carried || yields_until.is_some() {
             return;
         }
-        if answers.values().any(|answer| answer.outranks) {
+        if responses.values().any(|response| response.outranks) {
             let until = context.now + BULLY;
             *yields_until = Some(until);
             self.deadline = Some(until + PRE_VOTE);

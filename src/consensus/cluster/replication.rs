@@ -57,8 +57,8 @@ struct Following {
     round: u64,
     /// The last record that was acknowledged.
     acked: Index,
-    /// Whether the leader must get an answer, as soon as the promise of its epoch is durable.
-    owes_answer: bool,
+    /// Whether the leader must get a response, as soon as the promise of its epoch is durable.
+    owes_response: bool,
 }
 
 impl Replication {
@@ -87,7 +87,7 @@ impl Replication {
 
     /// The last durable record.
     pub fn tail(&self) -> EntryId {
-        self.shape.place(self.durable)
+        self.shape.id_at(self.durable)
     }
 
     /// The last record that is known to be committed.
@@ -101,7 +101,7 @@ impl Replication {
     }
 
     /// Whether this node leads, and has committed the first record of its epoch. Before that, the
-    /// node must not answer requests, start runs or give orders.
+    /// node must not respond to requests, start runs or give orders.
     pub fn is_established(&self) -> bool {
         self.leadership.as_ref().is_some_and(|leadership| self.committed >= leadership.first)
     }
@@ -171,7 +171,7 @@ impl Replication {
         let Append { prev, records, commit, round } = append;
         let verified = Index(0);
         let acked = Index(0);
-        let new = Following { leader, epoch, verified, round, acked, owes_answer: false };
+        let new = Following { leader, epoch, verified, round, acked, owes_response: false };
         let following = self.following.filter(|old| old.epoch == epoch).unwrap_or(new);
         let round = following.round.max(round);
         let following = self.following.insert(Following { leader, round, ..following });
@@ -182,13 +182,13 @@ impl Replication {
         // All records before the base are committed, so the leader has the same ones.
         let agrees = prev.index < self.shape.base().index || self.shape.holds(prev);
         if !agrees {
-            let found = self.shape.place(prev.index.min(self.shape.last().index));
+            let found = self.shape.id_at(prev.index.min(self.shape.last().index));
             let first = self.shape.first_of_epoch_at(found.index);
             let message = Message::Conflict { prev: prev.index, found, first };
             out.push_back(ConsensusAction::Send(leader, Envelope { epoch, message }));
             return;
         }
-        following.owes_answer = true;
+        following.owes_response = true;
         following.verified = following.verified.max(end);
         let committed = commit.min(following.verified);
         if self.merge(records, end, out) && committed > self.committed {
@@ -239,17 +239,17 @@ impl Replication {
     }
 
     /// Acknowledges the records of the leader that are on the disk, if there are new ones or a
-    /// heartbeat must be answered. `promised` is the durable promise: the answer must not be sent
+    /// heartbeat needs a response. `promised` is the durable promise: the response must not be sent
     /// before the epoch of the leader is durable.
     pub(super) fn acknowledge(&mut self, promised: Epoch, wall: Wall, out: &mut Out) {
         let durable = acknowledged(self.durable, self.shape.last().index);
         let Some(following) = &mut self.following else { return };
         let matched = following.verified.min(durable);
-        let is_due = following.owes_answer || matched > following.acked;
+        let is_due = following.owes_response || matched > following.acked;
         if !is_due || promised < following.epoch {
             return;
         }
-        following.owes_answer = false;
+        following.owes_response = false;
         following.acked = matched;
         let message = Message::Ack { matched, round: following.round, wall };
         let envelope = Envelope { epoch: following.epoch, message };
@@ -329,7 +329,7 @@ impl Replication {
         self.commit_up_to(self.committed.max(last.index));
         if let Some(following) = &mut self.following {
             following.verified = following.verified.max(last.index);
-            following.owes_answer = true;
+            following.owes_response = true;
         }
         is_kept
     }
@@ -375,8 +375,8 @@ impl Replication {
             peer.has_probed = true;
         }
         let records = records.unwrap_or_default();
-        let has_news = self.committed > peer.commit_sent && peer.feed == Feed::Streaming;
-        if records.is_empty() && !peer.heartbeat_due && !has_news {
+        let has_new_commit = self.committed > peer.commit_sent && peer.feed == Feed::Streaming;
+        if records.is_empty() && !peer.heartbeat_due && !has_new_commit {
             return false;
         }
         peer.heartbeat_due = false;
@@ -396,7 +396,7 @@ impl Replication {
     ) -> ConsensusAction {
         let prev = match peer.feed {
             Feed::Snapshot => EntryId::default(),
-            Feed::Probing | Feed::Streaming => self.shape.place(Index(peer.next.0 - 1)),
+            Feed::Probing | Feed::Streaming => self.shape.id_at(Index(peer.next.0 - 1)),
         };
         if let Some(last) = records.last() {
             peer.sent(last.index);

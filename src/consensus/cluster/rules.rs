@@ -63,7 +63,7 @@ pub(super) fn vote_waits_for_disk() -> bool {
     !is_injected(InjectedFault::VoteBeforeFsync)
 }
 
-/// Whether a leader or candidate counts itself only after its own disk has answered.
+/// Whether a leader or candidate counts itself only after its own disk has responded.
 pub(super) fn own_copy_waits_for_disk() -> bool {
     !is_injected(InjectedFault::SelfBeforeFsync)
 }

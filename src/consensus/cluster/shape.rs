@@ -48,7 +48,7 @@ impl LogShape {
     }
 
     /// The record at `index`, which must be between the base and the last record.
-    pub fn place(&self, index: Index) -> EntryId {
+    pub fn id_at(&self, index: Index) -> EntryId {
         let Some(epoch) = self.epoch_at(index) else { return self.base };
         EntryId { epoch, index }
     }
@@ -63,7 +63,7 @@ impl LogShape {
     pub fn last_up_to(&self, epoch: Epoch) -> EntryId {
         let later = self.epochs.iter().find(|first| first.epoch > epoch);
         let index = later.map_or(self.last, |first| Index(first.index.0 - 1));
-        self.place(index)
+        self.id_at(index)
     }
 
     /// Appends a record of `epoch`, and returns its identity.
@@ -96,7 +96,7 @@ impl LogShape {
         if index <= self.base.index || index > self.last {
             return;
         }
-        self.base = self.place(index);
+        self.base = self.id_at(index);
         self.epochs.retain(|first| first.index > index);
     }
 }

@@ -173,14 +173,14 @@ pub(crate) fn encode_group(before: LogPosition, records: &[RawRecord<&[u8]>]) ->
     assert!(bytes <= GROUP_MAX_BYTES, "a group of {bytes} bytes is over the limit");
     let mut out = Vec::with_capacity(bytes);
     let mut position = before;
-    for (place, record) in records.iter().enumerate() {
+    for (at, record) in records.iter().enumerate() {
         let length = record.payload.len();
         assert!(length <= PAYLOAD_MAX_BYTES, "a payload of {length} bytes is over the limit");
         let index = record.index;
         let epoch = record.epoch;
         assert!(index.0 == position.index.0 + 1, "{index:?} must follow {position:?}");
         assert!(epoch >= position.epoch, "{epoch:?} must not follow {position:?}");
-        let is_last = place + 1 == records.len();
+        let is_last = at + 1 == records.len();
         let header = RecordHeader::of(record, position, before.next(), is_last);
         let body = header.to_bytes();
         out.extend_from_slice(&crc32fast::hash(&body).to_le_bytes());

@@ -17,11 +17,11 @@ use std::collections::VecDeque;
 /// invalid kind" and means that the undamaged bytes can't be interpreted.
 pub type Visit<'v> = dyn FnMut(JournalItem<'_>) -> Result<(), String> + 'v;
 
-const FOLDER: &str = "journal/";
+const DIRECTORY: &str = "journal/";
 /// Stands for the segments if there are none.
 const NO_SEGMENT: &str = "journal";
 /// The segments of the journal. Each is called like the index of its first record: 16 hex digits in
-/// the journal's folder.
+/// the journal's directory.
 pub(crate) const SEGMENT: LogType = LogType { magic: *b"bwjournl", beside: "journal/segment.tmp" };
 
 /// A new segment without records, which continues `before`.
@@ -30,12 +30,12 @@ pub(crate) fn new_segment(before: LogPosition) -> LogFile {
 }
 
 pub(crate) fn segment_name(first: Index) -> String {
-    format!("{FOLDER}{:016x}", first.0)
+    format!("{DIRECTORY}{:016x}", first.0)
 }
 
 /// The index in the name of a segment; `None` if the name is not that of a segment.
 pub(crate) fn parse_segment_name(name: &str) -> Option<Index> {
-    let digits = name.strip_prefix(FOLDER)?;
+    let digits = name.strip_prefix(DIRECTORY)?;
     let first = Index(u64::from_str_radix(digits, 16).ok()?);
     (segment_name(first) == name).then_some(first)
 }

@@ -1,9 +1,9 @@
 //! Creates a snapshot of the journal, or installs one that the leader sends.
 //!
 //! A new snapshot is written step by step next to the current one, while groups may be appended. It
-//! is then installed at once by a rename and a sync of the folder. Only after that, obsolete data
-//! is removed: older segments, kept pieces of torn groups, and the whole log if none of its records
-//! matches a snapshot from the leader.
+//! is then installed at once by a rename and a sync of the directory. Only after that, obsolete
+//! data is removed: older segments, kept pieces of torn groups, and the whole log if none of its
+//! records matches a snapshot from the leader.
 
 use bellwether_base::ident::Index;
 

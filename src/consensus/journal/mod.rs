@@ -1,8 +1,8 @@
 //! The journal: append-only files that survive a crash at any moment. Damage is detected and
 //! reported.
 //!
-//! The journal owns the files `hard`, `snapshot`, `runs`, `torn-*` and the folder `journal/` of a
-//! data directory, and accesses them through the [`Storage`] that is passed to every call. It
+//! The journal owns the files `hard`, `snapshot`, `runs`, `torn-*` and the directory `journal/` of
+//! a data directory, and accesses them through the [`Storage`] that is passed to every call. It
 //! handles bytes, indexes, epochs and kinds, but does not interpret records. It never reads a clock
 //! or opens a file itself. The disk thread calls it; when a call has returned `Ok`, its data is
 //! durable. The formats are described in [`header`], [`frame`], [`snapshot`] and [`hard`], and

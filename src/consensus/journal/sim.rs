@@ -2,7 +2,7 @@
 //!
 //! Each file has a *durable* image and a list of unsynced writes. Both together are the *live*
 //! image, which every read returns. Syncing a file moves its writes to the durable image; syncing a
-//! folder does the same for file names. After a [crash](SimStorage::crash), [`Survival`] decides
+//! directory does the same for file names. After a [crash](SimStorage::crash), [`Survival`] decides
 //! which unsynced changes are kept, down to single sectors. Steps, which are calls that change
 //! something, are counted, and a [`DiskFault`] can be set for any step. Modelled on redb's
 //! `tests/crash_consistency.rs`.
@@ -341,7 +341,7 @@ impl Storage for SimStorage {
     fn sync_dir_of(&mut self, file: &str) -> Stored<()> {
         match self.step("sync the directory of", file)? {
             None => {
-                let here = |change: &NameChange| folder(change.name()) == folder(file);
+                let here = |change: &NameChange| directory(change.name()) == directory(file);
                 let (now, later) = std::mem::take(&mut self.names).into_iter().partition(here);
                 self.names = later;
                 let now: Vec<NameChange> = now;
@@ -448,8 +448,8 @@ impl NameChange {
     }
 }
 
-fn folder(file: &str) -> &str {
-    file.rsplit_once('/').map_or("", |(folder, _)| folder)
+fn directory(file: &str) -> &str {
+    file.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
 
 fn failure(op: &'static str, file: &str) -> StorageError {

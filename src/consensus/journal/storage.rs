@@ -1,8 +1,8 @@
 //! The operations that the journal needs from a disk, and their errors.
 //!
-//! [`Storage`] stands for one data directory and its `journal/` folder. The journal never opens a
-//! file itself: the agent implements this trait with real files, and `sim` implements it in memory
-//! for tests. Only [`Storage::sync_data`] (contents and length of one file) and
+//! [`Storage`] stands for one data directory and its `journal/` directory. The journal never opens
+//! a file itself: the agent implements this trait with real files, and `sim` implements it in
+//! memory for tests. Only [`Storage::sync_data`] (contents and length of one file) and
 //! [`Storage::sync_dir_of`] (file names) make changes durable. Before that, any part of a change
 //! may reach the disk, in any order, or none. The trait is modelled on redb's `StorageBackend` and
 //! on the guarantees that POSIX does not give.
@@ -14,7 +14,7 @@ use std::fmt;
 /// Later calls see the effect of each call at once, as with a page cache. A failed call may have
 /// had a partial effect.
 pub trait Storage {
-    /// The names of all files; those in the `journal` folder start with `journal/`. The list may
+    /// The names of all files; those in the `journal` directory start with `journal/`. The list may
     /// include unrelated files. Names that are not UTF-8 may be left out.
     ///
     /// # Errors
@@ -46,11 +46,11 @@ pub trait Storage {
     /// are.
     fn sync_data(&mut self, file: &str) -> Stored<()>;
 
-    /// Makes the file names in the folder of `file` durable: all files that were created, renamed
-    /// or removed there.
+    /// Makes the file names in the directory of `file` durable: all files that were created,
+    /// renamed or removed there.
     fn sync_dir_of(&mut self, file: &str) -> Stored<()>;
 
-    /// Atomically renames `from` to `to` in the same folder, replacing `to` if it exists.
+    /// Atomically renames `from` to `to` in the same directory, replacing `to` if it exists.
     fn rename(&mut self, from: &str, to: &str) -> Stored<()>;
 
     /// Removes `file`.

@@ -126,16 +126,16 @@ impl Tails {
                 file.marks.insert(marks_of(storage, &file.name)?)
             }
         };
-        let near = marks.partition_point(|&(first, _)| first <= index);
-        let Some(&(_, offset)) = near.checked_sub(1).and_then(|at| marks.get(at)) else {
+        let after = marks.partition_point(|&(first, _)| first <= index);
+        let Some(&(_, offset)) = after.checked_sub(1).and_then(|at| marks.get(at)) else {
             return Ok(None);
         };
-        let mut place = None;
+        let mut found = None;
         walk(storage, &file.name, offset, &mut |frame| {
-            place = if frame.index == index { Some(frame) } else { None };
+            found = if frame.index == index { Some(frame) } else { None };
             if frame.index < index { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
-        Ok(place.map(|frame| frame.read(storage, &file.name)).transpose()?.flatten())
+        Ok(found.map(|frame| frame.read(storage, &file.name)).transpose()?.flatten())
     }
 
     fn add(&mut self, first: Index, bytes: u64) {

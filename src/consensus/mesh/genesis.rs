@@ -19,7 +19,7 @@ use bellwether_base::time::{Mono, Now, Wall};
 use crate::cluster::{VOTERS_MAX, Voters};
 
 /// How often a node asks the others to agree.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const REPEAT_EVERY: Duration = Duration::from_secs(1);
 /// How long gossip must have shown the same servers before one of them makes a proposal.
 const CALM: Duration = Duration::from_secs(2);
 
@@ -122,7 +122,7 @@ pub struct Founding {
     agreed: Option<(Genesis, bool)>,
     agree: BTreeSet<NodeId>,
     refuse: BTreeMap<NodeId, GenesisError>,
-    ask_at: Mono,
+    repeat_at: Mono,
     stands: bool,
     out: VecDeque<GenesisAction>,
 }
@@ -146,7 +146,7 @@ impl Founding {
             agreed: agreed.map(|genesis| (genesis, true)),
             agree: BTreeSet::from([me]),
             refuse: BTreeMap::new(),
-            ask_at: now,
+            repeat_at: now,
             stands: false,
             out: VecDeque::new(),
         }
@@ -186,7 +186,7 @@ impl Founding {
         if let Some((_, durable)) = &mut self.agreed {
             *durable = true;
         }
-        self.ask_at = now.mono;
+        self.repeat_at = now.mono;
         self.tick(now);
     }
 
@@ -207,8 +207,8 @@ impl Founding {
                 if genesis.founders.nodes().iter().all(agrees) {
                     self.stands = true;
                     self.out.push_back(GenesisAction::Stands(genesis.clone()));
-                } else if self.ask_at <= now.mono {
-                    self.ask_at = now.mono + ASK_EVERY;
+                } else if self.repeat_at <= now.mono {
+                    self.repeat_at = now.mono + REPEAT_EVERY;
                     let others = genesis.founders.nodes().iter().filter(|node| !agrees(node));
                     let message = GenesisMessage::Propose(genesis.clone());
                     self.out.extend(others.map(|&to| GenesisAction::Send(to, message.clone())));
@@ -223,7 +223,7 @@ impl Founding {
         match &self.agreed {
             _ if self.stands => None,
             None if self.is_first_of_all() => Some(self.seen_since + CALM),
-            Some((_, true)) => Some(self.ask_at),
+            Some((_, true)) => Some(self.repeat_at),
             None | Some((_, false)) => None,
         }
     }
@@ -275,7 +275,7 @@ impl Founding {
             return;
         }
         let cluster = genesis.cluster;
-        let answer = match &self.agreed {
+        let response = match &self.agreed {
             Some((mine, durable)) if *mine == genesis => {
                 self.agree.insert(from);
                 self.refuse.remove(&from);
@@ -293,7 +293,7 @@ impl Founding {
                 None
             }
         };
-        self.out.extend(answer.map(|message| GenesisAction::Send(from, message)));
+        self.out.extend(response.map(|message| GenesisAction::Send(from, message)));
     }
 }
 

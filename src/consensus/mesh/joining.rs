@@ -19,7 +19,7 @@ impl Mesh {
         self.advance_founding(now);
     }
 
-    /// Handles a message of another founder. Members of the new cluster still answer, in case the
+    /// Handles a message of another founder. Members of the new cluster still respond, in case the
     /// sender does not know yet that all have agreed.
     pub(super) fn receive_genesis(&mut self, from: NodeId, body: &[u8], now: Now) {
         let Ok(message) = GenesisMessage::from_bytes(body) else { return };

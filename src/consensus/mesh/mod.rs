@@ -9,7 +9,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `gossip/` | which nodes exist, and whether they answer (SWIM) |
+//! | `gossip/` | which nodes exist, and whether they respond (SWIM) |
 //! | `seal/` | keys, handshakes, and encryption |
 //! | `streams` | which streams a node opens, and what arrives over them |
 //! | `link` | one stream |
@@ -322,9 +322,9 @@ impl Mesh {
         let sender = opened.sender;
         let cookies = opened.answer;
         // Ignore the content of an unverified datagram, because it may be a replay. A live sender
-        // returns the cookie from the answer, and its next datagram is then verified.
+        // returns the cookie from the response, and its next datagram is then verified.
         if opened.verified {
-            // Remember the node at this address. Otherwise, the answers would not name their
+            // Remember the node at this address. Otherwise, the responses would not name their
             // receiver, and the receiver would not verify them.
             if !self.nodes.values().any(|(node, _)| *node == sender) {
                 self.nodes.entry(from).or_insert_with(|| (sender, sender.to_string()));
@@ -371,14 +371,14 @@ impl Mesh {
         self.actions.pop_front()
     }
 
-    /// Carries out the actions of the gossip protocol. If `answer` names a node, the first datagram
-    /// to this node contains the given cookies. If no datagram to this node is waiting, sends one
-    /// that contains only the cookies.
-    fn run_gossip(&mut self, mut answer: Option<(SocketAddr, NodeId, Cookies)>, now: Now) {
+    /// Carries out the actions of the gossip protocol. If `response` names a node, the first
+    /// datagram to this node contains the given cookies. If no datagram to this node is waiting,
+    /// sends one that contains only the cookies.
+    fn run_gossip(&mut self, mut response: Option<(SocketAddr, NodeId, Cookies)>, now: Now) {
         while let Some(action) = self.gossip.poll() {
             match action {
                 GossipAction::Send { to, bytes } => {
-                    let (node, cookies) = match &mut answer {
+                    let (node, cookies) = match &mut response {
                         Some((from, node, cookies)) if *from == to => {
                             (Some(*node), std::mem::take(cookies))
                         }
@@ -394,7 +394,7 @@ impl Mesh {
                 GossipAction::Report(event) => self.membership_changed(event),
             }
         }
-        if let Some((to, node, cookies)) = answer.filter(|(.., cookies)| !cookies.is_empty()) {
+        if let Some((to, node, cookies)) = response.filter(|(.., cookies)| !cookies.is_empty()) {
             self.seal(to, Some(node), cookies, &[]);
         }
         self.advance_founding(now);

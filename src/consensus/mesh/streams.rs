@@ -22,7 +22,7 @@ use crate::mesh::seal::{Handshake, Proof, RANDOM_BYTES};
 const TALK: u8 = 48;
 const BULK: u8 = 49;
 const LIST: u8 = 50;
-const LIST_ANSWER: u8 = 51;
+const LIST_RESPONSE: u8 = 51;
 pub(super) const GENESIS: u8 = 52;
 /// Contains the reason why the sender refuses streams with the receiver.
 const REFUSAL: u8 = 53;
@@ -423,7 +423,7 @@ impl Mesh {
         let Some(link) = self.links.get(&id) else { return };
         let address = link.address;
         let accepted = link.is_accepted();
-        let is_list = matches!(header.kind, LIST | LIST_ANSWER);
+        let is_list = matches!(header.kind, LIST | LIST_RESPONSE);
         match header.kind {
             _ if link.is_refused => {}
             REFUSAL => {
@@ -439,13 +439,13 @@ impl Mesh {
             TALK if accepted => self.set_lane(id, peer.node, Lane::Talk),
             BULK if accepted => self.set_lane(id, peer.node, Lane::Bulk),
             LIST if accepted => {
-                if let Some(answer) = self.gossip.list_requested(address, body, now.mono) {
-                    let answer = self.own_frame(LIST_ANSWER, &answer);
-                    self.send_over(id, answer);
+                if let Some(response) = self.gossip.list_requested(address, body, now.mono) {
+                    let response = self.own_frame(LIST_RESPONSE, &response);
+                    self.send_over(id, response);
                 }
                 self.run_gossip(None, now);
             }
-            LIST_ANSWER if link.purpose == StreamPurpose::List => {
+            LIST_RESPONSE if link.purpose == StreamPurpose::List => {
                 self.gossip.list_answered(address, body, now.mono);
                 self.close(id);
                 self.run_gossip(None, now);

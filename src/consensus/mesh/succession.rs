@@ -80,14 +80,14 @@ mod tests {
             let second = successor(first, 0);
             let sibling = successor(first, 2);
             let third = successor(second, u64::MAX);
-            let stranger = ClusterId(first.0 ^ 1 << 40);
+            let unknown = ClusterId(first.0 ^ 1 << 40);
             for (new, old, is_so) in [
                 (second, first, true),
                 (third, first, true),
                 (third, sibling, true),
                 (first, first, false),
                 (second, sibling, false),
-                (second, stranger, false),
+                (second, unknown, false),
             ] {
                 assert_eq!((succeeds(new, old), succeeds(old, new)), (is_so, false), "{new} {old}");
             }

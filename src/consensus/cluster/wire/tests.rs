@@ -146,7 +146,7 @@ fn an_impossible_body_is_refused() {
     let one = |epoch, payload: &[u8]| vec![raw(epoch, 10, payload)];
     let envelope = |message| Envelope { epoch: Epoch(5), message };
     let candidacy = |tail, of| envelope(Message::VoteRequest { tail, transfer_of: of });
-    let answer = |matched| envelope(Message::Ack { matched, round: 0, wall: Wall(0) });
+    let response = |matched| envelope(Message::Ack { matched, round: 0, wall: Wall(0) });
     let conflict = |prev, first| envelope(Message::Conflict { prev, found: at(7), first });
     let long = vec![0; PAYLOAD_MAX_BYTES + 1];
     for (wrong, what) in [
@@ -156,7 +156,7 @@ fn an_impossible_body_is_refused() {
         (envelope(Message::Stale { promised: Epoch(high) }), "epoch"),
         (candidacy(place(high, 0), None), "epoch"),
         (candidacy(at(9), Some(Epoch(high))), "epoch"),
-        (answer(far), "index"),
+        (response(far), "index"),
         (conflict(far, Index(1)), "index"),
         (conflict(Index(1), far), "index"),
         (append(at(9), one(6, b"")), "place of a record"),

@@ -16,14 +16,14 @@ use std::collections::BTreeSet;
 const SMALL_LIST: usize = 16;
 
 impl Gossip {
-    /// Handles a list that another node has sent over a stream, and returns the answer. Returns
+    /// Handles a list that another node has sent over a stream, and returns the response. Returns
     /// `None` if the list is invalid or belongs to another cluster.
     pub fn list_requested(&mut self, from: SocketAddr, bytes: &[u8], now: Mono) -> Option<Vec<u8>> {
         let described = self.merge(from, bytes, false, now)?;
         Some(self.list(Some(&described)))
     }
 
-    /// Handles the answer to a [`GossipAction::Exchange`].
+    /// Handles the response to a [`GossipAction::Exchange`].
     pub fn list_answered(&mut self, from: SocketAddr, bytes: &[u8], now: Mono) {
         self.merge(from, bytes, true, now);
     }
@@ -76,8 +76,8 @@ impl Gossip {
     }
 
     /// The members that this node knows, except live ones without a description: such a member may
-    /// not exist, and nodes that send it to each other would never forget it. If the list is an
-    /// answer, `described` contains the members whose descriptions the receiver has. The answer
+    /// not exist, and nodes that send it to each other would never forget it. If the list is a
+    /// response, `described` contains the members whose descriptions the receiver has. The response
     /// contains the descriptions of all other members.
     fn list(&self, described: Option<&BTreeSet<(NodeId, Boot)>>) -> Vec<u8> {
         let mut entries = vec![(self.me, Some(self.description.clone()))];

@@ -28,7 +28,7 @@ const _: () = assert!(HEADER_BYTES + 4 + LIST_MAX * LIST_ENTRY_BYTES_MAX <= LIST
 
 /// The kinds of lists. Lower kinds are those of [`GossipBody`].
 const LIST: u8 = 7;
-const LIST_ANSWER: u8 = 8;
+const LIST_RESPONSE: u8 = 8;
 
 /// The beginning of every message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -64,13 +64,13 @@ mod leader {
 /// The purpose of a datagram.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GossipBody {
-    /// Answer with [`GossipBody::Ack`].
+    /// Respond with [`GossipBody::Ack`].
     Ping {
-        /// The sequence number of the ping, to be returned in the answer.
+        /// The sequence number of the ping, to be returned in the response.
         seq: u32,
-        /// The node that must answer. Another node may have taken over its address.
+        /// The node that must respond. Another node may have taken over its address.
         target: NodeId,
-        /// The node that waits for the answer.
+        /// The node that waits for the response.
         origin: NodeId,
     },
     /// Ping `target` for the sender (SWIM, section 3.1: ping-req).
@@ -80,13 +80,13 @@ pub enum GossipBody {
         /// The node to ping.
         target: NodeId,
     },
-    /// The answer to a ping.
+    /// The response to a ping.
     Ack {
         /// As in [`GossipBody::Ping`].
         seq: u32,
-        /// The node that has answered.
+        /// The node that has responded.
         subject: NodeId,
-        /// The node that waits for the answer.
+        /// The node that waits for the response.
         origin: NodeId,
     },
     /// Send the descriptions of these members, at most [`QUERY_MAX`].
@@ -149,9 +149,9 @@ pub struct Datagram {
 pub struct List {
     /// The sender.
     pub header: GossipHeader,
-    /// Whether it is the answer to another list.
+    /// Whether it is the response to another list.
     pub is_answer: bool,
-    /// The members, with dead ones and those that have left. An answer contains the descriptions
+    /// The members, with dead ones and those that have left. A response contains the descriptions
     /// that the receiver lacks, see [`Update::version`].
     pub entries: Vec<(Update, Option<Description>)>,
 }
@@ -220,7 +220,7 @@ impl List {
 
     /// The bytes, before they are sealed.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = begin(if self.is_answer { LIST_ANSWER } else { LIST }, &self.header);
+        let mut out = begin(if self.is_answer { LIST_RESPONSE } else { LIST }, &self.header);
         out.put(&self.entries);
         assert!(out.len() <= LIST_BYTES_MAX, "the longest list fits");
         out.into_bytes()
@@ -233,7 +233,7 @@ impl List {
     /// invalid.
     pub fn decode(bytes: &[u8]) -> Decoded<Self> {
         let (kind, header, mut input) = read_header(bytes, LIST_BYTES_MAX)?;
-        if !matches!(kind, LIST | LIST_ANSWER) {
+        if !matches!(kind, LIST | LIST_RESPONSE) {
             return Err(DecodeError::Invalid("kind"));
         }
         let entries: Vec<(Update, Option<Description>)> = input.get()?;
@@ -248,6 +248,6 @@ impl List {
                 return Err(DecodeError::Invalid("description"));
             }
         }
-        Ok(Self { header, is_answer: kind == LIST_ANSWER, entries })
+        Ok(Self { header, is_answer: kind == LIST_RESPONSE, entries })
     }
 }

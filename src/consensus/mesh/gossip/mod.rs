@@ -1,4 +1,4 @@
-//! Membership: which nodes exist, where they listen, and whether they answer.
+//! Membership: which nodes exist, where they listen, and whether they respond.
 //!
 //! This is the SWIM protocol (Das, Gupta and Motivala, 2002). Its results are only hints: the set
 //! of voters, votes, commits, the choice of nodes that run a job, and the end of a run never depend
@@ -10,7 +10,8 @@
 //! - A suspect is the first node that receives the suspicion, and is pinged once more before it is
 //!   declared dead.
 //! - Updates are sent immediately instead of with the next ping.
-//! - A node that was suspended does not suspect other nodes because of answers that it has missed.
+//! - A node that was suspended does not suspect other nodes because of responses that it has
+//!   missed.
 //! - Nodes regularly exchange complete member lists, which also ends partitions.
 //!
 //! Start with `update` and `message`, then read `receive` and `probe`.
@@ -86,7 +87,7 @@ pub enum GossipAction {
         /// A [`Datagram`].
         bytes: Vec<u8>,
     },
-    /// Send this list over a stream, and call [`Gossip::list_answered`] with the answer. Nothing
+    /// Send this list over a stream, and call [`Gossip::list_answered`] with the response. Nothing
     /// needs to be done if this fails.
     Exchange {
         /// The receiver.
@@ -137,7 +138,7 @@ pub struct Gossip {
     round: Round,
     updates: PendingUpdates,
     timers: Timers,
-    /// The members that were pinged in this period and have not answered. The following fields are
+    /// The members that were pinged in this period and have not responded. The following fields are
     /// the sequence number and the count of these pings.
     probes: Vec<Probe>,
     seq: u32,

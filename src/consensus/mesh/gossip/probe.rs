@@ -11,10 +11,10 @@ use bellwether_base::ident::{Boot, NodeId};
 use bellwether_base::time::Mono;
 use std::time::Duration;
 
-/// How many other members this node asks at a time to ping a member that does not answer.
+/// How many other members this node asks at a time to ping a member that does not respond.
 const HELPERS: usize = 3;
 
-/// How often a member that does not answer is pinged in one period.
+/// How often a member that does not respond is pinged in one period.
 const PINGS: u32 = 4;
 /// From this ping on, this node also asks other members to ping the member.
 const FIRST_WITH_HELPERS: u32 = 3;
@@ -24,7 +24,7 @@ const FIRST_WITH_HELPERS: u32 = 3;
 /// is useless.
 const LAST_PINGED_MAX: usize = 32;
 
-/// A member that was pinged in this period and has not answered yet.
+/// A member that was pinged in this period and has not responded yet.
 #[derive(Debug)]
 pub(super) struct Probe {
     pub(super) target: NodeId,
@@ -34,7 +34,7 @@ pub(super) struct Probe {
 }
 
 impl Gossip {
-    /// Marks the members that have not answered in this period as suspects, and begins the next
+    /// Marks the members that have not responded in this period as suspects, and begins the next
     /// period.
     pub(super) fn begin_period(&mut self, now: Mono) {
         for probe in std::mem::take(&mut self.probes) {
@@ -73,7 +73,7 @@ impl Gossip {
         targets
     }
 
-    /// Pings the members that have not answered. The later pings go through other members, too, in
+    /// Pings the members that have not responded. The later pings go through other members, too, in
     /// case only the direct path is broken.
     pub(super) fn ping(&mut self, now: Mono) {
         self.pings += 1;
@@ -106,7 +106,7 @@ impl Gossip {
     }
 
     /// If this node was suspended, drops its probes and gives all suspects more time, because this
-    /// node has missed answers and refutations.
+    /// node has missed responses and refutations.
     pub(super) fn excuse_after_suspension(&mut self, late: Duration) {
         if late >= LATE {
             self.probes.clear();

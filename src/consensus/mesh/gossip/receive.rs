@@ -41,7 +41,7 @@ impl Gossip {
         let Ok(Datagram { header, body, updates }) = Datagram::decode(bytes) else { return };
         let Some(sender) = self.receive_header(&header, from, now) else {
             if let GossipBody::Ping { .. } = body {
-                self.answer_old_start(&header, from);
+                self.respond_to_old_start(&header, from);
             }
             return;
         };
@@ -97,8 +97,8 @@ impl Gossip {
     }
 
     /// If the message comes from an earlier start of a node, sends the update about its newer start
-    /// to the sender. Sends no other answer, because the message may be a replay.
-    fn answer_old_start(&mut self, header: &GossipHeader, to: SocketAddr) {
+    /// to the sender. Sends no other response, because the message may be a replay.
+    fn respond_to_old_start(&mut self, header: &GossipHeader, to: SocketAddr) {
         let Some(member) = self.members.get(header.sender.node) else { return };
         if member.update.boot > header.sender.boot {
             self.send_update(member.update, to);
@@ -176,7 +176,7 @@ impl Gossip {
             GossipBody::Ack { seq, subject, origin } if origin == me => {
                 self.receive_ack(sender.node, seq, subject);
             }
-            // This answers a ping that this node has sent for another member, so pass it on.
+            // This responds to a ping that this node has sent for another member, so pass it on.
             GossipBody::Ack { seq, subject, origin } if subject == sender.node => {
                 self.send_to(origin, GossipBody::Ack { seq, subject, origin });
             }
@@ -199,12 +199,12 @@ impl Gossip {
     }
 
     fn receive_ack(&mut self, sender: NodeId, seq: u32, subject: NodeId) {
-        let is_answered = |probe: &Probe| {
+        let has_response = |probe: &Probe| {
             self.seq == seq
                 && probe.target == subject
                 && (sender == subject || probe.helpers.contains(&sender))
         };
-        if let Some(at) = self.probes.iter().position(is_answered) {
+        if let Some(at) = self.probes.iter().position(has_response) {
             self.probes.swap_remove(at);
         }
     }

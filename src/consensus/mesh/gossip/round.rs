@@ -18,17 +18,17 @@ pub(super) struct Round {
 impl Round {
     /// Adds `node` at a random place, so that a new member is not always the last one of a round.
     pub(super) fn insert(&mut self, node: NodeId, rng: &mut Rng) {
-        let place = rng.below(self.nodes.len() as u64 + 1) as usize;
-        self.nodes.insert(place, node);
-        if place < self.next {
+        let position = rng.below(self.nodes.len() as u64 + 1) as usize;
+        self.nodes.insert(position, node);
+        if position < self.next {
             self.next += 1;
         }
     }
 
     pub(super) fn remove(&mut self, node: NodeId) {
-        if let Some(place) = self.nodes.iter().position(|&other| other == node) {
-            self.nodes.remove(place);
-            if place < self.next {
+        if let Some(position) = self.nodes.iter().position(|&other| other == node) {
+            self.nodes.remove(position);
+            if position < self.next {
                 self.next -= 1;
             }
         }

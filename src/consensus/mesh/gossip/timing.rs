@@ -8,7 +8,7 @@ use std::time::Duration;
 /// The protocol period: in each one, a random member and the neighbour are probed (SWIM, section
 /// 3.1).
 pub(super) const PROBE_EVERY: Duration = Duration::from_secs(1);
-/// A member that does not answer is pinged again after this time, a quarter of the period.
+/// A member that does not respond is pinged again after this time, a quarter of the period.
 pub(super) const PING_EVERY: Duration = Duration::from_millis(250);
 /// How long a member stays a suspect in a small cluster, see [`suspicion_among`].
 const SUSPICION: Duration = Duration::from_secs(4);
@@ -31,7 +31,7 @@ pub(super) const UNDESCRIBED: Duration = Duration::from_secs(60);
 pub(super) const LEAVE_EVERY: Duration = Duration::from_millis(200);
 /// A member that is dead or has left is removed after this time.
 pub(super) const REMOVE_AFTER: Duration = Duration::from_secs(24 * 3_600);
-/// If a timer of a node fires this late, the node was suspended and has missed answers.
+/// If a timer of a node fires this late, the node was suspended and has missed responses.
 pub(super) const LATE: Duration = Duration::from_millis(500);
 /// Messages of other clusters are reported once in this time.
 pub(super) const FOREIGN_EVERY: Duration = Duration::from_secs(3_600);

@@ -18,9 +18,9 @@ pub const INCARNATION_MAX: u32 = (1 << 30) - 1;
 /// (SWIM, section 4.2; the paper has no `Left`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum MemberStatus {
-    /// The member answers, as far as this node knows.
+    /// The member responds, as far as this node knows.
     Alive,
-    /// The member did not answer a probe, and can still refute the suspicion.
+    /// The member did not respond to a probe, and can still refute the suspicion.
     Suspect,
     /// The member did not refute the suspicion in time.
     Dead,

@@ -2,7 +2,7 @@
 //! their identity:
 //!
 //! 1. The initiator names its key, and sends 32 random bytes.
-//! 2. The acceptor answers with its own random bytes and its identity.
+//! 2. The acceptor responds with its own random bytes and its identity.
 //! 3. The initiator sends its identity.
 //!
 //! The identities are sealed with keys that are derived from the shared key and from all previous
@@ -135,7 +135,7 @@ pub struct Handshake {
 
 impl Handshake {
     /// Begins a stream: appends the first message to `out`. `random` must never have been used
-    /// before. If `expected` is given, only the node with this number may answer.
+    /// before. If `expected` is given, only the node with this number may respond.
     ///
     /// # Errors
     /// When `ring` has no key for this proof, or has keys although the proof is
@@ -164,8 +164,8 @@ impl Handshake {
         Self { me, expected: None, state, message: Partial::default(), received: 0 }
     }
 
-    /// Takes bytes from the front of `input`, and appends the answer to `out`. Returns the session
-    /// when the handshake is complete; the rest of `input` are its first frames.
+    /// Takes bytes from the front of `input`, and appends the response to `out`. Returns the
+    /// session when the handshake is complete; the rest of `input` are its first frames.
     ///
     /// # Errors
     /// Why the stream must be closed. The peer gets no error message.

@@ -38,7 +38,7 @@ pub struct OpenedDatagram<'a> {
     pub payload: &'a [u8],
     /// Whether the sender is known, has sealed the datagram for this node, and the datagram was not
     /// opened before. If false, the datagram may be a replay: ignore the payload, but send the
-    /// answer.
+    /// response.
     pub verified: bool,
     /// The cookies for the next datagram to the sender. If there are any, send the next datagram
     /// immediately, even if it has no payload.
@@ -84,7 +84,7 @@ impl Opener {
     /// Opens a datagram in place. Its bytes are overwritten in any case.
     ///
     /// # Errors
-    /// Why the datagram must be ignored. The caller must not answer it.
+    /// Why the datagram must be ignored. The caller must not respond to it.
     pub fn open<'a>(
         &mut self,
         datagram: &'a mut [u8],
