@@ -17,18 +17,18 @@ const DAY: u64 = 86_400;
 impl Schedule {
     /// The number of due times after `after` and up to `until`. This takes about a microsecond, and
     /// a little longer for each month and each clock change in between.
-    pub fn count(&self, after: Second, until: Second, place: &JobTraits<'_>) -> u64 {
+    pub fn count(&self, after: Second, until: Second, traits: &JobTraits<'_>) -> u64 {
         let after = after.clamp(FIRST.plus(-1), LAST);
         let until = until.clamp(after, LAST);
         match &self.0 {
             ExpressionKind::Calendar(calendar) if calendar.spreads().is_empty() => {
-                calendar.count(after.0, until.0, place.zone)
+                calendar.count(after.0, until.0, traits.zone)
             }
             ExpressionKind::Calendar(calendar) => {
-                calendar.resolve(place.name).count(after.0, until.0, place.zone)
+                calendar.resolve(traits.name).count(after.0, until.0, traits.zone)
             }
             ExpressionKind::Every(interval) => {
-                let anchor = place.anchor.clamp(FIRST, LAST);
+                let anchor = traits.anchor.clamp(FIRST, LAST);
                 let passed = |at: Second| (at - anchor).max(0).unsigned_abs() / interval.get();
                 passed(until) - passed(after)
             }

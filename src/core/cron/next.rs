@@ -38,16 +38,16 @@ impl Schedule {
     /// the end of the year 9999. A call takes about a microsecond, and a little longer if the
     /// search crosses years. The slowest case takes a millisecond: an hour field that begins with
     /// `*` and matches only times that the clock skips every year.
-    pub fn next_after(&self, after: Second, place: &JobTraits<'_>) -> Option<Second> {
+    pub fn next_after(&self, after: Second, traits: &JobTraits<'_>) -> Option<Second> {
         let after = after.clamp(FIRST.plus(-1), LAST);
         let next = match &self.0 {
             ExpressionKind::Calendar(calendar) if calendar.spreads().is_empty() => {
-                calendar.next_after(after.0, place.zone)?
+                calendar.next_after(after.0, traits.zone)?
             }
             ExpressionKind::Calendar(calendar) => {
-                calendar.resolve(place.name).next_after(after.0, place.zone)?
+                calendar.resolve(traits.name).next_after(after.0, traits.zone)?
             }
-            ExpressionKind::Every(interval) => next_multiple(after, *interval, place.anchor)?,
+            ExpressionKind::Every(interval) => next_multiple(after, *interval, traits.anchor)?,
             ExpressionKind::At(at) => at.0,
             ExpressionKind::Manually => return None,
         };

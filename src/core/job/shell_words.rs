@@ -333,7 +333,7 @@ mod tests {
 
     #[test]
     fn incomplete_commands_are_refused_with_a_position() {
-        for (command, sentence) in [
+        for (command, message) in [
             ("echo 'a", "has a ' that is never closed (column 6)"),
             ("echo \"a' b", "has a \" that is never closed (column 6)"),
             ("é \"", "has a \" that is never closed (column 4)"),
@@ -343,7 +343,7 @@ mod tests {
             ("a b\\", "has a backslash at its end, which escapes nothing (column 4)"),
             ("a\0b", "has a NUL, which is not allowed in an argument (column 2)"),
         ] {
-            assert_eq!(split(command).map_err(|e| e.to_string()), Err(sentence.into()));
+            assert_eq!(split(command).map_err(|e| e.to_string()), Err(message.into()));
         }
     }
 
@@ -357,8 +357,8 @@ mod tests {
 
         assert!(split(&"x".repeat(COMMAND_MAX_BYTES)).is_ok());
         let error = split(&"x".repeat(COMMAND_MAX_BYTES + 1)).unwrap_err();
-        let sentence = "is 65537 bytes long, at most 65536 are allowed (column 65537)";
-        assert_eq!(error.to_string(), sentence);
+        let message = "is 65537 bytes long, at most 65536 are allowed (column 65537)";
+        assert_eq!(error.to_string(), message);
     }
 
     /// Splitting a list of quoted words returns the same list.

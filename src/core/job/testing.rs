@@ -177,7 +177,7 @@ fn random_rule(rng: &mut Rng) -> NotificationRule {
 }
 
 /// Random counts and times.
-pub fn random_hot(rng: &mut Rng) -> RunTotals {
+pub fn random_totals(rng: &mut Rng) -> RunTotals {
     let at = |rng: &mut Rng| Wall(rng.below(TIME_MAX.0 as u64) as i64);
     RunTotals {
         counts: Counts {

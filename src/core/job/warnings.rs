@@ -174,24 +174,24 @@ fn about_tags(tags: &Texts) -> String {
 pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<String> {
     let known = FIELDS.iter().map(|field| field.key);
     let dkron = FIELDS.iter().filter_map(|field| field.dkron);
-    let near = |key: &str, known: &mut dyn Iterator<Item = &'static str>| {
-        let near = nearest(key, known).or_else(|| same_meaning(key));
-        near.map_or(String::new(), |near| format!("; do you mean {near}?"))
+    let suggestion = |key: &str, known: &mut dyn Iterator<Item = &'static str>| {
+        let suggestion = nearest(key, known).or_else(|| same_meaning(key));
+        suggestion.map_or(String::new(), |suggestion| format!("; do you mean {suggestion}?"))
     };
     let mut warnings: Vec<String> = Vec::new();
     for key in unknown.keys() {
-        let near = near(key, &mut known.clone());
+        let suggestion = suggestion(key, &mut known.clone());
         let key = shown_name(key);
-        warnings.push(format!("{key}: is ignored, because no job has this key{near}"));
+        warnings.push(format!("{key}: is ignored, because no job has this key{suggestion}"));
     }
     let request: &[&str] = if spec.executor == Executor::Http { &http::KEYS } else { &[] };
     let is_unused =
         |(key, value): &(&String, &String)| !value.is_empty() && !request.contains(&key.as_str());
     for (key, _) in spec.executor_config.iter().filter(is_unused) {
         let mut known = dkron.clone().chain(request.iter().copied());
-        let near = near(key, &mut known);
+        let suggestion = suggestion(key, &mut known);
         let key = shown_name(key);
-        warnings.push(format!("executor_config.{key}: is kept, but has no effect{near}"));
+        warnings.push(format!("executor_config.{key}: is kept, but has no effect{suggestion}"));
     }
     let unusable = mailboxes(&spec.owner_email).filter_map(Result::err);
     warnings.extend(unusable.map(|why| format!("owner_email: {why}")));
@@ -418,9 +418,9 @@ mod tests {
             assert_eq!(words.join(" "), argv, "{command:?}");
             let spec = Spec { command: command.into(), ..Spec::default() };
             assert_eq!(spec.argv().unwrap(), words, "{command:?}");
-            let sentence = format!("so that {} is left out", quoted(left_out));
+            let message = format!("so that {} is left out", quoted(left_out));
             let warns =
-                about_command(command, false).iter().any(|warning| warning.contains(&sentence));
+                about_command(command, false).iter().any(|warning| warning.contains(&message));
             assert_eq!(warns, !left_out.is_empty(), "{command:?}");
         }
     }

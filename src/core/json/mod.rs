@@ -266,8 +266,8 @@ impl<'de> Visitor<'de> for Strict<'_> {
         let mut object = Map::new();
         while let Some(key) = input.next_key::<String>()? {
             match object.entry(key) {
-                Entry::Vacant(place) => {
-                    place.insert(input.next_value_seed(self)?);
+                Entry::Vacant(slot) => {
+                    slot.insert(input.next_value_seed(self)?);
                 }
                 Entry::Occupied(twice) => {
                     return Err(A::Error::custom(format!(
@@ -288,16 +288,16 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn refused(text: impl AsRef<[u8]>, sentence: &str) {
+    fn refused(text: impl AsRef<[u8]>, message: &str) {
         match read(text.as_ref()) {
-            Err(error) => assert_eq!(error.to_string(), sentence),
-            Ok(value) => panic!("read as {value}, wanted: {sentence}"),
+            Err(error) => assert_eq!(error.to_string(), message),
+            Ok(value) => panic!("read as {value}, wanted: {message}"),
         }
     }
 
     #[test]
     fn ambiguous_or_invalid_texts_are_refused_with_a_position() {
-        for (text, sentence) in [
+        for (text, message) in [
             ("", "the input is empty; a JSON value is required (line 1 column 1)"),
             (" \n", "the input is empty; a JSON value is required (line 1 column 1)"),
             ("\u{feff}", "the input is empty; a JSON value is required (line 1 column 1)"),
@@ -328,7 +328,7 @@ mod tests {
                           (line 2 column 0)",
             ),
         ] {
-            refused(text, sentence);
+            refused(text, message);
         }
         let not_utf8 = "byte 0xe9 ('é' in Windows-1252) is not UTF-8: save the text as UTF-8";
         refused(b"[\n\"caf\xe9\"]", &format!("{not_utf8} (line 2 column 5)"));
@@ -348,8 +348,8 @@ mod tests {
     fn read_object_refuses_other_values() {
         assert!(read_object(b" {\"a\":[null,true,-1,2,0.5,\"\\ud83d\\ude00\"]} ").is_ok());
         let refused = read_object(b"[]").map_err(|e| e.to_string());
-        let sentence = "a JSON object is required, not an array (line 1 column 1)";
-        assert_eq!(refused, Err(sentence.to_owned()));
+        let message = "a JSON object is required, not an array (line 1 column 1)";
+        assert_eq!(refused, Err(message.to_owned()));
     }
 
     #[test]
@@ -365,8 +365,8 @@ mod tests {
 
         let long = format!("\"{}\"", "x".repeat(MAX_BYTES - 2));
         assert!(read(long.as_bytes()).is_ok());
-        let sentence = "1048577 bytes are too many, at most 1048576 are read (line 1 column 1)";
-        refused(format!("{long} "), sentence);
+        let message = "1048577 bytes are too many, at most 1048576 are read (line 1 column 1)";
+        refused(format!("{long} "), message);
     }
 
     #[test]

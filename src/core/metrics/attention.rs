@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 
-use super::runs::{RunCounts, RunEnds};
+use super::runs::{EndsOfRecord, RunCounts};
 use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler};
 use crate::store::{JobCursor, State, StateChange};
 
@@ -60,7 +60,7 @@ impl Attention {
         state: &State,
         scheduler: &Scheduler,
         change: &StateChange,
-        ends: &RunEnds,
+        ends: &EndsOfRecord,
     ) {
         if self.cursor == JobCursor::START {
             return;

@@ -4,7 +4,7 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
 
 use super::attention::Attention;
-use super::runs::{RunCounts, RunEnds};
+use super::runs::{EndsOfRecord, RunCounts};
 use super::text::Metric;
 use crate::schedule::Scheduler;
 use crate::store::{Entry, FinalState, Skip, State, StateChange};
@@ -26,13 +26,13 @@ pub struct LeaderMetrics {
     runs: RunCounts,
     attention: Attention,
     /// The runs that the next applied record ends.
-    ends: RunEnds,
+    ends: EndsOfRecord,
 }
 
 impl LeaderMetrics {
     /// Must be called before `entry` is applied.
     pub fn prepare(&mut self, state: &State, entry: &Entry) {
-        self.ends = RunEnds::of(state, entry);
+        self.ends = EndsOfRecord::of(state, entry);
     }
 
     /// Must be called after that record was applied and the scheduler knows its `change`.

@@ -2,7 +2,7 @@
 //!
 //! The names of all metrics begin with `bellwether_`, and follow Prometheus' rules. No label has a
 //! run, a node, a command or a schedule as its value, so the number of series stays small. The node
-//! collects the values and answers `GET /metrics`.
+//! collects the values and responds to `GET /metrics`.
 
 mod attention;
 mod jobs;

@@ -53,7 +53,7 @@ pub(super) struct RunCounts {
 
 /// The runs that a record ends.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct RunEnds {
+pub(super) struct EndsOfRecord {
     ends: Vec<RunEnd>,
     /// The runs that may leave the queue of their job.
     queued: Vec<(JobId, RunId)>,
@@ -77,7 +77,7 @@ impl RunEnd {
     }
 }
 
-impl RunEnds {
+impl EndsOfRecord {
     /// What `entry` is about to end. Call this before the entry is applied.
     pub(super) fn of(state: &State, entry: &Entry) -> Self {
         let record = match &entry.record {
@@ -174,7 +174,7 @@ impl Default for RunCounts {
 
 impl RunCounts {
     /// Adds the runs that an applied record has ended. `change` is what the record has changed.
-    pub(super) fn add(&mut self, ends: &RunEnds, state: &State, change: &StateChange) {
+    pub(super) fn add(&mut self, ends: &EndsOfRecord, state: &State, change: &StateChange) {
         if matches!(change, StateChange::Void(_)) {
             return;
         }

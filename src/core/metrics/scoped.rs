@@ -18,15 +18,15 @@ pub struct ScopedJobs {
     disabled: usize,
     /// The first `max` of the jobs, and of those that need someone.
     first: Vec<JobId>,
-    troubled: Vec<JobId>,
+    unhealthy: Vec<JobId>,
 }
 
 impl ScopedJobs {
     /// A scan that finds at most `max` jobs for metrics of their own.
     pub fn new(max: usize) -> Self {
         let first = Vec::new();
-        let troubled = Vec::new();
-        Self { cursor: JobCursor::START, max, count: 0, disabled: 0, first, troubled }
+        let unhealthy = Vec::new();
+        Self { cursor: JobCursor::START, max, count: 0, disabled: 0, first, unhealthy }
     }
 
     /// Reads the next jobs, and counts those that `is_in` accepts. Returns whether all are read.
@@ -53,8 +53,8 @@ impl ScopedJobs {
             }
             let health = JobHealth::of(scheduler, job, &RecentRuns::of(job), 1);
             let times = health.active(state.paused().is_some()).at(now.wall.second()).times();
-            if times != [None; 3] && self.troubled.len() < self.max {
-                self.troubled.push(job.id);
+            if times != [None; 3] && self.unhealthy.len() < self.max {
+                self.unhealthy.push(job.id);
             }
         }
         false
@@ -63,7 +63,7 @@ impl ScopedJobs {
     /// Appends the metrics of these jobs together. Returns the jobs that get metrics of their own:
     /// all of them, or if there are too many, those that need someone.
     pub fn finish(&mut self, state: &State, out: &mut Vec<u8>) -> Vec<JobId> {
-        let shown = if self.count <= self.max { &mut self.first } else { &mut self.troubled };
+        let shown = if self.count <= self.max { &mut self.first } else { &mut self.unhealthy };
         write_job_counts(self.count, self.disabled, shown.len(), out);
         write_paused(state, out);
         std::mem::take(shown)

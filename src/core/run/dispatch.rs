@@ -116,7 +116,7 @@ impl Dispatch {
         let mut new = Self { epoch, began: now.mono, ..Self::default() };
         let open = state.open_runs().filter(|&(run, _)| !state.is_queued(run));
         let runs = open.chain(state.lost_runs());
-        for (run, job) in runs.filter(|&(run, _)| rules::is_asked_about(run)) {
+        for (run, job) in runs.filter(|&(run, _)| rules::is_queried(run)) {
             let deadline = now.mono + launch::late_time_left(state, scheduler, job, run, now.wall);
             let contact = RunContact::Nothing;
             let not_before = not_before(state, job, run, now);
@@ -280,8 +280,8 @@ impl Dispatch {
 
     /// Continues after the disk was full. It now writes the records up to `appended`. Runs that
     /// have not started get more time, as after a restart: as long as their job allows due times to
-    /// be caught up. The leader does not ask the nodes about their runs again. The second answer
-    /// could be older than the order that follows the first answer, and a run that has started
+    /// be caught up. The leader does not ask the nodes about their runs again. The second response
+    /// could be older than the order that follows the first response, and a run that has started
     /// would be recorded as missed.
     pub fn resume(&mut self, state: &State, scheduler: &Scheduler, appended: Index, now: Now) {
         self.waits_for_disk = false;

@@ -16,7 +16,7 @@ pub(super) const LOST_AFTER: Duration = Duration::from_secs(6 * 3_600);
 pub(super) const LOST_GRACE: Duration = Duration::from_secs(60);
 
 /// Whether a new leader asks about the state of `run`, which is open in the journal.
-pub(super) fn is_asked_about(run: RunId) -> bool {
+pub(super) fn is_queried(run: RunId) -> bool {
     run.attempt == 1 || retries_are_owed()
 }
 

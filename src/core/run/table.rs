@@ -106,7 +106,7 @@ pub fn step(run: RunId, phase: RunPhase, event: RunEvent, now: Wall) -> Transiti
     match phase {
         RunPhase::Accepting(order) => accepting(run, order, event),
         RunPhase::Accepted(order) => accepted(run, order, event),
-        RunPhase::SentRequest(instance) => asked(run, instance, event, now),
+        RunPhase::SentRequest(instance) => requested(run, instance, event, now),
         RunPhase::Running(instance, process, started) => {
             running(run, instance, process, started, event, now)
         }
@@ -143,7 +143,7 @@ pub fn step(run: RunId, phase: RunPhase, event: RunEvent, now: Wall) -> Transiti
 
 fn accepting(run: RunId, order: Box<SpawnOrder>, event: RunEvent) -> Transition {
     match event {
-        RunEvent::Durable(launcher) => ask(run, order, launcher),
+        RunEvent::Durable(launcher) => request_process(run, order, launcher),
         // These events are handled when the record is on disk.
         RunEvent::Unlisted(_)
         | RunEvent::Listed(_)
@@ -157,7 +157,7 @@ fn accepting(run: RunId, order: Box<SpawnOrder>, event: RunEvent) -> Transition 
 
 fn accepted(run: RunId, order: Box<SpawnOrder>, event: RunEvent) -> Transition {
     match event {
-        RunEvent::Unlisted(launcher) => ask(run, order, launcher),
+        RunEvent::Unlisted(launcher) => request_process(run, order, launcher),
         RunEvent::Killed => never_started(run),
         RunEvent::Durable(_)
         | RunEvent::Listed(_)
@@ -168,16 +168,16 @@ fn accepted(run: RunId, order: Box<SpawnOrder>, event: RunEvent) -> Transition {
     }
 }
 
-fn asked(run: RunId, asked: Instance, event: RunEvent, now: Wall) -> Transition {
+fn requested(run: RunId, requested: Instance, event: RunEvent, now: Wall) -> Transition {
     match event {
-        RunEvent::Unlisted(launcher) if launcher.instance == Some(asked) => never_started(run),
+        RunEvent::Unlisted(launcher) if launcher.instance == Some(requested) => never_started(run),
         RunEvent::Unlisted(_) if !rules::lost_run_stays_lost() => never_started(run),
         RunEvent::Unlisted(_) => lost(run, Reason::LauncherGone, now, now),
         RunEvent::Listed(ListedRun::Running(process, started)) => {
-            let record = RunsRecord::Spawned { run, instance: asked, process, started };
+            let record = RunsRecord::Spawned { run, instance: requested, process, started };
             let report = WorkerTask::Report(run, RunReport::Running(started));
             let tasks = vec![WorkerTask::Append(record), report];
-            (Some(RunPhase::Running(asked, process, started)), tasks)
+            (Some(RunPhase::Running(requested, process, started)), tasks)
         }
         RunEvent::Listed(ListedRun::Ended(exit)) => end(run, ending_of_exit(&exit), exit.tail),
         RunEvent::Listed(ListedRun::Failed(failure)) => {
@@ -192,11 +192,11 @@ fn asked(run: RunId, asked: Instance, event: RunEvent, now: Wall) -> Transition 
         }
         RunEvent::Listed(ListedRun::Disturbed(exit, failure)) => disturbed(run, exit, &failure),
         RunEvent::Refused => never_started(run),
-        RunEvent::Killed => (Some(RunPhase::SentRequest(asked)), vec![kill(run)]),
+        RunEvent::Killed => (Some(RunPhase::SentRequest(requested)), vec![kill(run)]),
         RunEvent::Durable(_)
         | RunEvent::ProcessGone(_)
         | RunEvent::TimedOut
-        | RunEvent::Settled => stay(RunPhase::SentRequest(asked)),
+        | RunEvent::Settled => stay(RunPhase::SentRequest(requested)),
     }
 }
 
@@ -277,7 +277,7 @@ fn orphaned(
 
 /// Asks the connected launcher for the process. If the record names another instance, it is written
 /// again first. This is safe, because that instance was not asked.
-fn ask(run: RunId, mut order: Box<SpawnOrder>, launcher: Launcher) -> Transition {
+fn request_process(run: RunId, mut order: Box<SpawnOrder>, launcher: Launcher) -> Transition {
     if launcher.late {
         return never_started(run);
     }

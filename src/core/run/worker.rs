@@ -180,7 +180,7 @@ impl Worker {
     /// Reports `run` as soon as the launcher has listed its runs.
     fn question(&mut self, run: RunId) {
         self.questions.push(run);
-        self.answer_questions();
+        self.respond_to_questions();
     }
 
     /// Ends `run`, or does not start it, and reports it.
@@ -209,7 +209,7 @@ impl Worker {
                     self.epoch_durable = true;
                     self.report_ends();
                 }
-                self.answer_questions();
+                self.respond_to_questions();
                 self.accept_orders(now);
             }
             RunsRecord::Accepted { run, .. } | RunsRecord::Exited { run, .. } => {
@@ -322,7 +322,7 @@ impl Worker {
         for (run, entry) in known {
             self.run_listed(run, entry, now);
         }
-        self.answer_questions();
+        self.respond_to_questions();
         self.accept_orders(now);
     }
 
@@ -386,9 +386,9 @@ impl Worker {
         Launcher { instance: self.launcher, late }
     }
 
-    /// Answers the leader's questions, once the launcher has listed its runs and the leader's epoch
-    /// is on disk.
-    fn answer_questions(&mut self) {
+    /// Responds to the leader's questions, once the launcher has listed its runs and the leader's
+    /// epoch is on disk.
+    fn respond_to_questions(&mut self) {
         if self.launcher.is_none() || !self.epoch_durable {
             return;
         }

@@ -25,7 +25,7 @@ pub(super) enum FireCause {
 /// room.
 #[derive(Clone, Copy)]
 pub(super) struct Reach<'a> {
-    pub(super) near: NodeReach<'a>,
+    pub(super) is_reachable: NodeReach<'a>,
     pub(super) may_wait: bool,
     pub(super) room: usize,
 }
@@ -58,7 +58,7 @@ impl Scheduler {
                 (end.0 as i64, wait.map_or(now.wall.second().plus(1), |wait| wait.since))
             }
         };
-        let mut choice = choose(state, spec, job.id, salt, reach.near);
+        let mut choice = choose(state, spec, job.id, salt, reach.is_reachable);
         if choice.missing > 0 {
             let deadline = whole_seconds(spec.start_deadline);
             let until = if choice.targets.is_empty() {

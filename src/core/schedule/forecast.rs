@@ -66,6 +66,6 @@ impl Timeline<'_> {
     pub fn count(&self, after: Second, until: Second) -> u64 {
         let after = self.starts.map_or(after, |starts| after.max(starts.plus(-1)));
         let until = self.expires.map_or(until, |expires| until.min(expires));
-        if until <= after { 0 } else { self.schedule.count(after, until, &self.place) }
+        if until <= after { 0 } else { self.schedule.count(after, until, &self.traits) }
     }
 }

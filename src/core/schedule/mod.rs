@@ -218,7 +218,7 @@ impl Scheduler {
         &mut self,
         state: &State,
         unapplied: &Unapplied,
-        near: NodeReach<'_>,
+        is_reachable: NodeReach<'_>,
         room: Option<usize>,
         now: Now,
     ) -> Vec<Record> {
@@ -226,7 +226,7 @@ impl Scheduler {
             self.backlog = None;
         }
         let room = room.unwrap_or(usize::MAX);
-        let reach = |runs| Reach { near, may_wait: true, room: room - runs };
+        let reach = |runs| Reach { is_reachable, may_wait: true, room: room - runs };
         let second = now.wall.second();
         let (mut looks, mut decided) = self.poll_chained(state, unapplied, reach(0), now);
         let mut runs = runs_in(&decided);
@@ -257,8 +257,14 @@ impl Scheduler {
     /// Decides all due times of the job up to now, because its definition is about to change. No
     /// due time waits for a node any longer. All records about the job must be applied before this
     /// call.
-    pub fn settle(&mut self, state: &State, id: JobId, near: NodeReach<'_>, now: Now) -> Decision {
-        self.look(state, id, Reach { near, may_wait: false, room: usize::MAX }, now)
+    pub fn settle(
+        &mut self,
+        state: &State,
+        id: JobId,
+        is_reachable: NodeReach<'_>,
+        now: Now,
+    ) -> Decision {
+        self.look(state, id, Reach { is_reachable, may_wait: false, room: usize::MAX }, now)
     }
 
     /// Decides the due times of the job up to now, except those that may wait for a node.
@@ -449,7 +455,7 @@ impl Scheduler {
 /// The due times of one job, between its start and its expiry.
 pub struct Timeline<'a> {
     schedule: &'a Schedule,
-    place: JobTraits<'a>,
+    traits: JobTraits<'a>,
     /// There are no due times before `starts` or after `expires`.
     starts: Option<Second>,
     expires: Option<Second>,
@@ -458,10 +464,10 @@ pub struct Timeline<'a> {
 }
 
 fn timeline<'a>(plan: &'a ParsedTiming, job: &'a Job) -> Timeline<'a> {
-    let place = JobTraits { zone: &plan.zone, name: &job.name, anchor: job.anchor };
+    let traits = JobTraits { zone: &plan.zone, name: &job.name, anchor: job.anchor };
     let JobTiming { starts, expires, .. } = *job.timing;
     let shared = !plan.schedule.is_spread() && !plan.schedule.is_every();
-    Timeline { schedule: &plan.schedule, place, starts, expires, gap: shared.then_some(&plan.gap) }
+    Timeline { schedule: &plan.schedule, traits, starts, expires, gap: shared.then_some(&plan.gap) }
 }
 
 impl Timeline<'_> {
@@ -472,7 +478,7 @@ impl Timeline<'_> {
         let due = match self.gap.and_then(Cell::get) {
             Some((from, due)) if (from..due).contains(&after) => due,
             Some(_) | None => {
-                let due = self.schedule.next_after(after, &self.place)?;
+                let due = self.schedule.next_after(after, &self.traits)?;
                 if let Some(gap) = self.gap {
                     gap.set(Some((after, due)));
                 }

@@ -37,15 +37,16 @@ pub struct TargetChoice {
 
 /// Chooses the nodes for a fire of `job`. Candidates are all registered nodes that run jobs, are
 /// not drained and have all tags of `spec`. If the job runs on all candidates, unreachable ones are
-/// chosen, too. Otherwise the requested number of nodes is chosen from those for which `near`
-/// returns true. The choice depends on a hash of the job, `salt` and the node, so that fires are
-/// spread over the nodes. `salt` is the due time or the journal index of the parent job's end.
+/// chosen, too. Otherwise the requested number of nodes is chosen from those for which
+/// `is_reachable` returns true. The choice depends on a hash of the job, `salt` and the node, so
+/// that fires are spread over the nodes. `salt` is the due time or the journal index of the parent
+/// job's end.
 pub fn choose(
     state: &State,
     spec: &Spec,
     job: JobId,
     salt: i64,
-    near: NodeReach<'_>,
+    is_reachable: NodeReach<'_>,
 ) -> TargetChoice {
     let fitting = state.members().filter(|member| may_run(state, member, spec));
     let candidates = fitting.map(|member| member.id);
@@ -61,7 +62,7 @@ pub fn choose(
     let mut targets: Vec<NodeId> = if spec.runs_on_each() {
         counted.collect()
     } else {
-        counted.filter(|&node| near(node)).collect()
+        counted.filter(|&node| is_reachable(node)).collect()
     };
     let missing = known.min(count).saturating_sub(targets.len());
     if targets.len() > count {
@@ -94,11 +95,11 @@ pub fn choose_other(
 
 /// What keeps each node that has all `tags` of a job from running it, as a clause such as `n1 is
 /// drained, n2 has left the cluster`. Empty if no node has the tags.
-pub fn why_no_node(state: &State, tags: &Texts, near: NodeReach<'_>) -> String {
+pub fn why_no_node(state: &State, tags: &Texts, is_reachable: NodeReach<'_>) -> String {
     let why = |member: &Member| match member.state {
         MemberState::Left => Some("has left the cluster"),
         MemberState::Registered if state.is_drained(member.id) => Some("is drained"),
-        MemberState::Registered if !near(member.id) => Some("cannot be reached"),
+        MemberState::Registered if !is_reachable(member.id) => Some("cannot be reached"),
         MemberState::Registered => None,
     };
     let matching = state.members().filter(|member| has_tags(member, tags));

@@ -174,8 +174,10 @@ impl Office {
     fn fire(&mut self, now: i64) -> String {
         let mut decisions = Vec::new();
         let away = self.away.clone();
-        let near = |node| !away.contains(&node);
-        for record in self.scheduler.poll(&self.state, &self.unapplied, &near, self.room, at(now)) {
+        let is_reachable = |node| !away.contains(&node);
+        for record in
+            self.scheduler.poll(&self.state, &self.unapplied, &is_reachable, self.room, at(now))
+        {
             decisions.push(show(&record));
             self.append(record, at(now));
         }
@@ -568,9 +570,9 @@ fn the_search_finds_the_same_newest_due_time_as_a_linear_scan() {
         let text = random_schedule(&mut rng);
         let schedule = cron::parse(&text).unwrap().schedule;
         let zone = Zone::utc();
-        let place = JobTraits { zone: &zone, name: "job", anchor: Second(BEGIN) };
+        let traits = JobTraits { zone: &zone, name: "job", anchor: Second(BEGIN) };
         let timeline =
-            Timeline { schedule: &schedule, place, starts: None, expires: None, gap: None };
+            Timeline { schedule: &schedule, traits, starts: None, expires: None, gap: None };
         let mark = Second(BEGIN + rng.below(1_000) as i64);
         let limit = mark.plus(rng.below(4_000) as i64);
         let Some(first) = timeline.next_after(mark).filter(|&first| first <= limit) else {
@@ -689,11 +691,11 @@ fn the_cache_gives_the_same_due_times_as_the_schedule() {
         let rng = &mut Rng::new(5);
         let mut after = Second(BEGIN);
         for _ in 0..500 {
-            let place = JobTraits { zone: &zone, name: "job", anchor: Second(0) };
-            let wanted = schedule.next_after(after, &place);
+            let traits = JobTraits { zone: &zone, name: "job", anchor: Second(0) };
+            let wanted = schedule.next_after(after, &traits);
             let timeline = Timeline {
                 schedule: &schedule,
-                place,
+                traits,
                 starts: None,
                 expires: None,
                 gap: Some(&gap),

@@ -2,7 +2,7 @@
 //! the same response.
 //!
 //! The key is part of the change's record, so both are stored or neither. A response is kept for
-//! one hour by the wall times of the records, and at most [`ANSWERS_MAX`] answers are kept; the
+//! one hour by the wall times of the records, and at most [`RESPONSES_MAX`] responses are kept; the
 //! oldest are dropped first. The body of a response is not stored: it is created again from the
 //! current state.
 
@@ -13,9 +13,9 @@ use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
 
 /// Maximum number of stored responses.
-pub const ANSWERS_MAX: usize = 100_000;
+pub const RESPONSES_MAX: usize = 100_000;
 /// How long a response is kept, in milliseconds.
-pub(super) const ANSWER_KEPT_MS: i64 = 3_600_000;
+pub(super) const RESPONSE_KEPT_MS: i64 = 3_600_000;
 /// Maximum length of a key, in bytes.
 pub const KEY_MAX_BYTES: usize = 64;
 
@@ -55,18 +55,18 @@ pub(super) struct StoredResponses {
 
 impl StoredResponses {
     /// Stores the response of the record at `index`. Returns the responses that it replaces: an
-    /// older one with the same key, and the oldest beyond [`ANSWERS_MAX`].
+    /// older one with the same key, and the oldest beyond [`RESPONSES_MAX`].
     pub(super) fn put(
         &mut self,
         index: Index,
-        answered: StoredResponse,
+        response: StoredResponse,
     ) -> Vec<(Index, StoredResponse)> {
         let mut dropped = Vec::new();
-        if let Some(older) = self.by_key.insert(answered.key.text.clone(), index) {
+        if let Some(older) = self.by_key.insert(response.key.text.clone(), index) {
             dropped.extend(self.by_index.remove_entry(&older));
         }
-        self.by_index.insert(index, answered);
-        while self.by_index.len() > ANSWERS_MAX {
+        self.by_index.insert(index, response);
+        while self.by_index.len() > RESPONSES_MAX {
             dropped.extend(self.drop_oldest());
         }
         dropped
@@ -86,21 +86,21 @@ impl StoredResponses {
         to: Index,
     ) -> impl Iterator<Item = (Index, &StoredResponse)> {
         let to = to.max(from);
-        self.by_index.range(from..=to).map(|(&index, answered)| (index, answered))
+        self.by_index.range(from..=to).map(|(&index, response)| (index, response))
     }
 
     /// The response to the request with the key `text`, unless it has expired at `now`.
     pub(super) fn get(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
         let index = *self.by_key.get(text)?;
-        let answered = self.by_index.get(&index)?;
-        is_kept(answered, now).then_some((index, answered))
+        let response = self.by_index.get(&index)?;
+        is_kept(response, now).then_some((index, response))
     }
 
     /// All responses, oldest first.
     pub(super) fn iter(
         &self,
     ) -> impl ExactSizeIterator<Item = (Index, &StoredResponse)> + DoubleEndedIterator {
-        self.by_index.iter().map(|(&index, answered)| (index, answered))
+        self.by_index.iter().map(|(&index, response)| (index, response))
     }
 
     fn drop_oldest(&mut self) -> Option<(Index, StoredResponse)> {
@@ -111,7 +111,7 @@ impl StoredResponses {
 
     pub(super) fn check(&self) {
         assert_eq!(self.by_index.len(), self.by_key.len(), "invariant: each key has one answer");
-        assert!(self.by_index.len() <= ANSWERS_MAX, "invariant: few responses are kept");
+        assert!(self.by_index.len() <= RESPONSES_MAX, "invariant: few responses are kept");
         for (text, index) in &self.by_key {
             assert_eq!(
                 &self.by_index[index].key.text, text,
@@ -121,8 +121,8 @@ impl StoredResponses {
     }
 }
 
-fn is_kept(answered: &StoredResponse, now: Wall) -> bool {
-    now.ms_since(answered.wall) < ANSWER_KEPT_MS
+fn is_kept(response: &StoredResponse, now: Wall) -> bool {
+    now.ms_since(response.wall) < RESPONSE_KEPT_MS
 }
 
 #[cfg(test)]
@@ -141,37 +141,37 @@ mod tests {
 
     #[test]
     fn an_answer_is_kept_for_an_hour() {
-        let mut answers = StoredResponses::default();
-        answers.put(Index(1), answered("k", 1_000));
-        for (later, kept) in [(0, true), (ANSWER_KEPT_MS - 1, true), (ANSWER_KEPT_MS, false)] {
-            let found = answers.get("k", Wall(1_000 + later));
+        let mut responses = StoredResponses::default();
+        responses.put(Index(1), answered("k", 1_000));
+        for (later, kept) in [(0, true), (RESPONSE_KEPT_MS - 1, true), (RESPONSE_KEPT_MS, false)] {
+            let found = responses.get("k", Wall(1_000 + later));
             assert_eq!(found.is_some(), kept, "{later} ms later");
         }
-        answers.expire(Wall(1_000 + ANSWER_KEPT_MS - 1));
-        assert_eq!(answers.iter().len(), 1);
-        answers.expire(Wall(1_000 + ANSWER_KEPT_MS));
-        assert_eq!(answers, StoredResponses::default());
-        assert_eq!(answers.get("k", Wall(1_000)), None);
+        responses.expire(Wall(1_000 + RESPONSE_KEPT_MS - 1));
+        assert_eq!(responses.iter().len(), 1);
+        responses.expire(Wall(1_000 + RESPONSE_KEPT_MS));
+        assert_eq!(responses, StoredResponses::default());
+        assert_eq!(responses.get("k", Wall(1_000)), None);
     }
 
     #[test]
     fn the_oldest_answers_are_dropped_beyond_the_limit() {
-        let mut answers = StoredResponses::default();
-        for index in 0..=ANSWERS_MAX as u64 {
-            answers.put(Index(index), answered(&index.to_string(), 5));
+        let mut responses = StoredResponses::default();
+        for index in 0..=RESPONSES_MAX as u64 {
+            responses.put(Index(index), answered(&index.to_string(), 5));
         }
-        answers.check();
-        assert_eq!(answers.get("0", Wall(5)), None);
-        assert!(answers.get("1", Wall(5)).is_some());
-        assert_eq!(answers.iter().len(), ANSWERS_MAX);
+        responses.check();
+        assert_eq!(responses.get("0", Wall(5)), None);
+        assert!(responses.get("1", Wall(5)).is_some());
+        assert_eq!(responses.iter().len(), RESPONSES_MAX);
     }
 
     #[test]
     fn reusing_a_key_replaces_its_answer() {
-        let mut answers = StoredResponses::default();
-        answers.put(Index(1), answered("k", 1));
-        answers.put(Index(2), answered("k", 2));
-        answers.check();
-        assert_eq!(answers.get("k", Wall(2)).unwrap().0, Index(2));
+        let mut responses = StoredResponses::default();
+        responses.put(Index(1), answered("k", 1));
+        responses.put(Index(2), answered("k", 2));
+        responses.check();
+        assert_eq!(responses.get("k", Wall(2)).unwrap().0, Index(2));
     }
 }

@@ -26,7 +26,7 @@ mod unapplied;
 pub use crate::job::{Counts, Feature, Status};
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent};
 pub use audit::{AUDIT_LOG_SCHEMA, AUDIT_MAX, AuditCounts};
-pub use idempotency::{ANSWERS_MAX, KEY_MAX_BYTES, RequestKey, StoredResponse};
+pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
 };
@@ -40,9 +40,9 @@ pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
 pub use jobs::{Job, REVISIONS_MAX, Revision, SKIPS_MAX};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
-    AddressChange, NODE_ALERTS_SCHEMA, Notification, NotificationChanges, Notifications,
-    NotifiedAlert, RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications,
-    Subscriber, Subscription, TOLD_MAX, WAITING_MAX, node_subject, subject_node,
+    AddressChange, NODE_ALERTS_SCHEMA, NOTIFIED_MAX, Notification, NotificationChanges,
+    Notifications, NotifiedAlert, RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX,
+    SettledNotifications, Subscriber, Subscription, WAITING_MAX, node_subject, subject_node,
 };
 pub use record::change::{ChainError, Restored, StateChange};
 pub use record::codec::{
@@ -75,7 +75,7 @@ use jobs::dependencies::Chains;
 use jobs::restore::{Joining, Staged};
 use jobs::versions::Versions;
 use members::FormerNames;
-use record::change::News;
+use record::change::RecordEvents;
 use runs::locks::Locks;
 use snapshot::Cursor;
 use snapshot::walk::Backups;
@@ -120,7 +120,7 @@ pub struct State {
     owed: BTreeMap<RunId, JobId>,
     /// Every run that was given up as lost but may still be alive, with its job.
     lost: BTreeMap<RunId, JobId>,
-    answers: StoredResponses,
+    responses: StoredResponses,
     /// Index of the newest checkpoint record.
     checkpoint: Option<Index>,
     /// The snapshot in progress.
@@ -129,7 +129,7 @@ pub struct State {
     staged: Staged,
     /// The restore that the newest record commits or discards.
     joining: Option<Box<Joining>>,
-    news: News,
+    events: RecordEvents,
 }
 
 impl State {
@@ -171,15 +171,15 @@ impl State {
         self.epoch = entry.epoch;
         let audited = self.audited(&entry.record);
         let wall = rules::time_of(&entry);
-        self.news = News { actor: entry.actor, audited, ..News::default() };
+        self.events = RecordEvents { actor: entry.actor, audited, ..RecordEvents::default() };
         if let Record::EpochStart { leader } = entry.record {
             let from = self.newest_wall;
             let cause = InterruptionCause::NoLeader(leader);
             self.keep_interruption(Interruption { from, until: entry.wall, cause });
         }
         self.newest_wall = self.newest_wall.max(entry.wall);
-        while let Some((index, answered)) = self.answers.expire(self.newest_wall) {
-            self.save_response(index, answered);
+        while let Some((index, response)) = self.responses.expire(self.newest_wall) {
+            self.save_response(index, response);
         }
         let Some(change) = self.apply_record(entry.record, entry.index, wall) else {
             return self.step(jobs);
@@ -308,8 +308,8 @@ impl State {
             _ => deleted.or_else(|| self.job(job).map(|job| Rc::clone(&job.name))),
         };
         if let Some(name) = name {
-            let answered = StoredResponse { key, wall, job, name, claimed };
-            for (index, dropped) in self.answers.put(index, answered) {
+            let response = StoredResponse { key, wall, job, name, claimed };
+            for (index, dropped) in self.responses.put(index, response) {
                 self.save_response(index, dropped);
             }
         }
@@ -411,24 +411,24 @@ impl State {
     /// The runs that the newest record has ended, with their jobs, even if these no longer keep
     /// them.
     pub fn ended(&self) -> &[(JobId, Execution)] {
-        &self.news.ended
+        &self.events.ended
     }
 
     /// The runs that the newest record has taken from a queue, with their jobs. Those of one fire
     /// follow one another.
     pub fn dequeued(&self) -> &[(JobId, RunId)] {
-        &self.news.dequeued
+        &self.events.dequeued
     }
 
     /// The runs that the newest record has made wait for their lock, with their jobs. The same
     /// record may have ended that wait.
     pub fn enqueued(&self) -> &[(JobId, RunId)] {
-        &self.news.enqueued
+        &self.events.enqueued
     }
 
     /// The jobs to which the newest record has given a pending fire after their parent job.
     pub fn followers(&self) -> &[JobId] {
-        &self.news.followers
+        &self.events.followers
     }
 
     /// Index of the newest checkpoint record.
@@ -439,7 +439,7 @@ impl State {
     /// The stored response to the request with the idempotency key `text`, and the index of its
     /// record. `None` when the key is unknown or its response is at least an hour old at `now`.
     pub fn answered(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
-        self.answers.get(text, now)
+        self.responses.get(text, now)
     }
 
     fn correct_clock(&mut self, to: Second) {
@@ -522,7 +522,7 @@ impl State {
             self.expiries, expiries,
             "invariant: the index of expiries must agree with the jobs"
         );
-        self.answers.check();
+        self.responses.check();
         self.staged.check();
         assert!(
             self.jobs.keys().all(|id| !self.deleted.contains_key(id)),

@@ -30,9 +30,9 @@ pub const RUNS_WAITING_MAX: usize = 10_000;
 const OLD_WAITING_MAX: usize = 1_000;
 /// Maximum number of pairs of a job and a recipient that knows of its alert. Beyond it, further
 /// alerts are not sent.
-pub const TOLD_MAX: usize = 100_000;
+pub const NOTIFIED_MAX: usize = 100_000;
 /// There is room for the end of each alert.
-const ENDS_WAITING_MAX: usize = WAITING_MAX + TOLD_MAX;
+const ENDS_WAITING_MAX: usize = WAITING_MAX + NOTIFIED_MAX;
 
 /// The oldest schema with which servers know that a notification may be about a node.
 pub const NODE_ALERTS_SCHEMA: u16 = Feature::NodeAlerts.schema();
@@ -148,7 +148,7 @@ pub struct Notifications {
     last: NotificationId,
     position: Option<RunPosition>,
     waiting: BTreeMap<RecipientId, WaitingNotifications>,
-    told: BTreeMap<AlertKey, NotifiedAlert>,
+    notified: BTreeMap<AlertKey, NotifiedAlert>,
     /// Each with the newest notification that ends its alert.
     subscriptions: BTreeMap<AlertKey, (Subscription, Option<NotificationId>)>,
     /// The addresses of those queues in `waiting` that have deferred mail.
@@ -212,18 +212,19 @@ impl Notifications {
     /// The alert of `job` that its recipients know of.
     pub fn told(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &NotifiedAlert)> {
         let range = (job, RecipientId(0))..=(job, RecipientId(u64::MAX));
-        self.told.range(range).map(|((_, recipient), told)| (*recipient, told))
+        self.notified.range(range).map(|((_, recipient), notified)| (*recipient, notified))
     }
 
     /// The jobs of whose alerts recipients know, in order of id. A job may come more than once.
     pub fn troubled_jobs(&self) -> impl Iterator<Item = JobId> + '_ {
-        self.told.range(..(JobId(NODE_SUBJECT), RecipientId(0))).map(|((job, _), _)| *job)
+        self.notified.range(..(JobId(NODE_SUBJECT), RecipientId(0))).map(|((job, _), _)| *job)
     }
 
     /// The alerts of nodes that recipients know of.
     pub fn node_alerts(&self) -> impl Iterator<Item = (NodeId, RecipientId, &NotifiedAlert)> {
-        let alerts = self.told.range((JobId(NODE_SUBJECT), RecipientId(0))..);
-        alerts.filter_map(|((subject, to), told)| Some((subject_node(*subject)?, *to, told)))
+        let alerts = self.notified.range((JobId(NODE_SUBJECT), RecipientId(0))..);
+        alerts
+            .filter_map(|((subject, to), notified)| Some((subject_node(*subject)?, *to, notified)))
     }
 
     /// Applies a record with the time `wall` in a cluster with `schema`.
@@ -254,7 +255,7 @@ impl Notifications {
             self.settle(settled, &mut changed);
         }
         for trouble in forgotten {
-            self.told.remove(&trouble);
+            self.notified.remove(&trouble);
         }
         for notification in decided {
             changed.push((notification.job, notification.recipient));
@@ -273,9 +274,9 @@ impl Notifications {
             let Some(notification) = waiting.notifications.remove(&id) else { continue };
             let key = (notification.job, recipient);
             changed.push(key);
-            let is_known = self.told.get(&key).is_some_and(|told| told.first == id);
+            let is_known = self.notified.get(&key).is_some_and(|notified| notified.first == id);
             if !delivered && is_known {
-                self.told.remove(&key);
+                self.notified.remove(&key);
             }
         }
         let is_over = waiting.notifications.is_empty();
@@ -315,25 +316,31 @@ impl Notifications {
         let key = (notification.job, notification.recipient);
         match notification.kind {
             kind if kind.is_trouble() || kind == NotificationKind::Silent => {
-                if self.told.len() < TOLD_MAX || self.told.contains_key(&key) {
+                if self.notified.len() < NOTIFIED_MAX || self.notified.contains_key(&key) {
                     let first = notification.first.unwrap_or(id);
-                    let told = NotifiedAlert { kind, since: notification.since, at: wall, first };
-                    self.told.insert(key, told);
+                    let notified =
+                        NotifiedAlert { kind, since: notification.since, at: wall, first };
+                    self.notified.insert(key, notified);
                 }
             }
             NotificationKind::Reminder => {
-                if let Some(told) = self.told.get_mut(&key) {
-                    told.at = wall;
+                if let Some(notified) = self.notified.get_mut(&key) {
+                    notified.at = wall;
                 }
             }
             NotificationKind::Recovery | NotificationKind::Resolved => {
-                self.told.remove(&key);
+                self.notified.remove(&key);
                 self.subscriptions.entry(key).and_modify(|(_, end)| *end = Some(id));
             }
-            NotificationKind::Missed if self.told.len() < TOLD_MAX => {
+            NotificationKind::Missed if self.notified.len() < NOTIFIED_MAX => {
                 let kind = notification.kind;
                 let since = notification.since;
-                self.told.entry(key).or_insert(NotifiedAlert { kind, since, at: wall, first: id });
+                self.notified.entry(key).or_insert(NotifiedAlert {
+                    kind,
+                    since,
+                    at: wall,
+                    first: id,
+                });
             }
             NotificationKind::Missed
             | NotificationKind::Start
@@ -365,17 +372,17 @@ impl Notifications {
                 });
             notifications.chain(dropped)
         });
-        let told = self
-            .told
+        let notified = self
+            .notified
             .iter()
-            .map(|((job, to), told)| NotificationEntry::NotifiedAlert(*job, *to, *told));
+            .map(|((job, to), notified)| NotificationEntry::NotifiedAlert(*job, *to, *notified));
         let position = self.position.map(NotificationEntry::Position);
         let subscriptions = self.subscriptions.iter().map(|(key, (subscription, end))| {
             NotificationEntry::Subscription(*key, subscription.clone(), *end)
         });
         let given_up =
             self.given_up.iter().map(|(to, one)| NotificationEntry::GivenUp(*to, one.clone()));
-        let first = head.into_iter().chain(position).chain(waiting).chain(told);
+        let first = head.into_iter().chain(position).chain(waiting).chain(notified);
         first.chain(subscriptions).chain(given_up)
     }
 
@@ -408,11 +415,11 @@ impl Notifications {
                 let waiting = self.waiting.entry(recipient).or_default();
                 std::mem::replace(&mut waiting.dropped, count) == 0 && count > 0
             }
-            NotificationEntry::NotifiedAlert(job, recipient, told) => {
+            NotificationEntry::NotifiedAlert(job, recipient, notified) => {
                 let key = (job, recipient);
-                let follows = self.told.last_key_value().is_none_or(|(last, _)| *last < key);
-                self.told.insert(key, told);
-                follows && told.first <= self.last && self.told.len() <= TOLD_MAX
+                let follows = self.notified.last_key_value().is_none_or(|(last, _)| *last < key);
+                self.notified.insert(key, notified);
+                follows && notified.first <= self.last && self.notified.len() <= NOTIFIED_MAX
             }
         }
     }
@@ -454,7 +461,7 @@ variants!(NotificationEntry "notification entry" {
     Head = 0 (until, last),
     Waiting = 1 (id, notification as "notice"),
     Dropped = 2 (recipient, count),
-    NotifiedAlert = 3 (job, recipient, told),
+    NotifiedAlert = 3 (job, recipient, notified as "told"),
     Position = 4 (position),
     Subscription = 5 (key, subscription, end),
     Deferred = 6 (addresses, id, notification as "notice"),
@@ -621,7 +628,7 @@ mod tests {
     }
 
     fn known(notifications: &Notifications, job: u64) -> Vec<(u64, NotificationKind)> {
-        notifications.told(JobId(job)).map(|(to, told)| (to.0, told.kind)).collect()
+        notifications.told(JobId(job)).map(|(to, notified)| (to.0, notified.kind)).collect()
     }
 
     #[test]

@@ -74,7 +74,7 @@ impl State {
     fn pause(&mut self, note: String, until: Option<Second>, wall: Wall) -> StateChange {
         let since = self.owed_until(wall.second());
         let has_author = self.supports(Feature::Controls);
-        let author = if has_author { self.news.actor.clone() } else { String::new() };
+        let author = if has_author { self.events.actor.clone() } else { String::new() };
         self.paused = Some(Paused { since, note, until, author });
         StateChange::Paused
     }

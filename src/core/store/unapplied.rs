@@ -312,7 +312,7 @@ mod tests {
 
     /// The results for jobs 1 and 2: whether each can be decided on, and whether an unapplied
     /// record affects all jobs, affects any job, and decides due times.
-    fn answers(unapplied: &Unapplied, state: &State) -> [bool; 5] {
+    fn responses(unapplied: &Unapplied, state: &State) -> [bool; 5] {
         [
             unapplied.is_settled(JobId(1), state),
             unapplied.is_settled(JobId(2), state),
@@ -349,16 +349,16 @@ mod tests {
             state.apply(entry(1, put("one")));
             state.apply(entry(2, put("two")));
             unapplied.push(entry(3, record.clone()), &state);
-            assert_eq!(answers(&unapplied, &state), wanted, "{record:?}");
+            assert_eq!(responses(&unapplied, &state), wanted, "{record:?}");
             assert_eq!(unapplied.delays(&put("one"), &state), !wanted[0], "{record:?}");
             // The record is dropped because the journal of another leader does not have it.
             let mut cut = Unapplied::default();
             cut.push(entry(3, record.clone()), &state);
             cut.keep(&(0..=2), &state);
-            assert_eq!((answers(&cut, &state), cut.len()), (free, 0), "{record:?}");
+            assert_eq!((responses(&cut, &state), cut.len()), (free, 0), "{record:?}");
             assert!(unapplied.pop(Index(2), &state).is_none(), "it is not committed");
             state.apply(unapplied.pop(Index(3), &state).expect("it is committed"));
-            assert_eq!(answers(&unapplied, &state), free, "{record:?}");
+            assert_eq!(responses(&unapplied, &state), free, "{record:?}");
         }
     }
 

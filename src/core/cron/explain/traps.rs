@@ -69,12 +69,12 @@ fn either_day(calendar: &Calendar) -> Option<String> {
 }
 
 fn never(expression: &Expression, zone: &Zone, from: Second) -> Option<String> {
-    let place = JobTraits { zone, name: "", anchor: from };
+    let traits = JobTraits { zone, name: "", anchor: from };
     // The job's name is unknown here, so this check uses all values that a spread can have.
     let next = match &expression.schedule.0 {
         ExpressionKind::Calendar(calendar) => calendar.widest().first_local(from.0).map(Second),
         ExpressionKind::Every(_) | ExpressionKind::At(_) => {
-            expression.schedule.next_after(from, &place)
+            expression.schedule.next_after(from, &traits)
         }
         ExpressionKind::Manually => return None,
     };

@@ -522,8 +522,8 @@ mod tests {
         }
         for url in ["file:///etc/passwd", "-K/etc/passwd", "a.example", "http://a/\nb", "://"] {
             let why = check(&spec(&[("url", url)])).unwrap_err();
-            let sentence = format!("executor_config.url: {} is not an HTTP URL; ", quoted(url));
-            assert!(why.to_string().starts_with(&sentence), "{why}");
+            let message = format!("executor_config.url: {} is not an HTTP URL; ", quoted(url));
+            assert!(why.to_string().starts_with(&message), "{why}");
         }
     }
 
@@ -531,7 +531,7 @@ mod tests {
     fn values_that_curl_cannot_use_are_refused() {
         let header = "executor_config.headers: each string must be ";
         let long = "x".repeat(9_000);
-        for (key, value, sentence) in [
+        for (key, value, message) in [
             ("url", "", "executor_config.url: is missing; give one such as "),
             ("method", "GET /x", "executor_config.method: \"GET /X\" is not an HTTP method"),
             (
@@ -555,7 +555,7 @@ mod tests {
             ("body", &"\"".repeat(40_000), "executor_config: the request has 80"),
         ] {
             let why = check(&with(&[(key, value)])).unwrap_err();
-            assert!(why.to_string().starts_with(sentence), "{why}");
+            assert!(why.to_string().starts_with(message), "{why}");
         }
         let why = check(&with(&[("method", "HEAD"), ("body", &long)])).unwrap_err();
         assert_eq!(

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use bellwether_base::exec::{NICE_MAX, ProcessLimits, RunLimits};
 
-use super::value::{FieldType, Invalid, asks_for_nothing};
+use super::value::{FieldType, Invalid, requests_nothing};
 use crate::job::Feature;
 use crate::json::shown;
 use crate::json::write::Object;
@@ -73,7 +73,7 @@ impl FieldType for Limits {
     fn read(&mut self, json: &Value, (): &()) -> Result<(), Invalid> {
         let Value::Object(object) = json else {
             // Version 0.1.0 accepts each value that asks for nothing.
-            if !asks_for_nothing(json) {
+            if !requests_nothing(json) {
                 return Err(Invalid::Value);
             }
             *self = Self::default();
@@ -81,11 +81,11 @@ impl FieldType for Limits {
         };
         for (key, value) in object {
             let refused = |why: String| Invalid::in_part(key, why);
-            let Some((_, place, range)) = LIMITS.iter().find(|(name, ..)| name == key) else {
+            let Some((_, slot, range)) = LIMITS.iter().find(|(name, ..)| name == key) else {
                 return Err(refused(format!("is not a limit; the limits are {}", names())));
             };
             if value.is_null() || value == "" {
-                *place(self) = None;
+                *slot(self) = None;
                 continue;
             }
             let mut number = 0;
@@ -101,7 +101,7 @@ impl FieldType for Limits {
                     refused(format!("must be {bounds}, not {value}"))
                 }
             })?;
-            *place(self) = Some(number);
+            *slot(self) = Some(number);
         }
         Ok(())
     }
@@ -109,8 +109,8 @@ impl FieldType for Limits {
     fn write(&self, out: &mut Vec<u8>) {
         let mut limits = *self;
         let mut object = Object::begin(out);
-        for (key, place, _) in &LIMITS {
-            match *place(&mut limits) {
+        for (key, slot, _) in &LIMITS {
+            match *slot(&mut limits) {
                 Some(bytes) if is_size(key) => object.text(key, &show_size(bytes)),
                 Some(number) => object.number(key, number),
                 None => continue,

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::mailbox::mailboxes;
 use super::value::{
-    FieldType, Invalid, MASK, OptionalDuration, Word, asks_for_nothing, check_text,
+    FieldType, Invalid, MASK, OptionalDuration, Word, check_text, requests_nothing,
 };
 use crate::job::Feature;
 use crate::job::shell_words::command_words;
@@ -318,7 +318,7 @@ impl FieldType for Vec<NotificationRule> {
                 let json = serde_json::from_str(text).map_err(|_| Invalid::Value)?;
                 return self.read(&json, &());
             }
-            _ if asks_for_nothing(json) => Self::new(),
+            _ if requests_nothing(json) => Self::new(),
             Value::Object(_) => vec![read(json)?],
             Value::Array(rules) if rules.len() > RULES_MAX => {
                 let why = format!("has {} rules, at most {RULES_MAX} are allowed", rules.len());

@@ -10,7 +10,7 @@
 use serde_json::{Map, Value, json};
 
 use super::process::PATH_MAX_BYTES;
-use super::value::{FieldType, Invalid, asks_for_nothing};
+use super::value::{FieldType, Invalid, requests_nothing};
 use crate::json::write::Object;
 use crate::json::{kind, quoted};
 
@@ -43,11 +43,11 @@ const FLUENT: &str = "fluent";
 impl Processors {
     /// The file for the output of the run with the id `execution`.
     pub fn file(&self, execution: &str) -> Option<String> {
-        let folder = self.files.trim_end_matches('/');
-        (!self.files.is_empty()).then(|| format!("{folder}/{execution}.log"))
+        let directory = self.files.trim_end_matches('/');
+        (!self.files.is_empty()).then(|| format!("{directory}/{execution}.log"))
     }
 
-    fn place(&mut self, name: &str) -> Option<&mut bool> {
+    fn flag(&mut self, name: &str) -> Option<&mut bool> {
         match name {
             LOG => Some(&mut self.log),
             SYSLOG => Some(&mut self.syslog),
@@ -63,29 +63,29 @@ impl FieldType for Processors {
         *self = Self::default();
         let processors = match json {
             Value::Object(processors) => processors,
-            _ if asks_for_nothing(json) => return Ok(()),
+            _ if requests_nothing(json) => return Ok(()),
             _ => return Err(Invalid::Value),
         };
         for (name, config) in processors {
-            if let (Some(folder), Value::Null) = (name.strip_prefix(STORED_FILES), config) {
-                self.files = usable(folder).unwrap_or_default().into();
+            if let (Some(directory), Value::Null) = (name.strip_prefix(STORED_FILES), config) {
+                self.files = usable(directory).unwrap_or_default().into();
             }
             if let (FILES, Value::Object(config)) = (&**name, config) {
-                self.files = folder(config).unwrap_or_default().into();
+                self.files = directory(config).unwrap_or_default().into();
             }
-            let place = self.place(name);
+            let flag = self.flag(name);
             match config {
                 Value::Null => continue,
                 Value::Object(_) => {}
                 // This is the stored form.
-                Value::Bool(true) if place.is_some() => {}
+                Value::Bool(true) if flag.is_some() => {}
                 other => {
                     let why = format!("must be an object, not {}", kind(other));
                     return Err(Invalid::in_part(name, why));
                 }
             }
-            if let Some(place) = place {
-                *place = true;
+            if let Some(flag) = flag {
+                *flag = true;
             }
         }
         Ok(())
@@ -115,18 +115,19 @@ impl FieldType for Processors {
 }
 
 /// The directory that the object of `files` names; `None` if no file can be there.
-fn folder(config: &Map<String, Value>) -> Option<&str> {
+fn directory(config: &Map<String, Value>) -> Option<&str> {
     match config.get(LOG_DIR) {
         None | Some(Value::Null) => Some(LOG_DIR_DEFAULT),
-        Some(Value::String(folder)) if folder.trim().is_empty() => Some(LOG_DIR_DEFAULT),
-        Some(Value::String(folder)) => usable(folder.trim()),
+        Some(Value::String(directory)) if directory.trim().is_empty() => Some(LOG_DIR_DEFAULT),
+        Some(Value::String(directory)) => usable(directory.trim()),
         Some(_) => None,
     }
 }
 
-fn usable(folder: &str) -> Option<&str> {
-    let is_short = folder.len() <= PATH_MAX_BYTES;
-    Some(folder).filter(|folder| folder.starts_with('/') && is_short && !folder.contains('\0'))
+fn usable(directory: &str) -> Option<&str> {
+    let is_short = directory.len() <= PATH_MAX_BYTES;
+    Some(directory)
+        .filter(|directory| directory.starts_with('/') && is_short && !directory.contains('\0'))
 }
 
 /// The warnings about the processors in a request that have no effect.
@@ -139,10 +140,10 @@ fn warning(name: &str, config: &Value) -> Option<String> {
     let config = config.as_object()?;
     if name == FILES {
         let what = "processors: \"files\" has no effect: log_dir must be an absolute path";
-        return if folder(config).is_none() { Some(what.to_owned()) } else { None };
+        return if directory(config).is_none() { Some(what.to_owned()) } else { None };
     }
     let is_wanted = !config.is_empty() || name == FLUENT;
-    if !is_wanted || Processors::default().place(name).is_some() {
+    if !is_wanted || Processors::default().flag(name).is_some() {
         return None;
     }
     Some(format!("processors: {} has no effect; the history keeps the output", quoted(name)))

@@ -29,20 +29,20 @@ const TIME_MAX_BYTES: usize = 64;
 /// A JSON object whose values are all strings.
 pub type Texts = BTreeMap<String, String>;
 
-/// Stores the JSON value of `key` in `place`.
+/// Stores the JSON value of `key` in `slot`.
 ///
 /// # Errors
 /// If the value is invalid. The field of the error is `key`, or a part of it.
 pub(in crate::job) fn read<T: FieldType>(
-    place: &mut T,
+    slot: &mut T,
     key: &str,
     json: &Value,
     bounds: &T::Bounds,
 ) -> Result<(), DefinitionError> {
-    let read = match place.read(json, bounds) {
+    let read = match slot.read(json, bounds) {
         // A value from a file or another program may end in a line end. Only texts keep it.
         Err(Invalid::Value) => match json.as_str().map(str::trim) {
-            Some(text) if json != text => place.read(&text.into(), bounds),
+            Some(text) if json != text => slot.read(&text.into(), bounds),
             _ => Err(Invalid::Value),
         },
         read => read,
@@ -348,7 +348,7 @@ impl FieldType for Texts {
 }
 
 /// Whether a value of any type says that something is not wanted.
-pub(in crate::job) fn asks_for_nothing(json: &Value) -> bool {
+pub(in crate::job) fn requests_nothing(json: &Value) -> bool {
     match json {
         Value::Null => true,
         Value::Bool(flag) => !flag,

@@ -95,7 +95,7 @@ mod tests {
 
     use super::*;
     use crate::job::fields::value::TIME_MAX;
-    use crate::job::testing::{context, random_hot, random_spec};
+    use crate::job::testing::{context, random_spec, random_totals};
     use crate::job::{Draft, Mode};
     use crate::json;
 
@@ -104,12 +104,12 @@ mod tests {
         for seed in 0..2_000 {
             let rng = &mut Rng::new(seed);
             let spec = random_spec(rng);
-            let hot = random_hot(rng);
+            let totals = random_totals(rng);
             let at = |rng: &mut Rng| Wall(rng.below(TIME_MAX.0 as u64) as i64).second();
             let kept = Kept {
-                counts: hot.counts,
-                created_at: Some(hot.created_at),
-                updated_at: rng.chance(1, 2).then_some(hot.updated_at),
+                counts: totals.counts,
+                created_at: Some(totals.created_at),
+                updated_at: rng.chance(1, 2).then_some(totals.updated_at),
                 anchor: rng.chance(1, 2).then(|| at(rng)),
                 decided_until: rng.chance(1, 2).then(|| at(rng)),
             };
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn invalid_values_are_refused_with_their_keys() {
-        for (text, sentence) in [
+        for (text, message) in [
             ("{}", ""),
             (r#"{"success_count":null,"last_error":null,"status":null}"#, ""),
             (r#"{"last_success":"0001-01-01T00:00:00Z","status":"running"}"#, ""),
@@ -159,8 +159,8 @@ mod tests {
         ] {
             let read = Kept::take(&mut json::read_object(text.as_bytes()).unwrap());
             match read {
-                Ok(kept) => assert_eq!((kept, sentence), (Kept::default(), ""), "{text}"),
-                Err(refusal) => assert_eq!(refusal.to_string(), sentence, "{text}"),
+                Ok(kept) => assert_eq!((kept, message), (Kept::default(), ""), "{text}"),
+                Err(refusal) => assert_eq!(refusal.to_string(), message, "{text}"),
             }
         }
     }

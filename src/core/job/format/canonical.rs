@@ -334,7 +334,7 @@ fn push_pairs(texts: &[u8], out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::testing::{random_hot, random_spec};
+    use crate::job::testing::{random_spec, random_totals};
     use crate::job::{RunOn, Shell, render};
     use bellwether_base::rng::Rng;
     use std::time::Duration;
@@ -353,7 +353,7 @@ mod tests {
             }
             // An API response contains a definition but is not a canonical form.
             let mut shown = Vec::new();
-            render(&bytes, &random_hot(&mut rng), &mut shown);
+            render(&bytes, &random_totals(&mut rng), &mut shown);
             assert!(matches!(Spec::from_bytes(&shown), Err(CanonicalError::UnknownKey(_))));
         }
     }
@@ -441,7 +441,7 @@ mod tests {
         let good = String::from_utf8(spec.to_bytes()).unwrap();
         assert_eq!(good, r#"{"name":"a","keep":7,"note":"n"}"#);
         let form = "is not in its canonical form";
-        for (bytes, sentence) in [
+        for (bytes, message) in [
             (good.replace(",\"note\"", ", \"note\""), form),
             (good.replace("7", "\"7\""), form),
             (good.replace("7", "100"), form),
@@ -476,7 +476,7 @@ mod tests {
             (format!("{good}}}"), "is not valid JSON: trailing characters (line 1 column 33)"),
         ] {
             let why = Spec::from_bytes(bytes.as_bytes()).map_err(|why| why.to_string());
-            assert_eq!(why, Err(sentence.into()), "{bytes}");
+            assert_eq!(why, Err(message.into()), "{bytes}");
         }
         assert_eq!(Spec::from_bytes(good.as_bytes()), Ok(spec));
     }

@@ -200,9 +200,10 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
     }
     let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
     let Some(field) = FIELDS.iter().find(|field| field.key == own) else {
-        let near = nearest(own, FIELDS.iter().map(|field| field.key));
-        let near = near.map_or(String::new(), |near| format!("; did you mean {near}?"));
-        return Err(format!("{} is not a key of a job{near}", quoted(own)));
+        let suggestion = nearest(own, FIELDS.iter().map(|field| field.key));
+        let suggestion =
+            suggestion.map_or(String::new(), |suggestion| format!("; did you mean {suggestion}?"));
+        return Err(format!("{} is not a key of a job{suggestion}", quoted(own)));
     };
     let is_twice = match part {
         None if is_object(field) => {

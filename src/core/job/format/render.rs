@@ -191,9 +191,9 @@ pub fn differences(old: &[u8], new: &[u8]) -> Vec<(String, Value, Value)> {
 ///
 /// # Panics
 /// If `stored` was not returned by [`crate::job::Spec::to_bytes`].
-pub fn render(stored: &[u8], hot: &RunTotals, out: &mut Vec<u8>) {
+pub fn render(stored: &[u8], totals: &RunTotals, out: &mut Vec<u8>) {
     canonical::show(stored, out);
-    hot.finish_object(out);
+    totals.finish_object(out);
 }
 
 #[cfg(test)]
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
     use crate::job::Spec;
     use crate::job::dkron::env_text;
-    use crate::job::testing::{random_hot, random_spec};
+    use crate::job::testing::{random_spec, random_totals};
     use crate::json;
     use crate::json::pretty::{Pretty, pretty};
 
@@ -215,7 +215,7 @@ mod tests {
             env: [("A".to_owned(), "1,2".to_owned()), ("B".to_owned(), String::new())].into(),
             ..Spec::default()
         };
-        let hot = RunTotals {
+        let totals = RunTotals {
             counts: Counts {
                 success_count: 3,
                 last_success: Some(Wall(1_500)),
@@ -226,7 +226,7 @@ mod tests {
             ..RunTotals::default()
         };
         let mut out = Vec::new();
-        render(&spec.to_bytes(), &hot, &mut out);
+        render(&spec.to_bytes(), &totals, &mut out);
         let wanted = concat!(
             r#"{"id":"a","name":"a","displayname":"","timezone":"","schedule":"","#,
             r#""command":"echo \"x\"","shell":false,"owner":"","owner_email":"","#,
@@ -255,11 +255,11 @@ mod tests {
         for seed in 0..2_000 {
             let mut rng = Rng::new(seed);
             let spec = random_spec(&mut rng);
-            let hot = random_hot(&mut rng);
+            let totals = random_totals(&mut rng);
             let mut out = Vec::new();
-            render(&spec.to_bytes(), &hot, &mut out);
+            render(&spec.to_bytes(), &totals, &mut out);
             let object = json::read_object(&out).unwrap_or_else(|e| panic!("seed {seed}: {e}"));
-            assert_eq!(object["version"], hot.version, "seed {seed}");
+            assert_eq!(object["version"], totals.version, "seed {seed}");
             let config = &object["executor_config"];
             for key in ["command", "cwd", "timeout"] {
                 let shown = config.get(key).and_then(|text| text.as_str()).unwrap_or_default();
@@ -269,7 +269,7 @@ mod tests {
             assert_eq!(config["shell"], shell, "seed {seed}");
             let pairs = config.get("env").and_then(|text| text.as_str()).unwrap_or_default();
             assert_eq!(pairs, env_text(&spec.env), "seed {seed}");
-            assert_eq!(object.contains_key("warnings"), !hot.warnings.is_empty(), "seed {seed}");
+            assert_eq!(object.contains_key("warnings"), !totals.warnings.is_empty(), "seed {seed}");
             let indented = json::read_object(&pretty(&out));
             assert_eq!(indented, Ok(object), "seed {seed}");
 

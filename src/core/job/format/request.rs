@@ -22,7 +22,7 @@ use crate::job::error::DefinitionError;
 use crate::job::fields::policy::{Concurrency, RunOn};
 use crate::job::fields::process::{Executor, Shell};
 use crate::job::fields::request::check_secrets;
-use crate::job::fields::value::{MASK, asks_for_nothing};
+use crate::job::fields::value::{MASK, requests_nothing};
 use crate::job::fields::{http, processors};
 use crate::job::mask::unmask_password;
 use crate::job::spec::{FIELDS, FIELDS_COUNT, JobField, NEW_JOB, Spec};
@@ -115,7 +115,7 @@ impl Draft {
     /// The first key with a value that decides when the job runs, and that servers of `schema`
     /// would ignore.
     pub fn key_beyond(&self, schema: u16) -> Option<&'static str> {
-        let is_set = |key: &&str| self.object.get(*key).is_some_and(|it| !asks_for_nothing(it));
+        let is_set = |key: &&str| self.object.get(*key).is_some_and(|it| !requests_nothing(it));
         let is_new =
             |key: &&str| FIELDS.iter().any(|it| it.key == *key && (it.schema)(b"") > schema);
         ["disabled_until", "lock"].into_iter().filter(is_set).find(is_new)
@@ -123,16 +123,16 @@ impl Draft {
 
     /// Sets `key`, or this `part` of the object under `key`, to `value` unless it has a value.
     pub fn set_default(&mut self, key: &str, part: Option<&str>, value: &str) {
-        let mut place = self.object.entry(key).or_insert(Value::Null);
+        let mut slot = self.object.entry(key).or_insert(Value::Null);
         if let Some(part) = part {
-            if is_unset(place) {
-                *place = Map::new().into();
+            if is_unset(slot) {
+                *slot = Map::new().into();
             }
-            let Value::Object(parts) = place else { return };
-            place = parts.entry(part).or_insert(Value::Null);
+            let Value::Object(parts) = slot else { return };
+            slot = parts.entry(part).or_insert(Value::Null);
         }
-        if is_unset(place) {
-            *place = value.into();
+        if is_unset(slot) {
+            *slot = value.into();
         }
     }
 
@@ -161,8 +161,8 @@ impl Draft {
             return Err(invalid(format!("{body} differs from {path} in the path")));
         }
         let Some(name) = body_name.or(path_name) else {
-            let near = misspelt("name", &self.object);
-            return Err(invalid(format!("is missing; every job needs one{near}")));
+            let suggestion = misspelt("name", &self.object);
+            return Err(invalid(format!("is missing; every job needs one{suggestion}")));
         };
         check_job_name(name).map_err(|why| invalid(why.to_string()))?;
         Ok(name)
@@ -427,7 +427,7 @@ fn is_unset(value: &Value) -> bool {
 /// Version 0.1.0 accepted this for fields that it did not have.
 fn is_old_nothing(field: &JobField, value: &Value) -> bool {
     let has_other_type = matches!(value, Value::Bool(_) | Value::Number(_) | Value::Array(_));
-    has_other_type && !field.is_strict && (field.schema)(b"0") > 1 && asks_for_nothing(value)
+    has_other_type && !field.is_strict && (field.schema)(b"0") > 1 && requests_nothing(value)
 }
 
 /// Checks the schedule with its time zone, sets the zone in `spec`, and returns both, unless
@@ -448,9 +448,9 @@ fn check_schedule(
         spec.timezone.clear();
     }
     if is_blank && !is_child {
-        let near = misspelt("schedule", unknown);
+        let suggestion = misspelt("schedule", unknown);
         let example = "give one, such as \"@hourly\" or \"30 4 * * *\"";
-        return Err(DefinitionError::new("schedule", format!("is missing; {example}{near}")));
+        return Err(DefinitionError::new("schedule", format!("is missing; {example}{suggestion}")));
     }
     if !spec.timezone.is_empty() && context.zones.zone(&spec.timezone).is_none() {
         let zone = quoted(&spec.timezone);
@@ -527,8 +527,10 @@ fn check_parent(spec: &Spec) -> Result<(), DefinitionError> {
 /// A hint for an error message about the missing `key`, if the body has an unknown key with a
 /// similar name.
 fn misspelt(key: &str, unknown: &Map<String, Value>) -> String {
-    let near = bellwether_base::text::nearest(key, unknown.keys().map(String::as_str));
-    near.map_or(String::new(), |near| format!("; the body has {} instead", quoted(near)))
+    let suggestion = bellwether_base::text::nearest(key, unknown.keys().map(String::as_str));
+    suggestion.map_or(String::new(), |suggestion| {
+        format!("; the body has {} instead", quoted(suggestion))
+    })
 }
 
 fn check_command(spec: &Spec, unknown: &Map<String, Value>) -> Result<(), DefinitionError> {
@@ -536,8 +538,8 @@ fn check_command(spec: &Spec, unknown: &Map<String, Value>) -> Result<(), Defini
         return http::check(spec).and_then(|()| check_secrets(spec));
     }
     if spec.command.trim().is_empty() {
-        let near = misspelt("command", unknown);
-        let detail = format!("is missing; give the program to run{near}");
+        let suggestion = misspelt("command", unknown);
+        let detail = format!("is missing; give the program to run{suggestion}");
         return Err(DefinitionError::new("command", detail));
     }
     spec.argv().map(|_| ()).map_err(|why| DefinitionError::at("command", &why))

@@ -16,7 +16,7 @@ use super::{
 use crate::run::rules;
 use crate::store::Member;
 
-/// How long a node waits for the answer to its greeting.
+/// How long a node waits for the response to its greeting.
 const GREETING_WAIT: Duration = Duration::from_secs(1);
 /// After the end of a session, nodes greet at random within this time, so that they do not overload
 /// a new leader.
@@ -45,7 +45,7 @@ pub struct LeaderSession {
 enum SessionPhase {
     /// The node greets at this time.
     Away(Mono),
-    /// The node has greeted, and waits for the answer until then.
+    /// The node has greeted, and waits for the response until then.
     Greeting(Mono),
     /// The session is open; the next beat is due then.
     Open(Mono),
@@ -97,7 +97,7 @@ impl LeaderSession {
         self.leader.is_some() && matches!(self.phase, SessionPhase::Open(_))
     }
 
-    /// Whether the leader has answered, by a session or a refusal.
+    /// Whether the leader has responded, by a session or a refusal.
     pub fn is_answered(&self) -> bool {
         self.is_open() || self.refusals > 0
     }

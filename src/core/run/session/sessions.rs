@@ -85,7 +85,7 @@ impl Sessions {
         self.ended.retain(|&node, _| !is_removed(node));
     }
 
-    /// The answer to a message of a node that does not know that its session has ended.
+    /// The response to a message of a node that does not know that its session has ended.
     pub fn reject(&self, from: NodeId, message: &SessionMessage) -> Option<SessionMessage> {
         let SessionMessage { epoch, session, .. } = *message;
         let is_greeting = matches!(message.body, SessionBody::Greeting(_));

@@ -58,8 +58,8 @@ fn reachable_nodes_are_chosen_and_missing_nodes_are_counted() {
         let there: BTreeSet<NodeId> = there.iter().copied().map(node).collect();
         let mut all = BTreeSet::new();
         for salt in 0..50 {
-            let near = |node| there.contains(&node);
-            let choice = choose_targets(&leader.state, &spec, id, salt, &near);
+            let is_reachable = |node| there.contains(&node);
+            let choice = choose_targets(&leader.state, &spec, id, salt, &is_reachable);
             let what = format!("{:?} {:?} of {there:?}", spec.run_on, spec.tags);
             assert_eq!((choice.targets.len(), choice.missing), (chosen, missing), "{what}");
             assert!(choice.targets.is_sorted(), "{what}");
@@ -148,13 +148,13 @@ fn many_new_connections_cause_only_one_new_try() {
     let (mut leader, _) = leadership(3, &missing);
     assert_eq!(leader.fire(100), "");
     let looks = Cell::new(0);
-    let near = |_| {
+    let is_reachable = |_| {
         looks.set(looks.get() + 1);
         false
     };
     for _ in 0..1_000 {
         leader.scheduler.node_came(at(101));
-        leader.scheduler.poll(&leader.state, &leader.unapplied, &near, None, at(101));
+        leader.scheduler.poll(&leader.state, &leader.unapplied, &is_reachable, None, at(101));
     }
     assert_eq!(looks.get(), 3, "each node is checked once");
     assert_eq!(leader.scheduler.next_alarm(), Some(at(102).wall.second()));
@@ -220,9 +220,9 @@ fn a_child_job_waits_for_its_nodes_too() {
             if comes == Some(now) {
                 leader.scheduler.node_came(at(now));
             }
-            let near = |_| comes.is_some_and(|comes| comes <= now);
+            let is_reachable = |_| comes.is_some_and(|comes| comes <= now);
             let Office { state, unapplied, scheduler, .. } = &mut leader;
-            for record in scheduler.poll(state, unapplied, &near, None, at(now)) {
+            for record in scheduler.poll(state, unapplied, &is_reachable, None, at(now)) {
                 let what = if matches!(record, Record::Claim(_)) { "claim" } else { "skip" };
                 decided.push((now, what));
                 leader.apply(record, at(now));
@@ -240,8 +240,8 @@ fn a_change_of_the_job_ends_the_wait() {
     for (there, settled) in [(&[2][..], "c100"), (&[], "c100")] {
         let (mut leader, id) = leadership(3, &on(RunOn::Count(2), "@every 100s"));
         assert_eq!(leader.fire(100), "");
-        let near = |node: NodeId| there.contains(&node.get());
-        let decision = leader.scheduler.settle(&leader.state, id, &near, at(101));
+        let is_reachable = |node: NodeId| there.contains(&node.get());
+        let decision = leader.scheduler.settle(&leader.state, id, &is_reachable, at(101));
         let decisions: Vec<String> = decision.records.iter().map(show).collect();
         assert_eq!(decisions.join(" "), settled);
         let Record::Claim(claim) = &decision.records[0] else {

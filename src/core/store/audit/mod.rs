@@ -132,7 +132,7 @@ impl State {
 
     /// The numbered entries that were added since the last call. The next record discards them.
     pub fn take_audit_events(&mut self) -> Vec<AuditEvent> {
-        std::mem::take(&mut self.news.audit_events)
+        std::mem::take(&mut self.events.audit_events)
     }
 
     /// When a user killed `run`, which has not ended. `None` if the audit trail has forgotten that.
@@ -236,7 +236,7 @@ impl State {
     /// Adds the record that was just applied to the audit trail, if a client requested it and it
     /// has had an effect.
     pub(super) fn keep_audit(&mut self, change: &StateChange, index: Index, wall: Wall) {
-        let audited = self.news.audited.take();
+        let audited = self.events.audited.take();
         if !matches!(change, StateChange::Void(_) | StateChange::Unlinked(_)) {
             self.add_audit(audited, index, wall);
         }
@@ -251,7 +251,7 @@ impl State {
         }
         let job = if action.defines_job() { self.job_named(&subject) } else { None };
         let after = job.map(|job| Rc::clone(&job.spec));
-        let actor = self.news.actor.clone();
+        let actor = self.events.actor.clone();
         let entry = Rc::new(AuditEntry { index, wall, actor, action, subject });
         // The log has the jobs of a restore. Its summary would also call `job apply` a restore.
         if has_log && action != AuditAction::Restore {
@@ -260,7 +260,7 @@ impl State {
             *count = count.saturating_add(1);
             let number = *count;
             let entry = Rc::clone(&entry);
-            self.news.audit_events.push(AuditEvent { number, entry, before, after, details });
+            self.events.audit_events.push(AuditEvent { number, entry, before, after, details });
         } else if !has_log && self.audit.len() >= AUDIT_MAX {
             self.audit.pop();
         }

@@ -145,7 +145,7 @@ impl State {
     ) -> StateChange {
         let current = self.job(id).and_then(|job| job.silence_at(wall));
         let since = current.map_or(wall, |silence| silence.since);
-        let author = self.news.actor.clone();
+        let author = self.events.actor.clone();
         self.set_silence(id, Silence { since, until: until.wall(), author, note })
     }
 

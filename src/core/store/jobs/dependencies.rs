@@ -182,7 +182,7 @@ impl State {
             }
             if self.chains.owed.get(&id).is_none_or(|owed| owed.len() < CHAINED_MAX) {
                 self.chains.owed.entry(id).or_default().push_back(end);
-                self.news.followers.push(id);
+                self.events.followers.push(id);
             } else {
                 self.miss(id, 1, SkipReason::Backlog, end, wall);
             }

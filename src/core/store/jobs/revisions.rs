@@ -51,7 +51,7 @@ impl State {
         until: Wall,
     ) -> Revision {
         let index = self.applying();
-        let actor = self.news.actor();
+        let actor = self.events.actor();
         let note = note_of(disabled, spec);
         Revision { index, until, actor, deleted, disabled, timing, note }
     }

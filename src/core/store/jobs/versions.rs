@@ -174,7 +174,7 @@ impl State {
         if is_needed && self.supports(Feature::Controls) {
             let version = self.current_version(job);
             let replaced = self.applying();
-            let replaced_by = self.news.actor();
+            let replaced_by = self.events.actor();
             self.versions.push(FormerVersion { job: id, version, replaced, replaced_by });
         }
     }

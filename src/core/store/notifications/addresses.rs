@@ -11,13 +11,15 @@ use bellwether_base::ident::{JobId, NotificationId, RecipientId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
 
-use super::{AlertKey, Notifications, SettledNotifications, TOLD_MAX, WAITING_MAX, subject_node};
+use super::{
+    AlertKey, NOTIFIED_MAX, Notifications, SettledNotifications, WAITING_MAX, subject_node,
+};
 use crate::job::NotificationRule;
 use crate::job::fields::recipient::{Recipient, node_rules, recipients, rules};
 use crate::store::State;
 
 /// Most subscriptions. Further alerts end only while a rule names their recipient.
-pub const SUBSCRIPTIONS_MAX: usize = 2 * TOLD_MAX;
+pub const SUBSCRIPTIONS_MAX: usize = 2 * NOTIFIED_MAX;
 /// Most lists of deferred addresses for which mail waits. Further mail is dropped.
 pub(super) const DEFERRED_MAX: usize = 1_000;
 /// Most recipients whose last failed message is remembered, and for how long.
@@ -153,7 +155,7 @@ impl Notifications {
     /// Forgets a subscription unless its alert is open or the end of that alert is waiting.
     pub(super) fn release(&mut self, key @ (_, to): AlertKey) {
         let Some((_, end)) = self.subscriptions.get(&key) else { return };
-        if !self.told.contains_key(&key) && end.and_then(|end| self.get(to, end)).is_none() {
+        if !self.notified.contains_key(&key) && end.and_then(|end| self.get(to, end)).is_none() {
             self.subscriptions.remove(&key);
         }
     }

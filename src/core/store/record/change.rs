@@ -85,7 +85,7 @@ impl StateChange {
 
 /// What the newest record has caused in addition to its own change. A snapshot does not have it.
 #[derive(Debug, Default)]
-pub(in crate::store) struct News {
+pub(in crate::store) struct RecordEvents {
     /// The runs that have ended, with their jobs.
     pub(in crate::store) ended: Vec<(JobId, Execution)>,
     /// Who requested the record.
@@ -99,21 +99,21 @@ pub(in crate::store) struct News {
     pub(in crate::store) followers: Vec<JobId>,
 }
 
-impl News {
+impl RecordEvents {
     pub(in crate::store) fn actor(&self) -> Rc<str> {
         self.actor.as_str().into()
     }
 }
 
 #[cfg(any(test, feature = "testing"))]
-impl PartialEq for News {
+impl PartialEq for RecordEvents {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
 #[cfg(any(test, feature = "testing"))]
-impl Eq for News {}
+impl Eq for RecordEvents {}
 
 /// Why the parent of a job is invalid.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -370,7 +370,7 @@ variants!(Operation "operation" {
 
 // The formats below are only used in snapshots.
 
-// The header of a snapshot: the state without its jobs, answers and staged jobs.
+// The header of a snapshot: the state without its jobs, responses and staged jobs.
 fields!(State {
     applied, epoch, newest_wall, clock_era, servers, checkpoint, members: Registry,
     chains: OwedEnds, drained, paused, ..Self::default()

@@ -78,7 +78,8 @@ pub enum Record {
     },
     /// The clock was set back by less than that.
     ClockSetBack(SetBack),
-    /// A change that a client requested with an idempotency key. Its answer is stored with the key.
+    /// A change that a client requested with an idempotency key. Its response is stored with the
+    /// key.
     Keyed(Box<KeyedRecord>),
     /// Every server takes a snapshot of the state after this record.
     Checkpoint {

@@ -187,7 +187,7 @@ impl State {
         if !rules::needs_lock(run) || self.locks.request(run, lock) {
             return RunState::Open;
         }
-        self.news.enqueued.push((id, run));
+        self.events.enqueued.push((id, run));
         RunState::Queued(Queue::Lock)
     }
 
@@ -224,7 +224,7 @@ impl State {
         kept.state = state;
         kept.not_before = backoff.max(Some(wall));
         if state == RunState::Open {
-            self.news.dequeued.push((id, run));
+            self.events.dequeued.push((id, run));
         }
     }
 

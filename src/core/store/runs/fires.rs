@@ -132,7 +132,7 @@ impl Run {
 
     /// Adds the late `report` of a node to a run that was given up. The final state and the
     /// reason stay those of a lost run.
-    pub(super) fn told_late(self, report: Ending, record: Index) -> Self {
+    pub(super) fn reported_late(self, report: Ending, record: Index) -> Self {
         let RunState::Ended(Ending { end, reason, .. }) = self.state else { return self };
         Self { state: RunState::Ended(Ending { end, reason, ..report }), record, ..self }
     }

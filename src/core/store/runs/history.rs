@@ -153,14 +153,14 @@ impl History {
 
     /// Adds the late `report` of a node to a run that was given up, if the run is still in the
     /// history. `record` is the index of the record with the report.
-    pub(super) fn tell_late(&mut self, id: RunId, report: Ending, record: Index) {
+    pub(super) fn report_late(&mut self, id: RunId, report: Ending, record: Index) {
         if let Some(fire) = self.fire_mut(id.group) {
             if let Ok(at) = fire.position(id) {
-                fire.runs[at] = fire.runs[at].told_late(report, record);
+                fire.runs[at] = fire.runs[at].reported_late(report, record);
             }
         } else if let Ok(at) = self.ended.binary_search_by_key(&id, Summary::id) {
             let before = self.ended[at].execution();
-            let execution = Execution { run: before.run.told_late(report, record), ..before };
+            let execution = Execution { run: before.run.reported_late(report, record), ..before };
             if let RunState::Ended(ending) = execution.run.state {
                 self.ended[at] = Summary::new(&execution, &ending);
             }

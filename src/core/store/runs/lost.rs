@@ -80,7 +80,7 @@ impl State {
         if report.end.may_have_started()
             && let Some(job) = self.job_mut(id)
         {
-            job.past_mut().history.tell_late(run, report, index);
+            job.past_mut().history.report_late(run, report, index);
         }
         self.forget_lost(run);
         StateChange::Ended(id, run)

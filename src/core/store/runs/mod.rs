@@ -135,7 +135,7 @@ impl State {
         fire.runs[at] = fire.runs[at].ended(finished.ending, index);
         let owes_retry = fire.owes_retry(&fire.runs[at]);
         let ended = fire.execution(&fire.runs[at]);
-        self.news.ended.push((id, ended));
+        self.events.ended.push((id, ended));
         if finished.ending.is_given_up() {
             self.remember_lost(id, finished.run);
         }
@@ -234,11 +234,11 @@ impl State {
         let lock = Lock::of(&self.fire_of(id, run).0.spec);
         let state = self.admit(id, next, lock.as_ref());
         let (fire, at) = self.fire_of(id, run);
-        let Err(place) = fire.position(next) else { unreachable!("the retry applies") };
+        let Err(position) = fire.position(next) else { unreachable!("the retry applies") };
         fire.runs[at].retried = true;
         let trigger = fire.trigger;
         let not_before = Some(not_before);
-        fire.runs.insert(place, Run { not_before, ..Run::new(node, next.attempt, state) });
+        fire.runs.insert(position, Run { not_before, ..Run::new(node, next.attempt, state) });
         self.owed.remove(&run);
         let other = self.open.insert(next, id);
         debug_assert!(other.is_none(), "invariant: an attempt is created once");

@@ -10,13 +10,13 @@ use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Second, Wall};
 
 use super::{
-    ANSWER, AUDIT, AUDIT_COUNTS, CONTROLS, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS,
-    OPEN_FIRE, PAUSE, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
+    AUDIT, AUDIT_COUNTS, CONTROLS, FORMER_NAME, HEADER, INTERRUPTION, JOB, NOTIFICATIONS,
+    OPEN_FIRE, PAUSE, RESPONSE, REVISIONS, SKIPS, STAGED, SUMMARIES, SUMMARIES_PER_ENTRY, VERSION,
 };
 use crate::store::State;
 use crate::store::audit::AuditCounts;
 use crate::store::audit::entry::AuditEntry;
-use crate::store::idempotency::{ANSWERS_MAX, StoredResponse};
+use crate::store::idempotency::{RESPONSES_MAX, StoredResponse};
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
 use crate::store::jobs::controls::Controls;
 use crate::store::jobs::revisions::DELETED_MAX;
@@ -60,7 +60,7 @@ impl From<DecodeError> for SnapshotError {
 pub struct SnapshotLoader {
     state: State,
     /// The position of the newest entry, which limits what may follow.
-    place: LoadPosition,
+    position: LoadPosition,
     /// The job whose fires and skips follow, and whether it is a deleted job.
     current: Option<(Box<Job>, bool)>,
     /// The jobs in order of id. Adding them to the state all at once makes its tree denser.
@@ -101,7 +101,7 @@ impl SnapshotLoader {
         let mut input = Decoder::new(bytes);
         while input.remaining() > 0 {
             let tag = input.u8()?;
-            if self.place == LoadPosition::Start && tag != HEADER {
+            if self.position == LoadPosition::Start && tag != HEADER {
                 return Err(SnapshotError::Order("no header"));
             }
             match tag {
@@ -117,9 +117,9 @@ impl SnapshotLoader {
                 SKIPS => self.add_skips(input.get()?)?,
                 REVISIONS => self.add_revisions(input.get()?)?,
                 CONTROLS => self.add_controls(input.get()?)?,
-                ANSWER => {
+                RESPONSE => {
                     self.begin_last(LoadPosition::StoredResponses)?;
-                    self.add_answer(input.get()?, input.get()?)?;
+                    self.add_response(input.get()?, input.get()?)?;
                 }
                 STAGED => {
                     self.begin_last(LoadPosition::Staged)?;
@@ -147,7 +147,7 @@ impl SnapshotLoader {
     /// When there was no chunk, the last job is invalid, two jobs have the same name, or the parent
     /// of a job is invalid.
     pub fn finish(mut self) -> Result<State, SnapshotError> {
-        if self.place == LoadPosition::Start {
+        if self.position == LoadPosition::Start {
             return Err(SnapshotError::Order("no header"));
         }
         self.close_job()?;
@@ -170,10 +170,10 @@ impl SnapshotLoader {
     }
 
     fn header(&mut self, input: &mut Decoder<'_>) -> Result<(), SnapshotError> {
-        if self.place != LoadPosition::Start {
+        if self.position != LoadPosition::Start {
             return Err(SnapshotError::Order("two headers"));
         }
-        self.place = LoadPosition::Header;
+        self.position = LoadPosition::Header;
         self.state = input.get()?;
         Ok(())
     }
@@ -183,7 +183,7 @@ impl SnapshotLoader {
         let follows = former.last_key_value().is_none_or(|(last, _)| *last < key);
         former.insert(key, name);
         let is_valid = follows && key.1 <= *applied && former.len() <= FORMER_NAMES_MAX;
-        if self.place == LoadPosition::Header && is_valid {
+        if self.position == LoadPosition::Header && is_valid {
             Ok(())
         } else {
             Err(SnapshotError::Order("former names out of order"))
@@ -197,13 +197,13 @@ impl SnapshotLoader {
         if !deleted {
             job.timing = self.state.timings.take(job.timing);
         }
-        if self.place > LoadPosition::Controls || before.is_some_and(|before| before >= job.id) {
+        if self.position > LoadPosition::Controls || before.is_some_and(|before| before >= job.id) {
             return Err(SnapshotError::Order("jobs out of order"));
         }
         if job.id.0 > self.state.applied.0 {
             return Err(SnapshotError::Order("a job that is newer than the snapshot"));
         }
-        self.place = LoadPosition::Job;
+        self.position = LoadPosition::Job;
         self.current = Some((job, deleted));
         Ok(())
     }
@@ -211,10 +211,10 @@ impl SnapshotLoader {
     /// The history of the job that is being loaded. An error if the entry `next` may not follow the
     /// newest one.
     fn past(&mut self, next: LoadPosition) -> Result<&mut JobPast, SnapshotError> {
-        if self.place > next {
+        if self.position > next {
             return Err(SnapshotError::Order("the parts of a job out of order"));
         }
-        self.place = next;
+        self.position = next;
         let past = self.current.as_mut().and_then(|(job, _)| job.past.as_deref_mut());
         past.ok_or(SnapshotError::Order("a history without a job"))
     }
@@ -301,7 +301,7 @@ impl SnapshotLoader {
     }
 
     fn add_pause(&mut self, until: Option<Second>, author: String) -> Result<(), SnapshotError> {
-        let is_first = self.place == LoadPosition::Header && self.state.former.is_empty();
+        let is_first = self.position == LoadPosition::Header && self.state.former.is_empty();
         let is_empty = |until: Option<Second>, author: &str| until.is_none() && author.is_empty();
         match &mut self.state.paused {
             Some(paused)
@@ -318,8 +318,8 @@ impl SnapshotLoader {
     }
 
     fn add_interruption(&mut self, interruption: Interruption) -> Result<(), SnapshotError> {
-        let is_first = self.place <= LoadPosition::Interruptions;
-        self.place = LoadPosition::Interruptions;
+        let is_first = self.position <= LoadPosition::Interruptions;
+        self.position = LoadPosition::Interruptions;
         self.state.interruptions.push_back(interruption);
         if is_first && self.state.interruptions.len() <= INTERRUPTIONS_MAX {
             Ok(())
@@ -329,8 +329,8 @@ impl SnapshotLoader {
     }
 
     fn add_notification(&mut self, entry: NotificationEntry) -> Result<(), SnapshotError> {
-        let is_first = self.place <= LoadPosition::Notifications;
-        self.place = LoadPosition::Notifications;
+        let is_first = self.position <= LoadPosition::Notifications;
+        self.position = LoadPosition::Notifications;
         if is_first && self.state.notifications.restore(entry) {
             Ok(())
         } else {
@@ -342,7 +342,7 @@ impl SnapshotLoader {
         let before = self.state.audit.counts;
         let none = AuditCounts::default();
         self.state.audit.counts = counts;
-        let is_first = self.place == LoadPosition::Header && self.state.former.is_empty();
+        let is_first = self.position == LoadPosition::Header && self.state.former.is_empty();
         if is_first && before == none && counts != none {
             Ok(())
         } else {
@@ -364,12 +364,12 @@ impl SnapshotLoader {
     }
 
     /// Begins one of the parts that follow the last job.
-    fn begin_last(&mut self, place: LoadPosition) -> Result<(), SnapshotError> {
+    fn begin_last(&mut self, position: LoadPosition) -> Result<(), SnapshotError> {
         self.close_job()?;
-        if self.place > place {
+        if self.position > position {
             return Err(SnapshotError::Order("its answers or staged jobs out of order"));
         }
-        self.place = place;
+        self.position = position;
         Ok(())
     }
 
@@ -385,14 +385,18 @@ impl SnapshotLoader {
         }
     }
 
-    fn add_answer(&mut self, index: Index, answered: StoredResponse) -> Result<(), SnapshotError> {
-        let newest = self.state.answers.iter().next_back().map(|(index, _)| index);
+    fn add_response(
+        &mut self,
+        index: Index,
+        response: StoredResponse,
+    ) -> Result<(), SnapshotError> {
+        let newest = self.state.responses.iter().next_back().map(|(index, _)| index);
         if newest >= Some(index) || index > self.state.applied {
             return Err(SnapshotError::Order("answers out of order"));
         }
-        let count = self.state.answers.iter().len();
-        self.state.answers.put(index, answered);
-        if count == ANSWERS_MAX || self.state.answers.iter().len() == count {
+        let count = self.state.responses.iter().len();
+        self.state.responses.put(index, response);
+        if count == RESPONSES_MAX || self.state.responses.iter().len() == count {
             return Err(SnapshotError::Order("too many answers, or two with the same key"));
         }
         Ok(())

@@ -40,7 +40,7 @@ pub(super) const JOB: u8 = 2;
 pub(super) const OPEN_FIRE: u8 = 3;
 pub(super) const SUMMARIES: u8 = 4;
 pub(super) const SKIPS: u8 = 5;
-pub(super) const ANSWER: u8 = 6;
+pub(super) const RESPONSE: u8 = 6;
 pub(super) const STAGED: u8 = 7;
 pub(super) const FORMER_NAME: u8 = 8;
 pub(super) const INTERRUPTION: u8 = 9;
@@ -70,8 +70,8 @@ pub enum Piece {
 #[cfg_attr(any(test, feature = "testing"), derive(PartialEq, Eq))]
 pub(super) struct Cursor {
     walk: JobWalk<Before>,
-    place: SnapshotPosition,
-    /// Answers that were dropped after the snapshot was started.
+    position: SnapshotPosition,
+    /// Responses that were dropped after the snapshot was started.
     dropped: BTreeMap<Index, StoredResponse>,
     out: Chunks,
     outputs_before: Index,
@@ -152,12 +152,12 @@ impl State {
     }
 
     /// Saves a response that is about to be dropped, if the unfinished snapshot still needs it.
-    pub(super) fn save_response(&mut self, index: Index, answered: StoredResponse) {
+    pub(super) fn save_response(&mut self, index: Index, response: StoredResponse) {
         if let Some(cursor) = &mut self.cursor
             && index <= cursor.walk.index()
-            && cursor.place <= SnapshotPosition::Response(index)
+            && cursor.position <= SnapshotPosition::Response(index)
         {
-            cursor.dropped.insert(index, answered);
+            cursor.dropped.insert(index, response);
         }
     }
 
@@ -176,7 +176,7 @@ impl Cursor {
         }
         Self {
             walk: JobWalk::new(state.applied),
-            place: SnapshotPosition::Jobs,
+            position: SnapshotPosition::Jobs,
             dropped: BTreeMap::new(),
             out,
             outputs_before,
@@ -189,9 +189,9 @@ impl Cursor {
     /// The next chunk; `None` after the last.
     fn chunk(&mut self, state: &State) -> Option<Vec<u8>> {
         while self.out.full.is_empty() {
-            match self.place {
+            match self.position {
                 SnapshotPosition::Jobs => self.take_jobs(state),
-                SnapshotPosition::Response(index) => self.take_answers(state, index),
+                SnapshotPosition::Response(index) => self.take_responses(state, index),
                 SnapshotPosition::Staged(index) => self.take_staged(state, index),
                 SnapshotPosition::Audit => self.take_audit(),
                 SnapshotPosition::Versions => self.take_version(),
@@ -220,28 +220,28 @@ impl Cursor {
             out.full.is_empty()
         });
         if at_end {
-            self.place = SnapshotPosition::Response(Index(0));
+            self.position = SnapshotPosition::Response(Index(0));
         }
     }
 
     /// Encodes responses from index `from` on until a chunk is complete.
-    fn take_answers(&mut self, state: &State, from: Index) {
-        let mut kept = state.answers.range(from, self.walk.index()).peekable();
+    fn take_responses(&mut self, state: &State, from: Index) {
+        let mut kept = state.responses.range(from, self.walk.index()).peekable();
         while self.out.full.is_empty() {
             let dropped = self.dropped.first_key_value().map(|(&index, _)| index);
             let next = [kept.peek().map(|(index, _)| *index), dropped].into_iter().flatten().min();
             let Some(index) = next else {
-                self.place = SnapshotPosition::Staged(Index(0));
+                self.position = SnapshotPosition::Staged(Index(0));
                 return;
             };
             // A response was either dropped or is still stored, never both.
             let entry = match (self.dropped.remove(&index), kept.next_if(|(at, _)| *at == index)) {
-                (Some(answered), _) => answer_entry(index, &answered),
-                (None, Some((_, answered))) => answer_entry(index, answered),
+                (Some(response), _) => response_entry(index, &response),
+                (None, Some((_, response))) => response_entry(index, response),
                 (None, None) => return,
             };
             self.out.push(entry);
-            self.place = SnapshotPosition::Response(Index(index.0.saturating_add(1)));
+            self.position = SnapshotPosition::Response(Index(index.0.saturating_add(1)));
         }
     }
 
@@ -251,18 +251,18 @@ impl Cursor {
         for (index, part) in state.staged.entries(from, self.walk.index()) {
             self.out.push(staged_entry(index, &part));
             if !self.out.full.is_empty() {
-                self.place = SnapshotPosition::Staged(Index(index.0.saturating_add(1)));
+                self.position = SnapshotPosition::Staged(Index(index.0.saturating_add(1)));
                 return;
             }
         }
-        self.place = SnapshotPosition::Audit;
+        self.position = SnapshotPosition::Audit;
     }
 
     /// Encodes the audit trail until a chunk is complete.
     fn take_audit(&mut self) {
         while self.out.full.is_empty() {
             let Some(entry) = self.audit.pop() else {
-                self.place = SnapshotPosition::Versions;
+                self.position = SnapshotPosition::Versions;
                 return;
             };
             self.out.push(audit_entry(&entry));
@@ -272,7 +272,7 @@ impl Cursor {
     fn take_version(&mut self) {
         match self.versions.pop_front() {
             Some(version) => self.out.push(version_entry(&version)),
-            None => self.place = SnapshotPosition::End,
+            None => self.position = SnapshotPosition::End,
         }
     }
 }
@@ -295,7 +295,7 @@ pub(super) fn entries(state: &State) -> Vec<Vec<u8>> {
     for (job, deleted) in jobs {
         job_entries(job, deleted, &mut |one| all.push(one));
     }
-    all.extend(state.answers.iter().map(|(index, answered)| answer_entry(index, answered)));
+    all.extend(state.responses.iter().map(|(index, response)| response_entry(index, response)));
     let staged = state.staged.entries(Index(0), state.applied);
     all.extend(staged.map(|(index, part)| staged_entry(index, &part)));
     all.extend(state.audit().map(audit_entry));
@@ -374,8 +374,8 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     }
 }
 
-fn answer_entry(index: Index, answered: &StoredResponse) -> Vec<u8> {
-    Encoder::new().u8(ANSWER).put(&index).put(answered).take()
+fn response_entry(index: Index, response: &StoredResponse) -> Vec<u8> {
+    Encoder::new().u8(RESPONSE).put(&index).put(response).take()
 }
 
 fn audit_entry(entry: &AuditEntry) -> Vec<u8> {

@@ -44,7 +44,7 @@ fn the_answer_to_a_request_with_a_key_is_stored_for_an_hour() {
     };
     world.state.apply(late);
     assert_eq!(known(&world, "made"), None);
-    assert_eq!(world.state.answers.iter().len(), 2);
+    assert_eq!(world.state.responses.iter().len(), 2);
     world.state.check();
 }
 
@@ -56,9 +56,9 @@ fn snapshots_with_unsorted_future_or_duplicate_answers_are_refused() {
         world.apply(with_key(name, put));
     }
     let mut good = entries(&world.state);
-    let answers = good.split_off(good.len() - 2).concat();
-    assert!(load(&[good.clone(), vec![answers.clone()]].concat()).unwrap() == world.state);
-    assert!(load(&[good.clone(), vec![answers.clone(), answers]].concat()).is_err(), "twice");
+    let responses = good.split_off(good.len() - 2).concat();
+    assert!(load(&[good.clone(), vec![responses.clone()]].concat()).unwrap() == world.state);
+    assert!(load(&[good.clone(), vec![responses.clone(), responses]].concat()).is_err(), "twice");
     for (what, first, second) in [("order", (2, "x"), (1, "y")), ("key", (1, "x"), (2, "x"))] {
         let mut state = load(&good).unwrap();
         let (_, one) = world.state.answered("a", Wall(0)).unwrap();
@@ -67,8 +67,8 @@ fn snapshots_with_unsorted_future_or_duplicate_answers_are_refused() {
             let mut one = one.clone();
             text.clone_into(&mut one.key.text);
             let mut alone = State::new();
-            std::mem::swap(&mut alone.answers, &mut state.answers);
-            alone.answers.put(Index(index), one);
+            std::mem::swap(&mut alone.responses, &mut state.responses);
+            alone.responses.put(Index(index), one);
             bytes.push(snapshot::entries(&alone).pop().unwrap());
         }
         assert!(load(&[good.clone(), bytes].concat()).is_err(), "{what}");

@@ -44,7 +44,7 @@ pub(super) const SKIPS_KEPT: usize = 100;
 /// Executes `lines`. `wanted` is the last result, followed by the job 3 and its skips.
 #[track_caller]
 fn check_skips(world: &mut World, lines: &[&str], wanted: &str) {
-    let answers: Vec<String> = lines.iter().map(|line| world.line(line)).collect();
+    let responses: Vec<String> = lines.iter().map(|line| world.line(line)).collect();
     assert!(load(&chunks(&world.state)).unwrap() == world.state);
     let skips = world.state.job(JobId(3)).into_iter().flat_map(Job::skips);
     let shown = skips.map(|(index, wall, skip)| {
@@ -53,7 +53,7 @@ fn check_skips(world: &mut World, lines: &[&str], wanted: &str) {
         format!("{index}: {count} {reason:?} {first}-{until} at {wall}")
     });
     let shown: Vec<String> = shown.collect();
-    let last = answers.last().expect("an answer");
+    let last = responses.last().expect("an answer");
     assert_eq!(format!("{last}, {}, {}", world.show(JobId(3)), shown.join(", ")), wanted);
 }
 

@@ -7,7 +7,7 @@ use crate::job::dkron::as_sent::SentValues;
 use crate::job::fields::process::Shell;
 use crate::job::fields::processors::Processors;
 use crate::job::spec::SPEC_MAX_BYTES;
-use crate::job::testing::{context, random_hot, random_spec, random_text};
+use crate::job::testing::{context, random_spec, random_text, random_totals};
 use crate::job::{RunTotals, render, spec};
 use crate::json::pretty::{Pretty, pretty};
 
@@ -36,11 +36,11 @@ fn parsed(body: &str, stored: Option<&Spec>, mode: Mode) -> ValidJob {
 }
 
 #[track_caller]
-fn refused(body: &str, sentence: &str) {
+fn refused(body: &str, message: &str) {
     let stored = Spec { name: "a".into(), ..Spec::default() };
     for mode in [Mode::Replace, Mode::Merge] {
         match read(body.as_bytes(), Some(&stored), mode, None, &context()) {
-            Err(why) => assert_eq!(why, sentence, "{body}"),
+            Err(why) => assert_eq!(why, message, "{body}"),
             Ok(parsed) => panic!("{body}\naccepted as {:?}", parsed.spec),
         }
     }
@@ -73,7 +73,7 @@ const LONG_NAME: &str =
 
 #[test]
 fn invalid_texts_numbers_and_keywords_get_an_error_message() {
-    for (key, sentence) in [
+    for (key, message) in [
         (r#""owner":5"#, "owner: must be a string of at most 256 bytes, not 5"),
         (r#""note":["a"]"#, "note: must be a string of at most 4096 bytes, not an array"),
         (r#""note":"a\u0000b""#, "note: has a NUL, which is not allowed in a string (column 2)"),
@@ -164,13 +164,13 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
         (r#""run_on":"one""#, "run_on: must be \"all\", \"any\" or a number 1-1024, not \"one\""),
         (r#""run_on":[]"#, "run_on: must be \"all\", \"any\" or a number 1-1024, not an array"),
     ] {
-        refused(&job(key), sentence);
+        refused(&job(key), message);
     }
 }
 
 #[test]
 fn invalid_objects_zones_and_times_get_an_error_message() {
-    for (key, sentence) in [
+    for (key, message) in [
         (r#""tags":[]"#, "tags: must be an object of at most 64 strings, not an array"),
         (r#""tags":{"a":5}"#, "tags.a: must be a string, not a number"),
         (r#""tags":{"":"x"}"#, "tags: has an empty key; give it a name"),
@@ -233,13 +233,13 @@ fn invalid_objects_zones_and_times_get_an_error_message() {
             "expires_at: must be later than starts_at, 2030-01-02T00:00:00Z",
         ),
     ] {
-        refused(&job(key), sentence);
+        refused(&job(key), message);
     }
 }
 
 #[test]
 fn missing_keys_and_malformed_bodies_get_an_error_message() {
-    for (body, sentence) in [
+    for (body, message) in [
         ("{}", "name: is missing; every job needs one"),
         (r#"{"name":null}"#, "name: is missing; every job needs one"),
         (r#"{"nmae":"x"}"#, "name: is missing; every job needs one; the body has \"nmae\" instead"),
@@ -288,7 +288,7 @@ fn missing_keys_and_malformed_bodies_get_an_error_message() {
              of them",
         ),
     ] {
-        refused(body, sentence);
+        refused(body, message);
     }
     let malformed = read(b"[]", None, Mode::Replace, None, &context()).unwrap_err();
     assert_eq!(
@@ -305,7 +305,7 @@ fn values_that_ask_for_nothing_are_accepted() {
         assert_eq!(differences(&parsed.spec), "{}", "{value}");
         assert!(parsed.ignored.is_empty());
     }
-    for (key, sentence) in [
+    for (key, message) in [
         (
             r#""executor_config":{"su":"www-data:adm"}"#,
             "run_as_user: a job cannot choose its group; write \"www-data\" to give it the groups \
@@ -363,7 +363,7 @@ fn values_that_ask_for_nothing_are_accepted() {
         ),
         (r#""env":{"A":{"file":"/etc/key"}}"#, "env.A: must be a string, not an object"),
     ] {
-        refused(&job(key), sentence);
+        refused(&job(key), message);
     }
 }
 
@@ -616,8 +616,8 @@ fn of_two_values_the_one_that_differs_from_the_stored_job_wins() {
     for stored in [None, Some(&base)] {
         let body = both(r#""command":"one""#, r#""command":"two""#);
         let why = read(body.as_bytes(), stored, Mode::Replace, None, &context());
-        let sentence = "command: differs from executor_config.command; give one of them";
-        assert_eq!(why, Err(sentence.into()));
+        let message = "command: differs from executor_config.command; give one of them";
+        assert_eq!(why, Err(message.into()));
     }
     let new = both(r#""command":"x","shell":false"#, r#""command":"x","shell":"true""#);
     assert_eq!(parsed(&new, None, Mode::Replace).spec.shell, Shell::Standard);
@@ -727,7 +727,7 @@ fn spellings_of_dkrons_clients_are_read() {
         );
         assert!(parsed.warnings.concat().starts_with(&warning), "{body}: {:?}", parsed.warnings);
     }
-    for (key, sentence) in [
+    for (key, message) in [
         (
             r#""environment_variables":{"A":"1"}"#,
             "environment_variables: must be an array of strings, not an object",
@@ -737,7 +737,7 @@ fn spellings_of_dkrons_clients_are_read() {
             "environment_variables: must have only strings, not a number",
         ),
     ] {
-        refused(&job(key), sentence);
+        refused(&job(key), message);
     }
 }
 
@@ -1087,8 +1087,8 @@ fn each_size_limit_is_enforced() {
         ("note", spec::NOTE_MAX_BYTES),
     ] {
         assert!(!differences(&parsed(&job(&text(key, max)), None, Mode::Replace).spec).is_empty());
-        let sentence = format!("{key}: is {} bytes long, at most {max} are allowed", max + 1);
-        refused(&job(&text(key, max + 1)), &sentence);
+        let message = format!("{key}: is {} bytes long, at most {max} are allowed", max + 1);
+        refused(&job(&text(key, max + 1)), &message);
     }
     for (key, body, max) in [
         ("cwd", r#"{"name":"a","cwd":"/X"}"#, 4_094),
@@ -1097,8 +1097,8 @@ fn each_size_limit_is_enforced() {
         ("timezone", r#"{"name":"a","timezone":"X"}"#, spec::LABEL_MAX_BYTES),
     ] {
         let limit = if key == "cwd" { max + 1 } else { max };
-        let sentence = format!("{key}: is {} bytes long, at most {limit} are allowed", limit + 1);
-        refused(&body.replace('X', &"x".repeat(max + 1)), &sentence);
+        let message = format!("{key}: is {} bytes long, at most {limit} are allowed", limit + 1);
+        refused(&body.replace('X', &"x".repeat(max + 1)), &message);
     }
 }
 
@@ -1120,15 +1120,15 @@ fn each_count_limit_is_enforced() {
         for good in [texts(key, count, 3, 1), texts(key, 1, name, 1), texts(key, 1, 3, value)] {
             parsed(&good, None, Mode::Replace);
         }
-        let sentence = format!("{key}: has {} keys, at most {count} are allowed", count + 1);
-        refused(&texts(key, count + 1, 3, 1), &sentence);
+        let message = format!("{key}: has {} keys, at most {count} are allowed", count + 1);
+        refused(&texts(key, count + 1, 3, 1), &message);
         let body = texts(key, 1, name + 1, 1);
         let why = read(body.as_bytes(), None, Mode::Replace, None, &context()).unwrap_err();
         let end = format!(": its key is {} bytes long, at most {name} are allowed", name + 1);
         assert!(why.ends_with(&end), "{why}");
-        let sentence =
+        let message =
             format!("{key}.000: is {} bytes long, at most {value} are allowed", value + 1);
-        refused(&texts(key, 1, 3, value + 1), &sentence);
+        refused(&texts(key, 1, 3, value + 1), &message);
     }
 }
 
@@ -1169,10 +1169,10 @@ fn sending_back_a_received_job_changes_nothing() {
     for seed in 0..3_000 {
         let mut rng = Rng::new(seed);
         let spec = random_spec(&mut rng);
-        let hot = random_hot(&mut rng);
+        let totals = random_totals(&mut rng);
         let shown = if rng.chance(1, 2) { spec.clone() } else { spec.masked() };
         let mut body = Vec::new();
-        render(&shown.to_bytes(), &hot, &mut body);
+        render(&shown.to_bytes(), &totals, &mut body);
         if rng.chance(1, 2) {
             body = pretty(&body);
         }
