@@ -88,17 +88,10 @@ pub fn parse(
         };
         Moment { at: Wall(at), form: Form::Exact, is_local: false }
     });
-    let time_of_day = || {
-        let clock = Clock::parse(text)?;
-        // With an offset, the date may differ from that of the zone.
-        let mut nearby = (today - 3..=today + 3).map(|day| clock.on(day, zone));
-        let at = match direction {
-            Direction::Past => nearby.rfind(|at| *at <= now),
-            Direction::Future => nearby.find(|at| *at > now),
-        };
-        Some(Moment { at: at?, form: Form::TimeOfDay, is_local: clock.offset_seconds.is_none() })
-    };
-    let moment = relative.or_else(|| dated(text, today, zone)).or_else(time_of_day);
+
+    let moment = relative
+        .or_else(|| dated(text, today, zone))
+        .or_else(|| time_of_day(text, now, today, zone, direction));
     let moment = moment.ok_or(MomentError)?;
     Ok(Moment { at: moment.at.clamp(FIRST.wall(), Wall(LAST.plus(1).wall().0 - 1)), ..moment })
 }
@@ -109,6 +102,24 @@ fn distance_ms(text: &str) -> Option<i64> {
         return Some(0);
     }
     i64::try_from(duration::parse_with_days(text)?.as_millis()).ok()
+}
+
+/// The nearest instant in `direction` at which a clock shows `text`.
+fn time_of_day(
+    text: &str,
+    now: Wall,
+    today: i64,
+    zone: &Zone,
+    direction: Direction,
+) -> Option<Moment> {
+    let clock = Clock::parse(text)?;
+    // With an offset, the date may differ from that of the zone.
+    let mut nearby = (today - 3..=today + 3).map(|day| clock.on(day, zone));
+    let at = match direction {
+        Direction::Past => nearby.rfind(|at| *at <= now),
+        Direction::Future => nearby.find(|at| *at > now),
+    };
+    Some(Moment { at: at?, form: Form::TimeOfDay, is_local: clock.offset_seconds.is_none() })
 }
 
 /// Parses a date or the name of a day, and the time that may follow. Days count from 1970.

@@ -34,24 +34,10 @@ impl Blockage {
     /// What blocks `job`: one of its own runs, the holder of its lock, or a run of a job above it.
     /// `None` if nothing does.
     pub fn of(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Self> {
-        let new = |holder: &Job, execution: Execution| {
-            let run = execution.id();
-            let node = name(state, execution.run.node);
-            let reason = if holder.id == job.id {
-                format!("run {} is open on {node}", execution_id(state, run))
-            } else {
-                format!("the parent job {} waits for {node}", holder.name)
-            };
-            // The next fire of a job that runs on each node would wait for this node again.
-            let to_forget = if holder.facts.per_node { None } else { Some(run) };
-            let advice = advice(state, run.node, to_forget);
-            let reason = format!("{reason}, which does not respond");
-            Self { node, holder: holder.id, since: execution.claimed, reason, advice }
-        };
         if job.facts.disabled {
             return None;
         }
-        let own = exclusive_run(job, has_failed).map(|run| new(job, run));
+        let own = exclusive_run(job, has_failed).map(|run| Self::by_run(state, job, job, run));
         let parent_of = |job: &Job| match &*job.timing.parent {
             "" => None,
             parent => state.job_named(parent),
@@ -60,9 +46,27 @@ impl Blockage {
         own.or_else(|| Self::by_lock(state, job, has_failed)).or_else(|| {
             ancestors.take(ANCESTORS_MAX).find_map(|parent| {
                 let awaited = || awaited_run(state, parent, has_failed);
-                exclusive_run(parent, has_failed).or_else(awaited).map(|run| new(parent, run))
+                exclusive_run(parent, has_failed)
+                    .or_else(awaited)
+                    .map(|run| Self::by_run(state, job, parent, run))
             })
         })
+    }
+
+    /// `job` waits for this run of `holder`, which is the job itself or one of its ancestors.
+    fn by_run(state: &State, job: &Job, holder: &Job, execution: Execution) -> Self {
+        let run = execution.id();
+        let node = name(state, execution.run.node);
+        let reason = if holder.id == job.id {
+            format!("run {} is open on {node}", execution_id(state, run))
+        } else {
+            format!("the parent job {} waits for {node}", holder.name)
+        };
+        // The next fire of a job that runs on each node would wait for this node again.
+        let to_forget = if holder.facts.per_node { None } else { Some(run) };
+        let advice = advice(state, run.node, to_forget);
+        let reason = format!("{reason}, which does not respond");
+        Self { node, holder: holder.id, since: execution.claimed, reason, advice }
     }
 
     /// The first waiting run of `job` is blocked if all holders of its lock are on failed nodes.

@@ -16,8 +16,7 @@ use bellwether_base::time::Wall;
 
 use super::State;
 use super::record::report::RunReport;
-use crate::job::Feature;
-use crate::job::NotificationKind;
+use crate::job::{Feature, NotificationKind};
 pub use addresses::{AddressChange, SUBSCRIPTIONS_MAX, Subscriber, Subscription};
 use addresses::{DEFERRED_MAX, GIVEN_UP_MAX, GivenUp, deferred_id};
 

@@ -386,10 +386,8 @@ fn read_field(
         (field.swap)(spec, &mut other);
     } else if !(field.is_same)(spec, &other) && !(field.is_same)(&other, base) && !is_unused(&other)
     {
-        return Err(DefinitionError::new(
-            field.key,
-            format!("differs from {key}; give one of them"),
-        ));
+        let why = format!("differs from {key}; give one of them");
+        return Err(DefinitionError::new(field.key, why));
     }
     Ok(())
 }

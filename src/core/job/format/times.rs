@@ -23,17 +23,20 @@ pub(super) struct LocalTimes {
 impl LocalTimes {
     /// Finds the times in `object`, and removes those that their fields would refuse.
     pub(super) fn take(object: &mut Map<String, Value>, now: Wall) -> Self {
-        let take = |key: &str| {
-            let text = object.get(key)?.as_str()?.to_owned();
-            moment::parse(&text, now, &Zone::utc(), Direction::Future).ok()?;
-            let field = FIELDS.iter().find(|field| field.key == key)?;
+        let mut times = Vec::new();
+        for key in KEYS {
+            let Some(text) = object.get(key).and_then(Value::as_str) else { continue };
+            if moment::parse(text, now, &Zone::utc(), Direction::Future).is_err() {
+                continue;
+            }
+            let Some(field) = FIELDS.iter().find(|field| field.key == key) else { continue };
             let is_read = (field.read)(&mut Spec::default(), key, &object[key]).is_ok();
+            times.push((field, text.to_owned(), is_read));
             if !is_read {
                 object.remove(key);
             }
-            Some((field, text, is_read))
-        };
-        Self { times: KEYS.into_iter().filter_map(take).collect(), now }
+        }
+        Self { times, now }
     }
 
     /// Whether the request has no such time.
