@@ -25,20 +25,21 @@ impl Findings {
         let mut addresses = Vec::new();
         // A setting that cannot be read must not also be reported as missing.
         let is_broken = ["anonymous", "token-file"].iter().any(|name| values.broken.contains(name));
-        for (given, value) in values.all("http-addr").filter(|_| !is_broken) {
-            let exact = match value {
-                Value::Address(Address::Exact(exact)) => *exact,
-                Value::Address(Address::Port(port)) if is_open => {
-                    (Ipv4Addr::UNSPECIFIED, *port).into()
-                }
-                Value::Address(Address::Port(port)) => {
+        for (given, value) in values.all("http-addr") {
+            if is_broken {
+                break;
+            }
+            let Value::Address(address) = value else { continue };
+            let exact = match address {
+                Address::Exact(exact) => *exact,
+                Address::Port(port) if is_open => (Ipv4Addr::UNSPECIFIED, *port).into(),
+                Address::Port(port) => {
                     self.warn(format!(
                         "{given}: listens on 127.0.0.1:{port} only, because neither token-file nor \
                          anonymous is set; write 127.0.0.1:{port} to say so"
                     ));
                     (Ipv4Addr::LOCALHOST, *port).into()
                 }
-                other => unreachable!("http-addr is no address: {other:?}"),
             };
             if exact.port() != 0 && addresses.contains(&exact) {
                 self.add_error(given, format_args!("{exact} is given twice"));
@@ -96,11 +97,13 @@ impl Findings {
 
 /// Who may call the API besides root and the user of the agent.
 pub(super) fn guests(values: &Values, anonymous: Option<Role>) -> Guests<Account> {
-    let of_socket = values.all("socket-role").map(|(_, value)| match value {
-        Value::SocketRole(account, role) => (account.clone(), *role),
-        other => unreachable!("socket-role is no role: {other:?}"),
-    });
-    Guests { anonymous, of_socket: of_socket.collect() }
+    let mut of_socket = Vec::new();
+    for (_, value) in values.all("socket-role") {
+        if let Value::SocketRole(account, role) = value {
+            of_socket.push((account.clone(), *role));
+        }
+    }
+    Guests { anonymous, of_socket }
 }
 
 pub(super) fn is_loopback(address: SocketAddr) -> bool {

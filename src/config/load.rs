@@ -260,13 +260,13 @@ impl Sum {
         let job_env = pass_env::choose(values, &world.variables, &mut self.found);
         self.found.unused_proxies(&job_env, world);
         if let Some(given) = values.given("spool-dir")
-            && values.flag("own-launcher") == Some(false)
+            && !values.settings.has_own_launcher
         {
             let what = "is for an agent with own-launcher; write it into the policy file";
             self.found.add_error(given, what);
         }
         let usual = if world.is_first_process { CONTAINER_WAIT } else { LEAVE_TIMEOUT };
-        let leave_timeout = values.duration("leave-timeout").unwrap_or(usual);
+        let leave_timeout = values.settings.leave_timeout.unwrap_or(usual);
         let Findings { warnings, mut errors } = self.found;
         if !errors.is_empty() {
             // The sort is stable: errors of one source stay in the order in which they were found.
@@ -275,7 +275,7 @@ impl Sum {
         }
         let node_name = values.text("node-name").unwrap_or_else(|| clean_name(&world.hostname));
         Ok(AgentSettings {
-            values: Settings::read(|name| values.given(name).map(|given| given.text.as_str())),
+            values: values.settings.clone(),
             http_addrs,
             hosts: HostRule {
                 names: sorted(values.texts("http-host")),
@@ -289,7 +289,7 @@ impl Sum {
             node_name,
             tags,
             job_env,
-            stops_jobs: values.flag("stop-jobs").unwrap_or(world.is_first_process),
+            stops_jobs: values.settings.stop_jobs.unwrap_or(world.is_first_process),
             leave_timeout,
             peers,
             warnings,
@@ -313,6 +313,7 @@ impl Sum {
                 }
             }
         }
+        values.settings = Settings::read(|name| values.text(name));
         values
     }
 

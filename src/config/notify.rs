@@ -5,7 +5,7 @@
 
 use bellwether_core::job::fields::notify::kinds;
 use bellwether_core::job::{NotificationKind, NotificationRule};
-use bellwether_core::settings::dkron::SMTP_PORT;
+use bellwether_core::settings::SMTP_PORT;
 use bellwether_notification::{
     Heartbeat, MailServer, NotificationSettings, OWNER, Template, TemplateFlaw, WebhookFormat,
 };
@@ -40,8 +40,8 @@ impl Findings {
             command: text("notify-command"),
             webhook: text("notify-webhook"),
             on: kinds(&text("notify-on").into()).unwrap_or_default(),
-            after: values.count("notify-after"),
-            remind: values.duration("notify-remind"),
+            after: values.settings.notify_after,
+            remind: values.settings.notify_remind,
             each_run: false,
         };
         let only = |webhook: &WebhookFormat, on: &[NotificationKind]| {
@@ -129,7 +129,7 @@ impl Findings {
                 return None;
             }
         };
-        let port = if port == SMTP_PORT { values.count("mail-port") as u16 } else { port };
+        let port = if port == SMTP_PORT { values.settings.mail_port } else { port };
         let text = |name| values.text(name).unwrap_or_default();
         let username = text("mail-username");
         let password = text("mail-password");

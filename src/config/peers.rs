@@ -13,7 +13,7 @@ use super::value::{Address, Value, Values};
 use crate::agent::{KeyFiles, KeySource, NodeAddress, Peers, Secret};
 
 /// The settings that enable communication with other nodes, whatever their value is.
-const ASKING: [&str; 8] = [
+const ENABLING: [&str; 8] = [
     "bind-addr",
     "advertise-addr",
     "join",
@@ -27,23 +27,20 @@ const ASKING: [&str; 8] = [
 impl Findings {
     /// How the node communicates with other nodes; `None` if no setting enables that.
     pub(super) fn peers(&mut self, values: &Values) -> Option<Peers> {
-        let expect = values.count("bootstrap-expect") as u8;
-        let asked = ASKING.iter().find_map(|name| values.given(name));
-        let asked = asked.or_else(|| values.given("bootstrap-expect").filter(|_| expect > 1));
-        let no = |name| values.given(name).filter(|_| values.flag(name) == Some(false));
-        let asked = asked.or_else(|| no("server")).or_else(|| no("work"))?;
+        let expect = values.settings.bootstrap_expect;
+        let enabling = enabling_setting(values)?;
         // A value that cannot be read must not also be reported as missing.
-        let ours = ["bootstrap-expect", "server", "work", "insecure"].iter().chain(&ASKING);
+        let ours = ["bootstrap-expect", "server", "work", "insecure"].iter().chain(&ENABLING);
         if ours.into_iter().any(|name| values.broken.contains(name)) {
             return None;
         }
         let join = self.join(values);
-        let server = values.flag("server").unwrap_or(expect > 1 || join.is_empty());
-        let work = values.flag("work").unwrap_or(true);
+        let server = values.settings.server.unwrap_or(expect > 1 || join.is_empty());
+        let work = values.settings.work;
         let keys = self.keys(values, server);
-        let (bind, advertise) = self.addresses(values, asked, &join, keys.gossip.is_some());
+        let (bind, advertise) = self.addresses(values, enabling, &join, keys.gossip.is_some());
         let peers = Peers { bind, advertise, join, expect, server, work, keys };
-        self.check_role(values.given("server").unwrap_or(asked), &peers);
+        self.check_role(values.given("server").unwrap_or(enabling), &peers);
         Some(peers)
     }
 
@@ -130,7 +127,7 @@ impl Findings {
     fn addresses(
         &mut self,
         values: &Values,
-        asked: &GivenSetting,
+        enabling: &GivenSetting,
         join: &[NodeAddress],
         has_key: bool,
     ) -> (SocketAddr, Option<SocketAddr>) {
@@ -149,24 +146,25 @@ impl Findings {
             Some((given, Address::Exact(exact))) => (given, exact),
             Some((given, Address::Port(port))) => (given, (Ipv4Addr::UNSPECIFIED, port).into()),
             None if values.given("advertise-addr").is_some() => {
-                (asked, (Ipv4Addr::UNSPECIFIED, PEERS_PORT).into())
+                (enabling, (Ipv4Addr::UNSPECIFIED, PEERS_PORT).into())
             }
-            None => (asked, (Ipv4Addr::LOCALHOST, PEERS_PORT).into()),
+            None => (enabling, (Ipv4Addr::LOCALHOST, PEERS_PORT).into()),
         };
-        let told = advertise.unwrap_or(bind);
+        let advertised = advertise.unwrap_or(bind);
         let one =
             [("advertise-addr", "ADDRESS", "in addition, with the one that others can reach")];
         let own = [("bind-addr", "ADDRESS", "with an address of this host that others can reach")];
         if bind.ip().is_unspecified() && values.given("advertise-addr").is_none() {
             let why = "means all addresses of this host, and others need to know one of them";
             self.add_error(given, format!("{bind} {why}{}", given.remedies(&one)));
-        } else if let Some(far) = join.iter().find(|far| is_far(far) && is_loopback(told)) {
-            let why = format!("{far} is not on loopback, and could not reach this node at {told}");
-            self.add_error(asked, format!("{why}{}", asked.remedies(&own)));
+        } else if let Some(far) = join.iter().find(|far| is_far(far) && is_loopback(advertised)) {
+            let why =
+                format!("{far} is not on loopback, and could not reach this node at {advertised}");
+            self.add_error(enabling, format!("{why}{}", enabling.remedies(&own)));
         }
-        let open = [bind, told].into_iter().find(|address| !is_loopback(*address));
+        let open = [bind, advertised].into_iter().find(|address| !is_loopback(*address));
         if let Some(open) = open.filter(|_| !has_key) {
-            if values.flag("insecure") == Some(true) {
+            if values.settings.insecure {
                 self.warn(format!(
                     "insecure: anyone who reaches {open} can run any command on every node"
                 ));
@@ -175,6 +173,21 @@ impl Findings {
             }
         }
         (bind, advertise)
+    }
+}
+
+/// The first setting that enables communication with other nodes.
+fn enabling_setting(values: &Values) -> Option<&GivenSetting> {
+    if let Some(given) = ENABLING.iter().find_map(|name| values.given(name)) {
+        Some(given)
+    } else if values.settings.bootstrap_expect > 1 {
+        values.given("bootstrap-expect")
+    } else if values.settings.server == Some(false) {
+        values.given("server")
+    } else if !values.settings.work {
+        values.given("work")
+    } else {
+        None
     }
 }
 

@@ -25,7 +25,7 @@ impl Findings {
                 (Some(_) | None, _) => {}
             }
         }
-        let checks_clients = values.flag("client-cert-auth");
+        let checks_clients = values.settings.client_cert_auth;
         match (values.given("client-cert-auth"), checks_clients, values.given("trusted-ca-file")) {
             (Some(given), Some(true), _) if lacks("trusted-ca-file") => {
                 self.add_error(given, "requires trusted-ca-file");

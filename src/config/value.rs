@@ -9,8 +9,9 @@ use bellwether_base::ident;
 use bellwether_base::text::{character, escape_control, is_invisible, quoted};
 use bellwether_core::cron::duration;
 use bellwether_core::job::spec;
+use bellwether_core::settings::Settings;
 use bellwether_core::settings::parse::{count, flag, path, size, time, word};
-use bellwether_core::settings::types::{Fallback, ValueKind};
+use bellwether_core::settings::types::{Fallback, Setting, ValueKind};
 use bellwether_core::{cron, settings};
 
 use super::given::{GivenSetting, SettingSource};
@@ -49,6 +50,8 @@ pub(super) struct Values {
     chosen: BTreeMap<&'static str, Vec<(GivenSetting, Value)>>,
     /// Names of settings that have an invalid value.
     pub(super) broken: Vec<&'static str>,
+    /// The values of the rows that have a field, once all values have been added.
+    pub(super) settings: Settings,
 }
 
 impl Values {
@@ -75,26 +78,19 @@ impl Values {
         self.all(name).next().map(|(given, _)| given)
     }
 
-    /// The value, or else the default of the table, if there is one.
-    pub(super) fn value(&self, name: &str) -> Option<Value> {
-        let chosen = self.all(name).next().map(|(_, value)| value.clone());
-        chosen.or_else(|| {
-            let setting = settings::find(name)?;
-            match setting.fallback {
-                Fallback::Text(text) => read(&setting.kind, text).ok(),
-                Fallback::Nothing | Fallback::Words(_) => None,
-            }
-        })
-    }
-
     /// The names of the settings that have another effect in `other`.
     pub(super) fn differences(&self, other: &Self) -> Vec<&'static str> {
-        let effective = |values: &Self, name| -> Vec<Value> {
-            let further = values.all(name).skip(1).map(|(_, value)| value.clone());
-            values.value(name).into_iter().chain(further).collect()
-        };
-        let names = settings::all().map(|setting| setting.name);
-        names.filter(|name| effective(self, *name) != effective(other, *name)).collect()
+        let differs = |setting: &&Setting| self.effective(setting) != other.effective(setting);
+        settings::all().filter(differs).map(|setting| setting.name).collect()
+    }
+
+    /// The values of `setting`, or else its default.
+    fn effective(&self, setting: &Setting) -> Vec<Value> {
+        if let Some(chosen) = self.chosen.get(setting.name) {
+            return chosen.iter().map(|(_, value)| value.clone()).collect();
+        }
+        let default = default_text(setting).and_then(|text| read(&setting.kind, text).ok());
+        default.into_iter().collect()
     }
 
     /// All strings that were given for a setting.
@@ -105,36 +101,20 @@ impl Values {
         })
     }
 
-    /// The text of a setting; `None` if it was not given and has no default.
+    /// The text of a setting in its usual form; `None` if it was not given and has no default.
     pub(super) fn text(&self, name: &str) -> Option<String> {
-        match self.value(name)? {
-            Value::Text(text) => Some(text),
-            other => unreachable!("{name} is no text: {other:?}"),
+        match self.all(name).next() {
+            Some((_, Value::Text(text))) => Some(text.clone()),
+            Some((given, _)) => Some(given.text.clone()),
+            None => default_text(settings::find(name)?).map(str::to_owned),
         }
     }
+}
 
-    /// Whether a flag is set; `None` if it was not given and has no default.
-    pub(super) fn flag(&self, name: &str) -> Option<bool> {
-        match self.value(name)? {
-            Value::Flag(flag) => Some(flag),
-            other => unreachable!("{name} is no flag: {other:?}"),
-        }
-    }
-
-    /// The number of a setting that has a default.
-    pub(super) fn count(&self, name: &str) -> u64 {
-        match self.value(name) {
-            Some(Value::Count(count)) => count,
-            other => unreachable!("{name} is no count: {other:?}"),
-        }
-    }
-
-    /// The duration of a setting; `None` if it was not given.
-    pub(super) fn duration(&self, name: &str) -> Option<Duration> {
-        match self.value(name)? {
-            Value::Duration(time) => time,
-            other => unreachable!("{name} is no duration: {other:?}"),
-        }
+fn default_text(setting: &Setting) -> Option<&'static str> {
+    match setting.fallback {
+        Fallback::Text(text) => Some(text),
+        Fallback::Nothing | Fallback::Words(_) => None,
     }
 }
 

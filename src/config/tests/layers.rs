@@ -105,6 +105,8 @@ fn everything_given_arrives() {
                 has_own_launcher: true,
                 metrics_jobs: 0,
                 metrics_dkron: true,
+                server: Some(true),
+                leave_timeout: Some(Duration::from_secs(60)),
                 ..Settings::default()
             },
             http_addrs: ["127.0.0.1:0", "127.0.0.1:0", "[::1]:5"]

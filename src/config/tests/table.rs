@@ -38,6 +38,11 @@ fn every_default_is_a_value_of_its_kind() {
 }
 
 #[test]
+fn the_default_of_each_field_is_the_one_that_the_help_shows() {
+    assert_eq!(load(&[], &[]).unwrap().values, settings::Settings::default());
+}
+
+#[test]
 fn the_table_says_the_defaults_that_are_made_elsewhere() {
     let Fallback::Words(words) = settings::find("http-addr").unwrap().fallback else {
         panic!("no default")

@@ -1,18 +1,18 @@
 //! The one table of settings. Flags, variables, keys of the configuration file, help, man pages,
 //! completion and the struct [`Settings`] are all made from it. `config` reads the values.
 //!
-//! To add a setting, add a row to `table` that ends with `=> field: Type`, and read that field
-//! where it is needed. The type is an `Option` if the row has no fixed default. Rows without a
-//! field depend on each other or on the host, so `config` combines them. `dkron` has the names that
-//! only Dkron has.
+//! To add a setting, add a row to `table` that ends with `=> field: Type = default`, and read that
+//! field where it is needed. Without a fixed default, it ends with `=> field: Option<Type>`. Rows
+//! without a field are texts and lists that `config` combines with others. `dkron` has the settings
+//! of Dkron that have no effect.
 
 pub mod dkron;
-mod field;
 pub mod parse;
+mod row;
 mod table;
 pub mod types;
 
-pub use table::{LAUNCHER, PEERS_PORT, Settings};
+pub use table::{LAUNCHER, PEERS_PORT, SMTP_PORT, Settings};
 
 use bellwether_base::text::nearest;
 use dkron::DKRON;

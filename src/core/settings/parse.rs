@@ -68,7 +68,10 @@ fn show_size(bytes: u64) -> String {
 /// largest possible value, which is above every limit.
 fn whole(text: &str) -> Option<u64> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    digits.then(|| text.parse().unwrap_or(u64::MAX))
+    if !digits {
+        return None;
+    }
+    Some(text.parse().unwrap_or(u64::MAX))
 }
 
 /// A duration in `range`.
@@ -76,7 +79,8 @@ pub fn time(text: &str, range: &RangeInclusive<Duration>) -> Result<Duration, St
     match duration::parse(text).or_else(|error| duration::parse_with_days(text).ok_or(error)) {
         Ok(time) if range.contains(&time) => Ok(time),
         Ok(_) => {
-            let [from, to] = [range.start(), range.end()].map(|bound| duration::format(*bound));
+            let from = duration::format(*range.start());
+            let to = duration::format(*range.end());
             Err(format!("{} is out of range ({from}-{to})", quoted(text)))
         }
         Err(error) => Err(format!("{} {error}", quoted(text))),

@@ -8,7 +8,7 @@ use log::Level;
 use bellwether_base::exec::output::SPOOL_MAX_BYTES;
 use bellwether_consensus::cluster::VOTERS_MAX;
 
-use super::field;
+use super::row::{count, duration, flag, path, size, text};
 use super::types::{NotificationValue, Setting, ValueKind};
 use crate::job::RunOn;
 use crate::job::fields::notify::AFTER_MAX;
@@ -19,6 +19,9 @@ const ADDRESSES_MAX: usize = 16;
 const HOSTS_MAX: usize = 64;
 const SOCKET_ROLES_MAX: usize = 64;
 const VARIABLES_MAX: usize = 256;
+const HEADERS_MAX: usize = 8;
+/// The port of mail servers.
+pub const SMTP_PORT: u16 = 25;
 /// The port for other nodes, the same as Dkron's.
 pub const PEERS_PORT: u16 = 8_946;
 /// Half of the descriptors that an agent requests from the system.
@@ -27,11 +30,10 @@ const CONNECTIONS_MAX: u64 = 32_768;
 /// Enough to see each of many jobs. More of them would burden Prometheus.
 const METRICS_JOBS_MAX: u64 = 10_000;
 
-/// How often it may be repeated that a job is in trouble.
-const REMIND: ValueKind = ValueKind::Duration(Duration::from_secs(60)..=DAY.saturating_mul(365));
-
 const KIB: u64 = 1 << 10;
+const MIB: u64 = 1 << 20;
 const TIB: u64 = 1 << 40;
+const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3_600);
 const DAY: Duration = HOUR.saturating_mul(24);
 
@@ -41,12 +43,12 @@ const OLD_LEVELS: &[(&str, &str)] =
 
 /// Defines `AGENT` with all rows, and [`Settings`] with a field for each row that names one.
 macro_rules! settings {
-    ($($row:expr $(=> $field:ident: $type:ty)?;)*) => {
+    ($($row:expr $(=> $field:ident: $type:ty $(= $default:expr)?)?;)*) => {
         /// The settings that have an effect, in the order in which the help lists them.
-        pub(super) const AGENT: &[Setting] = &[$($row),*];
+        pub(super) const AGENT: &[Setting] = &[$($row.setting),*];
 
-        /// The values of the settings that stand by themselves. The agent, the node and the API all
-        /// read this struct. Its default has the defaults of the table.
+        /// The values of single settings. The agent, the node and the API all read this struct. Its
+        /// default has the defaults of the table.
         #[derive(Clone, PartialEq, Eq, Debug)]
         pub struct Settings {
             $($(
@@ -56,9 +58,14 @@ macro_rules! settings {
         }
 
         impl Settings {
-            /// `given` returns the text that was given for a setting, which must be valid.
-            pub fn read<'a>(given: impl Fn(&str) -> Option<&'a str>) -> Self {
-                Self { $($($field: field::read(&$row, given($row.name)),)?)* }
+            /// `text` returns the text of a setting, which must be valid. A word is in lower case,
+            /// and is not a synonym.
+            pub fn read(text: impl Fn(&str) -> Option<String>) -> Self {
+                Self {
+                    $($($field: text($row.setting.name)
+                        .and_then(|text| ($row.parse)(&text))
+                        $(.unwrap_or($default))?,)?)*
+                }
             }
         }
 
@@ -71,31 +78,31 @@ macro_rules! settings {
 }
 
 settings! {
-    Setting::new("config", "FILE", ValueKind::Path)
+    path("config", "FILE")
         .or_else("/etc/bellwether/bellwether.conf, if it exists")
         .help("Reads settings from FILE. The file itself cannot contain this setting.");
-    Setting::new("data-dir", "DIR", ValueKind::Path)
+    path("data-dir", "DIR")
         .or("./bellwether.data")
         .help("Keeps all data in DIR, which is created if needed. DIR may contain other files.")
-        => data_dir: PathBuf;
-    Setting::new("node-name", "NAME", ValueKind::Name)
+        => data_dir: PathBuf = "./bellwether.data".into();
+    text("node-name", "NAME", ValueKind::Name)
         .or_else("the host name, with '-' in place of characters that are not allowed")
         .help(
             "The name of this node: 1-128 letters a-z and A-Z, digits, '_', '.' and '-', not \
              starting with '.' or '-'.",
         );
-    Setting::new("tag", "KEY=VALUE", ValueKind::Pair)
+    text("tag", "KEY=VALUE", ValueKind::Pair)
         .up_to(TAGS_MAX)
         .help(
             "Gives this node a tag. Jobs use tags to choose the nodes that they run on. Each node \
              also has the tags of a Dkron node, unless it gets others: role=dkron, dc=dc1, \
              region=global and, on servers, server=true.",
         );
-    Setting::new("datacenter", "NAME", ValueKind::Tag("dc"))
+    text("datacenter", "NAME", ValueKind::Tag("dc"))
         .help("The same as the tag dc=NAME, for compatibility with Dkron.");
-    Setting::new("region", "NAME", ValueKind::Tag("region"))
+    text("region", "NAME", ValueKind::Tag("region"))
         .help("The same as the tag region=NAME, for compatibility with Dkron.");
-    Setting::new("http-addr", "ADDRESS:PORT", ValueKind::Address)
+    text("http-addr", "ADDRESS:PORT", ValueKind::Address)
         .or_else("127.0.0.1:8080, or none if socket is set")
         .up_to(ADDRESSES_MAX)
         .help(
@@ -105,11 +112,11 @@ settings! {
              addresses if token-file or anonymous is set. An address that is not loopback requires \
              one of these two.",
         );
-    Setting::new("socket", "PATH", ValueKind::Path).help(
+    path("socket", "PATH").help(
         "Serves the API at the Unix socket PATH, too. Every user can connect to it, and has the \
          role that socket-role gives. The directory must exist.",
     ) => socket: Option<PathBuf>;
-    Setting::new("socket-role", "WHO ROLE", ValueKind::SocketRole).up_to(SOCKET_ROLES_MAX).help(
+    text("socket-role", "WHO ROLE", ValueKind::SocketRole).up_to(SOCKET_ROLES_MAX).help(
         "The role of a user or of the members of a group at the Unix sockets, as in \
          \"user:alice write\" or \"group:ops run\". Several roles add up. The roles are those of \
          anonymous, audit and own. audit is read with the audit log. own may see and change \
@@ -117,48 +124,45 @@ settings! {
          have the role admin. A name may contain spaces. Names are looked up every 30 seconds; one \
          that is not found has no role.",
     );
-    Setting::new("http-host", "NAME", ValueKind::Host).up_to(HOSTS_MAX).help(
+    text("http-host", "NAME", ValueKind::Host).up_to(HOSTS_MAX).help(
         "Also accepts requests whose Host header is NAME. Addresses, the node's own name, names \
          without a dot, and names that end in .localhost, .internal, .svc or .svc.cluster.local \
          are always accepted; all others are rejected.",
     );
-    Setting::new("cors-origin", "ORIGIN", ValueKind::Origin).up_to(HOSTS_MAX).help(
+    text("cors-origin", "ORIGIN", ValueKind::Origin).up_to(HOSTS_MAX).help(
         "Lets the web pages of another site, such as https://dashboard.example.com, use the API. A \
          page has the rights of the user who looks at it or, with token-file, of the token that it \
          sends.",
     );
-    Setting::new("token-file", "FILE", ValueKind::Path).help(
+    path("token-file", "FILE").help(
         "Lets only clients with a token use the TCP addresses of the API. Each line of FILE has a \
          name, a role, and the SHA-256 of a token, as bellwether keygen token prints it; jobs=, \
          user= and expires= may follow. Only the user of the agent or root may have access to the \
          file, but the group of the agent may read a file of root. SIGHUP reads it again.",
     ) => token_file: Option<PathBuf>;
-    Setting::new("cert-file", "FILE", ValueKind::Path).help(
+    path("cert-file", "FILE").help(
         "Serves the TCP addresses of the API with TLS only. FILE has the certificate in the PEM \
          format, followed by those of the intermediate CAs. Requires key-file. SIGHUP reads it \
          again, together with key-file and trusted-ca-file.",
     );
-    Setting::new("key-file", "FILE", ValueKind::Path).help(
+    path("key-file", "FILE").help(
         "The private key for cert-file, in the PEM format and without a passphrase. Only the user \
          of the agent or root may have access to the file, but the group of the agent may read a \
          file of root.",
     );
-    Setting::new("trusted-ca-file", "FILE", ValueKind::Path).help(
+    path("trusted-ca-file", "FILE").help(
         "The certificates of the CAs that issue client certificates, or the client certificates \
          themselves, in the PEM format. Requires cert-file.",
     );
-    Setting::new("client-cert-auth", "BOOL", ValueKind::Flag)
+    flag("client-cert-auth")
         .or_else("true if trusted-ca-file is set, else false")
         .help(
             "Whether requests over TCP need a client certificate that trusted-ca-file accepts. \
              /health and /ready need none. A certificate gives no role: the client needs a token, \
              too, unless anonymous is set.",
-        );
-    Setting::new(
-        "anonymous",
-        "ROLE",
-        ValueKind::Word(&["none", "read", "run", "write", "admin"], &[]),
-    )
+        )
+        => client_cert_auth: Option<bool>;
+    text("anonymous", "ROLE", ValueKind::Word(&["none", "read", "run", "write", "admin"], &[]))
     .or("none")
     .help(
         "The role of everyone who can reach a TCP address of the API. read can view everything, \
@@ -166,7 +170,7 @@ settings! {
          cluster. With none, only root and the user of the agent have access, or clients with a \
          token if token-file is set.",
     );
-    Setting::new("bind-addr", "ADDRESS:PORT", ValueKind::Peer(PEERS_PORT))
+    text("bind-addr", "ADDRESS:PORT", ValueKind::Peer(PEERS_PORT))
         .or_else("127.0.0.1:8946, or all IPv4 addresses if advertise-addr is set")
         .help(
             "Listens for other nodes at this address, over UDP and TCP. A node that has no \
@@ -174,13 +178,13 @@ settings! {
              is optional. An address that is not loopback requires a key (see encrypt-file) or \
              insecure.",
         );
-    Setting::new("advertise-addr", "ADDRESS:PORT", ValueKind::Peer(0))
+    text("advertise-addr", "ADDRESS:PORT", ValueKind::Peer(0))
         .or_else("the address in bind-addr")
         .help(
             "The address at which other nodes reach this one. Required if bind-addr means all \
              addresses of the host, as 0.0.0.0 does.",
         );
-    Setting::new("join", "ADDRESS:PORT", ValueKind::PeerOrName(PEERS_PORT))
+    text("join", "ADDRESS:PORT", ValueKind::PeerOrName(PEERS_PORT))
         .up_to(ADDRESSES_MAX)
         .help(
         "Joins the cluster of the node at this address, which may also be the name of a host. One \
@@ -190,100 +194,107 @@ settings! {
          job gives up its own cluster to join, unless it is in the list and bootstrap-expect is \
          not set.",
     );
-    Setting::new("retry-join", "ADDRESS:PORT", ValueKind::PeerOrName(PEERS_PORT))
+    text("retry-join", "ADDRESS:PORT", ValueKind::PeerOrName(PEERS_PORT))
         .up_to(ADDRESSES_MAX)
         .help("The same as join, for compatibility with Dkron. The two lists are combined.");
-    Setting::new("bootstrap-expect", "COUNT", ValueKind::Count(0..=VOTERS_MAX as u64))
+    count::<u8>("bootstrap-expect", "COUNT", 0..=VOTERS_MAX as u64)
         .or("0")
         .help(
             "Creates a cluster as soon as exactly COUNT new servers with the same setting have \
              found each other. A value above 1 implies server. A cluster of two servers starts no \
              jobs while one of them is down; a cluster of three continues. With 0 or 1, a new \
              server that has nothing to join forms a cluster by itself.",
-        );
-    Setting::new("server", "BOOL", ValueKind::Flag)
+        )
+        => bootstrap_expect: u8 = 0;
+    flag("server")
         .or_else("true if there is nothing to join, else false")
         .help(
             "Whether this node is a server, which keeps the journal and can become the leader, or \
              a worker, which only runs jobs.",
-        );
-    Setting::new("work", "BOOL", ValueKind::Flag).or("true").help(
+        )
+        => server: Option<bool>;
+    flag("work").or("true").help(
         "Whether this node runs jobs. A server that runs none is a witness: it helps the cluster \
          to keep a majority.",
-    );
-    Setting::new("encrypt-file", "FILE", ValueKind::Path).help(
+    ) => work: bool = true;
+    path("encrypt-file", "FILE").help(
         "A file with the keys that all nodes of the cluster share, one per line, as bellwether \
          keygen prints them. This node encrypts with the first key and accepts all of them. Only \
          the user of the agent or root may have access to the file, but the group of the agent may \
          read a file of root. SIGHUP reads it again.",
     );
-    Setting::new("encrypt", "KEY", ValueKind::Text).help(
+    text("encrypt", "KEY", ValueKind::Text).help(
         "The shared key itself instead of a file, as in Dkron: 16, 24 or 32 bytes in base64. \
          Every user of the host can read it on the command line.",
     );
-    Setting::new("server-key", "FILE", ValueKind::Path).help(
+    path("server-key", "FILE").help(
         "A file with the keys that only servers have. With it, the key in encrypt-file is not \
          enough to act as a server. Requires encrypt-file, and must be set on every server.",
     );
-    Setting::new("worker-key", "FILE", ValueKind::Path).help(
+    path("worker-key", "FILE").help(
         "A file with the key of this worker, as bellwether keygen --worker prints it. Required if \
          the servers have a server-key. Requires encrypt-file.",
     );
-    Setting::new("insecure", "BOOL", ValueKind::Flag).or("false").help(
+    flag("insecure").or("false").help(
         "Communicates with other hosts without a key. Anyone who can reach this node can then run \
          any command on every node.",
-    );
-    Setting::new("timezone", "ZONE", ValueKind::Zone)
+    ) => insecure: bool = false;
+    text("timezone", "ZONE", ValueKind::Zone)
         .or_else("the time zone of the system")
         .help("The time zone of jobs that do not name one, such as Europe/Paris.")
         => timezone: Option<String>;
-    Setting::new("default-run-on", "NODES", ValueKind::Word(&["all", "any"], &[])).or("all").help(
-        "Where a new job runs that sets neither run_on nor tags: on all nodes, as Dkron does, or \
-         on any one node, as cron does. A restored job that sets neither runs on all nodes. Should \
-         be the same on all servers. A new installation of the package sets any in \
-         /etc/bellwether/defaults.conf.",
-    ) => default_run_on: RunOn;
-    Setting::new(
+    text("default-run-on", "NODES", ValueKind::Word(&["all", "any"], &[]))
+        .parsed_by(run_on)
+        .or("all")
+        .help(
+            "Where a new job runs that sets neither run_on nor tags: on all nodes, as Dkron does, \
+             or on any one node, as cron does. A restored job that sets neither runs on all nodes. \
+             Should be the same on all servers. A new installation of the package sets any in \
+             /etc/bellwether/defaults.conf.",
+        )
+        => default_run_on: RunOn = RunOn::All;
+    text(
         "log-level",
         "LEVEL",
         ValueKind::Word(&["error", "warn", "info", "debug"], OLD_LEVELS),
     )
+    .parsed_by(|word| word.parse::<Level>().ok())
     .or("info")
     .help("Logs messages of this level and more severe ones.")
-        => log_level: Level;
-    Setting::new("log-format", "FORMAT", ValueKind::Word(&["text", "json"], &[]))
+        => log_level: Level = Level::Info;
+    text("log-format", "FORMAT", ValueKind::Word(&["text", "json"], &[]))
         .or("text")
         .help("Writes log lines as key=value pairs or as JSON objects.")
-        => log_format: String;
-    Setting::new("pass-env", "NAME", ValueKind::Variable).up_to(VARIABLES_MAX).help(
+        => log_format: String = "text".into();
+    text("pass-env", "NAME", ValueKind::Variable).up_to(VARIABLES_MAX).help(
         "Gives jobs the environment variable NAME of the agent, in addition to TZ. With * at its \
          end, NAME stands for all variables that begin with it, and * alone for all variables \
          except the agent's own settings. Variables in the env of a job override them.",
     );
-    Setting::new("max-running", "COUNT", ValueKind::Count(1..=10_000))
+    count::<usize>("max-running", "COUNT", 1..=10_000)
         .or("4096")
         .help(
             "Runs at most COUNT jobs at once on this node. Further ones wait in the order in which \
              they were due, at most for their start_deadline.",
         )
-        => running_max: usize;
-    Setting::new("max-connections", "COUNT", ValueKind::Count(1..=CONNECTIONS_MAX))
+        => running_max: usize = 4_096;
+    count::<usize>("max-connections", "COUNT", 1..=CONNECTIONS_MAX)
         .or("4096")
         .help(
             "Accepts at most COUNT connections to the API, and never more than half of the file \
              descriptors that the system allows.",
         )
-        => connections_max: usize;
-    Setting::new("metrics-jobs", "COUNT", ValueKind::Count(0..=METRICS_JOBS_MAX)).or("1000").help(
+        => connections_max: usize = 4_096;
+    count::<usize>("metrics-jobs", "COUNT", 0..=METRICS_JOBS_MAX).or("1000").help(
         "Shows metrics of single jobs at /metrics for at most COUNT jobs. If there are more, only \
          those that need attention have metrics: jobs that fail, that are late, or that run much \
          longer than usual.",
-    ) => metrics_jobs: usize;
-    Setting::new("metrics-dkron", "BOOL", ValueKind::Flag).or("false").help(
+    ) => metrics_jobs: usize = 1_000;
+    flag("metrics-dkron").or("false").help(
         "Adds dkron_job_executions_succeeded_total and dkron_job_executions_failed_total to \
          /metrics, for alerts that were written for Dkron.",
-    ) => metrics_dkron: bool;
-    Setting::new("notify-mail", "ADDRESSES", ValueKind::Notification(NotificationValue::Addresses))
+    ) => metrics_dkron: bool = false;
+    text("notify-mail", "ADDRESSES", ValueKind::Notification(NotificationValue::Addresses))
         .or_else("owner_email, if mail-host is set")
         .help(
             "Mails notifications about jobs to these addresses, separated by \
@@ -291,25 +302,27 @@ settings! {
              and the next five are for jobs that have no notify of their own, and should be the \
              same on all servers.",
         );
-    Setting::new("notify-command", "COMMAND", ValueKind::Notification(NotificationValue::Command))
+    text("notify-command", "COMMAND", ValueKind::Notification(NotificationValue::Command))
     .help(
         "Runs this program for each notification, with the notification as JSON on its standard \
          input. The notification is delivered if it exits with 0.",
     );
-    Setting::new("notify-webhook", "URL", ValueKind::Notification(NotificationValue::Url))
+    text("notify-webhook", "URL", ValueKind::Notification(NotificationValue::Url))
         .help("Sends each notification as JSON to this URL, with the method POST.");
-    Setting::new("notify-on", "EVENTS", ValueKind::Notification(NotificationValue::Events))
+    text("notify-on", "EVENTS", ValueKind::Notification(NotificationValue::Events))
         .or("failure, recovery, missed, late, long")
         .help("The events that cause a notification. The events start, success and output can \
              be added.");
-    Setting::new("notify-after", "COUNT", ValueKind::Count(1..=AFTER_MAX))
+    count::<u64>("notify-after", "COUNT", 1..=AFTER_MAX)
         .or("1")
-        .help("Notifies of failures only after COUNT consecutive ones.");
-    Setting::new("notify-remind", "DURATION", REMIND)
-        .help("Repeats the notification at this interval while an alert is active.");
-    Setting::new("notify-url", "URL", ValueKind::Notification(NotificationValue::Url))
+        .help("Notifies of failures only after COUNT consecutive ones.")
+        => notify_after: u64 = 1;
+    duration("notify-remind", MINUTE..=DAY.saturating_mul(365))
+        .help("Repeats the notification at this interval while an alert is active.")
+        => notify_remind: Option<Duration>;
+    text("notify-url", "URL", ValueKind::Notification(NotificationValue::Url))
         .help("The address of the dashboard, for links in notifications.");
-    Setting::new(
+    text(
         "heartbeat",
         "URL | COMMAND",
         ValueKind::Notification(NotificationValue::UrlOrCommand),
@@ -318,24 +331,24 @@ settings! {
         "Requests this URL, or runs this program, every minute while the cluster works. An \
          external monitor can thus detect that all servers are down.",
     );
-    Setting::new("snapshot-after", "SIZE", ValueKind::Size(4 * KIB..=TIB)).or("64MiB").help(
+    size("snapshot-after", 4 * KIB..=TIB).or("64MiB").help(
         "Takes a snapshot when the journal has grown by SIZE, or by the size of the last snapshot \
          if that is larger.",
-    ) => snapshot_bytes: u64;
-    Setting::new("ballast", "SIZE", ValueKind::Size(0..=TIB)).or("16MiB").help(
+    ) => snapshot_bytes: u64 = 64 * MIB;
+    size("ballast", 0..=TIB).or("16MiB").help(
         "Keeps a file of SIZE in the data directory, which is deleted to make room when the disk \
          is full. Changes are rejected while less than SIZE is free in addition to it. 0 turns \
          both off.",
-    ) => ballast_bytes: u64;
-    Setting::new("audit-age", "DURATION", ValueKind::Duration(DAY..=DAY.saturating_mul(36_500)))
+    ) => ballast_bytes: u64 = 16 * MIB;
+    duration("audit-age", DAY..=DAY.saturating_mul(36_500))
         .or("366d")
         .help("Keeps the entries of the audit log for at least DURATION, unless it is full.")
-        => audit_age: Duration;
-    Setting::new("audit-size", "SIZE", ValueKind::Size(64 * KIB..=TIB)).or("256MiB").help(
+        => audit_age: Duration = DAY * 366;
+    size("audit-size", 64 * KIB..=TIB).or("256MiB").help(
         "Keeps at most SIZE of each part of the audit log: changes, runs and refusals. The \
          oldest entries of that part are removed first.",
-    ) => audit_bytes: u64;
-    Setting::new("spool-bytes", "SIZE", ValueKind::Size(0..=SPOOL_MAX_BYTES))
+    ) => audit_bytes: u64 = 256 * MIB;
+    size("spool-bytes", 0..=SPOOL_MAX_BYTES)
         .or_else("a tenth of the file system, at most 32GiB")
         .help(
             "Keeps at most SIZE of the output of runs on this node, see spool-dir. \
@@ -343,7 +356,7 @@ settings! {
              ended more than 32 days ago, too. With 0, only the end of each output is kept.",
         )
         => spool_bytes: Option<u64>;
-    Setting::new("spool-dir", "DIR", ValueKind::Path)
+    path("spool-dir", "DIR")
         .or_else("the directory spool in the data directory")
         .help(
             "Keeps the output of runs in DIR, which is created if needed. No other agent may use \
@@ -351,21 +364,96 @@ settings! {
              default directory. A launcher with a policy has this setting in its policy file.",
         )
         => spool_dir: Option<PathBuf>;
-    Setting::new("leave-timeout", "DURATION", ValueKind::Duration(Duration::ZERO..=HOUR))
+    duration("leave-timeout", Duration::ZERO..=HOUR)
         .or_else("15s, or 8s in a container: docker stop waits for 10s")
-        .help("The shutdown timeout: the agent exits if stopping takes longer.");
-    Setting::new("own-launcher", "BOOL", ValueKind::Flag).or("true").help(
+        .help("The shutdown timeout: the agent exits if stopping takes longer.")
+        => leave_timeout: Option<Duration>;
+    flag("own-launcher").or("true").help(
         "Whether the agent starts a launcher if none is running. Set it to false if the launcher \
          is a service of its own, so that jobs never run as the user of the agent.",
-    ) => has_own_launcher: bool;
-    Setting::new("stop-jobs", "BOOL", ValueKind::Flag)
+    ) => has_own_launcher: bool = true;
+    flag("stop-jobs")
         .or_else("true if the agent is the first process of a container, else false")
         .help(
             "Whether running jobs end when the agent stops. It then waits for them, sends SIGTERM \
              10 seconds before they must have ended and SIGKILL after their kill_grace, and \
              records how they ended. With false, they continue. Set it if something else ends \
              them together with the agent, such as a container with an init process.",
+        )
+        => stop_jobs: Option<bool>;
+    // These have the names that Dkron gives them.
+    text("mail-host", "HOST", ValueKind::PeerOrName(SMTP_PORT)).help(
+        "Sends mails through this server, with curl. Without it, the program sendmail of the host \
+         takes them.",
+    );
+    count::<u16>("mail-port", "PORT", 1..=65_535)
+        .or("25")
+        .help("The port of that server. With 465, the connection begins with TLS.")
+        => mail_port: u16 = SMTP_PORT;
+    text("mail-username", "NAME", ValueKind::Text).help("The user at that server.");
+    text("mail-password", "PASSWORD", ValueKind::Text).help(
+        "The password of that user. It is only sent over TLS, except to this host. Every user of \
+         the host can read it on the command line.",
+    );
+    path("mail-password-file", "FILE").help(
+        "A file with that password. Only the user of the agent or root may have access to the \
+         file, but the group of the agent may read a file of root. SIGHUP reads it again.",
+    );
+    path("mail-ca-file", "FILE").help(
+        "Requires TLS, and trusts the certificates in FILE. FILE \
+         may hold the self-signed certificate of the server. The path must be absolute, and the \
+         default user of jobs must be able to read the file.",
+    );
+    text("mail-from", "ADDRESS", ValueKind::Notification(NotificationValue::Sender))
+        .or_else("what sendmail chooses, or bellwether at the host name if mail-host is set")
+        .help("The sender of mails, as in cron@example.com or Cron <cron@example.com>.");
+    text("mail-subject-prefix", "TEXT", ValueKind::Text)
+        .help("Begins the subject of each mail with TEXT.");
+    text("mail-payload", "TEMPLATE", ValueKind::Notification(NotificationValue::Template))
+        .help(
+            "The text of mails, in which names such as {{ .JobName }} and {{ .Output }} stand for \
+             values. docs/notices.md lists them.",
         );
+    text("webhook-endpoint", "URL", ValueKind::Notification(NotificationValue::Url)).help(
+        "Sends a request to this URL when a run has ended, in the format of the next two \
+         settings. If notify-on is set, it chooses the events.",
+    );
+    text("webhook-url", "URL", ValueKind::Notification(NotificationValue::Url))
+        .help("The same as webhook-endpoint.");
+    text(
+        "webhook-payload",
+        "TEMPLATE",
+        ValueKind::Notification(NotificationValue::Template),
+    )
+    .or_else("JSON, as for notify-webhook")
+    .help("The body of these requests.");
+    text("webhook-headers", "HEADER", ValueKind::Notification(NotificationValue::Header))
+        .up_to(HEADERS_MAX)
+        .help("Adds a header to these requests.");
+    text("pre-webhook-endpoint", "URL", ValueKind::Notification(NotificationValue::Url))
+        .help("Notifies this URL of each run that starts.");
+    text(
+        "pre-webhook-payload",
+        "TEMPLATE",
+        ValueKind::Notification(NotificationValue::Template),
+    )
+    .or_else("JSON, as for notify-webhook")
+    .help("The body of these requests.");
+    text(
+        "pre-webhook-headers",
+        "HEADER",
+        ValueKind::Notification(NotificationValue::Header),
+    )
+    .up_to(HEADERS_MAX)
+    .help("Adds a header to these requests.");
+}
+
+fn run_on(word: &str) -> Option<RunOn> {
+    match word {
+        "any" => Some(RunOn::Any),
+        "all" => Some(RunOn::All),
+        _ => None,
+    }
 }
 
 /// The settings of a launcher, which are flags only.

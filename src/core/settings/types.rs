@@ -140,12 +140,6 @@ impl Setting {
         self
     }
 
-    /// Sets a description of the default, if it is not a fixed value.
-    pub(crate) const fn or_else(mut self, words: &'static str) -> Self {
-        self.fallback = Fallback::Words(words);
-        self
-    }
-
     /// Sets the maximum number of values.
     pub const fn up_to(mut self, values_max: usize) -> Self {
         self.values_max = values_max;
