@@ -12,8 +12,8 @@ use super::given::{GivenSetting, SettingError, SettingSource};
 pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {
     let (entries, mut errors) = key_value::parse(name, bytes, setting);
     let content = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
-    if let Some((why, error)) = key_value::format_of_dkron(content).zip(errors.first_mut())
-        && error.message.ends_with(why)
+    if is_of_dkron(bytes, content)
+        && let Some(error) = errors.first_mut()
     {
         error.message += &dkron::translation(&String::from_utf8_lossy(content));
     }
@@ -27,6 +27,13 @@ pub(crate) fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<Setting
         .into_iter()
         .map(|error| SettingError { place: place(error.line, error.column), text: error.message });
     (given.collect(), errors.collect())
+}
+
+/// Whether a file is refused only for being YAML or JSON. `content` lacks the byte order mark.
+fn is_of_dkron(bytes: &[u8], content: &[u8]) -> bool {
+    bytes.len() <= key_value::FILE_MAX_BYTES
+        && text::other_format(bytes).is_none()
+        && key_value::format_of_dkron(content).is_some()
 }
 
 /// The setting of an agent with this key.
