@@ -5,8 +5,9 @@
 //! separate process.
 //!
 //! `table` has a row for each command, of the types in [`command`]; `parser` and `help` are made
-//! from it, as `args` is from the table of settings. The commands are in [`mod@commands`] and
-//! [`datadir`]. They get a `context`, send requests with the `client`, and print with `format`.
+//! from it, as `args` is from the table of settings. The commands are in [`mod@commands`],
+//! [`crontab`] and [`datadir`]. They get a `context`, send requests with the `client`, and print
+//! with `format`.
 //!
 //! Results go to standard output, and messages to standard error as `bellwether: MESSAGE`.
 
@@ -15,6 +16,7 @@ mod client;
 pub mod command;
 pub mod commands;
 mod context;
+pub mod crontab;
 pub mod datadir;
 mod format;
 mod help;
@@ -43,7 +45,7 @@ use crate::config::given::GivenSetting;
 use crate::config::{World, load};
 pub use client::http::ClientResponse;
 use command::{Command, CommandLine};
-use commands::{check_config, crontab, keygen, next, reload};
+use commands::{check_config, keygen, next, reload};
 use datadir::{journal, reset, survivor};
 pub use help::completion::InteractiveShell;
 use help::{completion, usage};

@@ -96,7 +96,7 @@ fn load(path: &str) -> Result<Jobs, String> {
 ///
 /// # Errors
 /// A line for each error.
-pub(super) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob>, String> {
+pub(in crate::cli) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob>, String> {
     let located = |(line, message): &FileError| format!("{file}:{line}: {message}");
     let jobs =
         parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))?;

@@ -20,7 +20,7 @@ use crate::cli::{UsageError, print};
 use crate::config::{World, load};
 
 /// The policy file of the packaged launcher.
-pub(super) const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
+pub(in crate::cli) const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum FileKind {

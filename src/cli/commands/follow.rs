@@ -44,7 +44,7 @@ const NOBODY_KNOWS: u8 = 125;
 const TIMED_OUT: u8 = 124;
 
 /// Waits a moment before the next question.
-pub(super) fn pause() {
+pub(in crate::cli) fn pause() {
     sleep(ASK_AGAIN_AFTER);
 }
 

@@ -1,7 +1,7 @@
 //! The commands, one file for each or for a few related ones.
 //!
 //! Those that send requests to an agent are [`Handler`]s in the table of commands. `check_config`,
-//! `crontab`, `keygen`, `next` and `reload` send none.
+//! `keygen`, `next` and `reload` send none. The commands about crontabs are in [`crontab`].
 
 pub(super) mod api;
 pub(super) mod apply;
@@ -9,14 +9,12 @@ pub(super) mod audit;
 pub(super) mod backup;
 pub(super) mod check_config;
 pub(super) mod cluster;
-pub mod crontab;
 pub(super) mod edit;
 pub(super) mod follow;
 pub(super) mod jobs;
 pub mod keygen;
 pub(super) mod lists;
 pub(super) mod locks;
-pub(super) mod migrate;
 pub(super) mod next;
 pub mod reload;
 pub(super) mod rerun;
@@ -42,6 +40,7 @@ use super::client::ApiClient;
 use super::client::failure::Failure;
 use super::command::CommandLine;
 use super::context::Context;
+pub use super::crontab;
 use super::format::color;
 use crate::config::World;
 

@@ -4,9 +4,9 @@ use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::cli::Invocation;
 use crate::cli::command::{Arg, DRY_RUN, Kind, Opt};
 use crate::cli::commands::{
-    apply, cluster, crontab, edit, follow, jobs, lists, locks, migrate, rerun, silence, status, ui,
-    versions,
+    apply, cluster, edit, follow, jobs, lists, locks, rerun, silence, status, ui, versions,
 };
+use crate::cli::crontab::{self, migrate};
 
 const JOB: Arg = Arg::new("JOB", Kind::Job);
 const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::Job);

@@ -6,7 +6,7 @@ use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Second;
 
 use super::marker;
-use crate::cli::commands::crontab::ImportedJob;
+use crate::cli::crontab::ImportedJob;
 
 /// A stored job that was made from a line of the crontab.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -154,7 +154,7 @@ impl Plan {
 mod tests {
     use super::JobState::{Disabled, Enabled, Staged};
     use super::*;
-    use crate::cli::commands::migrate::testing::imported;
+    use crate::cli::crontab::migrate::testing::imported;
 
     const MARKER: &str = "#bellwether j 1970-01-01T00:00:15Z @daily a\n";
 

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::crontab::{Dialect, ImportRules, ImportedJob, check_on_host, read_crontab, session_env};
+use super::{Dialect, ImportRules, ImportedJob, check_on_host, read_crontab, session_env};
 use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};

@@ -2,11 +2,13 @@
 //!
 //! The rules are those that Debian's cron 3.0pl1 and cronie 1.7 follow, also where crontab(5) does
 //! not have them. [`read_crontab`] is pure; `files`, `session` and `host` look at the system.
+//! `migrate` has `bellwether migrate cron`, which moves the lines of crontabs into jobs.
 
 mod command;
 mod files;
 mod host;
 mod line;
+pub(super) mod migrate;
 mod names;
 mod random;
 mod read;
@@ -27,8 +29,8 @@ use std::path::{Path, PathBuf};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_sys::user;
 
-use super::check_config::POLICY_FILE;
 use crate::cli::command::CommandLine;
+use crate::cli::commands::check_config::POLICY_FILE;
 use crate::cli::context::counted;
 use crate::config::World;
 pub(in crate::cli) use files::{ignored_by_cron, package_of, spool_dir};

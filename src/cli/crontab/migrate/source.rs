@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 
 use bellwether_base::text::escape_control;
 
-use crate::cli::commands::crontab::{
+use crate::cli::crontab::{
     CrontabKind, Dialect, FILE_MAX_BYTES, ignored_by_cron, package_of, spool_dir,
 };
 use crate::cli::datadir::shown;
