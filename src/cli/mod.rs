@@ -20,6 +20,7 @@ pub mod crontab;
 pub mod datadir;
 mod format;
 mod help;
+mod lexer;
 mod parser;
 mod replace;
 mod request;

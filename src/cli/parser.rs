@@ -6,6 +6,7 @@
 use bellwether_base::text::{escape_control, nearest, quoted};
 
 use super::command::{Command, CommandLine, FORMATS, HELP, Kind, Opt};
+use super::lexer::{self, Token};
 use super::table::Row;
 use super::{UsageError, commands, table};
 
@@ -15,17 +16,6 @@ pub(super) enum Named {
     Command(&'static Row, Vec<String>),
     /// A family, such as `job`, without an action.
     Family { name: &'static str, wants_help: bool },
-}
-
-enum Token<'a> {
-    /// An option and its value.
-    Option(&'static Opt, String),
-    /// An argument and its index among the words.
-    Arg(usize, &'a str),
-    /// An option that is not known, with its dashes.
-    Unknown(String),
-    /// A known option that is written wrongly: the message.
-    Malformed(String),
 }
 
 /// Finds the command whose name begins with `first`.
@@ -39,8 +29,7 @@ pub(super) fn find(first: &str, rest: &[String]) -> Result<Named, UsageError> {
     };
     // The family's own actions come first: in `job -f x apply`, -f is not that of `job run`.
     let related = actions(first).chain(commands().filter(is_related));
-    let options = related.flat_map(Command::options).collect();
-    let tokens = Lexer::split(rest, options);
+    let tokens = lexer::split(rest, related.flat_map(Command::options));
     let action = tokens.iter().find_map(|token| match token {
         Token::Arg(index, word) => Some((*index, *word)),
         _ => None,
@@ -75,7 +64,7 @@ pub(super) fn parse(
     command: &'static Command,
     words: &[String],
 ) -> Result<Option<CommandLine>, String> {
-    let tokens = Lexer::split(words, command.options().chain(command.ignored).collect());
+    let tokens = lexer::split(words, command.options().chain(command.ignored));
     if let Some(at) = tokens.iter().position(is_help) {
         // `add x @daily df -h` must not exit with 0 without adding the job.
         let args = tokens[..at].iter().filter(|token| matches!(token, Token::Arg(..))).count();
@@ -168,87 +157,6 @@ fn check_value(kind: Kind, value: &str) -> Result<(), String> {
             _ => format!("{} is none of {}", quoted(value), words.join(", ")),
         }),
         _ => Ok(()),
-    }
-}
-
-/// Splits words into options and arguments. Unlike getopts, it continues after an error: the action
-/// of a family and a request for help must be found in a wrong line, too.
-struct Lexer<'a> {
-    words: std::iter::Enumerate<std::slice::Iter<'a, String>>,
-    options: Vec<&'static Opt>,
-}
-
-impl<'a> Lexer<'a> {
-    fn split(words: &'a [String], options: Vec<&'static Opt>) -> Vec<Token<'a>> {
-        let mut lexer = Self { words: words.iter().enumerate(), options };
-        let mut tokens = Vec::new();
-        while let Some((index, word)) = lexer.words.next() {
-            match (word.strip_prefix("--"), word.strip_prefix('-')) {
-                (Some(""), _) => break,
-                (Some(long), _) => tokens.push(lexer.long(long)),
-                (None, None | Some("")) => tokens.push(Token::Arg(index, word)),
-                (None, Some(letters)) => lexer.short(letters, &mut tokens),
-            }
-        }
-        tokens.extend(lexer.words.map(|(index, word)| Token::Arg(index, word)));
-        tokens
-    }
-
-    fn named(&self, name: &str) -> Option<&'static Opt> {
-        self.options.iter().copied().find(|option| option.is_named(name))
-    }
-
-    /// Reads `NAME` or `NAME=VALUE`. `--env.A b`, as in a file of jobs, is `--env A=b`.
-    fn long(&mut self, text: &str) -> Token<'a> {
-        let (name, value) = text.split_once('=').map_or((text, None), |(n, v)| (n, Some(v)));
-        let (key, part) = name.split_once('.').map_or((name, None), |(k, p)| (k, Some(p)));
-        let known = self.named(key).filter(|option| part.is_none() || option.kind == Kind::Part);
-        let Some(option) = known else { return Token::Unknown(format!("--{name}")) };
-        match (self.with_value(option, value), part) {
-            (Token::Option(_, value), Some(part)) => {
-                Token::Option(option, format!("{part}={value}"))
-            }
-            (token, _) => token,
-        }
-    }
-
-    /// Reads one-letter options. The rest of the word is the value of the first that takes one.
-    fn short(&mut self, letters: &str, tokens: &mut Vec<Token<'a>>) {
-        // `-dry-run` must not be read as `-d ry-run`.
-        if self.named(letters).is_some_and(|option| *option != HELP) {
-            return tokens.push(Token::Unknown(format!("-{letters}")));
-        }
-        let mut rest = letters.chars();
-        while let Some(letter) = rest.next() {
-            let known = self.options.iter().copied().find(|option| option.short == Some(letter));
-            let Some(option) = known else {
-                return tokens.push(Token::Unknown(format!("-{letters}")));
-            };
-            if option.value.is_some() {
-                let attached = Some(rest.as_str()).filter(|value| !value.is_empty());
-                return tokens.push(self.with_value(option, attached));
-            }
-            tokens.push(Token::Option(option, String::new()));
-        }
-    }
-
-    fn with_value(&mut self, option: &'static Opt, attached: Option<&str>) -> Token<'a> {
-        let name = option.name;
-        let placeholder = match (option.value, attached) {
-            (None, None) => return Token::Option(option, String::new()),
-            (None, Some(_)) => return Token::Malformed(format!("--{name}: takes no value")),
-            (Some(_), Some(value)) => return Token::Option(option, value.to_owned()),
-            (Some(placeholder), None) => placeholder,
-        };
-        // With an empty variable, `--reason $WHY --dry-run` must not become a real change.
-        let is_option = |long: &str| long.is_empty() || self.named(long).is_some();
-        match self.words.clone().next() {
-            Some((_, value)) if !value.strip_prefix("--").is_some_and(is_option) => {
-                self.words.next();
-                Token::Option(option, value.clone())
-            }
-            _ => Token::Malformed(format!("--{name}: has no value; write --{name} {placeholder}")),
-        }
     }
 }
 

@@ -181,3 +181,85 @@ fn options_are_spelt_as_for_getopt_and_end_at_two_dashes() {
     assert_eq!(line.args[2..], ["df", "-h", "--", "--help", "--dry-run"]);
     assert_eq!(line.options, []);
 }
+
+/// The options and arguments of a line, or its error.
+fn meaning(line: &str) -> String {
+    match parse(&line.split(' ').collect::<Vec<_>>()) {
+        Ok(Invocation::Remote(line)) => {
+            let options =
+                line.options.iter().map(|(option, value)| format!("{}={value}", option.name));
+            format!("{} | {}", options.collect::<Vec<_>>().join(" "), line.args.join(" "))
+        }
+        Ok(Invocation::Help(name)) => format!("help {}", name.unwrap_or_default()),
+        Ok(other) => panic!("{line} is {other:?}"),
+        Err(refusal) => refusal.errors.concat(),
+    }
+}
+
+#[test]
+fn each_spelling_of_options_has_its_meaning() {
+    for (line, wanted) in [
+        ("output a -n5 -f", "tail=5 follow= | a"),
+        ("output -fn 5 a", "follow= tail=5 | a"),
+        ("output a -nf", "tail=f | a"),
+        ("output a -n=5", "tail==5 | a"),
+        ("output - --tail=", "tail= | -"),
+        ("output a --tail=a=b", "tail=a=b | a"),
+        ("output -- --", " | --"),
+        ("pause ", " | "),
+        ("job apply -yf -", "yes= file=- | "),
+        ("job apply -f -y", "file=-y | "),
+        ("job -f x apply", "file=x | "),
+        ("job -- show a", " | a"),
+        ("job run -f a", "follow= | a"),
+        ("pause --reason -h", "note=-h | "),
+        ("pause --note --other", "note=--other | "),
+        ("pause --note --h", "note=--h | "),
+        ("pause --note --for=1h", "note=--for=1h | "),
+        ("pause --note=--dry-run", "note=--dry-run | "),
+        ("add a b --run_as_user u c", "user=u | a b c"),
+        ("add a b --run-as-user=u c", "user=u | a b c"),
+        ("add a b --env A=1 --env.B 2 --env.C.D=3=4 c", "env=A=1 env=B=2 env=C.D=3=4 | a b c"),
+        ("add a b c d --timeout 5", "timeout=5 | a b c d"),
+        ("jobs -help", "help jobs"),
+        ("jobs -ho", "help jobs"),
+        ("jobs --wrong -o -- -h", "\"--wrong\" is not an option of jobs"),
+        ("jobs --wrong --failing=1 -h", "help jobs"),
+        ("job --wrong show -h", "help job show"),
+        ("output a -fh", "help output"),
+    ] {
+        assert_eq!(meaning(line), wanted, "{line}");
+    }
+}
+
+#[test]
+fn the_first_wrong_option_is_reported_as_it_was_written() {
+    for (line, wanted) in [
+        ("output a --f", "\"--f\" is not an option of output"),
+        ("output a --h", "\"--h\" is not an option of output"),
+        ("output a --fol", "\"--fol\" is not an option of output"),
+        ("output a --wrong=1 -x", "\"--wrong\" is not an option of output"),
+        ("output a --=1", "\"--\" is not an option of output"),
+        ("output a ---follow", "\"---follow\" is not an option of output; did you mean --follow?"),
+        ("output a -fx", "\"-fx\" is not an option of output"),
+        ("output a -xh", "\"-xh\" is not an option of output"),
+        ("output a -f-", "\"-f-\" is not an option of output"),
+        ("output a -f\u{e4}", "\"-f\u{e4}\" is not an option of output"),
+        ("output a -follow", "\"-follow\" is not an option of output; did you mean --follow?"),
+        ("output a -ff", "--follow: is given more than once"),
+        ("output a --follow=", "--follow: takes no value"),
+        ("output a -fn", "--tail: has no value; write --tail N"),
+        ("output -n -- a", "--tail: has no value; write --tail N"),
+        ("output a b -x", "unexpected argument \"b\""),
+        ("pause --reason --help=x --note b", "--note: is given more than once"),
+        ("pause --reason --for 1h", "--note: has no value; write --note TEXT"),
+        ("add a b c --env.A", "--env: has no value; write --env KEY=VALUE"),
+        ("add a b c --timeout.a=1", "\"--timeout.a\" is not an option of add"),
+        ("add a b c --timeout 5 d", "it is not clear which words belong to COMMAND"),
+        ("add a b c -- d", "it is not clear which words belong to COMMAND"),
+        ("add a b df -h", "it is not clear which words belong to COMMAND"),
+        ("job --wrong x", "\"--wrong\" is not an option of job"),
+    ] {
+        assert!(meaning(line).starts_with(wanted), "{line}: {}", meaning(line));
+    }
+}
