@@ -199,20 +199,15 @@ impl ClientResponse {
     /// What is wrong with the address, if the response shows that the API has not served the
     /// request. Every response of an agent has the field `X-Whom`, which those of a proxy lack.
     fn misdirection(&mut self, url: &Url, target: &str) -> Option<String> {
-        let field = |wanted: &str| {
-            let found = self.fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
-            found.map(|(_, value)| escape_control(value))
-        };
-        let is_json = field("Content-Type").is_some_and(|kind| kind.contains("json"));
-        let is_agent = field("X-Whom").is_some() || is_json;
-        let location = field("Location");
+        let is_json = self.field("Content-Type").is_some_and(|kind| kind.contains("json"));
+        let is_agent = self.field("X-Whom").is_some() || is_json;
         Some(match (self.status, is_agent) {
             (400, true) if !url.is_https && self.has_code(HTTPS_REQUIRED) => {
                 format!("the port uses TLS; write https://{}{}", url.authority, url.prefix)
             }
             (301..=303 | 307 | 308, false) => format!(
                 "the server redirects to {}; give the address at which it serves the API",
-                location.unwrap_or_default()
+                escape_control(self.field("Location").unwrap_or_default())
             ),
             (400, false) if url.is_https => {
                 "the server responds with status 400; it may need --client-cert".into()

@@ -57,11 +57,7 @@ pub(super) fn page(
             failure
         }
     })?;
-    let field = |name: &str| {
-        let found = response.fields.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
-        found.map(|(_, value)| value.clone())
-    };
-    let number = |name: &str| field(name).and_then(|value| value.parse().ok());
+    let number = |name: &str| response.field(name).and_then(|value| value.parse().ok());
     let invalid = |what: String| Failure::new(NO_RESPONSE, format!("invalid response: {what}"));
     let last = number(LAST_FIELD).ok_or_else(|| invalid(format!("it has no {LAST_FIELD}")))?;
     let next = match (bound, number(NEXT_FIELD)) {
@@ -72,7 +68,7 @@ pub(super) fn page(
         (_, Some(_)) => return Err(invalid(format!("{NEXT_FIELD} does not advance"))),
     };
     let pending = number(PENDING_FIELD).unwrap_or(0);
-    let node = field("X-Whom").unwrap_or_default();
+    let node = response.field("X-Whom").unwrap_or_default().to_owned();
     let mut body = Vec::new();
     let read = response.body.take(RESPONSE_MAX_BYTES).read_to_end(&mut body);
     if read.map_err(|error| invalid(error.to_string()))? as u64 == RESPONSE_MAX_BYTES {
