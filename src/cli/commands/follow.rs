@@ -43,6 +43,13 @@ const NOBODY_KNOWS: u8 = 125;
 /// The exit code for a run that took longer than its timeout, as that of timeout(1).
 const TIMED_OUT: u8 = 124;
 
+/// Whose exit code a command that shows a run exits with.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ExitWith {
+    Command,
+    Run,
+}
+
 /// Waits a moment before the next question.
 pub(in crate::cli) fn pause() {
     sleep(ASK_AGAIN_AFTER);
@@ -137,7 +144,7 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
             detach.is_at(&id);
             shown.push(id.clone());
             tries_left = RETRY_WITHIN;
-            let run = follow_run(cx, path, &id, 0)?;
+            let run = follow_run(cx, path, &id, 0, ExitWith::Run)?;
             cx.end_line();
             let next = if may_be_retried(&run, job) { "; it is retried" } else { "" };
             log::info!("{}{next}", outcome(&run));
@@ -270,20 +277,25 @@ fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Execution>, F
 }
 
 /// Shows the output of a run from the byte `offset` until it ends, and returns the run.
-fn follow_run(cx: &Context<'_>, path: &str, id: &str, offset: u64) -> Result<Execution, Failure> {
+fn follow_run(
+    cx: &Context<'_>,
+    path: &str,
+    id: &str,
+    offset: u64,
+    exit_with: ExitWith,
+) -> Result<Execution, Failure> {
     let run = format!("{path}/executions/{}", in_path(id));
     let show = || {
         let request = Request::get(&format!("{run}/output?follow")).without_timeout();
         copy_from(cx, cx.client.send(request)?, offset)
     };
-    let needs_outcome =
-        ["run", "rerun"].contains(&cx.line.command.name) || cx.line.has("exit-code");
     let mut is_read = true;
     loop {
-        match if is_read { show() } else { Ok(()) } {
+        let shown = if is_read { show() } else { Ok(()) };
+        match shown {
             Ok(()) => {}
             // The reader has gone, but the exit code must still be that of the run.
-            Err(failure) if failure.code == 0 && needs_outcome => is_read = false,
+            Err(failure) if failure.code == 0 && exit_with == ExitWith::Run => is_read = false,
             Err(failure) if failure.code == 0 => return Err(failure),
             Err(failure) => {
                 cx.end_line();
@@ -348,14 +360,15 @@ pub(in crate::cli) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Some(lines) => tail_offset(open()?.body, lines).map_err(incomplete)?,
         None => 0,
     };
+    let exit_with = if cx.line.has("exit-code") { ExitWith::Run } else { ExitWith::Command };
     if cx.line.has("follow") {
         Detach::new().is_at(&id);
-        let ended = follow_run(cx, &path, &id, offset)?;
-        let code = if cx.line.has("exit-code") { exit_code(&ended) } else { 0 };
+        let ended = follow_run(cx, &path, &id, offset, exit_with)?;
+        let code = if exit_with == ExitWith::Run { exit_code(&ended) } else { 0 };
         return Ok(ExitCode::from(code));
     }
     copy_from(cx, open()?, offset)?;
-    let code = if cx.line.has("exit-code") {
+    let code = if exit_with == ExitWith::Run {
         exit_code(&cx.client.get(&format!("{run}?output_size_limit=0"))?)
     } else {
         0
