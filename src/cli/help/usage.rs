@@ -47,7 +47,8 @@ fn family(name: &str) -> String {
 }
 
 fn summaries(commands: impl Iterator<Item = &'static Command>) -> String {
-    commands.map(|command| format!("  {:<17} {}\n", command.name, command.summary)).collect()
+    let width = table::rows().map(|row| row.command.name.len()).max().unwrap_or(0);
+    commands.map(|command| format!("  {:<width$} {}\n", command.name, command.summary)).collect()
 }
 
 fn command(command: &Command) -> String {

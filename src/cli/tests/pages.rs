@@ -27,6 +27,17 @@ fn help_fits_eighty_columns() {
 }
 
 #[test]
+fn the_summaries_of_all_commands_begin_in_one_column() {
+    let overview = usage::text(None);
+    let mut columns = BTreeSet::new();
+    for command in commands() {
+        let line = overview.lines().find(|line| line.ends_with(command.summary)).unwrap();
+        columns.insert(line.len() - command.summary.len());
+    }
+    assert_eq!(columns.len(), 1, "{overview}");
+}
+
+#[test]
 fn help_and_completions_name_every_setting_and_verb() {
     let help = usage::text(Some("agent"));
     let shells = [InteractiveShell::Bash, InteractiveShell::Zsh, InteractiveShell::Fish]
