@@ -120,8 +120,10 @@ pub(super) const CLIENT_CERT: Opt = Opt::value("client-cert", "FILE")
 pub(super) const CLIENT_KEY: Opt = Opt::value("client-key", "FILE")
     .kind(Kind::File)
     .help("Its key, if that is in another file. Default: $BELLWETHER_CLIENT_KEY.");
+pub(super) const VERBOSE: Opt = Opt::flag("verbose")
+    .help("Logs each address that is tried, and each request with its status, to standard error.");
 /// The options of all commands that send requests to an agent.
-const REMOTE: &[Opt] = &[ADDR, CA_FILE, CLIENT_CERT, CLIENT_KEY];
+const REMOTE: &[Opt] = &[ADDR, CA_FILE, CLIENT_CERT, CLIENT_KEY, VERBOSE];
 pub(super) const DRY_RUN: Opt =
     Opt::flag("dry-run").help("Prints what would be done, and changes nothing.");
 pub(super) const HELP: Opt = Opt::flag("help").short('h').help("Prints the help of the command.");

@@ -21,6 +21,7 @@ pub mod datadir;
 mod format;
 mod help;
 mod lexer;
+mod messages;
 mod parser;
 mod replace;
 mod request;
@@ -34,7 +35,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use log::{Level, LevelFilter, Log, Metadata, Record, error, warn};
+use log::{LevelFilter, error, warn};
 
 use bellwether_base::exec;
 use bellwether_base::text::{escape_control, quoted};
@@ -158,29 +159,9 @@ pub fn commands() -> impl Iterator<Item = &'static Command> + Clone {
 pub fn start_log(action: &Invocation) {
     match action {
         Invocation::Agent(_) | Invocation::Launcher(..) => {}
-        _ => {
-            log::set_max_level(LevelFilter::Info);
-            let _ = log::set_logger(&Messages);
-        }
+        Invocation::Remote(line) => messages::start(line.has(command::VERBOSE.name)),
+        _ => messages::start(false),
     }
-}
-
-/// The log of all commands except the daemons.
-struct Messages;
-
-impl Log for Messages {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.level() <= Level::Info
-    }
-
-    fn log(&self, record: &Record<'_>) {
-        let label = if record.level() == Level::Warn { "warning: " } else { "" };
-        let line = format!("bellwether: {label}{}\n", record.args());
-        // There is no other place to report that standard error is closed or full.
-        let _ = io::stderr().write_all(line.as_bytes());
-    }
-
-    fn flush(&self) {}
 }
 
 /// Carries `action` out and returns the exit code of the process.

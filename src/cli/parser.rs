@@ -5,7 +5,7 @@
 
 use bellwether_base::text::{escape_control, nearest, quoted};
 
-use super::command::{Command, CommandLine, FORMATS, HELP, Kind, Opt};
+use super::command::{Command, CommandLine, FORMATS, HELP, Kind, Opt, VERBOSE};
 use super::lexer::{self, Token};
 use super::table::Row;
 use super::{UsageError, commands, table};
@@ -50,7 +50,7 @@ pub(super) fn find(first: &str, rest: &[String]) -> Result<Named, UsageError> {
         }
         (Some(row), ..) => Ok(Named::Command(row, rest.to_vec())),
         (None, Some(name), None) => {
-            Ok(Named::Family { name, wants_help: tokens.iter().any(is_help) })
+            Ok(Named::Family { name, wants_help: position(&tokens, &HELP).is_some() })
         }
         (None, None, _) => Err(UsageError::of(None, unknown_command(first))),
     }
@@ -65,13 +65,16 @@ pub(super) fn parse(
     words: &[String],
 ) -> Result<Option<CommandLine>, String> {
     let tokens = lexer::split(words, command.options().chain(command.ignored));
-    if let Some(at) = tokens.iter().position(is_help) {
-        // `add x @daily df -h` must not exit with 0 without adding the job.
-        let args = tokens[..at].iter().filter(|token| matches!(token, Token::Arg(..))).count();
-        if command.args.iter().take(args).any(|arg| arg.kind == Kind::Program) {
-            return Err(ambiguous_program(command));
-        }
+    // `add x @daily df -h` must not exit with 0 without adding the job.
+    if follows_program(command, &tokens, &HELP) {
+        return Err(ambiguous_program(command));
+    }
+    if position(&tokens, &HELP).is_some() {
         return Ok(None);
+    }
+    // Many programs have this option, and the job would silently lack it.
+    if follows_program(command, &tokens, &VERBOSE) {
+        return Err(ambiguous_program(command));
     }
     let mut line =
         CommandLine { command, options: Vec::new(), args: Vec::new(), warnings: Vec::new() };
@@ -111,8 +114,15 @@ pub(super) fn action_list(family: &str) -> String {
     actions(family).filter_map(Command::action).collect::<Vec<_>>().join(", ")
 }
 
-fn is_help(token: &Token<'_>) -> bool {
-    matches!(token, Token::Option(option, _) if **option == HELP)
+fn position(tokens: &[Token<'_>], wanted: &Opt) -> Option<usize> {
+    tokens.iter().position(|token| matches!(token, Token::Option(option, _) if *option == wanted))
+}
+
+/// Whether `option` first stands after the name of another program, for which it may be meant.
+fn follows_program(command: &Command, tokens: &[Token<'_>], option: &Opt) -> bool {
+    let Some(at) = position(tokens, option) else { return false };
+    let args = tokens[..at].iter().filter(|token| matches!(token, Token::Arg(..))).count();
+    command.args.iter().take(args).any(|arg| arg.kind == Kind::Program)
 }
 
 fn add_option(line: &mut CommandLine, option: &'static Opt, value: String) -> Result<(), String> {

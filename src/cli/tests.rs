@@ -7,6 +7,7 @@ mod pages;
 
 use super::*;
 use crate::config::tests::world;
+use log::{Log, Metadata, Record};
 use std::cell::RefCell;
 
 /// Keeps the messages of each thread apart, because tests run in parallel.

@@ -12,7 +12,8 @@ const ALLOWED_CRATES: &str = "\
     find-msvc-tools getopts getrandom httparse itoa jiff jiff-core jiff-static libc \
     linux-raw-sys log memchr mio once_cell portable-atomic portable-atomic-util proc-macro2 \
     quote regex-lite ring rustix rustls rustls-pki-types rustls-webpki serde serde_core \
-    serde_derive serde_json shlex subtle syn tempfile unicode-ident untrusted zeroize zmij";
+    serde_derive serde_json shlex simple_logger subtle syn tempfile unicode-ident untrusted \
+    zeroize zmij";
 
 /// The files that are compiled, found by their `mod` lines from the root of each crate;
 /// those behind `#[cfg(test)]` are marked as tests. With complaints about the others.

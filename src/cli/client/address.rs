@@ -2,6 +2,8 @@
 
 use std::net::{Ipv6Addr, TcpStream};
 
+use bellwether_base::text::escape_control;
+
 const SCHEMES: &str = "a URL begins with https:// or http://";
 
 /// Where an agent listens.
@@ -72,9 +74,39 @@ impl Url {
     }
 }
 
+/// What a user has written as an address, for the log.
+pub(super) fn without_secrets(text: &str) -> String {
+    // A URL with a password is invalid, but without its scheme it may pass for a path.
+    match (Address::parse(text), text.rsplit_once('@')) {
+        (Err(_), _) => "an invalid address".into(),
+        (Ok(_), Some((_, rest))) => format!("...@{}", escape_control(without_query(rest))),
+        (Ok(_), None) => escape_control(without_query(text)),
+    }
+}
+
+/// `text` without a query or a fragment, which may hold anything that a user has written.
+pub(super) fn without_query(text: &str) -> &str {
+    text.split(['?', '#']).next().unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_log_gets_an_address_escaped_and_without_secrets() {
+        for (text, wanted) in [
+            ("https://a:1/cron", "https://a:1/cron"),
+            ("./a\n\x1b.sock", "./a\\n\\x1b.sock"),
+            ("https://u:secret@a", "an invalid address"),
+            ("https://a/?token=secret", "an invalid address"),
+            ("u:secret@a/cron", "...@a/cron"),
+            ("https://u:1/secret@a", "...@a"),
+            ("a:1/cron?token=secret", "a:1/cron"),
+        ] {
+            assert_eq!(without_secrets(text), wanted);
+        }
+    }
 
     #[test]
     fn an_address_is_a_socket_or_has_a_host_a_port_and_a_prefix() {

@@ -10,10 +10,11 @@ use std::time::Duration;
 use bellwether_base::text::escape_control;
 use bellwether_core::settings::types::variable_name;
 
-use super::address::{Address, Url};
+use super::address::{Address, Url, without_secrets};
 use crate::agent::secrets::Reader;
 use crate::agent::{API_SOCKET, certificates};
 use crate::cli::command::{CA_FILE, CLIENT_CERT, CLIENT_KEY, CommandLine, Opt};
+use crate::cli::messages::CLIENT;
 use crate::config::{World, load};
 use crate::tls::{self, Stream, Trusted};
 
@@ -100,7 +101,9 @@ impl<'a> Connector<'a> {
         };
         let mut tried = Vec::new();
         for place in places {
-            match self.open(&place, timeout) {
+            let opened = self.open(&place, timeout);
+            log_attempt(&place, opened.as_ref().err());
+            match opened {
                 Ok((stream, url)) => return Ok(Link { stream, place, url }),
                 Err(ConnectError::Unusable(message)) => return Err(message),
                 Err(ConnectError::Absent(error)) => {
@@ -240,6 +243,16 @@ fn places_with_tls(world: &World) -> Option<Vec<Place>> {
     let sockets = settings.values.socket.into_iter();
     let sockets = sockets.chain([settings.values.data_dir.join(API_SOCKET)]).map(socket);
     Some(sockets.chain(port).collect())
+}
+
+fn log_attempt(place: &Place, error: Option<&ConnectError>) {
+    let result = match error {
+        None => "connected".into(),
+        Some(ConnectError::Absent(error)) => reason(error),
+        // The error of the command says why.
+        Some(ConnectError::Unusable(_)) => "cannot be used".into(),
+    };
+    log::debug!(target: CLIENT, "{}: {result}", without_secrets(&place.address));
 }
 
 /// Why a connection failed, in few words.

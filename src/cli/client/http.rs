@@ -4,17 +4,18 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use bellwether_base::text::escape_control;
 use bellwether_http::HTTPS_REQUIRED;
 
-use super::address::Url;
+use super::address::{Url, without_query};
 use super::connect::{Connector, Link, Place};
 use crate::agent::secrets;
 use crate::cli::command::CommandLine;
+use crate::cli::messages::CLIENT;
 use crate::config::World;
 
 /// How much of an error response is read to find its code.
@@ -148,14 +149,17 @@ impl Client {
         }
         head.push_str(&self.fields);
         head.push_str("\r\n");
+        let began = Instant::now();
         let written = stream.write_all(head.as_bytes()).and_then(|()| match sent {
             RequestBody::Nothing => Ok(()),
             RequestBody::Sized(body, length) => copy_exactly(body, length, &mut stream),
             RequestBody::Stream(body) => copy_in_chunks(body, &mut stream),
         });
         // An agent may refuse a long body before it has read it, and its answer says why.
-        let mut response = ClientResponse::read(stream, method != "HEAD")
-            .map_err(|error| NoResponse::of(&written.err().unwrap_or(error), is_change(method)))?;
+        let response = ClientResponse::read(stream, method != "HEAD")
+            .map_err(|error| written.err().unwrap_or(error));
+        log_request(method, target, &response, began);
+        let mut response = response.map_err(|error| NoResponse::of(&error, is_change(method)))?;
         match url.and_then(|url| response.misdirection(&url, target)) {
             Some(why) => {
                 let sentence = format!("{}: {why}", escape_control(&place.address));
@@ -287,6 +291,17 @@ impl ClientResponse {
         };
         Ok(Self { status, total, group, fields, body })
     }
+}
+
+/// Logs a request that `began` then. Its query, header fields and body may hold secrets.
+fn log_request(method: &str, target: &str, response: &io::Result<ClientResponse>, began: Instant) {
+    let result = match response {
+        Ok(response) => response.status.to_string(),
+        Err(error) => format!("no response ({})", escape_control(&error.to_string())),
+    };
+    let path = escape_control(without_query(target));
+    let elapsed_ms = began.elapsed().as_millis();
+    log::debug!(target: CLIENT, "{method} {path}: {result} after {elapsed_ms} ms");
 }
 
 /// The token of the user; `None` if there is none. It comes from a file, because all users of a

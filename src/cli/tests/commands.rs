@@ -263,3 +263,19 @@ fn the_first_wrong_option_is_reported_as_it_was_written() {
         assert!(meaning(line).starts_with(wanted), "{line}: {}", meaning(line));
     }
 }
+
+#[test]
+fn exactly_the_commands_that_use_an_agent_can_be_verbose() {
+    for command in commands() {
+        let has_option = command.options().any(|option| option.is_named("verbose"));
+        assert_eq!(has_option, command.is_remote, "{}", command.name);
+    }
+    for (line, wanted) in [
+        ("job --verbose show a", "verbose= | a"),
+        ("add a b --verbose rsync", "verbose= | a b rsync"),
+        ("add a b -- rsync --verbose", " | a b rsync --verbose"),
+        ("add a b rsync --verbose", "it is not clear which words belong to COMMAND"),
+    ] {
+        assert!(meaning(line).starts_with(wanted), "{line}: {}", meaning(line));
+    }
+}

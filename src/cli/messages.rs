@@ -1,0 +1,71 @@
+//! The log of all commands except the daemons: their messages, and the lines of `--verbose`.
+
+use std::io::{self, Write};
+
+use log::{Level, LevelFilter, Log, Metadata, Record};
+use simple_logger::SimpleLogger;
+
+/// The target of the debug records that `--verbose` shows. Those of libraries have other ones.
+pub(super) const CLIENT: &str = "client";
+
+const PREFIX: &str = "bellwether: ";
+
+/// Makes the log write to standard error.
+pub(super) fn start(is_verbose: bool) {
+    log::set_max_level(if is_verbose { LevelFilter::Debug } else { LevelFilter::Info });
+    let _ = log::set_boxed_logger(Box::new(Messages::new()));
+}
+
+struct Messages {
+    verbose: SimpleLogger,
+}
+
+impl Messages {
+    fn new() -> Self {
+        let silent = SimpleLogger::new().with_level(LevelFilter::Off);
+        Self { verbose: silent.with_module_level(CLIENT, LevelFilter::Debug) }
+    }
+}
+
+impl Log for Messages {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        metadata.level() <= Level::Info || self.verbose.enabled(metadata)
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if !self.enabled(record.metadata()) {
+            return;
+        }
+        let mut stderr = io::stderr().lock();
+        if record.level() <= Level::Info {
+            let label = if record.level() == Level::Warn { "warning: " } else { "" };
+            let line = format!("{PREFIX}{label}{}\n", record.args());
+            // There is no other place to report that standard error is closed or full.
+            let _ = stderr.write_all(line.as_bytes());
+        } else if stderr.write_all(PREFIX.as_bytes()).is_ok() {
+            // simple_logger panics if it cannot write, which would end a command halfway.
+            self.verbose.log(record);
+        }
+    }
+
+    fn flush(&self) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_debug_records_of_the_client_are_shown() {
+        for (target, level, is_shown) in [
+            (CLIENT, Level::Debug, true),
+            ("bellwether::cli", Level::Info, true),
+            ("bellwether::agent", Level::Debug, false),
+            ("rustls::client::hs", Level::Debug, false),
+            ("mio::poll", Level::Trace, false),
+        ] {
+            let metadata = Metadata::builder().target(target).level(level).build();
+            assert_eq!(Messages::new().enabled(&metadata), is_shown, "{target}");
+        }
+    }
+}
