@@ -63,11 +63,12 @@ impl TlsFiles {
 
     /// A warning if the certificate is valid at `now`, but not for much longer.
     pub(crate) fn date_warning(&self, validity: Validity, now: Wall) -> Option<String> {
-        (warn_from(validity)..=validity.until).contains(&now).then(|| {
-            let name = shown(&self.certificate);
-            let until = format_utc(validity.until);
-            format!("{name}: a certificate expires at {until}; renew it and reload the agent")
-        })
+        if !(warn_from(validity)..=validity.until).contains(&now) {
+            return None;
+        }
+        let name = shown(&self.certificate);
+        let until = format_utc(validity.until);
+        Some(format!("{name}: a certificate expires at {until}; renew it and reload the agent"))
     }
 }
 

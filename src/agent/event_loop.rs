@@ -196,7 +196,9 @@ impl Agent<'_> {
             peers.turn(self.poll.registry(), self.now);
         }
         self.take_disk();
-        self.audit.take().into_iter().for_each(|news| self.input(Input::Audit(news)));
+        for news in self.audit.take() {
+            self.input(Input::Audit(news));
+        }
         self.take_measures();
         if self.accounts.poll() {
             self.apply_socket_roles();
@@ -290,7 +292,9 @@ impl Agent<'_> {
             }
         }
         self.tend_manager();
-        requests.into_iter().for_each(|request| self.grant(request));
+        for request in requests {
+            self.grant(request);
+        }
     }
 
     /// Passes on the end of a process without a launcher. What it has printed is on the disk.
@@ -366,7 +370,9 @@ impl Agent<'_> {
         if self.conns.pump(token, self.poll.registry(), self.now, &mut requests) {
             self.dirty.push_back(token);
         }
-        requests.into_iter().for_each(|request| self.grant(request));
+        for request in requests {
+            self.grant(request);
+        }
     }
 
     fn take_alarm(&mut self) {
@@ -464,7 +470,9 @@ impl Agent<'_> {
             if has_more {
                 self.to_accept.insert(number);
             }
-            requests.into_iter().for_each(|request| self.grant(request));
+            for request in requests {
+                self.grant(request);
+            }
         }
     }
 

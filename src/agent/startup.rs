@@ -66,7 +66,7 @@ pub(super) fn node_settings(
         default_zone,
         hosts: settings.hosts.clone(),
         waiting_per_node: bellwether_core::run::dispatch::WAITING_PER_NODE,
-        stops_jobs: settings.stops_jobs.then_some(settings.leave_timeout),
+        stops_jobs: if settings.stops_jobs { Some(settings.leave_timeout) } else { None },
         schema: bellwether_core::store::SCHEMA,
         read_at_once: bellwether_core::schedule::READ_AT_ONCE,
         restored_at_once: bellwether_core::store::RESTORED_AT_ONCE,

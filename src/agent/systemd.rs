@@ -36,9 +36,11 @@ impl ServiceManager {
             self.ready_again_at = None;
         } else if !self.is_told && self.ready_again_at.is_none_or(|at| at <= now) {
             self.is_told = send("READY=1");
-            self.ready_again_at = (!self.is_told).then_some(now + PAUSE);
+            self.ready_again_at = if self.is_told { None } else { Some(now + PAUSE) };
         }
-        if let Some(every) = self.watchdog_every.filter(|_| self.watchdog_at <= now) {
+        if let Some(every) = self.watchdog_every
+            && self.watchdog_at <= now
+        {
             let pause = if send("WATCHDOG=1") { every } else { PAUSE.min(every) };
             self.watchdog_at = now + pause;
         }

@@ -194,9 +194,9 @@ impl Command {
     /// All options that the command uses, except the settings of a daemon.
     pub fn options(&self) -> impl Iterator<Item = &'static Opt> + Clone + use<> {
         let keys = if self.takes_job_keys { JOB_KEYS.as_slice() } else { &[] };
-        let dry_run = (self.effect == Effect::Changes).then_some(&DRY_RUN);
+        let dry_run: &[Opt] = if self.effect == Effect::Changes { &[DRY_RUN] } else { &[] };
         let remote = if self.is_remote { REMOTE } else { &[] };
-        let common = dry_run.into_iter().chain(remote).chain([&HELP]);
+        let common = dry_run.iter().chain(remote).chain([&HELP]);
         self.own_options.iter().chain(keys).chain(common)
     }
 
@@ -217,12 +217,19 @@ impl Command {
 
     /// The arguments as the help shows them, each after a space.
     pub(super) fn synopsis(&self) -> String {
-        let shown = |arg: &Arg| {
-            let dashes = if arg.kind == Kind::Program { " --" } else { "" };
-            let (open, close) = if arg.is_required { ("", "") } else { ("[", "]") };
-            format!("{dashes} {open}{}{close}{}", arg.name, if arg.repeats { "..." } else { "" })
-        };
-        self.args.iter().map(shown).collect()
+        let mut text = String::new();
+        for arg in self.args {
+            text += if arg.kind == Kind::Program { " -- " } else { " " };
+            if arg.is_required {
+                text += arg.name;
+            } else {
+                text += &format!("[{}]", arg.name);
+            }
+            if arg.repeats {
+                text += "...";
+            }
+        }
+        text
     }
 }
 

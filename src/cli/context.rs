@@ -72,8 +72,9 @@ impl Context<'_> {
     /// Prints a line about a change: `done`, or in a dry run "would" and `planned`. A reader that
     /// has gone does not end the command, which would exit with 0 after a part of its changes.
     pub(super) fn report(&self, done: &str, planned: &str) -> Result<(), Failure> {
-        let (would, text) = if self.line.is_dry_run() { ("would ", planned) } else { ("", done) };
-        self.print(format!("{would}{text}\n").as_bytes()).or_else(Failure::unless_closed_pipe)
+        let line =
+            if self.line.is_dry_run() { format!("would {planned}\n") } else { format!("{done}\n") };
+        self.print(line.as_bytes()).or_else(Failure::unless_closed_pipe)
     }
 
     /// Makes the next message begin a line where both streams meet. Standard output gets no byte

@@ -221,7 +221,9 @@ fn import(
     out: &mut dyn Write,
 ) -> Result<ExitCode, String> {
     let imported = command.run("/".as_ref(), world)?;
-    imported.remarks.iter().for_each(|remark| warn!("{remark}"));
+    for remark in &imported.remarks {
+        warn!("{remark}");
+    }
     log::info!("{}", imported.summary());
     Ok(print(&imported.text, out))
 }
@@ -259,8 +261,10 @@ impl fmt::Display for UsageError {
         if let Some(more) = self.errors.len().checked_sub(ERRORS_MAX).filter(|n| *n > 0) {
             writeln!(f, "bellwether: and {more} more")?;
         }
-        let (space, verb) = if let Some(verb) = self.see { (" ", verb) } else { ("", "") };
-        writeln!(f, "See: bellwether help{space}{verb}")
+        match self.see {
+            Some(command) => writeln!(f, "See: bellwether help {command}"),
+            None => writeln!(f, "See: bellwether help"),
+        }
     }
 }
 

@@ -50,15 +50,18 @@ fn send(mut request: HttpRequest, out: &mut dyn Write) -> io::Result<i32> {
         let code = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1);
         let (redirect, report) = received?;
         let CurlReport { error, location, status_line } = CurlReport::read(&report);
-        match redirect.filter(|_| code == 0 && !location.is_empty()) {
-            Some(status) if request.follow(status, location) => continue,
-            Some(_) => {
-                let why = format!("more than {REDIRECTIONS_MAX} redirects");
-                return fail(TOO_MANY_REDIRECTS, &why, out);
+        if let Some(status) = redirect
+            && code == 0
+            && !location.is_empty()
+        {
+            if request.follow(status, location) {
+                continue;
             }
-            None => {}
+            let why = format!("more than {REDIRECTIONS_MAX} redirects");
+            return fail(TOO_MANY_REDIRECTS, &why, out);
         }
-        let verdict = match expression.filter(|_| code == 0) {
+        let verdict = match expression {
+            Some(_) if code != 0 => "",
             Some(expression) if expression.is_match(&body.text()) => BODY_MATCHES,
             Some(_) => BODY_DIFFERS,
             None => "",
@@ -126,7 +129,7 @@ fn read_head(heads: &mut impl BufRead, report: &mut LastBytes) -> io::Result<Opt
             Some(Some(100 | 102..200)) if text.starts_with(['\r', '\n']) => status = None,
             Some(status) if text.starts_with(['\r', '\n']) => {
                 report.bytes.clear();
-                return Ok(status.filter(|_| has_location));
+                return Ok(if has_location { status } else { None });
             }
             // No head has come, or it has broken off.
             _ if text.starts_with("curl: (") => break,

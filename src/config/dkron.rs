@@ -113,8 +113,10 @@ fn yaml(text: &str) -> Vec<Item> {
     let mut items = Vec::new();
     let mut lines = text.lines().peekable();
     while let Some(line) = lines.next() {
-        let is_key = line.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '"');
-        let Some((key, first)) = line.split_once(':').filter(|_| is_key) else { continue };
+        if !line.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '"') {
+            continue;
+        }
+        let Some((key, first)) = line.split_once(':') else { continue };
         let belongs = |line: &&str| line.is_empty() || line.starts_with([' ', '\t', '-', '#']);
         let below = std::iter::from_fn(|| lines.next_if(belongs));
         let below: Vec<&str> = below.filter(|line| !line.starts_with('#')).map(str::trim).collect();

@@ -51,7 +51,9 @@ impl Findings {
         if addresses.is_empty() && values.given("socket").is_none() {
             addresses.push(DEFAULT);
         }
-        if let Some(given) = values.given("cert-file").filter(|_| addresses.is_empty()) {
+        if let Some(given) = values.given("cert-file")
+            && addresses.is_empty()
+        {
             self.warn(format!("{given}: has no effect without http-addr"));
         }
         match (token_file, anonymous) {

@@ -188,12 +188,14 @@ impl Sum {
         let in_a_job = variables.iter().any(|(name, _)| name == RUN_MARK);
         for (name, text) in variables {
             let name = name.to_string_lossy();
-            self.found.warnings.extend(dkron::variable_warning(&name).filter(|_| !text.is_empty()));
+            if text.is_empty() {
+                continue;
+            }
+            self.found.warnings.extend(dkron::variable_warning(&name));
             let Some(short) = name.strip_prefix(VARIABLE_PREFIX) else { continue };
             // A run gets the name of its node in a variable. An agent that a job starts must not
             // use this name.
-            let of_the_run = NO_SETTINGS.contains(&short) || (in_a_job && short == "NODE_NAME");
-            if text.is_empty() || of_the_run {
+            if NO_SETTINGS.contains(&short) || (in_a_job && short == "NODE_NAME") {
                 continue;
             }
             match (settings::all().find(|setting| setting.variable() == name), text.to_str()) {
@@ -372,8 +374,9 @@ fn split(given: &GivenSetting) -> Vec<GivenSetting> {
     let mut parts = Vec::new();
     let mut at = 0;
     let is_header = setting.kind == ValueKind::Notification(NotificationValue::Header);
-    for part in if is_header { split_headers(&given.text) } else { given.text.split(',').collect() }
-    {
+    let texts =
+        if is_header { split_headers(&given.text) } else { given.text.split(',').collect() };
+    for part in texts {
         let text = part.trim();
         let blanks = part.len() - part.trim_start().len();
         let place = match &given.place {

@@ -163,7 +163,9 @@ impl Findings {
             self.add_error(enabling, format!("{why}{}", enabling.remedies(&own)));
         }
         let open = [bind, advertised].into_iter().find(|address| !is_loopback(*address));
-        if let Some(open) = open.filter(|_| !has_key) {
+        if let Some(open) = open
+            && !has_key
+        {
             if values.settings.insecure {
                 self.warn(format!(
                     "insecure: anyone who reaches {open} can run any command on every node"

@@ -39,7 +39,7 @@ impl Findings {
         Some(TlsFiles {
             certificate: path("cert-file")?,
             key: path("key-file")?,
-            client_cas: path("trusted-ca-file").filter(|_| checks_clients != Some(false)),
+            client_cas: if checks_clients == Some(false) { None } else { path("trusted-ca-file") },
         })
     }
 }

@@ -285,8 +285,9 @@ fn address(text: &str) -> Result<Address, String> {
     };
     // `parse` alone would accept a plus sign.
     let digits = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
-    let Some(port) = port.parse().ok().filter(|_| digits) else {
-        return Err(format!("{shown} has no port from 0 to 65535; {example}"));
+    let port = match port.parse() {
+        Ok(port) if digits => port,
+        _ => return Err(format!("{shown} has no port from 0 to 65535; {example}")),
     };
     match name {
         "" => Ok(Address::Port(port)),
@@ -300,7 +301,8 @@ fn address(text: &str) -> Result<Address, String> {
 /// An address with an optional port, which is `port` by default.
 fn peer(text: &str, port: u16) -> Result<Address, String> {
     let tries = [text.to_owned(), format!("{text}:{port}"), format!("[{text}]:{port}")];
-    let found = tries.iter().filter(|_| !text.is_empty()).find_map(|text| address(text).ok());
+    let found =
+        if text.is_empty() { None } else { tries.iter().find_map(|text| address(text).ok()) };
     found.ok_or_else(|| {
         format!(
             "{} is not an address, and names are not looked up; write ADDRESS or ADDRESS:PORT, as \

@@ -64,8 +64,10 @@ impl Validity {
     pub fn error(self, now: Wall) -> Option<String> {
         if now > self.until {
             Some(format!("expired at {}", format_utc(self.until)))
+        } else if now < self.from {
+            Some(format!("is not valid before {}", format_utc(self.from)))
         } else {
-            (now < self.from).then(|| format!("is not valid before {}", format_utc(self.from)))
+            None
         }
     }
 }

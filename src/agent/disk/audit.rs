@@ -225,7 +225,7 @@ impl Worker {
         }
         let storage = self.storage.as_mut().map_err(|error| error.clone());
         let error = storage.and_then(|storage| self.archive.flush(storage)).err();
-        self.flush_at = error.is_some().then(|| clock::mono() + FLUSH_AFTER);
+        self.flush_at = if error.is_some() { Some(clock::mono() + FLUSH_AFTER) } else { None };
         let status = self.archive.status(error.map(|error| error.to_string()));
         if status != self.status {
             self.status = status.clone();

@@ -296,7 +296,8 @@ pub(in crate::agent) fn read(
     // epoch.
     let epoch = journal.last().epoch;
     if hard.promised_epoch < epoch {
-        (hard.promised_epoch, hard.promised_to) = (epoch, Some(hard.node));
+        hard.promised_epoch = epoch;
+        hard.promised_to = Some(hard.node);
     }
     hard_file.store(storage, &hard).map_err(BootError::Write)?;
     for torn in report.torn.iter().chain(&runs_torn) {

@@ -64,7 +64,8 @@ impl WriteGroup {
         let Files { storage, hard, hard_file, journal, runs } = files;
         let promises = self.batches.iter().filter_map(|batch| batch.promise);
         for promise in promises.skip(self.promises) {
-            (hard.promised_epoch, hard.promised_to) = (promise.epoch, promise.to);
+            hard.promised_epoch = promise.epoch;
+            hard.promised_to = promise.to;
             hard_file.store(storage, hard)?;
             self.promises += 1;
         }

@@ -154,7 +154,7 @@ impl SnapshotParts {
             let is_wanted = number == wanted;
             number += 1;
             if is_wanted {
-                self.next = (!is_last).then_some(PartReader { number, reader });
+                self.next = if is_last { None } else { Some(PartReader { number, reader }) };
                 let position = meta.position;
                 return Ok(Some(SnapshotPart {
                     position,

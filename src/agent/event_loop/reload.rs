@@ -29,7 +29,9 @@ impl Agent<'_> {
     pub(super) fn apply_socket_roles(&mut self) {
         self.conns.set_socket_roles(self.accounts.roles());
         let errors = self.accounts.errors();
-        errors.iter().for_each(|why| warn!(why; "an account has no role until it is found"));
+        for why in &errors {
+            warn!(why; "an account has no role until it is found");
+        }
         self.input(Input::Problems(ProblemKind::SocketRoleUnresolved, errors));
     }
 
@@ -50,7 +52,9 @@ impl Agent<'_> {
     /// Reports the tokens that expire soon, whenever they have changed.
     pub(super) fn warn_of_expiring_tokens(&mut self) {
         if let Some(messages) = self.conns.expiring_tokens(self.now) {
-            messages.iter().for_each(|why| warn!(why; "a token must be replaced"));
+            for why in &messages {
+                warn!(why; "a token must be replaced");
+            }
             self.report(ProblemKind::TokenExpires, messages);
         }
     }
@@ -82,7 +86,9 @@ impl Agent<'_> {
             Ok(changed) => (changed, Vec::new()),
             Err(errors) => (Vec::new(), errors),
         };
-        errors.iter().for_each(|why| error!(why; "the configuration file has an error"));
+        for why in &errors {
+            error!(why; "the configuration file has an error");
+        }
         // The errors may quote a password, which no caller of the API may see.
         let summary = errors.first().map(|_| ProblemKind::ConfigInvalid.summary().to_owned());
         self.report(ProblemKind::ConfigInvalid, Vec::from_iter(summary));

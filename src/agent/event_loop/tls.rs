@@ -36,8 +36,12 @@ impl Agent<'_> {
         }
         let error = files.date_error(validity, self.now.wall);
         let warning = files.date_warning(validity, self.now.wall);
-        error.iter().for_each(|why| error!(why; "clients reject the certificate of the API"));
-        warning.iter().for_each(|why| warn!(why; "the certificate of the API expires soon"));
+        if let Some(why) = &error {
+            error!(why; "clients reject the certificate of the API");
+        }
+        if let Some(why) = &warning {
+            warn!(why; "the certificate of the API expires soon");
+        }
         self.report(ProblemKind::CertificateInvalid, Vec::from_iter(error));
         self.report(ProblemKind::CertificateExpiring, Vec::from_iter(warning));
     }

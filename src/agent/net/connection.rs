@@ -135,7 +135,8 @@ impl Conn {
                 }
                 Admission::Anonymous => {}
                 Admission::Refused(response) => {
-                    (self.accepted.caller.role, self.refusal) = (None, Some(response));
+                    self.accepted.caller.role = None;
+                    self.refusal = Some(response);
                 }
             }
             self.page = ForeignPage::of(request, &access.hosts);
@@ -240,7 +241,9 @@ impl Conn {
                 Err(_) => return self.http.abort(),
             }
         }
-        if let Some(tls) = self.accepted.socket.tls().filter(|_| self.writable) {
+        if let Some(tls) = self.accepted.socket.tls()
+            && self.writable
+        {
             match tls.flush() {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.writable = false,

@@ -65,7 +65,8 @@ impl NodeToJoin {
                 if self.has_failed {
                     info!(name; "the name of a node to join is found again");
                 }
-                (self.addresses, self.has_failed) = (found, false);
+                self.addresses = found;
+                self.has_failed = false;
             }
             Err(error) => {
                 if !self.has_failed {
@@ -116,7 +117,9 @@ impl NameLookup {
             let mut known = addresses(&nodes);
             loop {
                 let service = |name: &str, port| Ok((name, port).to_socket_addrs()?.collect());
-                nodes.iter_mut().for_each(|node| node.look_up(&service));
+                for node in &mut nodes {
+                    node.look_up(&service);
+                }
                 let found = addresses(&nodes);
                 if found != known {
                     known.clone_from(&found);

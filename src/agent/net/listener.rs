@@ -135,7 +135,7 @@ impl Listener {
                 } else {
                     guests.network_caller(address, uid)
                 };
-                let token_from = needs_token.then_some(address);
+                let token_from = if needs_token { Some(address) } else { None };
                 let socket = match access.tls.clone() {
                     Some(tls) => {
                         ClientSocket::Tls(Box::new(TlsSocket::new(stream, address, tls, now)))
@@ -149,11 +149,12 @@ impl Listener {
                 let uid = unix_socket::peer_uid(&stream).ok();
                 let groups = || unix_socket::peer_groups(&stream).unwrap_or_default();
                 let local = uid.map(|uid| {
-                    let admin = is_admin(uid).then(|| vec![SocketRole::All(Role::Admin)]);
-                    LocalUser::Unix(
-                        uid,
-                        admin.unwrap_or_else(|| guests.roles_at_socket(uid, groups)),
-                    )
+                    let roles = if is_admin(uid) {
+                        vec![SocketRole::All(Role::Admin)]
+                    } else {
+                        guests.roles_at_socket(uid, groups)
+                    };
+                    LocalUser::Unix(uid, roles)
                 });
                 let caller = Caller::new(None, "unknown", CallerOrigin::UnixSocket);
                 Ok(AcceptedSocket {

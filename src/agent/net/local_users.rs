@@ -61,7 +61,8 @@ enum News {
 impl LocalUsers {
     /// The users of the node with the name `node`. Each result of a lookup wakes `waker`.
     pub(in crate::agent) fn new(node: &str, waker: &Arc<Waker>) -> Self {
-        let (names, lookups) = Default::default();
+        let names = Default::default();
+        let lookups = Default::default();
         let (sender, news) = bounded(2 * LOOKUPS_MAX);
         let waker = Arc::clone(waker);
         Self { node: node.to_owned(), names, lookups, sender, news, waker, find: name_of }
@@ -141,7 +142,9 @@ impl LocalUsers {
             tell(News::Ended(name.ok().flatten()));
         };
         let is_started = self.lookups.len() < LOOKUPS_MAX && spawn(watch).is_ok();
-        self.lookups.extend(is_started.then_some((uid, true)));
+        if is_started {
+            self.lookups.insert(uid, true);
+        }
         is_started
     }
 }
@@ -154,7 +157,10 @@ fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
 fn name_of(uid: u32) -> Option<String> {
     let name = user::look_up(uid).ok()??.name;
     let named = user::look_up_name(&CString::new(name.as_bytes()).ok()?).ok()??;
-    name.into_string().ok().filter(|_| named.uid == uid && user::is_distinct(uid))
+    if named.uid != uid || !user::is_distinct(uid) {
+        return None;
+    }
+    name.into_string().ok()
 }
 
 #[cfg(test)]

@@ -235,7 +235,8 @@ impl Conns {
             *sum += count;
         }
         self.held[conn.group] -= conn.held;
-        (conn.group, conn.held) = (conn.group(), conn.held_bytes());
+        conn.group = conn.group();
+        conn.held = conn.held_bytes();
         self.held[conn.group] += conn.held;
         if conn.http.is_done() {
             self.close(token, wanted);
@@ -298,7 +299,9 @@ impl Conns {
     pub(in crate::agent) fn piece(&mut self, token: Token, piece: &[u8], done: bool, now: Now) {
         if let Some(conn) = self.conns.get_mut(&token) {
             conn.http.stream(piece, done, now);
-            conn.streaming = conn.streaming.filter(|_| !done);
+            if done {
+                conn.streaming = None;
+            }
         }
     }
 
@@ -334,7 +337,9 @@ impl Conns {
     /// which must then be pumped.
     pub(in crate::agent) fn finish(&mut self, now: Now) -> Vec<Token> {
         self.ending = true;
-        self.conns.values_mut().for_each(|conn| conn.http.finish(now));
+        for conn in self.conns.values_mut() {
+            conn.http.finish(now);
+        }
         self.conns.keys().copied().collect()
     }
 
@@ -394,14 +399,18 @@ impl Conns {
     fn close(&mut self, token: Token, wanted: &mut Vec<ConnRequest>) {
         let Some(mut conn) = self.conns.remove(&token) else { return };
         // The client must see that a stream was cut off.
-        if let Some(tls) = conn.accepted.socket.tls().filter(|_| conn.streaming.is_none()) {
+        if let Some(tls) = conn.accepted.socket.tls()
+            && conn.streaming.is_none()
+        {
             tls.close();
         }
         self.held[conn.group] -= conn.held;
         wanted.extend(conn.streaming.map(ConnRequest::Cancel));
         if let Some(request) = conn.request {
             self.requests.remove(&request);
-            wanted.extend(conn.wants_body.then_some(ConnRequest::Body(request, None)));
+            if conn.wants_body {
+                wanted.push(ConnRequest::Body(request, None));
+            }
         }
     }
 

@@ -127,7 +127,7 @@ impl TlsSocket {
         }
         let checked = current.check_client(&**session, now.wall);
         self.server = Rc::clone(current);
-        self.checked_until = checked.is_ok().then_some(now.mono + CHECK_HOLDS);
+        self.checked_until = if checked.is_ok() { Some(now.mono + CHECK_HOLDS) } else { None };
         let is_open = matches!(request.method, Method::Get | Method::Head)
             && OPEN_PATHS.contains(&request.path.as_str());
         match checked {

@@ -65,8 +65,10 @@ impl Publisher {
         let lines = self.admit(lines, now.mono);
         let job = run.job.as_str();
         let execution = run.execution.as_str();
-        for line in lines.iter().filter(|_| run.to_log) {
-            info!(target: OUTPUT, job = job, run = execution, line = line.as_str(); "output");
+        if run.to_log {
+            for line in lines {
+                info!(target: OUTPUT, job = job, run = execution, line = line.as_str(); "output");
+            }
         }
         if !run.to_syslog {
             return;
@@ -83,7 +85,9 @@ impl Publisher {
     /// The first of these `lines` that may still be written in this window.
     fn admit<'l>(&mut self, lines: &'l [String], now: Mono) -> &'l [String] {
         if now.since(self.since) >= WINDOW {
-            (self.since, self.written, self.zone) = (now, 0, None);
+            self.since = now;
+            self.written = 0;
+            self.zone = None;
         }
         let (admitted, others) = lines.split_at(lines.len().min(LINES_MAX - self.written));
         self.written += admitted.len();

@@ -58,10 +58,11 @@ impl Zones for FileZones {
         }
         // UTC needs no file, so that it also works on a machine without tzdata.
         let read = || read_zone(name, &self.dir.join(name));
-        let zone = check_zone_name(name)
-            .ok()
-            .and_then(|()| read())
-            .or_else(|| (name == "UTC").then(Zone::utc))?;
+        let zone = match check_zone_name(name).ok().and_then(|()| read()) {
+            Some(zone) => zone,
+            None if name == "UTC" => Zone::utc(),
+            None => return None,
+        };
         let mut cache = self.cache.borrow_mut();
         if cache.len() < CACHED_MAX {
             cache.insert(name.to_owned(), zone.clone());

@@ -130,7 +130,8 @@ impl<'a> SystemFiles<'a> {
             return Some(name.to_owned());
         }
         let last = name.strip_prefix("Etc/").unwrap_or(name);
-        UTC_NAMES.iter().any(|utc| utc.eq_ignore_ascii_case(last)).then(|| "UTC".into())
+        let is_utc = UTC_NAMES.iter().any(|utc| utc.eq_ignore_ascii_case(last));
+        if is_utc { Some("UTC".into()) } else { None }
     }
 
     fn dir(&self) -> std::path::Display<'_> {
@@ -142,7 +143,7 @@ impl<'a> SystemFiles<'a> {
 fn zone_in(path: &Path) -> Option<String> {
     let (_, name) = path.to_str()?.rsplit_once("zoneinfo/")?;
     let name = name.strip_prefix("posix/").or_else(|| name.strip_prefix("right/")).unwrap_or(name);
-    (name != "localtime").then(|| name.to_owned())
+    if name == "localtime" { None } else { Some(name.to_owned()) }
 }
 
 /// The zone of a POSIX description without daylight saving time and with whole hours: `JST-9` and
@@ -152,8 +153,10 @@ fn fixed_offset(text: &str) -> Option<String> {
         Some(quoted) => quoted.split_once('>')?.1,
         None => text.trim_start_matches(|c: char| c.is_ascii_alphabetic()),
     };
-    let hours = after.trim_end_matches(":00");
-    let hours: i32 = hours.parse().ok().filter(|_| after.len() < text.len())?;
+    if after.len() == text.len() {
+        return None;
+    }
+    let hours: i32 = after.trim_end_matches(":00").parse().ok()?;
     Some(if hours == 0 { "UTC".into() } else { format!("Etc/GMT{hours:+}") })
 }
 

@@ -50,7 +50,8 @@ impl Address {
         if !rest.bytes().all(|byte| byte.is_ascii_graphic()) || rest.contains(['?', '#']) {
             return Err("a URL has no query, fragment or white space, and only ASCII characters");
         }
-        let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
+        let split = if authority.ends_with(']') { None } else { authority.rsplit_once(':') };
+        let (host, port) = match split {
             Some((host, port)) => (host, port.parse().map_err(|_| "the port is not a number")?),
             None => (authority, default_port.ok_or("write HOST:PORT, a URL, or a path with a /")?),
         };

@@ -118,7 +118,7 @@ impl<'a> Connector<'a> {
     fn places_of_host(&self) -> Box<dyn Iterator<Item = Place> + 'a> {
         let world = self.world;
         let is_named = self.variable(&variable_name("config")).is_some();
-        if let Some(places) = is_named.then(|| places_with_tls(world)).flatten() {
+        if is_named && let Some(places) = places_with_tls(world) {
             return Box::new(places.into_iter());
         }
         let others = std::iter::once_with(|| {
@@ -229,7 +229,8 @@ fn places_with_tls(world: &World) -> Option<Vec<Place>> {
     let tls = settings.tls?;
     let socket = |path: PathBuf| {
         let has_slash = path.components().nth(1).is_some();
-        Place::at(if has_slash { path } else { Path::new(".").join(path) }.to_string_lossy())
+        let path = if has_slash { path } else { Path::new(".").join(path) };
+        Place::at(path.to_string_lossy())
     };
     let port = settings.http_addrs.first().map(|&bound| {
         let ip = match bound {

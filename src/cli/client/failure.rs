@@ -87,9 +87,9 @@ fn describe(error: &ApiError, line: &CommandLine, locate: Locate<'_>) -> String 
         let parts = [place, error.job.clone(), error.field.clone(), Some(error.detail.clone())];
         parts.into_iter().flatten().collect::<Vec<_>>().join(": ")
     };
-    let own = match locate(error).filter(|_| error.errors.is_empty()) {
-        None => on_command_line(error, line),
-        place => in_file(error, place),
+    let own = match locate(error) {
+        Some(place) if error.errors.is_empty() => in_file(error, Some(place)),
+        _ => on_command_line(error, line),
     };
     let jobs = error.errors.iter().map(|job| (in_file(job, locate(job)), job.remedy));
     let lines = jobs.chain([(own, error.remedy)]).map(|(message, remedy)| {
@@ -130,8 +130,10 @@ fn advice(remedy: Remedy, line: &CommandLine) -> Option<String> {
         Remedy::DeleteUpTo(count) => ("delete-up-to", format!("{count} if that is meant")),
     };
     let option = line.command.options().find(|option| option.name == name)?;
-    let is_excluded = option.excludes.is_some_and(|other| line.has(other));
-    (!is_excluded).then(|| format!("; use --{name} {rest}"))
+    if option.excludes.is_some_and(|other| line.has(other)) {
+        return None;
+    }
+    Some(format!("; use --{name} {rest}"))
 }
 
 #[cfg(test)]

@@ -138,7 +138,7 @@ impl<'a> ApiClient<'a> {
                 };
             }
         }
-        let timeout = request.has_timeout.then(|| self.timeout.get());
+        let timeout = if request.has_timeout { Some(self.timeout.get()) } else { None };
         let link = self.connector.borrow_mut().connect(self.place.get(), timeout);
         let client = Client::new(link, self.world)?;
         self.place.get_or_init(|| client.place().clone());
@@ -151,8 +151,10 @@ impl<'a> ApiClient<'a> {
 
     /// Says once if the server has answered without its leader.
     fn warn_if_stale(&self, response: &ClientResponse) {
-        let field = response.field(STALE_FIELD);
-        let Some(code) = field.filter(|_| !self.has_warned.replace(true)) else { return };
+        let Some(code) = response.field(STALE_FIELD) else { return };
+        if self.has_warned.replace(true) {
+            return;
+        }
         if code == ErrorCode::NotUpgraded.name() {
             log::warn!(
                 "the leader has an older version; only it knows the state of runs and nodes"

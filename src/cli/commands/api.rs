@@ -15,7 +15,8 @@ pub(in crate::cli) fn api(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let data = cx.line.option("data");
     let (method, target) = match cx.line.args.as_slice() {
         [method, target] => (method.to_uppercase(), target.as_str()),
-        _ => (if data.is_some() { "POST" } else { "GET" }.to_owned(), cx.line.arg(0)),
+        _ if data.is_some() => ("POST".to_owned(), cx.line.arg(0)),
+        _ => ("GET".to_owned(), cx.line.arg(0)),
     };
     check(&method, target).map_err(Failure::usage)?;
     let sent = if cx.is_terminal { indented(target) } else { target.to_owned() };

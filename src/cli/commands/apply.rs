@@ -42,7 +42,9 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Some(place(file, job, error))
     };
     let located = |failure: Failure| failure.located(cx.line, &locate);
-    jobs.values().try_for_each(|(_, job)| cx.client.require_keys(&job.keys))?;
+    for (_, job) in jobs.values() {
+        cx.client.require_keys(&job.keys)?;
+    }
     if cx.line.has("set") {
         cx.client.require_support("--set")?;
     }
@@ -51,7 +53,9 @@ pub(in crate::cli) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let confirmed =
             confirm_removals(cx, Request::post(&target).json(&body)).map_err(located)?;
         // The set may have grown while the question was open.
-        if let Some(count) = confirmed.filter(|_| !cx.line.has("delete-up-to")) {
+        if let Some(count) = confirmed
+            && !cx.line.has("delete-up-to")
+        {
             target += &format!("&delete-up-to={count}");
         }
     }
@@ -100,9 +104,9 @@ pub(in crate::cli) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob
     let located = |(line, message): &FileError| format!("{file}:{line}: {message}");
     let jobs =
         parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))?;
-    jobs.iter()
-        .flat_map(|job| &job.warnings)
-        .for_each(|warning| log::warn!("{}", located(warning)));
+    for warning in jobs.iter().flat_map(|job| &job.warnings) {
+        log::warn!("{}", located(warning));
+    }
     Ok(jobs)
 }
 

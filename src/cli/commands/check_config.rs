@@ -84,8 +84,11 @@ pub(super) fn reader_of(path: &Path) -> Reader {
 
 /// The content of a regular file. A pipe can be read only once, and only be a configuration file.
 fn peek(path: &Path, world: &World) -> String {
-    let bytes = path.is_file().then(|| (world.read_file)(path, key_value::FILE_MAX_BYTES as u64));
-    String::from_utf8_lossy(&bytes.and_then(Result::ok).unwrap_or_default()).into_owned()
+    if !path.is_file() {
+        return String::new();
+    }
+    let bytes = (world.read_file)(path, key_value::FILE_MAX_BYTES as u64);
+    String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned()
 }
 
 /// The kind of file that most lines of `text` belong to. Without such lines, the name decides.
@@ -127,7 +130,9 @@ fn check_configuration(path: &Path, reader: Reader, world: &World) -> Vec<String
         Ok(settings) => settings,
         Err(errors) => return errors,
     };
-    settings.warnings.iter().for_each(|warning| warn!("{warning}"));
+    for warning in &settings.warnings {
+        warn!("{warning}");
+    }
     let name = escape_control(&path.to_string_lossy());
     let accounts = settings.guests.of_socket.iter();
     let unknown = accounts.filter_map(|(account, _)| account.resolve(world.find_account).err());
@@ -164,10 +169,11 @@ fn check_policy(path: &Path, name: &str, world: &World) -> Vec<String> {
         let content = parse_policy(name, &bytes);
         if content != parsed {
             parsed.errors.extend(content.errors);
-            (parsed.agent_user, parsed.grants) = (content.agent_user, content.grants);
+            parsed.agent_user = content.agent_user;
+            parsed.grants = content.grants;
         }
     }
-    let agent = parsed.agent_user.is_some().then(|| file.agent(&parsed)).transpose();
+    let agent = if parsed.agent_user.is_some() { file.agent(&parsed).map(Some) } else { Ok(None) };
     let mut errors = parsed.errors;
     errors.extend(agent.as_ref().err().map(ToString::to_string));
     let agent_uid = agent.ok().flatten().map(|(uid, _)| uid);
@@ -180,7 +186,10 @@ fn check_policy(path: &Path, name: &str, world: &World) -> Vec<String> {
         errors.extend(state.error(user, name));
     }
     // Only root can read these files.
-    for secret in parsed.grants.secrets.iter().filter(|_| user::uid() == 0) {
+    if user::uid() != 0 {
+        return errors;
+    }
+    for secret in &parsed.grants.secrets {
         errors.extend(secret.error().map(|why| format!("{name}: secret {}: {why}", secret.name)));
     }
     errors

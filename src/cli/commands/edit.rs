@@ -31,7 +31,9 @@ const EDITOR: &str = "vi";
 const SCRIPT: &str = "\"$1\"";
 
 pub(in crate::cli) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    selection::to_change(cx)?.iter().try_for_each(|job| edit_job(cx, &job.name))?;
+    for job in selection::to_change(cx)? {
+        edit_job(cx, &job.name)?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 

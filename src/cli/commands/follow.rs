@@ -87,10 +87,11 @@ pub(super) fn conclude_start(
         return follow_group(cx, &path, &job, group.unwrap_or(0));
     }
     // The run is claimed, so the command has succeeded even if this request fails.
-    let runs =
-        group.filter(|_| !cx.line.is_dry_run()).and_then(|group| runs_of(cx, &path, group).ok());
+    let runs = match group {
+        Some(group) if !cx.line.is_dry_run() => runs_of(cx, &path, group).unwrap_or_default(),
+        _ => Vec::new(),
+    };
     let is_queued = |run: &Execution| run.state.is(ExecutionState::Queued);
-    let runs = runs.unwrap_or_default();
     let done = match runs.first() {
         Some(run) if runs.iter().all(is_queued) => {
             format!("{name} is queued{due} as {}: {}", run.id, run.reason)
@@ -188,7 +189,8 @@ fn last_attempts(runs: &[Execution]) -> Vec<&Execution> {
             let same = |before: &&Execution| is_before(before) && before.node_name == run.node_name;
             match open.iter().position(same) {
                 Some(at) => drop(open.remove(at)),
-                None => moved += usize::from(attempt > 1),
+                None if attempt > 1 => moved += 1,
+                None => {}
             }
         }
         for _ in 0..moved {

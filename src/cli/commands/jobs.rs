@@ -82,7 +82,9 @@ fn command(words: &[String]) -> String {
 /// Reports a stored job, with the warnings of the agent and the next run.
 fn report(cx: &Context<'_>, job: &Job, done: &str, planned: &str) -> Result<(), Failure> {
     let name = &job.name;
-    job.totals.warnings.iter().for_each(|warning| log::warn!("{name}: {warning}"));
+    for warning in &job.totals.warnings {
+        log::warn!("{name}: {warning}");
+    }
     let next = match cx.time(job.totals.next) {
         next if !next.is_empty() => format!("; next run: {next}"),
         _ if cx.line.is_dry_run() => String::new(),
@@ -123,7 +125,11 @@ pub(in crate::cli) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut print = |job: Value| cx.print((as_file(cx, &job) + "\n").as_bytes());
     match selection::to_read(cx)?.as_slice() {
         [] => each(cx.client.open("/v1/jobs")?, &mut print)?,
-        names => names.iter().try_for_each(|name| print(cx.client.job_with_definition(name)?.1))?,
+        names => {
+            for name in names {
+                print(cx.client.job_with_definition(name)?.1)?;
+            }
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

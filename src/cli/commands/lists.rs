@@ -108,7 +108,9 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     each(response, &mut |job: Job| {
         let is_failing = has_failed(&job) && !job.disabled;
         all += 1;
-        failing += usize::from(is_failing);
+        if is_failing {
+            failing += 1;
+        }
         let mut row = job_row(cx, &job);
         let [.., result] = &mut row;
         if is_failing && failing <= CAUSES_MAX {
@@ -133,8 +135,10 @@ fn has_failed(job: &Job) -> bool {
 
 /// A colon and why the last run of `job` has failed; empty if it has not, or if that is not known.
 pub(in crate::cli) fn cause(cx: &Context<'_>, job: &Job) -> String {
-    let run = has_failed(job).then(|| last_failure(cx, job.name.raw())).flatten();
-    run.map_or(String::new(), |run| format!(": {}", run.reason))
+    if !has_failed(job) {
+        return String::new();
+    }
+    last_failure(cx, job.name.raw()).map_or(String::new(), |run| format!(": {}", run.reason))
 }
 
 /// The newest failed run of a job, with the end of its output. `None` also if the request fails:
@@ -150,13 +154,19 @@ pub(super) fn last_failure(cx: &Context<'_>, job: &str) -> Option<Execution<'sta
 /// `target` with the options, and with the zone in which the agent is to read their times.
 pub(super) fn with_times(cx: &Context<'_>, target: &str) -> String {
     let has_time = ["since", "until", "for", "at"].into_iter().any(|option| cx.line.has(option));
-    let zone = has_time.then(|| format!("&timezone={}", in_path(cx.zone().name())));
-    cx.with_options(target) + &zone.unwrap_or_default()
+    let mut target = cx.with_options(target);
+    if has_time {
+        target += &format!("&timezone={}", in_path(cx.zone().name()));
+    }
+    target
 }
 
 /// A schedule in words for people, if they are short; programs get it as it is.
 fn readable(cx: &Context<'_>, schedule: String) -> String {
-    let expression = cx.is_terminal.then(|| cron::parse(&schedule).ok()).flatten();
+    if !cx.is_terminal {
+        return schedule;
+    }
+    let expression = cron::parse(&schedule).ok();
     let words = expression.as_ref().and_then(cron::in_few_words);
     words.filter(|words| words.chars().count() <= WORDS_MAX_CHARS).unwrap_or(schedule)
 }
@@ -225,9 +235,12 @@ pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                     run.node_name.to_string(),
                     cx.marked(&result),
                 ];
-                let exit_code = || run.exit_code.map_or(String::new(), |code| code.to_string());
-                let more = is_wide.then(|| [run.trigger.to_string(), exit_code()]);
-                rows.push(row.into_iter().chain(more.into_iter().flatten()))
+                let mut row = Vec::from(row);
+                if is_wide {
+                    row.push(run.trigger.to_string());
+                    row.push(run.exit_code.map_or(String::new(), |code| code.to_string()));
+                }
+                rows.push(row)
             })?;
             rows.finish()?;
         }
@@ -257,7 +270,9 @@ pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
         Ok(())
     })?;
-    frequent.into_iter().try_for_each(|row| rows.push(row))?;
+    for row in frequent {
+        rows.push(row)?;
+    }
     rows.finish()?;
     Ok(ExitCode::SUCCESS)
 }
@@ -285,9 +300,11 @@ pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                 let tags = node.tags.iter().map(|(key, value)| format!("{key}={value}"));
                 let tags = tags.collect::<Vec<_>>().join(",");
                 let tracking = node.tracking.map(|method| method.to_string()).unwrap_or_default();
-                let more = is_wide.then(|| [node.version.to_string(), tracking, tags]);
-                let row = [node.name.to_string(), node.role.to_string(), status, address];
-                rows.push(row.into_iter().chain(more.into_iter().flatten()))
+                let mut row = vec![node.name.to_string(), node.role.to_string(), status, address];
+                if is_wide {
+                    row.extend([node.version.to_string(), tracking, tags]);
+                }
+                rows.push(row)
             })?;
             rows.finish()?;
         }

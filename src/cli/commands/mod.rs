@@ -57,7 +57,9 @@ pub(super) fn run<'a>(
     world: &'a World,
     out: &'a mut dyn Write,
 ) -> ExitCode {
-    line.warnings.iter().for_each(|warning| log::warn!("{warning}"));
+    for warning in &line.warnings {
+        log::warn!("{warning}");
+    }
     let is_terminal = io::stdout().is_terminal();
     let cx = Context {
         client: ApiClient::new(line, world),

@@ -105,7 +105,8 @@ fn answer(
     if expression.schedule.is_spread() && name.is_none() {
         let _ = writeln!(err, "bellwether: warning: ~ depends on the job's name; give --name");
     }
-    let explained = line.has("explain").then(|| explain(&expression, &zone, from));
+    let explained =
+        if line.has("explain") { Some(explain(&expression, &zone, from)) } else { None };
     let traits = JobTraits { zone: &zone, name: name.unwrap_or_default(), anchor: from };
     let due = std::iter::successors(expression.schedule.next_after(from, &traits), |&last| {
         expression.schedule.next_after(last, &traits)

@@ -78,10 +78,14 @@ pub(super) fn check_all(
     if names.len() < 2 {
         return Ok(());
     }
-    names.iter().try_for_each(|name| match cx.client.preview(request(name)) {
-        Err(failure) if !failure.is(ErrorCode::HasDependents) => Err(failure.about(name)),
-        _ => Ok(()),
-    })
+    for name in names {
+        if let Err(failure) = cx.client.preview(request(name))
+            && !failure.is(ErrorCode::HasDependents)
+        {
+            return Err(failure.about(name));
+        }
+    }
+    Ok(())
 }
 
 fn of_set(cx: &Context<'_>, set: &str) -> Result<Vec<Selected>, Failure> {

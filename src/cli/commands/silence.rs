@@ -69,8 +69,11 @@ impl Ending {
             cx.client.require_upgrade(&format!("{} --{option}", cx.line.command.name))?;
             keys.insert(option.into(), value.into());
         }
-        let zone = cx.line.has("until").then(|| format!("?timezone={}", in_path(cx.zone().name())));
-        Ok(Self { body: keys.into(), query: zone.unwrap_or_default() })
+        let mut query = String::new();
+        if cx.line.has("until") {
+            query = format!("?timezone={}", in_path(cx.zone().name()));
+        }
+        Ok(Self { body: keys.into(), query })
     }
 
     pub(super) fn request(&self, path: &str) -> Request {

@@ -144,7 +144,9 @@ fn needs(cx: &Context<'_>) -> Result<String, Failure> {
             let since = cx.since(since);
             needs.push(format!("running longer than usual {since}"));
         }
-        if let Some(since) = job.late_since.filter(|_| needs.is_empty()) {
+        if let Some(since) = job.late_since
+            && needs.is_empty()
+        {
             needs.push(format!("late {}", cx.since(since)));
         }
         if job.silenced_until.is_some() {
@@ -260,7 +262,10 @@ fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
     let count = response.total.unwrap_or(0);
     let list: Vec<Suspension<'_>> = read_json(response)?;
     let width = list.iter().map(|one| one.job.to_string().chars().count()).max().unwrap_or(0);
-    let mut lines = if list.is_empty() { "" } else { "Silenced or disabled:\n" }.to_owned();
+    let mut lines = String::new();
+    if !list.is_empty() {
+        lines += "Silenced or disabled:\n";
+    }
     for Suspension { job, kind, since, until, author, note } in &list {
         let since = since.map_or(String::new(), |since| format!(" {}", cx.since(since)));
         let about = format!("{kind}{since}{}", details(cx, *until, author, note));
@@ -355,9 +360,14 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
     let present = || members.iter().filter(|node| !node.status.is(MemberStatus::Left));
     let count = |is_worker: bool| {
         let found = present().filter(|node| node.role.is(MemberRole::Worker) == is_worker);
-        let (all, alive) = found.fold((0, 0), |(all, alive), node| {
-            (all + 1, alive + usize::from(node.status.is(MemberStatus::Alive)))
-        });
+        let mut all = 0;
+        let mut alive = 0;
+        for node in found {
+            all += 1;
+            if node.status.is(MemberStatus::Alive) {
+                alive += 1;
+            }
+        }
         let kind = if is_worker { "worker" } else { "server" };
         let plural = if all == 1 { "" } else { "s" };
         if all == alive {

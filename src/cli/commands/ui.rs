@@ -64,15 +64,15 @@ pub(in crate::cli) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     thread::scope(|scope| {
         // A client that has gone before it was accepted is an error here.
         for mut stream in listener.incoming().flatten() {
-            let (gate, open) = (&gate, &gate.connections);
+            let gate = &gate;
+            let open = &gate.connections;
             let serve = move || {
                 // A browser may close a connection at any time.
                 let _ = gate.serve(&mut stream);
                 open.fetch_sub(1, Ordering::Relaxed);
             };
             let has_room = open.fetch_add(1, Ordering::Relaxed) < CONNECTIONS_MAX;
-            let started = has_room.then(|| thread::Builder::new().spawn_scoped(scope, serve));
-            if !matches!(started, Some(Ok(_))) {
+            if !has_room || thread::Builder::new().spawn_scoped(scope, serve).is_err() {
                 // The client sees that its connection is closed.
                 open.fetch_sub(1, Ordering::Relaxed);
             }

@@ -28,7 +28,9 @@ pub(in crate::cli) fn history(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             return copy(cx, response).map(|()| ExitCode::SUCCESS);
         }
         let versions: Vec<JobVersion> = read_json(response)?;
-        versions.iter().try_for_each(|version| cx.print(entry(cx, version).as_bytes()))?;
+        for version in &versions {
+            cx.print(entry(cx, version).as_bytes())?;
+        }
         return Ok(ExitCode::SUCCESS);
     };
     let versions: Vec<JobVersion> = read_json(response)?;

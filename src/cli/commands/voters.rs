@@ -182,7 +182,9 @@ fn sorted(strings: &[JsonStr<'_>]) -> Vec<String> {
 }
 
 fn warn(warnings: &[JsonStr<'_>]) {
-    sorted(warnings).iter().for_each(|warning| log::warn!("{warning}"));
+    for warning in sorted(warnings) {
+        log::warn!("{warning}");
+    }
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ pub(in crate::cli) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 fn in_words(CallerRole { role, jobs, user, node }: &CallerRole<'_>) -> String {
     let names = Vec::from_iter(jobs.iter().map(ToString::to_string)).join(" or ");
     let limits = [
-        (!jobs.is_empty()).then(|| format!(" named {names}")),
+        if jobs.is_empty() { None } else { Some(format!(" named {names}")) },
         user.as_ref().map(|user| format!(" that run as {user}")),
         node.as_ref().map(|node| format!(" on {node}")),
     ];

@@ -52,10 +52,12 @@ impl CronCommand {
         let is_field = first.chars().all(|c| c.is_ascii_digit() || "*?,-/".contains(c))
             || words.next().is_some()
                 && bellwether_core::cron::parse(&format!("* * * * {first}")).is_ok();
-        let hint = match first.starts_with('-') {
-            true => "",
-            false if is_field => "; cron has no field for seconds, years or anacron's delay",
-            false => return None,
+        let hint = if first.starts_with('-') {
+            ""
+        } else if is_field {
+            "; cron has no field for seconds, years or anacron's delay"
+        } else {
+            return None;
         };
         Some(format!("no command begins with {}{hint}", quoted(first)))
     }

@@ -38,8 +38,13 @@ pub(super) fn inner_spool(dir: &Path) -> Option<PathBuf> {
 /// What the files in the directory `dir` are, going by its absolute path.
 pub(super) fn kind_of_dir(dir: &Path) -> Option<CrontabKind> {
     let is_spool = ["cron/crontabs", "cron/tabs", "spool/cron"].iter().any(|it| dir.ends_with(it));
-    let system = dir.ends_with("cron.d").then_some(CrontabKind::System);
-    system.or(is_spool.then_some(CrontabKind::Spool))
+    if dir.ends_with("cron.d") {
+        Some(CrontabKind::System)
+    } else if is_spool {
+        Some(CrontabKind::Spool)
+    } else {
+        None
+    }
 }
 
 /// Why cron does not read the file at `path`, as a clause; `None` if it does.
@@ -62,8 +67,8 @@ pub(in crate::cli) fn ignored_by_cron(
     };
     match FileStatus::of(path) {
         Ok(status) => status.fault(kind, dialect, owner).or_else(|| {
-            let is_strict = (kind, dialect) == (CrontabKind::System, Dialect::Debian);
-            is_strict.then(|| unknown_user(path)).flatten()
+            let is_strict = kind == CrontabKind::System && dialect == Dialect::Debian;
+            if is_strict { unknown_user(path) } else { None }
         }),
         Err(error) => Some(format!("it cannot be opened: {error}")),
     }
@@ -105,7 +110,7 @@ impl FileStatus {
         let link = fs::symlink_metadata(path)?;
         let file = fs::metadata(path)?;
         Ok(Self {
-            link_uid: link.is_symlink().then(|| link.uid()),
+            link_uid: if link.is_symlink() { Some(link.uid()) } else { None },
             is_regular: file.is_file(),
             uid: file.uid(),
             mode: file.mode() & 0o7777,
@@ -124,9 +129,9 @@ impl FileStatus {
             Dialect::Cronie => mode & 0o7533 == 0o400,
         };
         let usual_mode = if is_spool { "0600" } else { "0644" };
-        Some(match link_uid.filter(|_| is_debian) {
-            Some(_) if is_spool => "it is a symbolic link".into(),
-            Some(1..) => "it is a symbolic link that does not belong to root".into(),
+        Some(match link_uid {
+            Some(_) if is_debian && is_spool => "it is a symbolic link".into(),
+            Some(1..) if is_debian => "it is a symbolic link that does not belong to root".into(),
             _ if !is_regular => "it is not a regular file".into(),
             _ if uid != 0 && !is_spool => "it does not belong to root".into(),
             _ if uid != 0 && uid != owner => "it belongs to another user".into(),

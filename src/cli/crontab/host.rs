@@ -50,7 +50,9 @@ pub(in crate::cli) fn check_on_host(
         if !job.user.is_empty() && users.insert(job.user.clone()) {
             remarks.extend(host.about_user(&job.user));
         }
-        remarks.iter().for_each(|remark| crontab.remark(job.line, remark));
+        for remark in &remarks {
+            crontab.remark(job.line, remark);
+        }
         crontab.jobs.push(job);
     }
     crontab.remarks.sort_by_key(|remark| remark.line);
@@ -81,8 +83,11 @@ impl Host<'_> {
         if self.is_installed && !user.is_empty() && self.account(user).is_none() {
             return Some(format!("cron never ran it: there is no user {name}"));
         }
-        let what = self.session.refusal(user, self.today).filter(|_| has_session(self.rules, user));
-        what.map(|what| format!("cron does not run it: the {what} of {name} has expired"))
+        if !has_session(self.rules, user) {
+            return None;
+        }
+        let what = self.session.refusal(user, self.today)?;
+        Some(format!("cron does not run it: the {what} of {name} has expired"))
     }
 
     fn about_job(&mut self, job: &ImportedJob) -> Vec<String> {
@@ -144,7 +149,8 @@ impl Host<'_> {
     fn is_in(&self, name: &str, user: &User, domain: &str) -> bool {
         let is_in_range = |range: &str, id: u32| {
             let (first, last) = range.split_once(':')?;
-            let first: u32 = if first.is_empty() { last } else { first }.parse().ok()?;
+            let first = if first.is_empty() { last } else { first };
+            let first: u32 = first.parse().ok()?;
             Some((first..=last.parse().unwrap_or(u32::MAX)).contains(&id))
         };
         let is_member = |group: &str| {

@@ -145,17 +145,24 @@ fn import(
         };
         to.remarks.push(format!("{name}: {what}"));
         // A launcher without a policy refuses each job that names a user.
-        for job in crontab.jobs.iter_mut().filter(|_| !has_policy) {
-            job.keys.retain(|(key, _)| key != "run_as_user");
+        if !has_policy {
+            for job in &mut crontab.jobs {
+                job.keys.retain(|(key, _)| key != "run_as_user");
+            }
         }
     }
     to.add(&name, &world.hostname, &crontab);
     if !crontab.jobs.is_empty() {
-        to.migrations.insert(match rules.is_system {
-            true => source.is_installed.then(|| format!(" {name}")),
-            false if has_owner => Some(format!(" -u {}", escape_control(&rules.user))),
-            false => Some(String::new()),
-        });
+        let arguments = if rules.is_system && source.is_installed {
+            Some(format!(" {name}"))
+        } else if rules.is_system {
+            None
+        } else if has_owner {
+            Some(format!(" -u {}", escape_control(&rules.user)))
+        } else {
+            Some(String::new())
+        };
+        to.migrations.insert(arguments);
     }
     Ok(())
 }
@@ -220,7 +227,9 @@ impl Imported {
         }
         self.jobs += crontab.jobs.len();
         for Remark { line, text, is_left_out } in &crontab.remarks {
-            self.lines_left_out += usize::from(*is_left_out);
+            if *is_left_out {
+                self.lines_left_out += 1;
+            }
             let label = if *is_left_out { "left out: " } else { "" };
             self.remarks.push(format!("{name}:{line}: {label}{text}"));
         }

@@ -59,7 +59,8 @@ impl ImportedJob {
         }
         let hash = format!("{:06x}", stable_hash(identity.as_bytes()) & 0xff_ffff);
         let host = host.split('.').next().unwrap_or_default();
-        let [user, host] = [&*self.user, host].map(|part| slug(part, OWNER_MAX_CHARS));
+        let user = slug(&self.user, OWNER_MAX_CHARS);
+        let host = slug(host, OWNER_MAX_CHARS);
         let parts = [&*self.name, &user, &host, &hash];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-")
     }
@@ -108,7 +109,7 @@ fn name_of_command(words: &[String], may_nest: bool) -> Option<String> {
     };
     let is_plain = |word: &&str| !word.starts_with(['-', '+']) && !is_number(word);
     let mut arguments = words.filter(is_plain).filter(|word| *word != "/dev/null");
-    let directory = arguments.clone().next().filter(|_| program == "run-parts");
+    let directory = if program == "run-parts" { arguments.clone().next() } else { None };
     let directory = directory.and_then(|path| path.rsplit('/').find(|part| !part.is_empty()));
     if let Some(name) = directory.map(|it| slug(it, NAME_MAX_CHARS)).filter(|it| !it.is_empty()) {
         return Some(name);

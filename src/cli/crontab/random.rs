@@ -67,7 +67,10 @@ impl RandomTimes {
         let possible = cron::parse(&widened(&fields));
         let period = cron::parse(period);
         let (Ok(possible), Ok(period)) = (possible, period) else {
-            return (fields.len() > 1).then_some(now..Second(i64::MAX));
+            if fields.len() > 1 {
+                return Some(now..Second(i64::MAX));
+            }
+            return None;
         };
         let possible = possible.schedule;
         let period = period.schedule;

@@ -181,7 +181,9 @@ impl Reader<'_> {
             }
             Line::Refused(why) => (None, cause.or(Some(format!("cron never ran it: {why}")))),
             other => {
-                cause.into_iter().for_each(|cause| self.found.remark(number, &cause));
+                if let Some(cause) = cause {
+                    self.found.remark(number, &cause);
+                }
                 return self.passive_line(raw, &other);
             }
         };
@@ -198,7 +200,9 @@ impl Reader<'_> {
             Line::Comment(comment) => self.comment(raw, comment.trim()),
             Line::Variable(variable) => {
                 let remark = self.variables.set(variable, raw.encoding_error.is_none());
-                remark.into_iter().for_each(|remark| self.found.remark(raw.number, &remark));
+                if let Some(remark) = remark {
+                    self.found.remark(raw.number, &remark);
+                }
             }
             Line::Empty | Line::Entry(_) | Line::Refused(_) => self.above = Comments::default(),
         }
@@ -216,16 +220,22 @@ impl Reader<'_> {
             self.above.name = Some(name);
         } else {
             let has_words = comment.contains(char::is_alphanumeric) && !comment.contains('\0');
-            let note = Some(comment).filter(|_| has_words && raw.encoding_error.is_none());
-            self.above.note = note.map(|note| text::shortened(note, NOTE_MAX_BYTES).to_owned());
+            self.above.note = if has_words && raw.encoding_error.is_none() {
+                Some(text::shortened(comment, NOTE_MAX_BYTES).to_owned())
+            } else {
+                None
+            };
         }
     }
 
     /// Takes the entry `text`, which must not become an enabled job.
     fn inactive(&mut self, raw: &RawLine<'_>, text: &str, why: &str) {
-        let intended =
-            self.rules.takes_disabled.then(|| line::intended(text, self.rules.is_system));
-        match intended.flatten() {
+        let intended = if self.rules.takes_disabled {
+            line::intended(text, self.rules.is_system)
+        } else {
+            None
+        };
+        match intended {
             Some(entry) => {
                 self.found.remark(raw.number, &format!("the job is disabled: {why}"));
                 self.entry(raw, entry, true);
@@ -235,8 +245,11 @@ impl Reader<'_> {
     }
 
     fn entry(&mut self, raw: &RawLine<'_>, entry: Entry<'_>, is_disabled: bool) {
-        if let (Ok(schedule), false) = (&entry.schedule.text, is_disabled) {
-            let [delay, zone] = ["RANDOM_DELAY", "CRON_TZ"].map(|it| self.variables.of_cronie(it));
+        if let Ok(schedule) = &entry.schedule.text
+            && !is_disabled
+        {
+            let delay = self.variables.of_cronie("RANDOM_DELAY");
+            let zone = self.variables.of_cronie("CRON_TZ");
             self.found.random_times.extend(RandomTimes::new(raw.number, schedule, delay, zone));
         }
         let mut remarks = Vec::new();
@@ -246,7 +259,9 @@ impl Reader<'_> {
         };
         match job {
             Ok(job) => {
-                remarks.iter().for_each(|remark| self.found.remark(raw.number, remark));
+                for remark in &remarks {
+                    self.found.remark(raw.number, remark);
+                }
                 self.found.jobs.push(job);
             }
             Err(why) => self.found.leave_out(raw.number, &why),
@@ -273,7 +288,9 @@ impl Reader<'_> {
         let user = if self.rules.is_system { entry.user } else { &self.rules.user };
         let schedule = self.schedule(&entry, remarks)?;
         let mut keys = self.keys(&schedule, &command, user, entry.mails_only_failures)?;
-        keys.extend(is_disabled.then(|| ("disabled".into(), "true".into())));
+        if is_disabled {
+            keys.push(("disabled".into(), "true".into()));
+        }
         keys.extend(self.above.note.take().map(|note| ("note".into(), note)));
         let sizes = keys.iter().map(|pair| size_of_val(pair) + pair.0.len() + pair.1.len());
         self.free_bytes = self.free_bytes.saturating_sub(sizes.sum());
@@ -357,7 +374,9 @@ impl Zones for AnyZone {
 /// Checks `job` as an agent does, which would refuse a whole file for one invalid job.
 fn check(job: &ImportedJob) -> Result<(), String> {
     let mut keys = Map::from_iter([("name".to_owned(), job.name.as_str().into())]);
-    job.keys.iter().try_for_each(|(key, value)| file::add(&mut keys, key, value.clone()))?;
+    for (key, value) in &job.keys {
+        file::add(&mut keys, key, value.clone())?;
+    }
     let default_zone = "UTC";
     let default_run_on = RunOn::All;
     let context =

@@ -47,9 +47,10 @@ pub(super) struct CronSchedule {
 /// Why cron refuses them.
 pub(super) fn read(words: &[&str], dialect: Dialect) -> Result<CronSchedule, String> {
     if let [word] = words {
-        let schedule = CronSchedule { text: Ok((*word).to_owned()), remarks: Vec::new() };
-        let unknown = || refusal(word, "as a schedule");
-        return KEYWORDS.contains(word).then_some(schedule).ok_or_else(unknown);
+        if !KEYWORDS.contains(word) {
+            return Err(refusal(word, "as a schedule"));
+        }
+        return Ok(CronSchedule { text: Ok((*word).to_owned()), remarks: Vec::new() });
     }
     let mut fields = Vec::new();
     for (field, word) in FIELDS.iter().zip(words) {
@@ -122,7 +123,8 @@ impl Field {
         loop {
             self.item(&mut rest, is_first, dialect, &mut values)?;
             let Some(more) = rest.strip_prefix(',') else { break };
-            (rest, is_first) = (more, false);
+            rest = more;
+            is_first = false;
         }
         if !rest.is_empty() {
             let rest = quoted(rest);
@@ -153,20 +155,29 @@ impl Field {
             let last = if is_open { self.high } else { self.value(rest)? };
             to.random.push((first, last));
             to.needs_rewrite = true;
-            return (self.low <= first && first <= last && last <= self.high).then_some(());
+            if self.low <= first && first <= last && last <= self.high {
+                return Some(());
+            }
+            return None;
         }
-        let last = match is_star {
-            true => self.high,
-            false if take(rest, '-') => self.value(rest)?,
-            false if rest.starts_with('/') => return None,
-            false => first,
+        let last = if is_star {
+            self.high
+        } else if take(rest, '-') {
+            self.value(rest)?
+        } else if rest.starts_with('/') {
+            return None;
+        } else {
+            first
         };
         let has_step = take(rest, '/');
         let step = if has_step { number(rest, 0, &[]).filter(|step| *step > 0)? } else { 1 };
         let is_allowed = |value: &u32| (self.low..=self.high).contains(value);
         // cronie checks only the values that a range has.
         if ![first, last].iter().all(is_allowed) {
-            to.needs_rewrite = is_cronie.then_some(true)?;
+            if !is_cronie {
+                return None;
+            }
+            to.needs_rewrite = true;
         }
         if first > last {
             let item = quoted(&item[..item.len() - rest.len()]);

@@ -23,7 +23,8 @@ const SERVICE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/s
 /// them only if cron does not set its own.
 pub(in crate::cli) fn session_env(root: &Path, dialect: Dialect) -> Vec<(String, String)> {
     let mut variables = Session::read(root, dialect).variables;
-    let path = variables.remove("PATH").filter(|_| dialect == Dialect::Debian);
+    let path = variables.remove("PATH");
+    let path = if dialect == Dialect::Debian { path } else { None };
     if inherits_path(root, dialect) {
         variables.insert("PATH".into(), path.unwrap_or_else(|| SERVICE_PATH.into()));
     }
@@ -66,7 +67,9 @@ impl Session {
             match module.split(' ').next().and_then(|path| path.rsplit('/').next()) {
                 Some("pam_env.so") => {
                     let file = option("conffile=").unwrap_or("/etc/security/pam_env.conf");
-                    logical_lines(&read(root, file)).iter().for_each(|line| session.define(line));
+                    for line in &logical_lines(&read(root, file)) {
+                        session.define(line);
+                    }
                     if option("readenv=") != Some("0") {
                         let file = option("envfile=").unwrap_or("/etc/environment");
                         read_environment(&read(root, file), &mut session.variables);
@@ -97,8 +100,10 @@ impl Session {
         let is_old = changed.zip(max_age).is_some_and(|(changed, max)| today - changed > max);
         if expires.is_some_and(|expires| today >= expires) {
             Some("account")
+        } else if changed == Some(0) || is_old {
+            Some("password")
         } else {
-            (changed == Some(0) || is_old).then_some("password")
+            None
         }
     }
 

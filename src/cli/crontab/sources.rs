@@ -39,15 +39,23 @@ pub(super) fn sources(path: &Path, is_system: bool) -> Result<Vec<Source>, Strin
         let parent = path.parent().filter(|dir| *dir != Path::new("")).unwrap_or(Path::new("."));
         let dir = fs::canonicalize(parent).map_err(failed)?;
         let is_main = dir.ends_with("etc") && path.ends_with("crontab");
-        let kind = kind_of_dir(&dir).or(is_main.then_some(CrontabKind::System));
+        let kind = match kind_of_dir(&dir) {
+            None if is_main => Some(CrontabKind::System),
+            kind => kind,
+        };
         let is_installed = kind.is_some() && is_of_root(&dir);
         return Ok(vec![Source { path: path.into(), kind, is_installed }]);
     }
     let path = inner_spool(path).unwrap_or_else(|| path.into());
     let dir = fs::canonicalize(&path).map_err(failed)?;
-    let kind = kind_of_dir(&dir).or(is_system.then_some(CrontabKind::System)).ok_or_else(|| {
-        failed(io::Error::other("give --system for a directory like /etc/cron.d, or name files"))
-    })?;
+    let kind = match kind_of_dir(&dir) {
+        Some(kind) => kind,
+        None if is_system => CrontabKind::System,
+        None => {
+            let why = "give --system for a directory like /etc/cron.d, or name files";
+            return Err(failed(io::Error::other(why)));
+        }
+    };
     let entries = fs::read_dir(&path).map_err(failed)?.map(|entry| Ok(entry?.path()));
     let mut files = entries.collect::<io::Result<Vec<_>>>().map_err(failed)?;
     files.sort();
@@ -68,18 +76,22 @@ impl Source {
     /// Why the whole file is left out.
     pub(super) fn why_left_out(&self, rules: &ImportRules) -> Option<String> {
         let kind = self.kind?;
-        let ignored = match self.is_installed {
-            true => ignored_by_cron(&self.path, kind, rules.dialect),
-            false if !self.path.is_file() => Some("it is not a regular file".into()),
-            false => ignored_name(&self.file_name(), kind, rules.dialect).map(str::to_owned),
+        let ignored = if self.is_installed {
+            ignored_by_cron(&self.path, kind, rules.dialect)
+        } else if !self.path.is_file() {
+            Some("it is not a regular file".into())
+        } else {
+            ignored_name(&self.file_name(), kind, rules.dialect).map(str::to_owned)
         };
         if let Some(why) = ignored {
             return Some(format!("cron never ran this file: {why}"));
         }
         // /etc/crontab belongs to a package, too, but people add their lines to it.
         let path = std::path::absolute(&self.path).ok()?;
-        let is_asked = path.starts_with("/etc/cron.d") && !rules.takes_all;
-        let package = is_asked.then(|| package_of(&path)).flatten()?;
+        if rules.takes_all || !path.starts_with("/etc/cron.d") {
+            return None;
+        }
+        let package = package_of(&path)?;
         Some(format!("the file belongs to the package {package}; --all takes it"))
     }
 }

@@ -89,7 +89,9 @@ impl ImportedJob {
     /// Appends the job as the section `name` of a job file.
     pub(in crate::cli) fn write(&self, name: &str, out: &mut String) {
         out.push_str(&format!("[{name}]\n"));
-        self.keys.iter().for_each(|(key, value)| entry(out, key, &value.as_str().into()));
+        for (key, value) in &self.keys {
+            entry(out, key, &value.as_str().into());
+        }
     }
 
     /// The value of `key`.

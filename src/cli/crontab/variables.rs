@@ -43,9 +43,15 @@ impl<'a> Variables<'a> {
         let old = self.values.insert(name.to_owned(), value.to_owned());
         self.bytes -= old.map_or(0, |old| name.len() + old.len());
         self.unreadable.remove(name);
-        self.unreadable.extend((!is_utf8).then(|| name.to_owned()));
-        let cut = || format!("cron reads only the first {DEBIAN_TEXT_MAX_BYTES} bytes of the line");
-        is_cut.then(cut).or_else(|| self.remark(name, value))
+        if !is_utf8 {
+            self.unreadable.insert(name.to_owned());
+        }
+        if is_cut {
+            return Some(format!(
+                "cron reads only the first {DEBIAN_TEXT_MAX_BYTES} bytes of the line"
+            ));
+        }
+        self.remark(name, value)
     }
 
     fn is_set_by_cron(&self, name: &str) -> bool {
@@ -94,8 +100,10 @@ impl<'a> Variables<'a> {
 
     /// The value of a variable that only cronie follows, unless it is empty.
     pub(super) fn of_cronie(&self, name: &str) -> Option<&str> {
-        let value = self.values.get(name).filter(|_| self.rules.dialect == Dialect::Cronie);
-        value.map(String::as_str).filter(|value| !value.is_empty())
+        if self.rules.dialect != Dialect::Cronie {
+            return None;
+        }
+        self.values.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
     /// The key `shell`.

@@ -113,7 +113,8 @@ impl<'o> Printer<'o> {
         if index < self.next || self.left == 0 || self.failed.is_some() {
             return;
         }
-        (self.next, self.left) = (index + 1, self.left - 1);
+        self.next = index + 1;
+        self.left -= 1;
         let line = escape_json(&ordered(json()));
         self.failed = writeln!(self.out, "{line}").err();
     }
@@ -150,7 +151,9 @@ fn ordered(mut object: Map<String, Value>) -> String {
             put(key, &value);
         }
     }
-    object.iter().for_each(|(key, value)| put(key, value));
+    for (key, value) in &object {
+        put(key, value);
+    }
     out.push('}');
     out
 }

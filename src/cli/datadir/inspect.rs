@@ -172,7 +172,9 @@ fn survey_once(storage: &dyn Storage) -> Result<Survey, String> {
         let part = RunsLog::inspect(storage, owner.store, &mut |raw| {
             let read = RunsRecord::decode(raw.kind, raw.schema, raw.payload);
             let record = read.map_err(|error| error.to_string())?;
-            found.ends.extend(matches!(record, RunsRecord::Exited { .. }).then_some(record));
+            if matches!(record, RunsRecord::Exited { .. }) {
+                found.ends.push(record);
+            }
             Ok(())
         });
         found.parts.push(part);

@@ -79,7 +79,7 @@ pub(in crate::cli) fn open_to_change(path: &Path) -> Result<(Dir, AsOwner), Stri
     let found = std::fs::metadata(path).map_err(|error| format!("cannot open it: {error}"))?;
     let uid = found.uid();
     let is_other_user = found.uid() != user::uid();
-    let owner = is_other_user.then(|| user::look_up(uid).ok().flatten()).flatten();
+    let owner = if is_other_user { user::look_up(uid).ok().flatten() } else { None };
     if is_other_user && user::uid() != 0 {
         let name = owner.map_or(uid.to_string(), |owner| owner.name.to_string_lossy().into());
         return Err(format!(

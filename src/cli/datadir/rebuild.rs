@@ -66,7 +66,9 @@ fn draw_identity(found: &Survey) -> io::Result<Hard> {
     let before = node_before(found);
     let node = loop {
         let drawn = NodeId::new(random::u32()?);
-        if let Some(node) = drawn.filter(|_| drawn != before) {
+        if let Some(node) = drawn
+            && drawn != before
+        {
             break node;
         }
     };

@@ -101,7 +101,7 @@ fn reset(path: &Path, consent: Consent, next: &str) -> Result<ExitCode, String> 
 fn disagree(path: &Path, consent: Consent) -> Result<ExitCode, String> {
     let (dir, _rights) = quarantine::open_to_change(path)?;
     // Locking may create a file.
-    let _lock = (consent == Consent::Given).then(|| quarantine::lock(&dir)).transpose()?;
+    let _lock = if consent == Consent::Given { Some(quarantine::lock(&dir)?) } else { None };
     let found = survey(&dir)?;
     let is_member = found.hard.is_none_or(|hard| hard.cluster != ClusterId(0));
     if is_member || found.kept.index > Index(0) {

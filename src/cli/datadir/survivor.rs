@@ -65,7 +65,7 @@ fn recover(command: &RecoverCommand, name: &str) -> Result<ExitCode, String> {
     let is_asked = command.consent == Consent::Missing && is_interactive();
     // No agent may change the journal between the question and the answer.
     let may_change = is_asked || command.consent == Consent::Given;
-    let _lock = may_change.then(|| quarantine::lock(&dir)).transpose()?;
+    let _lock = if may_change { Some(quarantine::lock(&dir)?) } else { None };
     let (plan, action) = if rebuild::is_unfinished(&dir)? {
         (None, "finish the interrupted recovery")
     } else {
@@ -75,7 +75,9 @@ fn recover(command: &RecoverCommand, name: &str) -> Result<ExitCode, String> {
             return Ok(ExitCode::SUCCESS);
         }
         let plan = Plan::of(found)?;
-        plan.warnings.iter().for_each(|warning| warn!("{warning}"));
+        for warning in &plan.warnings {
+            warn!("{warning}");
+        }
         (Some(plan), "make this server the only voter")
     };
     if is_asked {
@@ -102,8 +104,9 @@ impl Plan {
             return Err("it has no journal; run this command on a server of the cluster".into());
         }
         recover::check_possible(&found)?;
-        let Some(before) = found.hard.filter(|_| found.needs_others()) else {
-            return Err("it is damaged; see: bellwether help journal recover".into());
+        let before = match found.hard {
+            Some(hard) if found.needs_others() => hard,
+            _ => return Err("it is damaged; see: bellwether help journal recover".into()),
         };
         let drawn = rebuild::identity(&found)?;
         let hard = Hard { cluster: successor(before.cluster, drawn.cluster.0), ..drawn };

@@ -38,7 +38,9 @@ impl<'a, 'b> Report<'a, 'b> {
         let name = job.name.clone().unwrap_or_default();
         let Some(result) = job.result.known() else { return Ok(()) };
         *self.counts.entry(result).or_default() += 1;
-        job.warnings.iter().for_each(|warning| log::warn!("{name}: {warning}"));
+        for warning in &job.warnings {
+            log::warn!("{name}: {warning}");
+        }
         let mark = match result {
             Created => '+',
             Replaced => '~',
@@ -104,7 +106,11 @@ pub(in crate::cli) fn confirm_removals(
     };
     let mut names = Vec::new();
     each(preview, &mut |job: RestoredJob<'_>| {
-        names.extend(job.name.filter(|_| job.result.is(Removed)).map(|name| name.to_string()));
+        if let Some(name) = job.name
+            && job.result.is(Removed)
+        {
+            names.push(name.to_string());
+        }
         Ok(())
     })?;
     if !names.is_empty() {
@@ -117,7 +123,9 @@ pub(in crate::cli) fn confirm_removals(
 /// left out, because this output often ends up in a log.
 pub(in crate::cli) fn difference(key: &str, old: &Value, new: &Value) -> String {
     // Objects look the same if only their masked secrets differ.
-    if let Some((before, after)) = old.as_object().zip(new.as_object()).filter(|_| old != new) {
+    if let Some((before, after)) = old.as_object().zip(new.as_object())
+        && old != new
+    {
         let parts: BTreeSet<_> = before.keys().chain(after.keys()).collect();
         let changed = parts.into_iter().filter(|part| old[*part] != new[*part]);
         let line = |part: &String| difference(&format!("{key}.{part}"), &old[part], &new[part]);

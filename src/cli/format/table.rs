@@ -162,7 +162,9 @@ impl<'a, 'b> Rows<'a, 'b> {
         }
         for name in self.optional {
             let column = self.head.iter().position(|known| known == name);
-            if let Some(column) = column.filter(|_| self.excess(&widths) > 0) {
+            if let Some(column) = column
+                && self.excess(&widths) > 0
+            {
                 widths[column] = 0;
             }
         }
@@ -201,7 +203,7 @@ impl<'a, 'b> Rows<'a, 'b> {
         line.truncate(line.trim_end().len());
         let Some(column) = self.result else { return above + &self.cx.cut(line) + "\n" };
         let is_long = line.chars().count() > self.cx.columns();
-        let cause = row[column].trim_end().split_once(": ").filter(|_| is_long);
+        let cause = if is_long { row[column].trim_end().split_once(": ") } else { None };
         let below = cause.map_or(String::new(), |(_, cause)| {
             line.truncate(line.len() - cause.len() - 1);
             self.cx.wrap(format!("{INDENT}{cause}"))

@@ -91,7 +91,7 @@ pub(super) fn identity(
         (Some(_), Birth::Alone | Birth::Newcomer) => None,
         (None, birth) => {
             let Drawn { node, store, .. } = *drawn;
-            let genesis = alone(node).filter(|_| birth == Birth::Alone);
+            let genesis = if birth == Birth::Alone { alone(node) } else { None };
             Some(DirectoryPlan {
                 node,
                 store,

@@ -54,13 +54,15 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let count = cx.line.number("count", COUNT_MAX).map_err(Failure::usage)?;
     let path = cx.line.option("cursor-file");
     let filter = cx.line.options.iter().find(|(option, _)| option.parameter.is_some());
-    if let Some((filter, _)) = filter.filter(|_| path.is_some()) {
+    if let Some((filter, _)) = filter
+        && path.is_some()
+    {
         let why = "the cursor would pass entries that were not shown";
         return Err(Failure::usage(format!("--{} excludes --cursor-file: {why}", filter.name)));
     }
     let mut cursor = path.map(|path| read_cursor(cx, path)).transpose()?;
     let is_whole = cursor.is_some() || cx.line.has("all") || cx.line.has("since");
-    let count = count.or((!is_whole).then_some(COUNT));
+    let count = if is_whole { count } else { count.or(Some(COUNT)) };
     let mut feeds = Vec::new();
     for log in feed::selected(cx) {
         feeds.push(match count {
@@ -70,20 +72,26 @@ pub(in crate::cli) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     if let Some(count) = count {
         let all: usize = feeds.iter().map(|feed| feed.items.len()).sum();
-        (count as usize..all).for_each(|_| drop(take_oldest(&mut feeds)));
+        for _ in count as usize..all {
+            take_oldest(&mut feeds);
+        }
     }
     let mut shown = 0;
     loop {
         let before = cursor.clone();
         shown += print_new(cx, &mut feeds, cursor.as_mut())?;
-        if let Some((path, cursor)) = path.zip(cursor.as_ref()).filter(|_| cursor != before) {
-            write_cursor(path, cursor)?;
+        if let Some((path, new)) = path.zip(cursor.as_ref())
+            && cursor != before
+        {
+            write_cursor(path, new)?;
         }
         if !cx.line.has("follow") {
             break;
         }
         pause();
-        feeds.iter_mut().for_each(|feed| feed.is_at_end = false);
+        for feed in &mut feeds {
+            feed.is_at_end = false;
+        }
     }
     if shown == 0 && cx.is_terminal {
         log::info!("there is no such entry");
@@ -100,13 +108,17 @@ impl Feed {
     fn of_last(cx: &Context<'_>, log: LogName, count: u64) -> Result<Self, Failure> {
         let mut feed = Self { is_at_end: true, ..Self::at(log, Bound::Oldest) };
         let mut next = Some(Bound::Before(u64::MAX));
-        while let Some(bound) = next.filter(|_| (feed.items.len() as u64) < count) {
+        while let Some(bound) = next
+            && (feed.items.len() as u64) < count
+        {
             let page = feed::page(cx, log, bound, count - feed.items.len() as u64)?;
             if feed.bound == Bound::Oldest {
                 feed.bound = Bound::After(page.last);
             }
             next = page.next;
-            feed.items_of(page)?.into_iter().for_each(|item| feed.items.push_front(item));
+            for item in feed.items_of(page)? {
+                feed.items.push_front(item);
+            }
         }
         Ok(feed)
     }
@@ -163,7 +175,9 @@ fn print_new(
 ) -> Result<usize, Failure> {
     let mut shown = 0;
     loop {
-        feeds.iter_mut().try_for_each(|feed| feed.fill(cx, cursor.as_deref_mut()))?;
+        for feed in &mut *feeds {
+            feed.fill(cx, cursor.as_deref_mut())?;
+        }
         let Some((log, (entry, mut line))) = take_oldest(feeds) else { return Ok(shown) };
         let position = Position::of(&entry, &line);
         let before = cursor.as_deref_mut().and_then(|cursor| cursor.logs.insert(log, position));
@@ -264,9 +278,11 @@ fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
         entry.rolled_back_to.map(|version| format!(" to version {version}")),
         entry.scheduled_for.map(|due| format!(" for {}", shown(due))),
         entry.until.map(|until| format!(" until {}", shown(until))),
-        (!entry.note.is_empty()).then(|| format!(": {}", entry.note)),
     ];
-    let details: String = details.into_iter().flatten().collect();
+    let mut details: String = details.into_iter().flatten().collect();
+    if !entry.note.is_empty() {
+        details += &format!(": {}", entry.note);
+    }
     let head = format!("{time}  {caller}  {action}  {object}{details}");
     let changes = entry.changes.iter().map(|change| format!("\n    {}", key_change(change)));
     head.trim_end().to_owned() + &changes.collect::<String>()

@@ -37,8 +37,10 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let checked = check_file(path, &mut verifier);
         checked.map_err(|error| Failure::refused(format!("{}: {error}", escape_control(path))))?;
     }
-    for log in logs.iter().filter(|_| !has_files) {
-        problems.extend(check_log(cx, *log, &mut verifier)?);
+    if !has_files {
+        for log in &logs {
+            problems.extend(check_log(cx, *log, &mut verifier)?);
+        }
     }
     let seen: Vec<_> = logs.iter().filter_map(|log| Some((log, verifier.seen(*log)?))).collect();
     for (log, (numbers, begun)) in &seen {
@@ -52,7 +54,9 @@ pub(in crate::cli) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         problems.push("the files have no entry of the audit log".to_owned());
     }
     let (findings, ends) = verifier.finish();
-    if let Some(ends) = ends.filter(|_| problems.is_empty()) {
+    if let Some(ends) = ends
+        && problems.is_empty()
+    {
         head.logs.extend(ends);
         cx.print(head.to_string().as_bytes())?;
     }
@@ -90,10 +94,13 @@ fn check_log(
     let mut bound = Bound::Oldest;
     loop {
         let page = feed::page(cx, log, bound, PAGE_ENTRIES)?;
-        page.lines.iter().for_each(|line| verifier.line(line));
+        for line in &page.lines {
+            verifier.line(line);
+        }
         match page.next {
             Some(next) => bound = next,
-            None => return Ok((page.pending > 0).then(|| feed::pending(log, page.pending))),
+            None if page.pending > 0 => return Ok(Some(feed::pending(log, page.pending))),
+            None => return Ok(None),
         }
     }
 }

@@ -71,8 +71,13 @@ pub(in crate::cli) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let resets = cx.line.has("reset");
     let servers = resolve(&cx.line.args)?;
     // An agent with a damaged directory does not run, and a worker does not list the members.
-    let node = LocalNode::ask(cx).ok().filter(|_| !resets);
-    node.as_ref().map_or(Ok(()), |node| node.check_may_join(&servers))?;
+    let node = match LocalNode::ask(cx) {
+        Ok(node) if !resets => Some(node),
+        _ => None,
+    };
+    if let Some(node) = &node {
+        node.check_may_join(&servers)?;
+    }
     let is_member = node.as_ref().is_some_and(|node| node.members.len() > 1);
     let key = installation.key_to_store(cx, !is_member)?;
     if key.is_none() && !installation.has_key() {

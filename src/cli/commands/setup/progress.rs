@@ -51,7 +51,10 @@ pub(super) fn wait_until_ready(
         {
             return Err(Failure::refused(problem.message.to_string()));
         }
-        if let Some(node) = ready.then(|| LocalNode::ask(cx).ok()).flatten().filter(is_wanted) {
+        if ready
+            && let Ok(node) = LocalNode::ask(cx)
+            && is_wanted(&node)
+        {
             return Ok(Step::Done(node));
         }
         let explained = problems.iter().find(|problem| reasons.contains(&problem.code));
@@ -145,7 +148,9 @@ fn wait<T>(step: &mut dyn FnMut() -> Result<Step<T>, Failure>) -> Result<T, Fail
         // A countdown or an index is no new state.
         let words = what.replace(|c: char| c.is_ascii_digit(), "");
         if words != state {
-            (state, since, is_shown) = (words, now, false);
+            state = words;
+            since = now;
+            is_shown = false;
         }
         if now.since(since) >= SHOW_AFTER && !std::mem::replace(&mut is_shown, true) {
             log::info!("waiting for {what}");

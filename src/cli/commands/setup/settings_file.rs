@@ -17,7 +17,8 @@ impl SettingsFile {
 
     /// Replaces the lines of the setting `key`, unless it has these values. New lines come last.
     pub(super) fn set(&mut self, key: &str, values: impl IntoIterator<Item = String>) {
-        let (old, new): (_, Vec<String>) = (self.entries(key), values.into_iter().collect());
+        let old = self.entries(key);
+        let new: Vec<String> = values.into_iter().collect();
         if old.iter().map(|(_, value)| value).eq(&new) {
             return;
         }

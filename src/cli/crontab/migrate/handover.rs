@@ -52,7 +52,10 @@ pub(super) fn stranded<'j>(jobs: &'j [MovedJob], crontab: &[u8]) -> Vec<(&'j str
 fn resume(site: &mut dyn Site) -> Result<(), Failure> {
     let jobs = site.jobs()?;
     let crontab = site.read()?;
-    stranded(&jobs, &crontab).iter().try_for_each(|(job, since)| site.enable(job, *since))
+    for (job, since) in stranded(&jobs, &crontab) {
+        site.enable(job, since)?;
+    }
+    Ok(())
 }
 
 /// Carries out `plan`, when no job is [`stranded`]. After a failure, each line is run by cron or by
@@ -66,7 +69,10 @@ pub(super) fn hand_over(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure>
         return Err(failure);
     }
     committed?;
-    plan.old_jobs.iter().try_for_each(|job| site.delete(job))
+    for job in &plan.old_jobs {
+        site.delete(job)?;
+    }
+    Ok(())
 }
 
 /// Stages the jobs, and replaces the crontab.
@@ -112,7 +118,9 @@ fn commit(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
 fn ended_late(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
     if plan.direction == Direction::FromCron {
         let now = site.now();
-        plan.new_jobs.keys().try_for_each(|job| site.enable(job, now))?;
+        for job in plan.new_jobs.keys() {
+            site.enable(job, now)?;
+        }
     }
     Err(Failure::refused(
         "it was replaced, but that has lasted into the next minute; see the log of cron for \

@@ -93,7 +93,8 @@ impl Host {
         let state = match best {
             None => Some("does not exist"),
             Some(node) if !node.status.is(MemberStatus::Alive) => Some("does not respond"),
-            Some(node) => node.drained.then_some("is drained"),
+            Some(node) if node.drained => Some("is drained"),
+            Some(_) => None,
         };
         if let Some(state) = state {
             let node = escape_control(&self.node);
@@ -132,15 +133,19 @@ impl Host {
         let run = runs?.pop().unwrap_or_default();
         let reason = run.reason.to_string();
         let output = run.output.raw().trim();
-        let why = match run.success {
-            true if output == cx.world.hostname => return Ok(()),
-            true => format!(
+        if run.success && output == cx.world.hostname {
+            return Ok(());
+        }
+        let why = if run.success {
+            format!(
                 "the node {} is the host {}, not this one; name this one with --node",
                 escape_control(&self.node),
                 quoted(output)
-            ),
-            false if reason.is_empty() => format!("it has not ended after {TRIAL_TIMEOUT}"),
-            false => reason,
+            )
+        } else if reason.is_empty() {
+            format!("it has not ended after {TRIAL_TIMEOUT}")
+        } else {
+            reason
         };
         Err(Failure::refused(why))
     }

@@ -50,10 +50,14 @@ pub(super) fn comment_out(crontab: &[u8], jobs: &BTreeMap<usize, String>, since:
 
 /// `crontab` with the original lines in place of the markers whose number `is_wanted`.
 pub(super) fn restore(crontab: &[u8], is_wanted: impl Fn(usize) -> bool) -> Vec<u8> {
-    let restored = lines(crontab).flat_map(|(number, line)| {
-        parse(line).filter(|_| is_wanted(number)).map_or(line, |marker| marker.original)
-    });
-    restored.copied().collect()
+    let mut restored = Vec::new();
+    for (number, line) in lines(crontab) {
+        match parse(line) {
+            Some(marker) if is_wanted(number) => restored.extend(marker.original),
+            _ => restored.extend(line),
+        }
+    }
+    restored
 }
 
 /// `crontab` with empty lines in place of the markers, which are no notes for the lines below.

@@ -76,7 +76,9 @@ pub(in crate::cli) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let new_jobs = work.iter().flat_map(|(_, plan)| plan.new_jobs.values());
     let users: BTreeSet<&str> = new_jobs.map(|job| &*job.definition.user).collect();
-    users.iter().try_for_each(|user| try_user(cx, &host, user)).map_err(advise)?;
+    for user in &users {
+        try_user(cx, &host, user).map_err(advise)?;
+    }
     if cx.line.is_dry_run() && !users.is_empty() {
         log::info!(
             "only a trial run shows whether the node is this host, whether each user can start a \
@@ -163,7 +165,8 @@ struct Planner<'a, 'b> {
 
 impl<'a, 'b> Planner<'a, 'b> {
     fn new(cx: &'a Context<'b>, host: &'a Host, dialect: Dialect) -> Result<Self, Failure> {
-        let (mut stored, mut moved) = (BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
+        let mut stored = BTreeSet::new();
+        let mut moved = BTreeMap::<_, Vec<_>>::new();
         let prefix = host.origin_prefix();
         each(cx.client.open(ListedJob::ALL)?, &mut |job: ListedJob| {
             stored.insert(job.name.clone());
@@ -178,8 +181,16 @@ impl<'a, 'b> Planner<'a, 'b> {
             session_env: session_env(Path::new("/"), dialect),
             ..ImportRules::new(dialect)
         };
-        let (postponed, warnings, numbers) = Default::default();
-        Ok(Self { cx, host, stored, moved, postponed, warnings, numbers, rules })
+        Ok(Self {
+            cx,
+            host,
+            stored,
+            moved,
+            postponed: Default::default(),
+            warnings: Default::default(),
+            numbers: Default::default(),
+            rules,
+        })
     }
 
     /// The plans for those of `sources` that have something to do.
@@ -195,7 +206,9 @@ impl<'a, 'b> Planner<'a, 'b> {
             let plan = self.prepare(&mut site).map_err(|failure| about(&site, failure))?;
             work.extend(plan.map(|plan| (site, plan)));
         }
-        self.warnings.iter().for_each(|(text, names)| log::warn!("{}: {text}", named_jobs(names)));
+        for (text, names) in &self.warnings {
+            log::warn!("{}: {text}", named_jobs(names));
+        }
         if self.cx.line.has("undo") {
             let all = self.moved.iter();
             let all =
@@ -203,7 +216,9 @@ impl<'a, 'b> Planner<'a, 'b> {
             let mut left: BTreeSet<&String> =
                 all.flat_map(|it| it.1).map(|job| &job.name).collect();
             let count = left.len();
-            work.iter().flat_map(|(_, plan)| &plan.old_jobs).for_each(|job| _ = left.remove(job));
+            for job in work.iter().flat_map(|(_, plan)| &plan.old_jobs) {
+                left.remove(job);
+            }
             if left.len() < count {
                 log::warn!("the history of the jobs and all changes to them will be lost");
             }
@@ -268,7 +283,9 @@ impl<'a, 'b> Planner<'a, 'b> {
         let stranded = BTreeMap::from_iter(handover::stranded(stored, crontab));
         if !stranded.is_empty() {
             if !self.cx.line.is_dry_run() {
-                stranded.iter().try_for_each(|(job, since)| site.enable(job, *since))?;
+                for (job, since) in &stranded {
+                    site.enable(job, *since)?;
+                }
             }
             let names = Vec::from_iter(stranded.keys().map(ToString::to_string));
             let jobs = format!("{} of an interrupted migration", named_jobs(&names));
@@ -368,7 +385,9 @@ fn show(cx: &Context<'_>, label: &str, plan: &Plan) -> Result<(), Failure> {
         text += &format!("{number:>5}  {name:width$}  {}\n", escape_control(&line));
     }
     cx.print(text.as_bytes()).or_else(Failure::unless_closed_pipe)?;
-    plan.remarks.iter().for_each(|(number, text)| log::warn!("{label}, line {number}: {text}"));
+    for (number, text) in &plan.remarks {
+        log::warn!("{label}, line {number}: {text}");
+    }
     Ok(())
 }
 
