@@ -51,8 +51,11 @@ impl Meter {
             self.thread = start(dir, self.started, Arc::clone(&self.waker)).ok();
         }
         // One measurement at a time serves all requests. Without a thread, nothing is known.
-        let is_asked = self.thread.as_ref().map(|(ask, _)| ask.try_send(()));
-        let until = if is_asked.is_some() { now + WAIT_MAX } else { now };
+        let mut until = now;
+        if let Some((sender, _)) = &self.thread {
+            let _ = sender.try_send(());
+            until = now + WAIT_MAX;
+        }
         self.waiting.push((request, until));
     }
 

@@ -27,7 +27,7 @@ use super::net::listener::Listener;
 use super::net::peers::{PeerSockets, Port};
 use super::timezone::FileZones;
 use super::timezone::system::system_zone;
-use super::{AgentSettings, KeyFiles, NodeAddress, StartupError, secrets};
+use super::{AgentSettings, KeyFiles, NodeAddress, Peers, StartupError, secrets};
 
 /// The API's Unix socket, in the data directory.
 pub(crate) const API_SOCKET: &str = "api.sock";
@@ -130,18 +130,20 @@ fn is_to_join(settings: &AgentSettings) -> bool {
     let Some(peers) = settings.peers.as_ref().filter(|peers| !peers.join.is_empty()) else {
         return false;
     };
-    let is_own = |node: &NodeAddress| match node {
+    peers.expect > 1 || !peers.join.iter().any(|node| is_own(node, peers))
+}
+
+fn is_own(node: &NodeAddress, peers: &Peers) -> bool {
+    match node {
         NodeAddress::Exact(address) => *address == peers.address(),
-        // Debian resolves the name of a host to a loopback address on that host.
         NodeAddress::Name(name, port) => {
-            (name.as_str(), *port).to_socket_addrs().is_ok_and(|mut all| {
-                all.any(|it| {
-                    it == peers.address() || it.ip().is_loopback() && *port == peers.bind.port()
-                })
+            let Ok(mut all) = (name.as_str(), *port).to_socket_addrs() else { return false };
+            // Debian resolves the name of a host to a loopback address on that host.
+            all.any(|it| {
+                it == peers.address() || it.ip().is_loopback() && *port == peers.bind.port()
             })
         }
-    };
-    peers.expect > 1 || !peers.join.iter().any(is_own)
+    }
 }
 
 /// Lets the own launcher of an agent write output into the directory that the settings name.

@@ -65,22 +65,26 @@ fn translated((key, values): &Item) -> Vec<String> {
     let Some(setting) = equivalent(key) else {
         return vec![format!("# {} is not a setting", quoted(key))];
     };
-    let Setting { name, value: placeholder, .. } = setting;
+    let name = setting.name;
     if let Support::Ignored(why) | Support::Refused(why) = setting.status {
         return vec![format!("# {name} is left out: {why}")];
     }
-    let line = |text: Option<&str>| match text {
-        _ if SECRETS.iter().any(|end| name.ends_with(end)) => {
-            format!("# {name} = {placeholder}: copy the value, which may be secret")
-        }
+    let texts = values.iter().map(|text| text.as_deref().map(str::trim));
+    texts.filter(|text| *text != Some("")).map(|text| translated_value(setting, text)).collect()
+}
+
+fn translated_value(setting: &Setting, text: Option<&str>) -> String {
+    let Setting { name, value: placeholder, .. } = setting;
+    if SECRETS.iter().any(|end| name.ends_with(end)) {
+        return format!("# {name} = {placeholder}: copy the value, which may be secret");
+    }
+    match text {
         Some(text) if !is_writable(text) => {
             format!("# {name} does not fit into a line; set {}", setting.variable())
         }
         Some(text) if value::read(&setting.kind, text).is_ok() => format!("{name} = {text}"),
         _ => format!("# {name} = {placeholder}: the value has no translation"),
-    };
-    let texts = values.iter().map(|text| text.as_deref().map(str::trim));
-    texts.filter(|text| *text != Some("")).map(line).collect()
+    }
 }
 
 /// Whether a line of the configuration file can have `text` as its value.

@@ -46,29 +46,14 @@ pub(super) fn choose(
     variables: &[(OsString, OsString)],
     found: &mut Findings,
 ) -> Vec<(String, String)> {
-    let mut passed = BTreeMap::new();
-    let mut add = |is_wanted: &dyn Fn(&str) -> bool| {
-        let mut is_there = false;
-        let named = variables.iter().filter_map(|(name, value)| Some((name.to_str()?, value)));
-        for (name, value) in named.filter(|(name, _)| is_wanted(name)) {
-            is_there = true;
-            passed.insert(name.to_owned(), value.clone());
-        }
-        is_there
-    };
-    add(&|name| name == TIME_ZONE);
+    let mut passed = BTreeMap::from_iter(selected(variables, TIME_ZONE));
     for (given, _) in values.all("pass-env") {
-        let is_there = match given.text.strip_suffix('*') {
-            Some(start) => add(&|name| {
-                let is_own = name.starts_with(VARIABLE_PREFIX) || OF_THE_AGENT.contains(&name);
-                name.starts_with(start) && !is_own
-            }),
-            None => add(&|name| name == given.text),
-        };
-        if !is_there && given.text != "*" {
+        let selected = selected(variables, &given.text);
+        if selected.is_empty() && given.text != "*" {
             let name = quoted(&given.text);
             found.warn(format!("{given}: the environment of the agent has no variable {name}"));
         }
+        passed.extend(selected);
     }
     let mut texts = Vec::new();
     for (name, value) in passed {
@@ -89,4 +74,21 @@ pub(super) fn choose(
         found.add_error(given, why);
     }
     texts
+}
+
+/// The variables that `pattern` stands for: a name, or its beginning and `*`.
+fn selected(variables: &[(OsString, OsString)], pattern: &str) -> Vec<(String, OsString)> {
+    let mut selected = Vec::new();
+    for (name, value) in variables {
+        let Some(name) = name.to_str() else { continue };
+        let is_own = name.starts_with(VARIABLE_PREFIX) || OF_THE_AGENT.contains(&name);
+        let is_wanted = match pattern.strip_suffix('*') {
+            Some(start) => name.starts_with(start) && !is_own,
+            None => name == pattern,
+        };
+        if is_wanted {
+            selected.push((name.to_owned(), value.clone()));
+        }
+    }
+    selected
 }

@@ -110,28 +110,10 @@ impl NameLookup {
         if nodes.iter().all(|node| matches!(node, NodeAddress::Exact(_))) {
             return Ok(None);
         }
-        let mut nodes: Vec<NodeToJoin> = nodes.iter().map(NodeToJoin::new).collect();
+        let nodes: Vec<NodeToJoin> = nodes.iter().map(NodeToJoin::new).collect();
         let (sender, found) = bounded(1);
         let (stop, stopped) = bounded::<()>(0);
-        let run = move || {
-            let mut known = addresses(&nodes);
-            loop {
-                let service = |name: &str, port| Ok((name, port).to_socket_addrs()?.collect());
-                for node in &mut nodes {
-                    node.look_up(&service);
-                }
-                let found = addresses(&nodes);
-                if found != known {
-                    known.clone_from(&found);
-                    if sender.send(found).is_err() || waker.wake().is_err() {
-                        return;
-                    }
-                }
-                if stopped.recv_timeout(LOOKUP_EVERY) != Err(RecvTimeoutError::Timeout) {
-                    return;
-                }
-            }
-        };
+        let run = move || look_up_until_stopped(nodes, &sender, &stopped, &waker);
         thread::Builder::new().name("names".into()).stack_size(STACK_BYTES).spawn(run)?;
         Ok(Some(Self { found, _stop: stop }))
     }
@@ -145,6 +127,32 @@ impl NameLookup {
 /// The addresses that are known without a lookup.
 pub(in crate::agent) fn exact(nodes: &[NodeAddress]) -> Vec<SocketAddr> {
     addresses(&nodes.iter().map(NodeToJoin::new).collect::<Vec<_>>())
+}
+
+/// Sends the addresses of `nodes` whenever they have changed.
+fn look_up_until_stopped(
+    mut nodes: Vec<NodeToJoin>,
+    sender: &Sender<Vec<SocketAddr>>,
+    stopped: &Receiver<()>,
+    waker: &Waker,
+) {
+    let service = |name: &str, port| Ok((name, port).to_socket_addrs()?.collect());
+    let mut known = addresses(&nodes);
+    loop {
+        for node in &mut nodes {
+            node.look_up(&service);
+        }
+        let found = addresses(&nodes);
+        if found != known {
+            known.clone_from(&found);
+            if sender.send(found).is_err() || waker.wake().is_err() {
+                return;
+            }
+        }
+        if stopped.recv_timeout(LOOKUP_EVERY) != Err(RecvTimeoutError::Timeout) {
+            return;
+        }
+    }
 }
 
 #[cfg(test)]

@@ -61,8 +61,8 @@ enum News {
 impl LocalUsers {
     /// The users of the node with the name `node`. Each result of a lookup wakes `waker`.
     pub(in crate::agent) fn new(node: &str, waker: &Arc<Waker>) -> Self {
-        let names = Default::default();
-        let lookups = Default::default();
+        let names = BTreeMap::new();
+        let lookups = BTreeMap::new();
         let (sender, news) = bounded(2 * LOOKUPS_MAX);
         let waker = Arc::clone(waker);
         Self { node: node.to_owned(), names, lookups, sender, news, waker, find: name_of }
@@ -123,30 +123,38 @@ impl LocalUsers {
         if let Some(&is_awaited) = self.lookups.get(&uid) {
             return is_awaited;
         }
-        let news = self.sender.clone();
+        let events = self.sender.clone();
         let waker = Arc::clone(&self.waker);
         let find = self.find;
-        let tell = move |what| {
-            // The agent may have stopped.
-            let _ = news.send((uid, what));
-            let _ = waker.wake();
-        };
-        let watch = move || {
-            let (found, result) = bounded(1);
-            // If the thread does not start, the channel is closed.
-            let _ = spawn(move || drop(found.send(find(uid))));
-            let name = result.recv_timeout(NAME_WAIT).or_else(|_| {
-                tell(News::Late);
-                result.recv()
-            });
-            tell(News::Ended(name.ok().flatten()));
-        };
+        let watch = move || watch_lookup(uid, find, &events, &waker);
         let is_started = self.lookups.len() < LOOKUPS_MAX && spawn(watch).is_ok();
         if is_started {
             self.lookups.insert(uid, true);
         }
         is_started
     }
+}
+
+/// Runs `find` in another thread, and sends its result, and before that whether it is late.
+fn watch_lookup(
+    uid: u32,
+    find: fn(u32) -> Option<String>,
+    events: &Sender<(u32, News)>,
+    waker: &Waker,
+) {
+    let notify = |event| {
+        // The agent may have stopped.
+        let _ = events.send((uid, event));
+        let _ = waker.wake();
+    };
+    let (found, result) = bounded(1);
+    // If the thread does not start, the channel is closed.
+    let _ = spawn(move || drop(found.send(find(uid))));
+    let name = result.recv_timeout(NAME_WAIT).or_else(|_| {
+        notify(News::Late);
+        result.recv()
+    });
+    notify(News::Ended(name.ok().flatten()));
 }
 
 fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {

@@ -65,17 +65,18 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
 
 /// The words after `--` as one shell command. A single word is the command as it stands.
 fn command(words: &[String]) -> String {
-    let quote = |word: &String| {
-        let is_plain = |c: char| c.is_alphanumeric() || "-_./=:,@%+".contains(c);
-        if !word.is_empty() && word.chars().all(is_plain) {
-            word.clone()
-        } else {
-            format!("'{}'", word.replace('\'', "'\\''"))
-        }
-    };
     match words {
         [script] => script.clone(),
-        words => words.iter().map(quote).collect::<Vec<_>>().join(" "),
+        words => words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" "),
+    }
+}
+
+fn shell_word(word: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "-_./=:,@%+".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', "'\\''"))
     }
 }
 

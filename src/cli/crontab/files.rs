@@ -162,15 +162,17 @@ pub(super) fn account(name: &str) -> io::Result<Option<User>> {
 
 /// The package that has installed the file with the absolute path `path`.
 pub(in crate::cli) fn package_of(path: &Path) -> Option<String> {
-    let ask = |program: &str, options: &[&str]| {
-        let mut command = Command::new(program);
-        command.args(options).arg(path).env("LC_ALL", "C").stdin(Stdio::null());
-        let output = command.output().ok().filter(|output| output.status.success())?;
-        let text = String::from_utf8(output.stdout).ok()?;
-        let line = text.lines().find(|line| !line.contains("diversion "))?;
-        line.split(':').next().map(str::to_owned)
-    };
-    ask("dpkg-query", &["--search"]).or_else(|| ask("rpm", &["-qf", "--queryformat", "%{NAME}\n"]))
+    query_package("dpkg-query", &["--search"], path)
+        .or_else(|| query_package("rpm", &["-qf", "--queryformat", "%{NAME}\n"], path))
+}
+
+fn query_package(program: &str, options: &[&str], path: &Path) -> Option<String> {
+    let mut command = Command::new(program);
+    command.args(options).arg(path).env("LC_ALL", "C").stdin(Stdio::null());
+    let output = command.output().ok().filter(|output| output.status.success())?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    let line = text.lines().find(|line| !line.contains("diversion "))?;
+    line.split(':').next().map(str::to_owned)
 }
 
 #[cfg(test)]

@@ -97,18 +97,20 @@ impl RandomTimes {
 
 /// The schedule with all values that can be drawn for the minute and the hour.
 fn widened(fields: &[&str]) -> String {
-    let field = |(at, field): (usize, &&str)| {
-        let item = |item: &str| match item.split_once('~') {
-            None => item.to_owned(),
-            Some((first, last)) => {
-                let highest = if at == 0 { "59" } else { "23" };
-                let first = if first.is_empty() { "0" } else { first };
-                format!("{first}-{}", if last.is_empty() { highest } else { last })
-            }
-        };
-        field.split(',').map(item).collect::<Vec<_>>().join(",")
-    };
-    fields.iter().enumerate().map(field).collect::<Vec<_>>().join(" ")
+    let mut widened = Vec::new();
+    for (at, field) in fields.iter().enumerate() {
+        let highest = if at == 0 { "59" } else { "23" };
+        let items: Vec<String> = field.split(',').map(|item| widened_item(item, highest)).collect();
+        widened.push(items.join(","));
+    }
+    widened.join(" ")
+}
+
+fn widened_item(item: &str, highest: &str) -> String {
+    let Some((first, last)) = item.split_once('~') else { return item.to_owned() };
+    let first = if first.is_empty() { "0" } else { first };
+    let last = if last.is_empty() { highest } else { last };
+    format!("{first}-{last}")
 }
 
 #[cfg(test)]

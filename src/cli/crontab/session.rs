@@ -117,18 +117,21 @@ impl Session {
             self.personal.insert(name.to_owned());
             return;
         }
-        let option = |key: &str| {
-            let (_, rest) = line.split_once(key)?;
-            let value = match rest.strip_prefix('"') {
-                Some(rest) => rest.split('"').next(),
-                None => rest.split([' ', '\t']).next().filter(|value| !value.is_empty()),
-            };
-            self.expanded(value?)
-        };
-        match option("OVERRIDE=").filter(|value| !value.is_empty()).or_else(|| option("DEFAULT=")) {
+        let overriding = self.option(line, "OVERRIDE=").filter(|value| !value.is_empty());
+        match overriding.or_else(|| self.option(line, "DEFAULT=")) {
             Some(value) => self.variables.insert(name.to_owned(), value),
             None => self.variables.remove(name),
         };
+    }
+
+    /// The value that follows `key` in a line of `pam_env.conf`.
+    fn option(&self, line: &str, key: &str) -> Option<String> {
+        let (_, rest) = line.split_once(key)?;
+        let value = match rest.strip_prefix('"') {
+            Some(rest) => rest.split('"').next(),
+            None => rest.split([' ', '\t']).next().filter(|value| !value.is_empty()),
+        };
+        self.expanded(value?)
     }
 
     /// `text` with the values of its `${NAME}`; `None` if that is too long.

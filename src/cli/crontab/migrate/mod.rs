@@ -186,9 +186,9 @@ impl<'a, 'b> Planner<'a, 'b> {
             host,
             stored,
             moved,
-            postponed: Default::default(),
-            warnings: Default::default(),
-            numbers: Default::default(),
+            postponed: Vec::new(),
+            warnings: BTreeMap::new(),
+            numbers: BTreeMap::new(),
             rules,
         })
     }
