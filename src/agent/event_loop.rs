@@ -196,8 +196,8 @@ impl Agent<'_> {
             peers.turn(self.poll.registry(), self.now);
         }
         self.take_disk();
-        for news in self.audit.take() {
-            self.input(Input::Audit(news));
+        for event in self.audit.take() {
+            self.input(Input::Audit(event));
         }
         self.take_measures();
         if self.accounts.poll() {
@@ -244,7 +244,7 @@ impl Agent<'_> {
         while let Some(effect) = self.node.poll_effect() {
             match effect {
                 Effect::Reply(id, response) => {
-                    let token = self.conns.answer(id, response, self.now, &mut requests);
+                    let token = self.conns.respond(id, response, self.now, &mut requests);
                     self.dirty.extend(token);
                 }
                 Effect::Commit(batch) => self.disk.push(DiskTask::Commit(batch)),
@@ -257,7 +257,7 @@ impl Agent<'_> {
                     self.read(Read::Snapshot(to, index, part));
                 }
                 Effect::ReadRecords(from) => self.read(Read::Records(from)),
-                Effect::Measure(id) => self.meter.ask(id, self.now.mono),
+                Effect::Measure(id) => self.meter.request(id, self.now.mono),
                 Effect::ReadBody(id) => {
                     let token = self.conns.read_body(id, &mut requests);
                     self.dirty.extend(token);
@@ -419,7 +419,7 @@ impl Agent<'_> {
     fn take_measures(&mut self) {
         for (request, measures) in self.meter.take(self.now.mono) {
             let certificate_expiry = self.conns.validity().map(|validity| validity.until);
-            let responses = self.conns.answers;
+            let responses = self.conns.responses;
             let measures = SystemMeasures { responses, certificate_expiry, ..measures };
             self.input(Input::Measured(request, Box::new(measures)));
         }
@@ -443,7 +443,7 @@ impl Agent<'_> {
                     self.watches.forget(runs, self.poll.registry());
                 }
                 if let LauncherEvent::OrphanEnded(run) = event
-                    && self.watches.forget_stranger(run, self.poll.registry())
+                    && self.watches.forget_reused_pid(run, self.poll.registry())
                 {
                     self.process_gone(run, None);
                 }

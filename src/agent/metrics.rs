@@ -46,7 +46,7 @@ impl Meter {
     }
 
     /// Begins to measure for a request.
-    pub(super) fn ask(&mut self, request: RequestId, now: Mono) {
+    pub(super) fn request(&mut self, request: RequestId, now: Mono) {
         if let Some(dir) = self.dir.take() {
             self.thread = start(dir, self.started, Arc::clone(&self.waker)).ok();
         }
@@ -79,17 +79,17 @@ fn start(
     started: Wall,
     waker: Arc<Waker>,
 ) -> std::io::Result<(Sender<()>, Receiver<SystemMeasures>)> {
-    let (ask, asked) = bounded(1);
+    let (sender, requests) = bounded(1);
     let (result, measured) = bounded(1);
     let run = move || {
-        for () in asked {
+        for () in requests {
             if result.send(measure(&dir, started)).is_err() || waker.wake().is_err() {
                 return;
             }
         }
     };
     thread::Builder::new().name("meter".into()).stack_size(STACK_BYTES).spawn(run)?;
-    Ok((ask, measured))
+    Ok((sender, measured))
 }
 
 fn measure(dir: &Dir, started: Wall) -> SystemMeasures {

@@ -151,9 +151,9 @@ pub(super) fn spool(settings: &AgentSettings, dir: &Dir) -> Result<(), StartupEr
     if !settings.values.has_own_launcher {
         return Ok(());
     }
-    let folder = settings.values.spool_dir.as_deref();
-    let shown = folder.unwrap_or(&settings.values.data_dir).display();
-    let chosen = launcher::choose_spool(dir, folder);
+    let spool_dir = settings.values.spool_dir.as_deref();
+    let shown = spool_dir.unwrap_or(&settings.values.data_dir).display();
+    let chosen = launcher::choose_spool(dir, spool_dir);
     chosen.map_err(|error| StartupError::of(format!("write to {shown}, see spool-dir"), &error))
 }
 

@@ -17,7 +17,7 @@ pub(super) struct ServiceManager {
     /// How often to say that the event loop works; `None` if the service manager does not ask.
     watchdog_every: Option<Duration>,
     watchdog_at: Mono,
-    is_told: bool,
+    is_notified: bool,
     ready_again_at: Option<Mono>,
 }
 
@@ -26,7 +26,7 @@ impl ServiceManager {
     pub(super) fn of_environment(now: Mono) -> Self {
         // A third leaves room for two lost messages.
         let watchdog_every = service::watchdog().map(|limit| limit / 3);
-        Self { watchdog_every, watchdog_at: now, is_told: false, ready_again_at: None }
+        Self { watchdog_every, watchdog_at: now, is_notified: false, ready_again_at: None }
     }
 
     /// Sends what is due: once that the agent is ready, if it `is_ready`, and again and again that
@@ -34,9 +34,9 @@ impl ServiceManager {
     pub(super) fn tend(&mut self, is_ready: bool, now: Mono) {
         if !is_ready {
             self.ready_again_at = None;
-        } else if !self.is_told && self.ready_again_at.is_none_or(|at| at <= now) {
-            self.is_told = send("READY=1");
-            self.ready_again_at = if self.is_told { None } else { Some(now + PAUSE) };
+        } else if !self.is_notified && self.ready_again_at.is_none_or(|at| at <= now) {
+            self.is_notified = send("READY=1");
+            self.ready_again_at = if self.is_notified { None } else { Some(now + PAUSE) };
         }
         if let Some(every) = self.watchdog_every
             && self.watchdog_at <= now

@@ -66,8 +66,8 @@ fn error(
             short_option(&name, table, words)
         }
         Fail::UnrecognizedOption(name) => {
-            let hint =
-                settings::suggest(&name, table).map(|near| format!("; did you mean --{near}?"));
+            let hint = settings::suggest(&name, table)
+                .map(|similar| format!("; did you mean --{similar}?"));
             format!("{} is not an option{}", quoted(&format!("--{name}")), hint.unwrap_or_default())
         }
     }

@@ -18,7 +18,7 @@ const NAMED_MAX: usize = 10;
 /// Most bytes that are read of the reply to a question: a line of a terminal.
 const REPLY_MAX_BYTES: u64 = 4_096;
 
-/// What a command is asked to do, its client, and where it prints.
+/// The line of a command, its client, and where it prints.
 pub(super) struct Context<'a> {
     pub(super) client: ApiClient<'a>,
     pub(super) line: &'a CommandLine,

@@ -186,10 +186,10 @@ fn not_an_option(option: &str, command: &str) -> String {
 fn unknown_option(command: &Command, option: &str) -> String {
     let name = option.trim_start_matches('-');
     let names = command.options().flat_map(|option| option.alias.into_iter().chain([option.name]));
-    let near = names.clone().find(|known| *known == name).or_else(|| nearest(name, names));
+    let similar = names.clone().find(|known| *known == name).or_else(|| nearest(name, names));
     let program = command.args.last().filter(|arg| arg.kind == Kind::Program);
-    let hint = match (near, program) {
-        (Some(near), _) => format!("; did you mean --{near}?"),
+    let hint = match (similar, program) {
+        (Some(similar), _) => format!("; did you mean --{similar}?"),
         (None, Some(arg)) => format!("; if it is a part of {}, write -- before that", arg.name),
         (None, None) => String::new(),
     };
@@ -246,11 +246,11 @@ fn meant(name: &str) -> Vec<&'static str> {
     }
     let names = commands().flat_map(|command| [command.name, command.family()]);
     let by_alias = || {
-        let is_near = |command: &&Command| {
+        let is_similar = |command: &&Command| {
             let others = command.aliases.iter().copied().chain(command.action());
             nearest(name, others).is_some()
         };
-        commands().find(is_near).map(|command| command.name)
+        commands().find(is_similar).map(|command| command.name)
     };
     nearest(name, names).or_else(by_alias).into_iter().collect()
 }

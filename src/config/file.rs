@@ -44,7 +44,7 @@ fn setting(key: &str) -> Result<&'static Setting, String> {
     settings::find(key).ok_or_else(|| {
         let hint =
             settings::suggest(key, settings::all().filter(|setting| setting.name != "config"));
-        let hint = hint.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
+        let hint = hint.map(|similar| format!("; did you mean {similar}?")).unwrap_or_default();
         let unseen = key.chars().find_map(text::deceptive);
         let unseen = unseen.map(|name| format!("; it has {name}")).unwrap_or_default();
         format!("{} is not a setting{unseen}{hint}", quoted(key))

@@ -211,8 +211,10 @@ impl Sum {
                     self.found.errors.push(SettingError { place: SettingSource::Variable, text });
                 }
                 (None, _) => {
-                    let near = settings::suggest(short, settings::all()).and_then(settings::find);
-                    let hint = near.map(|near| format!("; did you mean {}?", near.variable()));
+                    let similar =
+                        settings::suggest(short, settings::all()).and_then(settings::find);
+                    let hint =
+                        similar.map(|similar| format!("; did you mean {}?", similar.variable()));
                     let name = escape_control(&name);
                     let hint = hint.unwrap_or_default();
                     self.found.warn(format!("{name}: is not a setting{hint}"));

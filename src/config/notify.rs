@@ -159,5 +159,5 @@ impl Findings {
 /// `path` with the directory in which sendmail is.
 fn with_sbin(path: String) -> String {
     const SBIN: &str = "/usr/sbin";
-    if path.split(':').any(|folder| folder == SBIN) { path } else { format!("{path}:{SBIN}") }
+    if path.split(':').any(|directory| directory == SBIN) { path } else { format!("{path}:{SBIN}") }
 }

@@ -48,7 +48,7 @@ pub(in crate::agent) struct AuditWriter {
     queue: Queue,
     /// Has a message if the thread has taken tasks since the last one was received.
     taken: Receiver<()>,
-    news: Receiver<AuditNews>,
+    events: Receiver<AuditNews>,
     /// Whether the thread waits without a flush ahead, and must be woken for the next entry.
     is_idle: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -76,20 +76,20 @@ struct Worker {
     archive: Archive,
     status: ArchiveStatus,
     flush_at: Option<Mono>,
-    news: Sender<AuditNews>,
+    events: Sender<AuditNews>,
     waker: Arc<Waker>,
 }
 
 impl AuditWriter {
     /// Starts the thread for the data directory `dir` with the ID `store`. It wakes the event loop
-    /// through `waker` when it has news.
+    /// through `waker` when it has events.
     pub(in crate::agent) fn start(
         (dir, store): (Dir, StoreId),
         archive: Archive,
         waker: &Arc<Waker>,
     ) -> io::Result<Self> {
         let (work, work_in) = unbounded();
-        let (news_out, news) = unbounded();
+        let (events_out, events) = unbounded();
         let (taken_out, taken) = bounded(1);
         let (wake, woken) = bounded(1);
         let is_idle = Arc::new(AtomicBool::new(false));
@@ -100,14 +100,14 @@ impl AuditWriter {
             archive,
             status: ArchiveStatus::default(),
             flush_at: None,
-            news: news_out,
+            events: events_out,
             waker: Arc::clone(waker),
         };
         let idle = Arc::clone(&is_idle);
         let builder = thread::Builder::new().name("audit".into()).stack_size(512 * 1024);
         let thread = builder.spawn(move || worker.run((&work_in, &woken), &taken_out, &idle))?;
         let queue = Queue { work, wake };
-        Ok(Self { queue, taken, news, is_idle, thread: Some(thread) })
+        Ok(Self { queue, taken, events, is_idle, thread: Some(thread) })
     }
 
     /// Queues a task, and waits for that while the queue is full.
@@ -126,9 +126,9 @@ impl AuditWriter {
         self.queue.clone()
     }
 
-    /// The news that are there by now.
+    /// The events that are there by now.
     pub(in crate::agent) fn take(&self) -> Vec<AuditNews> {
-        self.news.try_iter().collect()
+        self.events.try_iter().collect()
     }
 }
 
@@ -202,8 +202,8 @@ impl Worker {
             self.flush();
         }
         let storage = self.storage.as_ref().map(|storage| storage as &dyn Storage);
-        if let Some(news) = self.archive.handle(task, storage.map_err(Clone::clone)) {
-            return self.report(news);
+        if let Some(event) = self.archive.handle(task, storage.map_err(Clone::clone)) {
+            return self.report(event);
         }
         let is_much = self.archive.waiting_bytes() >= FLUSH_BYTES && self.archive.can_write();
         if !is_entry || (is_much && self.status.error.is_none()) {
@@ -233,8 +233,8 @@ impl Worker {
         }
     }
 
-    fn report(&self, news: AuditNews) {
-        let _ = self.news.send(news);
+    fn report(&self, event: AuditNews) {
+        let _ = self.events.send(event);
         let _ = self.waker.wake();
     }
 }

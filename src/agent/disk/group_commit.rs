@@ -198,8 +198,9 @@ mod tests {
             assert_eq!(files.hard.promised_epoch, Epoch(2));
             assert_eq!((group.promises, group.records, group.runs), (2, 4, 2));
         }
-        let told: Vec<u64> = group.completions(&files, 7).map(|durable| durable.ticket.0).collect();
-        assert_eq!(told, [1, 2]);
+        let completed: Vec<u64> =
+            group.completions(&files, 7).map(|durable| durable.ticket.0).collect();
+        assert_eq!(completed, [1, 2]);
         let bytes = files.runs.bytes();
         group.write(&mut files).unwrap();
         assert_eq!(files.runs.bytes(), bytes, "nothing is written twice");

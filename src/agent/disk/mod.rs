@@ -275,8 +275,8 @@ impl Thread {
             Ok(()) => {}
             Err(WriteError::NoSpace) => {
                 self.stuck = Some(group);
-                let news = self.room.exhausted();
-                self.report_space(news);
+                let change = self.room.exhausted();
+                self.report_space(change);
                 return Ok(false);
             }
             Err(error) => return Err(error),
@@ -297,12 +297,12 @@ impl Thread {
     }
 
     fn check_space(&mut self) {
-        let news = self.room.look(&mut self.files.storage);
-        self.report_space(news);
+        let change = self.room.look(&mut self.files.storage);
+        self.report_space(change);
     }
 
-    fn report_space(&self, news: Option<DiskSpace>) {
-        if let Some(space) = news {
+    fn report_space(&self, change: Option<DiskSpace>) {
+        if let Some(space) = change {
             self.report(Ok(Input::Space(space)));
         }
     }

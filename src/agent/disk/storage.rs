@@ -11,7 +11,7 @@ use bellwether_consensus::journal::storage::{Blocks, Storage, StorageError, Stor
 use bellwether_sys::file::{Access, Dir, allocate, is_open_once};
 
 /// The directory of segments in a data directory.
-const FOLDER: &str = "journal";
+const SEGMENTS_DIR: &str = "journal";
 /// Size of one write, in bytes, on file systems where only writing reserves space.
 const WRITE_BYTES: usize = 64 * 1024;
 /// How many bytes of a replaced file are freed in one step, which takes a disk a few milliseconds.
@@ -21,7 +21,7 @@ const FREED_AT_ONCE: u64 = 8 * 1024 * 1024;
 #[derive(Debug)]
 pub(crate) struct FileStorage {
     top: Dir,
-    folder: Dir,
+    segments: Dir,
     /// Files that are written to, kept open so that an append needs few system calls.
     open: BTreeMap<String, File>,
     /// Large files that were replaced, and how many bytes of each are still to be freed.
@@ -31,18 +31,18 @@ pub(crate) struct FileStorage {
 impl FileStorage {
     /// The storage in the directory `top`. Creates the directory of segments if it does not exist.
     pub(crate) fn open(top: Dir) -> io::Result<Self> {
-        match top.make_dir(FOLDER) {
+        match top.make_dir(SEGMENTS_DIR) {
             Ok(()) => top.sync()?,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(error),
         }
-        let folder = top.open_dir(FOLDER)?;
-        Ok(Self { top, folder, open: BTreeMap::new(), replaced: Vec::new() })
+        let segments = top.open_dir(SEGMENTS_DIR)?;
+        Ok(Self { top, segments, open: BTreeMap::new(), replaced: Vec::new() })
     }
 
     /// The storage in the directory `top`, which has no directory of segments.
     pub(super) fn flat(top: Dir) -> io::Result<Self> {
-        Ok(Self { folder: top.try_clone()?, top, open: BTreeMap::new(), replaced: Vec::new() })
+        Ok(Self { segments: top.try_clone()?, top, open: BTreeMap::new(), replaced: Vec::new() })
     }
 
     /// The data directory.
@@ -52,7 +52,7 @@ impl FileStorage {
 
     fn place<'a>(&self, file: &'a str) -> (&Dir, &'a str) {
         match file.strip_prefix("journal/") {
-            Some(name) => (&self.folder, name),
+            Some(name) => (&self.segments, name),
             None => (&self.top, file),
         }
     }
@@ -70,7 +70,9 @@ impl FileStorage {
 impl Storage for FileStorage {
     fn list(&self) -> Stored<Vec<String>> {
         let mut all = names(&self.top, "").map_err(|error| failed("list", ".", &error))?;
-        all.extend(names(&self.folder, "journal/").map_err(|e| failed("list", FOLDER, &e))?);
+        all.extend(
+            names(&self.segments, "journal/").map_err(|e| failed("list", SEGMENTS_DIR, &e))?,
+        );
         Ok(all)
     }
 
@@ -232,7 +234,7 @@ fn write_out(file: &File, bytes: u64) -> io::Result<()> {
 #[derive(Debug)]
 pub(crate) struct ReadStorage {
     top: Dir,
-    folder: Option<Dir>,
+    segments: Option<Dir>,
     kept: RefCell<Option<(String, File)>>,
 }
 
@@ -242,18 +244,18 @@ impl ReadStorage {
     /// # Errors
     /// When the directory of segments exists but cannot be opened.
     pub(crate) fn open(top: Dir) -> io::Result<Self> {
-        let folder = match top.open_dir(FOLDER) {
+        let segments = match top.open_dir(SEGMENTS_DIR) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            folder => Some(folder?),
+            segments => Some(segments?),
         };
-        Ok(Self { top, folder, kept: RefCell::new(None) })
+        Ok(Self { top, segments, kept: RefCell::new(None) })
     }
 
     fn with_file<T>(&self, file: &str, read: impl FnOnce(&File) -> io::Result<T>) -> io::Result<T> {
         let mut kept = self.kept.borrow_mut();
         if kept.as_ref().is_none_or(|(name, _)| name != file) {
             let (dir, name) = match file.strip_prefix("journal/") {
-                Some(name) => (self.folder.as_ref(), name),
+                Some(name) => (self.segments.as_ref(), name),
                 None => (Some(&self.top), file),
             };
             let dir = dir.ok_or(io::ErrorKind::NotFound)?;
@@ -269,8 +271,8 @@ impl ReadStorage {
 impl Storage for ReadStorage {
     fn list(&self) -> Stored<Vec<String>> {
         let mut all = names(&self.top, "").map_err(|error| failed("list", ".", &error))?;
-        if let Some(folder) = &self.folder {
-            all.extend(names(folder, "journal/").map_err(|e| failed("list", FOLDER, &e))?);
+        if let Some(segments) = &self.segments {
+            all.extend(names(segments, "journal/").map_err(|e| failed("list", SEGMENTS_DIR, &e))?);
         }
         Ok(all)
     }

@@ -168,7 +168,7 @@ impl Conn {
     }
 
     /// Adds the piece of the body that the node waits for to `wanted`. If the protocol has already
-    /// answered the request because its body was malformed or truncated, returns that request.
+    /// responded to the request because its body was malformed or truncated, returns that request.
     pub(super) fn bring_body(
         &mut self,
         now: Now,

@@ -165,7 +165,7 @@ mod tests {
         let name = NodeAddress::Name("db.example".into(), 8946);
         let mut nodes: Vec<NodeToJoin> = [exact, name].iter().map(NodeToJoin::new).collect();
         let failing: Option<&[&str]> = None;
-        for (answer, expected) in [
+        for (resolved, expected) in [
             (failing, &["192.0.2.1:8946"][..]),
             (Some(&["192.0.2.2:8946", "192.0.2.1:8946"]), &["192.0.2.1:8946", "192.0.2.2:8946"]),
             (failing, &["192.0.2.1:8946", "192.0.2.2:8946"]),
@@ -174,12 +174,12 @@ mod tests {
         ] {
             let service = |name: &str, port: u16| {
                 assert_eq!((name, port), ("db.example", 8946));
-                let found = answer.ok_or(io::ErrorKind::NotFound)?;
+                let found = resolved.ok_or(io::ErrorKind::NotFound)?;
                 Ok(found.iter().map(|address| address.parse().unwrap()).collect())
             };
             nodes.iter_mut().for_each(|node| node.look_up(&service));
             let found: Vec<String> = addresses(&nodes).iter().map(ToString::to_string).collect();
-            assert_eq!(found, expected, "{answer:?}");
+            assert_eq!(found, expected, "{resolved:?}");
         }
     }
 }

@@ -46,14 +46,14 @@ pub(in crate::agent) struct LocalUsers {
     names: BTreeMap<u32, (Option<String>, Mono)>,
     /// Whether requests still wait for each lookup.
     lookups: BTreeMap<u32, bool>,
-    sender: Sender<(u32, News)>,
-    news: Receiver<(u32, News)>,
+    sender: Sender<(u32, LookupEvent)>,
+    events: Receiver<(u32, LookupEvent)>,
     waker: Arc<Waker>,
     find: fn(u32) -> Option<String>,
 }
 
 #[derive(Debug)]
-enum News {
+enum LookupEvent {
     Late,
     Ended(Option<String>),
 }
@@ -63,9 +63,9 @@ impl LocalUsers {
     pub(in crate::agent) fn new(node: &str, waker: &Arc<Waker>) -> Self {
         let names = BTreeMap::new();
         let lookups = BTreeMap::new();
-        let (sender, news) = bounded(2 * LOOKUPS_MAX);
+        let (sender, events) = bounded(2 * LOOKUPS_MAX);
         let waker = Arc::clone(waker);
-        Self { node: node.to_owned(), names, lookups, sender, news, waker, find: name_of }
+        Self { node: node.to_owned(), names, lookups, sender, events, waker, find: name_of }
     }
 
     /// Moves what is known of `local` into `caller`. Returns false if its name must be waited for:
@@ -99,12 +99,12 @@ impl LocalUsers {
         true
     }
 
-    /// Takes the news of the lookups, and returns whether there are any.
+    /// Takes the events of the lookups, and returns whether there are any.
     pub(super) fn poll(&mut self, now: Mono) -> bool {
-        let mut has_news = false;
-        for (uid, news) in self.news.try_iter() {
-            has_news = true;
-            let News::Ended(name) = news else {
+        let mut has_events = false;
+        for (uid, event) in self.events.try_iter() {
+            has_events = true;
+            let LookupEvent::Ended(name) = event else {
                 self.lookups.insert(uid, false);
                 continue;
             };
@@ -115,7 +115,7 @@ impl LocalUsers {
             let until = now + if name.is_some() { LOOKUP_INTERVAL } else { FAILURE_KEPT };
             self.names.insert(uid, (name, until));
         }
-        has_news
+        has_events
     }
 
     /// Starts a lookup unless one is running. Returns whether to wait for it.
@@ -139,7 +139,7 @@ impl LocalUsers {
 fn watch_lookup(
     uid: u32,
     find: fn(u32) -> Option<String>,
-    events: &Sender<(u32, News)>,
+    events: &Sender<(u32, LookupEvent)>,
     waker: &Waker,
 ) {
     let notify = |event| {
@@ -151,10 +151,10 @@ fn watch_lookup(
     // If the thread does not start, the channel is closed.
     let _ = spawn(move || drop(found.send(find(uid))));
     let name = result.recv_timeout(NAME_WAIT).or_else(|_| {
-        notify(News::Late);
+        notify(LookupEvent::Late);
         result.recv()
     });
-    notify(News::Ended(name.ok().flatten()));
+    notify(LookupEvent::Ended(name.ok().flatten()));
 }
 
 fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
@@ -196,7 +196,7 @@ mod tests {
     }
 
     /// The client of a Unix socket that has `own`; `None` if it must wait.
-    fn ask(users: &mut LocalUsers, uid: u32, now: Mono) -> Option<String> {
+    fn caller_of(users: &mut LocalUsers, uid: u32, now: Mono) -> Option<String> {
         let mut local = Some(LocalUser::Unix(uid, vec![SocketRole::Own]));
         let mut caller = Caller::new(None, "", CallerOrigin::UnixSocket);
         users.identify(&mut local, &mut caller, now).then(|| match caller.role {
@@ -220,22 +220,26 @@ mod tests {
             (1, "uid 1: Nameless"),
             (2, "uid 2: Nameless"),
         ] {
-            assert_eq!(ask(&mut both.0, uid, Mono(0)), None, "{uid}");
+            assert_eq!(caller_of(&mut both.0, uid, Mono(0)), None, "{uid}");
             wait(&mut both);
-            assert_eq!(ask(&mut both.0, uid, Mono(0)).as_deref(), Some(wanted));
+            assert_eq!(caller_of(&mut both.0, uid, Mono(0)).as_deref(), Some(wanted));
         }
         let later = Mono(0) + LOOKUP_INTERVAL;
-        assert_eq!(ask(&mut both.0, 0, later), None, "the number may be another user's by now");
+        assert_eq!(
+            caller_of(&mut both.0, 0, later),
+            None,
+            "the number may be another user's by now"
+        );
     }
 
     #[test]
     fn lookups_and_names_are_limited() {
         let mut both = users();
         both.0.names.extend((1..=NAMES_MAX as u32).map(|uid| (uid, (None, Mono(0)))));
-        ask(&mut both.0, 0, Mono(0));
+        caller_of(&mut both.0, 0, Mono(0));
         wait(&mut both);
         assert_eq!(both.0.names.len(), 1);
         both.0.lookups.extend((1..=LOOKUPS_MAX as u32).map(|uid| (uid, true)));
-        assert_eq!(ask(&mut both.0, 99, Mono(0)).as_deref(), Some("uid 99: Nameless"));
+        assert_eq!(caller_of(&mut both.0, 99, Mono(0)).as_deref(), Some("uid 99: Nameless"));
     }
 }

@@ -52,7 +52,7 @@ pub(in crate::agent) struct Conns {
     held: [usize; HELD_MAX_BYTES.len()],
     ending: bool,
     /// How many requests were served with status codes from 200, 300, 400 and 500 on.
-    pub(in crate::agent) answers: [u64; 4],
+    pub(in crate::agent) responses: [u64; 4],
     /// The buffer for all reads.
     buffer: Box<[u8]>,
 }
@@ -74,7 +74,7 @@ impl Conns {
             next_request: 0,
             held: [0; HELD_MAX_BYTES.len()],
             ending: false,
-            answers: [0; 4],
+            responses: [0; 4],
             buffer: vec![0; READ_BYTES].into(),
         }
     }
@@ -231,7 +231,7 @@ impl Conns {
         let can_write = conn.writable && !conn.http.output().is_empty();
         let again =
             (conn.readable && conn.http.wants_read()) || (conn.request.is_none() && can_write);
-        for (sum, count) in self.answers.iter_mut().zip(conn.http.take_answers()) {
+        for (sum, count) in self.responses.iter_mut().zip(conn.http.take_answers()) {
             *sum += count;
         }
         self.held[conn.group] -= conn.held;
@@ -248,7 +248,7 @@ impl Conns {
     }
 
     /// Responds to a request. Returns the connection, which must then be pumped.
-    pub(in crate::agent) fn answer(
+    pub(in crate::agent) fn respond(
         &mut self,
         id: RequestId,
         response: Response,
@@ -258,7 +258,7 @@ impl Conns {
         let stream = if let Body::Stream(stream) = response.body { Some(stream) } else { None };
         let token = self.requests.remove(&id);
         let conn = token.and_then(|token| self.conns.get_mut(&token));
-        // If the body of a request was malformed, the protocol has already answered.
+        // If the body of a request was malformed, the protocol has already responded.
         let Some(conn) = conn.filter(|conn| conn.http.is_answering()) else {
             wanted.extend(stream.map(ConnRequest::Cancel));
             return None;

@@ -109,10 +109,8 @@ impl TlsSocket {
         current: &Rc<dyn Server>,
         now: Now,
     ) -> Admission {
-        let refuse = |status, code, sentence: &str| {
-            Admission::Refused(
-                Response::error(status, code, sentence).header("Connection", "close"),
-            )
+        let refuse = |status, code, message: &str| {
+            Admission::Refused(Response::error(status, code, message).header("Connection", "close"))
         };
         let Protocol::Tls(session) = &self.protocol else {
             return refuse(

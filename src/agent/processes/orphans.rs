@@ -106,7 +106,7 @@ impl Watches {
     /// Stops watching `run` if its process is still running although a launcher has seen it end.
     /// /proc has then hidden that the number belongs to another process. Returns whether this is
     /// so.
-    pub(in crate::agent) fn forget_stranger(&mut self, run: RunId, registry: &Registry) -> bool {
+    pub(in crate::agent) fn forget_reused_pid(&mut self, run: RunId, registry: &Registry) -> bool {
         let Some(token) = self.tokens.get(&run).copied() else { return false };
         let is_running = |watched: &Watched| {
             matches!(file::wait_readable(watched.held.as_fd(), Duration::ZERO), Ok(false))

@@ -36,7 +36,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An address at which to look for an agent.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct Endpoint {
     pub(super) address: String,
     /// The file with the certificate of this agent, if the address comes from its settings.
     certificate: Option<PathBuf>,
@@ -45,7 +45,7 @@ pub(super) struct Place {
 /// A connection to an agent, after the handshake.
 pub(super) struct Link {
     pub(super) stream: Box<dyn Stream>,
-    pub(super) place: Place,
+    pub(super) endpoint: Endpoint,
     /// `None` for a Unix socket.
     pub(super) url: Option<Url>,
 }
@@ -84,10 +84,10 @@ impl<'a> Connector<'a> {
     /// A message that says what to do.
     pub(super) fn connect(
         &mut self,
-        known: Option<&Place>,
+        known: Option<&Endpoint>,
         timeout: Option<Duration>,
     ) -> Result<Link, String> {
-        let named = known.cloned().or_else(|| self.given("addr").map(Place::at));
+        let named = known.cloned().or_else(|| self.given("addr").map(Endpoint::at));
         let hint = match named {
             Some(_) => "",
             None if Path::new(SERVICE_UNIT).exists() => {
@@ -95,19 +95,23 @@ impl<'a> Connector<'a> {
             }
             None => "; to start one: bellwether agent",
         };
-        let places = match named {
-            Some(place) => Box::new([place].into_iter()),
-            None => self.places_of_host(),
+        let endpoints = match named {
+            Some(endpoint) => Box::new([endpoint].into_iter()),
+            None => self.endpoints_of_host(),
         };
         let mut tried = Vec::new();
-        for place in places {
-            let opened = self.open(&place, timeout);
-            log_attempt(&place, opened.as_ref().err());
+        for endpoint in endpoints {
+            let opened = self.open(&endpoint, timeout);
+            log_attempt(&endpoint, opened.as_ref().err());
             match opened {
-                Ok((stream, url)) => return Ok(Link { stream, place, url }),
+                Ok((stream, url)) => return Ok(Link { stream, endpoint, url }),
                 Err(ConnectError::Unusable(message)) => return Err(message),
                 Err(ConnectError::Absent(error)) => {
-                    tried.push(format!("{} ({})", escape_control(&place.address), reason(&error)));
+                    tried.push(format!(
+                        "{} ({})",
+                        escape_control(&endpoint.address),
+                        reason(&error)
+                    ));
                 }
             }
         }
@@ -115,42 +119,42 @@ impl<'a> Connector<'a> {
     }
 
     /// Where the agent of this host may listen. The settings are read only if they are needed.
-    fn places_of_host(&self) -> Box<dyn Iterator<Item = Place> + 'a> {
+    fn endpoints_of_host(&self) -> Box<dyn Iterator<Item = Endpoint> + 'a> {
         let world = self.world;
         let is_named = self.variable(&variable_name("config")).is_some();
-        if is_named && let Some(places) = places_with_tls(world) {
-            return Box::new(places.into_iter());
+        if is_named && let Some(endpoints) = endpoints_with_tls(world) {
+            return Box::new(endpoints.into_iter());
         }
         let others = std::iter::once_with(|| {
-            places_with_tls(world).unwrap_or_else(|| vec![Place::at(DEFAULT_ADDRESS)])
+            endpoints_with_tls(world).unwrap_or_else(|| vec![Endpoint::at(DEFAULT_ADDRESS)])
         });
-        let others = others.flatten().filter(|place| !SOCKETS.contains(&&*place.address));
-        Box::new(SOCKETS.map(Place::at).into_iter().chain(others))
+        let others = others.flatten().filter(|endpoint| !SOCKETS.contains(&&*endpoint.address));
+        Box::new(SOCKETS.map(Endpoint::at).into_iter().chain(others))
     }
 
     fn open(
         &mut self,
-        place: &Place,
+        endpoint: &Endpoint,
         timeout: Option<Duration>,
     ) -> Result<(Box<dyn Stream>, Option<Url>), ConnectError> {
-        let address = Address::parse(&place.address);
+        let address = Address::parse(&endpoint.address);
         match address.map_err(|why| format!("the address of the agent is invalid: {why}"))? {
             Address::Socket(path) => {
                 let stream = UnixStream::connect(path).map_err(ConnectError::Absent)?;
                 stream.set_read_timeout(timeout).map_err(ConnectError::Absent)?;
                 Ok((Box::new(stream), None))
             }
-            Address::Url(url) => Ok((self.open_url(place, &url, timeout)?, Some(url))),
+            Address::Url(url) => Ok((self.open_url(endpoint, &url, timeout)?, Some(url))),
         }
     }
 
     fn open_url(
         &mut self,
-        place: &Place,
+        endpoint: &Endpoint,
         url: &Url,
         timeout: Option<Duration>,
     ) -> Result<Box<dyn Stream>, ConnectError> {
-        let about = |why: &str| format!("{}: {why}", escape_control(&place.address));
+        let about = |why: &str| format!("{}: {why}", escape_control(&endpoint.address));
         // Whoever gives such an option expects that the token is encrypted.
         let is_given = |option: &&Opt| self.line.has(option.name);
         match (url.is_https, [CA_FILE, CLIENT_CERT].iter().find(is_given), tls::UNSUPPORTED) {
@@ -173,16 +177,16 @@ impl<'a> Connector<'a> {
         let _ = socket.set_nodelay(true);
         limit(&socket, Some(timeout.unwrap_or(Duration::MAX).min(HANDSHAKE_TIMEOUT)))?;
         let copy = Box::new(socket.try_clone().map_err(ConnectError::Absent)?);
-        let stream = self.tls(place)?.connect(&url.host, copy).map_err(|why| about(&why))?;
+        let stream = self.tls(endpoint)?.connect(&url.host, copy).map_err(|why| about(&why))?;
         limit(&socket, timeout)?;
         Ok(stream)
     }
 
-    fn tls(&mut self, place: &Place) -> Result<Rc<dyn tls::Client>, String> {
+    fn tls(&mut self, endpoint: &Endpoint) -> Result<Rc<dyn tls::Client>, String> {
         if let Some(client) = &self.tls {
             return Ok(Rc::clone(client));
         }
-        let trusted = match &place.certificate {
+        let trusted = match &endpoint.certificate {
             Some(path) => Trusted::Exactly(certificates::read_public(path)?),
             None => Trusted::Authorities(certificates::read_public(&self.ca_file()?)?),
         };
@@ -216,7 +220,7 @@ impl<'a> Connector<'a> {
     }
 }
 
-impl Place {
+impl Endpoint {
     fn at(address: impl Into<String>) -> Self {
         Self { address: address.into(), certificate: None }
     }
@@ -224,13 +228,13 @@ impl Place {
 
 /// Where the agent listens, if the settings of this host have TLS. The default address would refuse
 /// a request then, and the certificate seldom has a name for the loopback device.
-fn places_with_tls(world: &World) -> Option<Vec<Place>> {
+fn endpoints_with_tls(world: &World) -> Option<Vec<Endpoint>> {
     let settings = load::load(Vec::new(), world).ok()?;
     let tls = settings.tls?;
     let socket = |path: PathBuf| {
         let has_slash = path.components().nth(1).is_some();
         let path = if has_slash { path } else { Path::new(".").join(path) };
-        Place::at(path.to_string_lossy())
+        Endpoint::at(path.to_string_lossy())
     };
     let port = settings.http_addrs.first().map(|&bound| {
         let ip = match bound {
@@ -239,21 +243,21 @@ fn places_with_tls(world: &World) -> Option<Vec<Place>> {
             SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
         };
         let address = format!("https://{}", SocketAddr::new(ip, bound.port()));
-        Place { address, certificate: Some(tls.certificate) }
+        Endpoint { address, certificate: Some(tls.certificate) }
     });
     let sockets = settings.values.socket.into_iter();
     let sockets = sockets.chain([settings.values.data_dir.join(API_SOCKET)]).map(socket);
     Some(sockets.chain(port).collect())
 }
 
-fn log_attempt(place: &Place, error: Option<&ConnectError>) {
+fn log_attempt(endpoint: &Endpoint, error: Option<&ConnectError>) {
     let result = match error {
         None => "connected".into(),
         Some(ConnectError::Absent(error)) => reason(error),
         // The error of the command says why.
         Some(ConnectError::Unusable(_)) => "cannot be used".into(),
     };
-    log::debug!(target: CLIENT, "{}: {result}", without_secrets(&place.address));
+    log::debug!(target: CLIENT, "{}: {result}", without_secrets(&endpoint.address));
 }
 
 /// Why a connection failed, in few words.

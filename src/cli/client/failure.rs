@@ -10,7 +10,7 @@ use super::http::{NoResponse, REFUSED};
 use crate::cli::USAGE;
 use crate::cli::command::CommandLine;
 
-/// Why a command did not do what it was asked to.
+/// Why a command did not do what was requested.
 #[derive(Debug)]
 pub(in crate::cli) struct Failure {
     /// The exit code.

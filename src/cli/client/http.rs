@@ -12,7 +12,7 @@ use bellwether_base::text::escape_control;
 use bellwether_http::HTTPS_REQUIRED;
 
 use super::address::{Url, without_query};
-use super::connect::{Connector, Link, Place};
+use super::connect::{Connector, Endpoint, Link};
 use crate::agent::secrets;
 use crate::cli::command::CommandLine;
 use crate::cli::messages::CLIENT;
@@ -20,7 +20,7 @@ use crate::config::World;
 
 /// How much of an error response is read to find its code.
 const ERROR_MAX_BYTES: u64 = 1024;
-/// The longest head of an answer that is read.
+/// The longest head of a response that is read.
 const HEAD_MAX_BYTES: u64 = 64 * 1024;
 const HEADERS_MAX: usize = 64;
 /// The longest line before a chunk: its size, and extensions that are ignored.
@@ -29,11 +29,11 @@ const CHUNK_LINE_MAX_BYTES: u64 = 1024;
 /// The variable that names the file with the user's token. An agent has its own file there.
 const TOKEN_VARIABLE: &str = "BELLWETHER_TOKEN_FILE";
 /// Where this file is without the variable, in the home directory.
-const TOKEN_PLACE: &str = ".config/bellwether/token";
+const TOKEN_PATH: &str = ".config/bellwether/token";
 
 /// The exit code when the agent refuses.
 pub(in crate::cli) const REFUSED: u8 = 1;
-/// The exit code when no agent answers, or the cluster has no leader.
+/// The exit code when no agent responds, or the cluster has no leader.
 pub(in crate::cli) const NO_RESPONSE: u8 = 3;
 /// The exit code when nobody knows whether a change was made.
 pub(in crate::cli) const UNKNOWN: u8 = 4;
@@ -56,7 +56,7 @@ pub(in crate::cli) enum RequestBody {
     Stream(Box<dyn Read>),
 }
 
-/// The answer to a request.
+/// The response to a request.
 pub struct ClientResponse {
     /// The status code.
     pub status: u16,
@@ -78,11 +78,11 @@ impl ClientResponse {
     }
 }
 
-/// Why there is no answer.
+/// Why there is no response.
 #[derive(Debug)]
 pub(in crate::cli) struct NoResponse {
-    sentence: String,
-    /// Whether the request may have changed something: it was sent, and nobody has answered.
+    message: String,
+    /// Whether the request may have changed something: it was sent, and nobody has responded.
     may_have_changed: bool,
 }
 
@@ -98,15 +98,15 @@ impl Client {
 
     /// The client for a connection, with the token of the user if there is one.
     pub(super) fn new(link: Result<Link, String>, world: &World) -> Result<Self, NoResponse> {
-        let refuse = |sentence| NoResponse { sentence, may_have_changed: false };
+        let refuse = |message| NoResponse { message, may_have_changed: false };
         let link = link.map_err(refuse)?;
         let token = if link.url.is_some() { token_of_user(world).map_err(refuse)? } else { None };
         Ok(Self { link, token, fields: String::new() })
     }
 
     /// Where the agent was found.
-    pub(super) fn place(&self) -> &Place {
-        &self.link.place
+    pub(super) fn endpoint(&self) -> &Endpoint {
+        &self.link.endpoint
     }
 
     /// Adds header fields to the request.
@@ -120,14 +120,15 @@ impl Client {
         self
     }
 
-    /// Sends a request and reads the head of the answer. `target` is a path with an optional query.
+    /// Sends a request and reads the head of the response. `target` is a path with an optional
+    /// query.
     pub(in crate::cli) fn request(
         self,
         method: &str,
         target: &str,
         sent: RequestBody,
     ) -> Result<ClientResponse, NoResponse> {
-        let Link { mut stream, place, url } = self.link;
+        let Link { mut stream, endpoint, url } = self.link;
         let (host, prefix) =
             url.as_ref().map_or(("localhost", ""), |url| (&url.authority, &url.prefix));
         let mut head =
@@ -155,15 +156,15 @@ impl Client {
             RequestBody::Sized(body, length) => copy_exactly(body, length, &mut stream),
             RequestBody::Stream(body) => copy_in_chunks(body, &mut stream),
         });
-        // An agent may refuse a long body before it has read it, and its answer says why.
+        // An agent may refuse a long body before it has read it, and its response says why.
         let response = ClientResponse::read(stream, method != "HEAD")
             .map_err(|error| written.err().unwrap_or(error));
         log_request(method, target, &response, began);
         let mut response = response.map_err(|error| NoResponse::of(&error, is_change(method)))?;
         match url.and_then(|url| response.misdirection(&url, target)) {
             Some(why) => {
-                let sentence = format!("{}: {why}", escape_control(&place.address));
-                Err(NoResponse::new(sentence, response.status == 502 && is_change(method)))
+                let message = format!("{}: {why}", escape_control(&endpoint.address));
+                Err(NoResponse::new(message, response.status == 502 && is_change(method)))
             }
             None => Ok(response),
         }
@@ -190,7 +191,7 @@ impl RequestBody {
 }
 
 impl ClientResponse {
-    /// The exit code that says whether the agent did what was asked.
+    /// The exit code that says whether the agent did what was requested.
     pub(in crate::cli) fn exit_code(&self) -> u8 {
         match self.status {
             200..400 => 0,
@@ -240,7 +241,7 @@ impl ClientResponse {
     /// The next part of the body, as soon as it has arrived; empty at the end.
     ///
     /// # Errors
-    /// A sentence, if the connection ends too early.
+    /// A message, if the connection ends too early.
     pub(in crate::cli) fn read_some<'b>(
         &mut self,
         buffer: &'b mut [u8],
@@ -254,7 +255,8 @@ impl ClientResponse {
         }
     }
 
-    /// Reads the head of an answer. Some answers tell the length of a body that they do not have.
+    /// Reads the head of a response. Some responses tell the length of a body that they do not
+    /// have.
     pub fn read(stream: impl Read + 'static, may_have_body: bool) -> io::Result<Self> {
         let mut reader = BufReader::new(stream);
         let mut head = Vec::new();
@@ -320,7 +322,7 @@ fn token_of_user(world: &World) -> Result<Option<String>, String> {
     let Some(home) = world.variable("HOME").filter(|home| !home.is_empty()) else {
         return Ok(None);
     };
-    let path = PathBuf::from(home).join(TOKEN_PLACE);
+    let path = PathBuf::from(home).join(TOKEN_PATH);
     match path.symlink_metadata() {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             Ok(None)
@@ -449,23 +451,23 @@ impl NoResponse {
     }
 
     fn of(error: &io::Error, may_have_changed: bool) -> Self {
-        let sentence = match error.kind() {
+        let message = match error.kind() {
             ErrorKind::WouldBlock => "timed out waiting for the agent".into(),
             _ => format!("the agent does not respond: {error}"),
         };
-        Self::new(sentence, may_have_changed)
+        Self::new(message, may_have_changed)
     }
 
-    fn new(sentence: String, may_have_changed: bool) -> Self {
+    fn new(message: String, may_have_changed: bool) -> Self {
         let unknown = "; it is unknown whether the change was made";
-        let sentence = if may_have_changed { sentence + unknown } else { sentence };
-        Self { sentence, may_have_changed }
+        let message = if may_have_changed { message + unknown } else { message };
+        Self { message, may_have_changed }
     }
 }
 
 impl fmt::Display for NoResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence)
+        f.write_str(&self.message)
     }
 }
 
@@ -477,18 +479,18 @@ mod tests {
 
     use super::*;
 
-    /// The body of an answer that a server sends as `text`.
+    /// The body of a response that a server sends as `text`.
     fn body(text: &str) -> io::Result<(u16, String)> {
         let (mut server, client) = UnixStream::pair().unwrap();
         server.write_all(text.as_bytes()).unwrap();
         drop(server);
-        let mut answer = ClientResponse::read(client, true)?;
+        let mut response = ClientResponse::read(client, true)?;
         let mut body = String::new();
-        answer.body.read_to_string(&mut body).map(|_| (answer.status, body))
+        response.body.read_to_string(&mut body).map(|_| (response.status, body))
     }
 
     #[test]
-    fn an_answer_is_read_to_its_end_and_a_shortened_one_is_noticed() {
+    fn a_response_is_read_to_its_end_and_a_shortened_one_is_noticed() {
         let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
         for (text, expected) in [
             ("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nokmore", Some((200, "ok"))),
@@ -531,30 +533,30 @@ mod tests {
             path.to_str().unwrap().to_owned()
         };
         let home_dir = home.path().to_str().unwrap();
-        let ask = |file: &str| {
+        let token = |file: &str| {
             let variables = [("HOME", home_dir), (TOKEN_VARIABLE, file)];
             let variables = variables.map(|(name, value)| (name.into(), value.into())).into();
             token_of_user(&World { variables, ..World::real() })
         };
         let found = |token: &str| Ok(Some(token.to_owned()));
-        assert_eq!(ask(""), Ok(None));
+        assert_eq!(token(""), Ok(None));
         let of_agent = put("list", "# of an agent\nann read 00\n", 0o600);
-        assert_eq!(ask(&of_agent), Ok(None));
-        put(TOKEN_PLACE, "bw_1\n", 0o600);
-        assert_eq!(ask(""), found("bw_1"));
-        assert_eq!(ask(&of_agent), found("bw_1"));
-        assert_eq!(ask(&put("mine", "bw_2", 0o400)), found("bw_2"));
+        assert_eq!(token(&of_agent), Ok(None));
+        put(TOKEN_PATH, "bw_1\n", 0o600);
+        assert_eq!(token(""), found("bw_1"));
+        assert_eq!(token(&of_agent), found("bw_1"));
+        assert_eq!(token(&put("mine", "bw_2", 0o400)), found("bw_2"));
         for (text, mode, why) in [
             ("bw_3", 0o644, "to fix it: chmod 600"),
             ("bw_3", 0o640, "to fix it: chmod 600"),
             ("", 0o600, "must contain only a token"),
             ("b\u{e4}", 0o600, "must contain only a token"),
         ] {
-            let refused = ask(&put("wrong", text, mode)).unwrap_err();
+            let refused = token(&put("wrong", text, mode)).unwrap_err();
             assert!(refused.contains(why) && !refused.contains("bw_3"), "{refused}");
         }
-        assert!(ask("/nowhere").unwrap_err().starts_with("/nowhere: cannot be read"));
-        put(TOKEN_PLACE, "bw_1\n", 0o604);
-        assert!(ask("").unwrap_err().contains("chmod 600"));
+        assert!(token("/nowhere").unwrap_err().starts_with("/nowhere: cannot be read"));
+        put(TOKEN_PATH, "bw_1\n", 0o604);
+        assert!(token("").unwrap_err().contains("chmod 600"));
     }
 }

@@ -28,7 +28,7 @@ use crate::cli::command::{CommandLine, Effect};
 use crate::config::World;
 pub(super) use bellwether_base::text::percent_encoded as in_path;
 use bellwether_base::text::{escape_control, nearest, quoted};
-use connect::{Connector, Place};
+use connect::{Connector, Endpoint};
 use failure::Failure;
 use http::{Client, ClientResponse, NO_RESPONSE, RequestBody};
 
@@ -45,7 +45,7 @@ pub(super) struct ApiClient<'a> {
     world: &'a World,
     pub(super) timeout: Cell<Duration>,
     /// Where the first connection was accepted. What was checked there holds for no other agent.
-    place: OnceCell<Place>,
+    endpoint: OnceCell<Endpoint>,
     connector: RefCell<Connector<'a>>,
     has_dry_runs: OnceCell<bool>,
     /// The schema of records that all servers read.
@@ -117,7 +117,7 @@ impl<'a> ApiClient<'a> {
             line,
             world,
             timeout: TIMEOUT.into(),
-            place: OnceCell::new(),
+            endpoint: OnceCell::new(),
             connector: Connector::new(line, world).into(),
             has_dry_runs: OnceCell::new(),
             schema: OnceCell::new(),
@@ -139,9 +139,9 @@ impl<'a> ApiClient<'a> {
             }
         }
         let timeout = if request.has_timeout { Some(self.timeout.get()) } else { None };
-        let link = self.connector.borrow_mut().connect(self.place.get(), timeout);
+        let link = self.connector.borrow_mut().connect(self.endpoint.get(), timeout);
         let client = Client::new(link, self.world)?;
-        self.place.get_or_init(|| client.place().clone());
+        self.endpoint.get_or_init(|| client.endpoint().clone());
         let header = request.header.iter().map(|(name, value)| (*name, value.as_str()));
         let client = client.with_fields(header);
         let response = client.request(&request.method, &request.target, request.body)?;
@@ -149,7 +149,7 @@ impl<'a> ApiClient<'a> {
         Ok(response)
     }
 
-    /// Says once if the server has answered without its leader.
+    /// Says once if the server has responded without its leader.
     fn warn_if_stale(&self, response: &ClientResponse) {
         let Some(code) = response.field(STALE_FIELD) else { return };
         if self.has_warned.replace(true) {
@@ -311,8 +311,8 @@ impl<'a> ApiClient<'a> {
             format!("; it was deleted, see: bellwether why {}", escape_control(name))
         } else {
             let names = self.names("").unwrap_or_default();
-            let near = nearest(name, names.iter().map(String::as_str));
-            near.map_or(String::new(), |near| format!("; did you mean {near}?"))
+            let similar = nearest(name, names.iter().map(String::as_str));
+            similar.map_or(String::new(), |similar| format!("; did you mean {similar}?"))
         };
         Failure::refused(format!("there is no job {}{hint}", quoted(name)))
     }

@@ -116,7 +116,7 @@ pub(in crate::cli) fn place(file: &str, job: &FileJob, error: &ApiError) -> Stri
     format!("{file}:{line}")
 }
 
-/// The files that a path means: itself, or those in a folder that end with `.conf`.
+/// The files that a path means: itself, or those in a directory that end with `.conf`.
 fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
     if path == Path::new(STDIN) || !path.is_dir() {
         return Ok(vec![path.into()]);

@@ -46,22 +46,22 @@ fn place_of(path: &Path) -> io::Result<PathBuf> {
         Ok(found) if found.is_file() => path.canonicalize(),
         Ok(_) => Err(io::Error::other("it is not a file; to write there, use > instead")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            folder_of(path).metadata()?;
+            directory_of(path).metadata()?;
             Ok(path.to_owned())
         }
         Err(error) => Err(error),
     }
 }
 
-fn folder_of(path: &Path) -> &Path {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    folder.unwrap_or(Path::new("."))
+fn directory_of(path: &Path) -> &Path {
+    let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
+    directory.unwrap_or(Path::new("."))
 }
 
 /// Writes a backup to `place` when it is complete. Returns the number of its jobs.
 fn save(response: ClientResponse, place: &Path) -> io::Result<usize> {
     // Nobody else can read a temporary file.
-    let mut file = NamedTempFile::new_in(folder_of(place))?;
+    let mut file = NamedTempFile::new_in(directory_of(place))?;
     let count = write_jobs(response, &mut file)?;
     file.as_file().sync_all()?;
     file.persist(place)?;

@@ -116,9 +116,8 @@ fn run_editor(world: &World, file: &Path) -> Result<(), Failure> {
     match ended {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => {
-            let sentence =
-                format!("the editor \"{editor}\" failed ({status}); nothing was changed");
-            Err(Failure::refused(sentence))
+            let message = format!("the editor \"{editor}\" failed ({status}); nothing was changed");
+            Err(Failure::refused(message))
         }
         Err(error) => Err(Failure::refused(format!("cannot run /bin/sh: {error}"))),
     }

@@ -27,8 +27,8 @@ use crate::cli::format::table::{copy, took};
 
 type Execution = types::Execution<'static>;
 
-/// The pause between two questions whether a run has ended.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
+/// The pause between two requests that check whether a run has ended.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a retry may take to appear after a run has failed.
 const RETRY_WITHIN: u32 = 50;
 /// How often a run is requested whose start is not known.
@@ -50,9 +50,9 @@ enum ExitWith {
     Run,
 }
 
-/// Waits a moment before the next question.
+/// Waits a moment before the next request.
 pub(in crate::cli) fn pause() {
-    sleep(ASK_AGAIN_AFTER);
+    sleep(POLL_INTERVAL);
 }
 
 /// Starts a job, and perhaps follows it to its end.
@@ -74,7 +74,7 @@ pub(in crate::cli) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Says that the job `name` runs or what it waits for, or with `--follow` follows it to its end.
-/// `due` is the end of a sentence about a rerun, and empty for other runs. Returns the exit code.
+/// `due` is the end of a message about a rerun, and empty for other runs. Returns the exit code.
 pub(super) fn conclude_start(
     cx: &Context<'_>,
     (name, due): (&str, &str),
@@ -316,7 +316,7 @@ fn is_open(run: &Execution) -> bool {
     run.state.known().is_some_and(ExecutionState::is_open)
 }
 
-/// What became of a run, as a sentence.
+/// What became of a run, as a message.
 fn outcome(run: &Execution) -> String {
     let state = &run.state;
     let reason = &run.reason;

@@ -209,18 +209,18 @@ pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if let Some(name) = cx.line.args.first() {
         target += &format!("&job={}", in_path(&cx.client.full_name(name)?));
     }
-    let answer = cx.client.open(&target)?;
+    let response = cx.client.open(&target)?;
     let format = Format::of(cx);
     match format {
-        Format::Json => copy(cx, answer)?,
-        Format::Name => names(cx, answer, |run: Execution<'static>| run.id)?,
+        Format::Json => copy(cx, response)?,
+        Format::Name => names(cx, response, |run: Execution<'static>| run.id)?,
         Format::Columns | Format::Wide => {
             let is_wide = format == Format::Wide;
             let more = if is_wide { &["TRIGGER", "EXIT"][..] } else { &[] };
             let head = [&["ID", "JOB", "DUE", "STARTED", "TOOK", "NODE", "RESULT"], more].concat();
             let mut rows =
                 Rows::new(cx, &head, "there is no such run").optional(&["NODE", "STARTED"]);
-            each(answer, &mut |run: Execution<'_>| {
+            each(response, &mut |run: Execution<'_>| {
                 let result = if run.reason.is_empty() {
                     run.state.to_string()
                 } else {
@@ -250,18 +250,18 @@ pub(in crate::cli) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Shows when the jobs are due next.
 pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let answer = cx.client.open(&with_times(cx, "/v1/upcoming"))?;
+    let response = cx.client.open(&with_times(cx, "/v1/upcoming"))?;
     match Format::of(cx) {
-        Format::Json => return copy(cx, answer).map(|()| ExitCode::SUCCESS),
+        Format::Json => return copy(cx, response).map(|()| ExitCode::SUCCESS),
         Format::Name => {
-            return names(cx, answer, |job: UpcomingJob<'static>| job.job_name)
+            return names(cx, response, |job: UpcomingJob<'static>| job.job_name)
                 .map(|()| ExitCode::SUCCESS);
         }
         Format::Columns | Format::Wide => {}
     }
     let mut rows = Rows::new(cx, &["NEXT", "JOB", "TIMES"], "no job is due until then");
     let mut frequent = Vec::new();
-    each(answer, &mut |job: UpcomingJob<'_>| {
+    each(response, &mut |job: UpcomingJob<'_>| {
         let row = [cx.time(job.next), job.job_name.to_string(), job.count.to_string()];
         if job.count > OFTEN {
             frequent.push(row);
@@ -279,17 +279,17 @@ pub(in crate::cli) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Shows the nodes of the cluster.
 pub(in crate::cli) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let answer = cx.client.open("/v1/members")?;
+    let response = cx.client.open("/v1/members")?;
     let format = Format::of(cx);
     match format {
-        Format::Json => copy(cx, answer)?,
-        Format::Name => names(cx, answer, |node: Member<'static>| node.name)?,
+        Format::Json => copy(cx, response)?,
+        Format::Name => names(cx, response, |node: Member<'static>| node.name)?,
         Format::Columns | Format::Wide => {
             let is_wide = format == Format::Wide;
             let more = if is_wide { &["VERSION", "TRACKING", "TAGS"][..] } else { &[] };
             let head = [&["NAME", "ROLE", "STATUS", "ADDRESS"], more].concat();
             let mut rows = Rows::new(cx, &head, "there is no node");
-            each(answer, &mut |node: Member<'_>| {
+            each(response, &mut |node: Member<'_>| {
                 let address = if node.address.is_empty() {
                     String::new()
                 } else {
@@ -324,15 +324,15 @@ pub(in crate::cli) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let query = if at.is_empty() { at } else { format!("?at={}", in_path(&at)) };
     let open = |job: &str| cx.client.open(&format!("{}/why{query}", job_path(job)));
     // A deleted job is known only under its whole name.
-    let answer = match open(&name) {
+    let response = match open(&name) {
         Err(failure) if failure.is(ErrorCode::NotFound) => open(&cx.client.full_name(&name)?)?,
         response => response?,
     };
     if Format::of(cx) == Format::Json {
-        copy(cx, answer)?;
+        copy(cx, response)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let why: Explanation<'_> = read_json(answer)?;
+    let why: Explanation<'_> = read_json(response)?;
     let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
     for (label, value) in [
         ("Hint", why.advice.to_string()),

@@ -33,7 +33,7 @@ pub(in crate::cli) fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> ExitCode {
-    match answer(line, &FileZones::system(), out, err) {
+    match print_times(line, &FileZones::system(), out, err) {
         Ok(Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
             let _ = writeln!(err, "bellwether: cannot write: {error}");
             ExitCode::FAILURE
@@ -48,7 +48,7 @@ pub(in crate::cli) fn run(
 
 /// Why the due times cannot be shown.
 enum QuestionError {
-    /// The options are wrong. The sentence explains why.
+    /// The options are wrong. The message explains why.
     Usage(String),
     /// The schedule is wrong. Contains its text, and a description of the error.
     Schedule(String, Diagnostic),
@@ -58,7 +58,7 @@ impl QuestionError {
     /// The complete error message. If the schedule is wrong, the message marks the wrong part.
     fn message(&self) -> String {
         match self {
-            Self::Usage(sentence) => format!("{sentence}\nSee: bellwether help next\n"),
+            Self::Usage(message) => format!("{message}\nSee: bellwether help next\n"),
             Self::Schedule(text, diagnostic) if text.len() > SCHEDULE_MAX_BYTES => {
                 format!("{diagnostic}\n")
             }
@@ -77,7 +77,7 @@ impl QuestionError {
 }
 
 /// Checks the options and the schedule, and prints when the schedule is due.
-fn answer(
+fn print_times(
     line: &CommandLine,
     zones: &FileZones,
     out: &mut dyn Write,

@@ -60,11 +60,11 @@ pub(in crate::cli) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(code);
     }
     if Format::of(cx) == Format::Json {
-        let answer = match cx.client.open("/v1/summary") {
+        let response = match cx.client.open("/v1/summary") {
             Err(failure) if failure.is(ErrorCode::NotAServer) => cx.client.open("/v1"),
-            answer => answer,
+            response => response,
         };
-        copy(cx, answer?)?;
+        copy(cx, response?)?;
         return Ok(code);
     }
     if !is_ready {
@@ -295,10 +295,10 @@ fn details(
 fn running(cx: &Context<'_>) -> Result<String, Failure> {
     // An agent of an older version would refuse `fields` with a key that it does not know.
     let path = format!("/v1/busy?_end={RUNS_SHOWN}&output_size_limit=0");
-    let answer = cx.client.open(&path)?;
-    let count = answer.total.unwrap_or(0);
+    let response = cx.client.open(&path)?;
+    let count = response.total.unwrap_or(0);
     let mut runs = Vec::new();
-    for run in read_json::<Vec<Execution<'_>>>(answer)? {
+    for run in read_json::<Vec<Execution<'_>>>(response)? {
         let Execution { job_name, node_name, state, .. } = &run;
         let state =
             if state.is(ExecutionState::Running) { String::new() } else { format!(" ({state})") };
@@ -335,9 +335,9 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
         let line = format!("Next:    nothing; the schedules have been paused {since}{details}");
         return Ok(cx.wrap(line) + "         To resume: bellwether unpause\n");
     }
-    let answer = cx.client.open("/v1/upcoming?_end=1")?;
-    let count = answer.total.unwrap_or(0);
-    let jobs: Vec<UpcomingJob<'_>> = read_json(answer)?;
+    let response = cx.client.open("/v1/upcoming?_end=1")?;
+    let count = response.total.unwrap_or(0);
+    let jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
     let Some(job) = jobs.first() else {
         return Ok("Next:    nothing in the next 24 hours\n".into());
     };

@@ -32,13 +32,14 @@ use crate::config::World;
 const CONNECTIONS_MAX: usize = 64;
 /// How long the agent may say nothing.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The size of the pieces in which an answer is passed on.
+/// The size of the pieces in which a response is passed on.
 const PIECE_BYTES: usize = 16 * 1024;
 /// The only names by which a browser on this host calls the port, also through `ssh -L`.
 const HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
 /// What the agent gets and sends in addition to [`SENT_FIELDS`] and [`ANSWER_FIELDS`].
-const MORE_SENT: &str = "Range";
-const MORE_ANSWERED: [&str; 3] = ["Accept-Ranges", "Content-Range", bellwether_api::STALE_FIELD];
+const MORE_REQUEST_FIELD: &str = "Range";
+const MORE_RESPONSE_FIELDS: [&str; 3] =
+    ["Accept-Ranges", "Content-Range", bellwether_api::STALE_FIELD];
 
 /// What all connections share.
 struct Gate<'a> {
@@ -93,7 +94,7 @@ impl<'a> Gate<'a> {
         Ok(Self { line, world, settings: Arc::new(settings), tokens, connections })
     }
 
-    /// Answers the requests of one connection until it ends.
+    /// Responds to the requests of one connection until it ends.
     fn serve(&self, stream: &mut TcpStream) -> io::Result<()> {
         let mut http = Connection::new(Arc::clone(&self.settings), clock::now());
         let mut buffer = vec![0; PIECE_BYTES];
@@ -101,7 +102,7 @@ impl<'a> Gate<'a> {
         stream.set_write_timeout(Some(self.settings.limits.stall))?;
         loop {
             while let Some(request) = http.poll_request(clock::now()) {
-                self.answer(&request, &mut http, stream)?;
+                self.respond(&request, &mut http, stream)?;
             }
             send(&mut http, stream)?;
             if http.is_done() {
@@ -126,24 +127,24 @@ impl<'a> Gate<'a> {
         }
     }
 
-    fn answer(
+    fn respond(
         &self,
         request: &Request,
         http: &mut Connection,
         stream: &mut TcpStream,
     ) -> io::Result<()> {
-        let mut answer = match self.ask(request, stream) {
-            Ok(answer) => answer,
+        let mut from_agent = match self.forward(request, stream) {
+            Ok(from_agent) => from_agent,
             Err(response) => {
                 http.respond(response, clock::now());
                 return Ok(());
             }
         };
-        http.respond(head_of(&answer), clock::now());
+        http.respond(head_of(&from_agent), clock::now());
         let mut buffer = vec![0; PIECE_BYTES];
         while http.stream_id().is_some() {
-            let Ok(piece) = answer.read_some(&mut buffer) else {
-                // The browser must see that the answer is not complete.
+            let Ok(piece) = from_agent.read_some(&mut buffer) else {
+                // The browser must see that the response is not complete.
                 http.abort();
                 return Ok(());
             };
@@ -156,13 +157,13 @@ impl<'a> Gate<'a> {
     /// Passes a request on to the agent.
     ///
     /// # Errors
-    /// The response, if the agent need not or must not see the request, or does not answer.
-    fn ask(&self, request: &Request, stream: &TcpStream) -> Result<ClientResponse, Response> {
+    /// The response, if the agent need not or must not see the request, or does not respond.
+    fn forward(&self, request: &Request, stream: &TcpStream) -> Result<ClientResponse, Response> {
         let host = request.host.as_deref().unwrap_or_default();
         let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
         if !HOSTS.iter().any(|known| known.eq_ignore_ascii_case(name)) {
-            let sentence = "the address of this dashboard begins with http://127.0.0.1";
-            return Err(Response::error(421, "misdirected", sentence));
+            let message = "the address of this dashboard begins with http://127.0.0.1";
+            return Err(Response::error(421, "misdirected", message));
         }
         if let Some(page) = dashboard_page(request) {
             return Err(page);
@@ -174,7 +175,10 @@ impl<'a> Gate<'a> {
             length => RequestBody::Sized(Box::new(Cursor::new(request.body.clone())), length),
         };
         let fields = request.headers.iter().filter(|(name, _)| {
-            SENT_FIELDS.iter().chain([&MORE_SENT]).any(|known| known.eq_ignore_ascii_case(name))
+            SENT_FIELDS
+                .iter()
+                .chain([&MORE_REQUEST_FIELD])
+                .any(|known| known.eq_ignore_ascii_case(name))
         });
         Client::connect(self.line, self.world, TIMEOUT)
             .and_then(|client| {
@@ -189,8 +193,8 @@ impl<'a> Gate<'a> {
         match tokens.caller(request, from, clock::now()).role {
             Some(_) => Ok(()),
             None => {
-                let sentence = "open the whole address that bellwether ui has printed";
-                let refused = Response::error(401, "unauthorized", sentence);
+                let message = "open the whole address that bellwether ui has printed";
+                let refused = Response::error(401, "unauthorized", message);
                 Err(refused.header("WWW-Authenticate", "Bearer"))
             }
         }
@@ -219,10 +223,10 @@ fn target(request: &Request) -> String {
 }
 
 /// The response to the browser, whose body follows in pieces.
-fn head_of(answer: &ClientResponse) -> Response {
-    let mut response = Response::new(answer.status, Body::Stream(StreamId(0)));
-    for (name, value) in &answer.fields {
-        let mut known = ANSWER_FIELDS.iter().chain(&MORE_ANSWERED);
+fn head_of(from_agent: &ClientResponse) -> Response {
+    let mut response = Response::new(from_agent.status, Body::Stream(StreamId(0)));
+    for (name, value) in &from_agent.fields {
+        let mut known = ANSWER_FIELDS.iter().chain(&MORE_RESPONSE_FIELDS);
         if let Some(known) = known.find(|known| known.eq_ignore_ascii_case(name)) {
             response = response.header(known, value);
         }

@@ -53,7 +53,7 @@ fn change(cx: &Context<'_>, path: &str, body: &Value) -> Result<ExitCode, Failur
         return Ok(ExitCode::SUCCESS);
     }
     let start = clock::now().mono;
-    let mut is_told = false;
+    let mut is_logged = false;
     while list.under_way && !cx.line.is_dry_run() {
         let waited = clock::now().mono.since(start);
         if waited >= CHANGE_WAIT {
@@ -63,7 +63,7 @@ fn change(cx: &Context<'_>, path: &str, body: &Value) -> Result<ExitCode, Failur
                 unfinished(&list)
             )));
         }
-        if waited >= PROGRESS_AFTER && !std::mem::replace(&mut is_told, true) {
+        if waited >= PROGRESS_AFTER && !std::mem::replace(&mut is_logged, true) {
             log::info!("waiting: {}", unfinished(&list));
         }
         pause();
@@ -104,13 +104,13 @@ fn label(node: &Member<'_>, all: &[(Member<'_>, bool)]) -> String {
 
 /// Lists the voters, and the servers that will vote.
 pub(in crate::cli) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let answer = cx.client.open("/v1/voters")?;
+    let response = cx.client.open("/v1/voters")?;
     let format = Format::of(cx);
     if format == Format::Json {
-        copy(cx, answer)?;
+        copy(cx, response)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let list: VoterList<'_> = read_json(answer)?;
+    let list: VoterList<'_> = read_json(response)?;
     let wanted = sorted(&list.wanted);
     let mut rows = Rows::new(cx, &["NAME", "VOTES", "ROLE", "STATUS"], "no voters");
     let voters = list.voters.iter().map(|node| (Member::from(node.clone()), true));

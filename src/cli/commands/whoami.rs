@@ -12,14 +12,14 @@ use crate::cli::context::Context;
 use crate::cli::format::table::{Format, copy};
 
 pub(in crate::cli) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let answer = cx.client.open("/v1/whoami").map_err(|failure| {
+    let response = cx.client.open("/v1/whoami").map_err(|failure| {
         let old = || Failure::refused("the agent is of an older version, which does not tell this");
         if failure.is(ErrorCode::NotFound) { old() } else { failure }
     })?;
     if Format::of(cx) == Format::Json {
-        return copy(cx, answer).map(|()| ExitCode::SUCCESS);
+        return copy(cx, response).map(|()| ExitCode::SUCCESS);
     }
-    let identity: Identity<'_> = read_json(answer)?;
+    let identity: Identity<'_> = read_json(response)?;
     let mut lines = vec![format!("name     {}\n", identity.name)];
     lines.extend(identity.roles.iter().map(|role| format!("role     {}\n", in_words(role))));
     let expires = identity.expires_at.map(|at| format_in(at.second(), cx.zone()));

@@ -270,7 +270,7 @@ mod tests {
     #[test]
     fn errors_are_checked_again_only_while_an_agent_may_have_caused_them() {
         // The look from which on the result is final, and how often the directory is found in use.
-        // That is asked before each look, and again after it if the answer was no.
+        // That is checked before each look, and again after it if it was not so.
         for (final_at, in_use_for, expected) in [
             (1, u32::MAX, 1),
             (3, u32::MAX, 3),
@@ -279,11 +279,11 @@ mod tests {
             // The agent ended during the third look, and might have written last in it.
             (u32::MAX, 3, 4),
         ] {
-            let asked = Cell::new(0);
+            let checks = Cell::new(0);
             let looked = Cell::new(0);
             let is_in_use = || {
-                asked.set(asked.get() + 1);
-                asked.get() <= in_use_for
+                checks.set(checks.get() + 1);
+                checks.get() <= in_use_for
             };
             let found = looks(is_in_use, || {
                 looked.set(looked.get() + 1);

@@ -134,7 +134,7 @@ pub(in crate::cli) fn ours(dir: &Dir) -> io::Result<Vec<String>> {
 ///
 /// # Errors
 /// When the directory cannot be read.
-pub(super) fn folder_name(dir: &Dir, prefix: &str) -> io::Result<String> {
+pub(super) fn subdirectory_name(dir: &Dir, prefix: &str) -> io::Result<String> {
     let mut time = clock::now().wall.second().0;
     loop {
         let name = format!("{prefix}-{time}");
@@ -149,12 +149,13 @@ pub(super) fn folder_name(dir: &Dir, prefix: &str) -> io::Result<String> {
 ///
 /// # Errors
 /// A message that describes the error. Files that were moved before the error are not moved back.
-pub(super) fn move_into(dir: &Dir, folder: &str, names: &[String]) -> Result<(), String> {
-    let made = match dir.make_dir(folder) {
+pub(super) fn move_into(dir: &Dir, subdirectory: &str, names: &[String]) -> Result<(), String> {
+    let made = match dir.make_dir(subdirectory) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
-        Ok(()) | Err(_) => dir.open_dir(folder),
+        Ok(()) | Err(_) => dir.open_dir(subdirectory),
     };
-    let into = made.map_err(|error| format!("cannot create the directory {folder}: {error}"))?;
+    let into =
+        made.map_err(|error| format!("cannot create the directory {subdirectory}: {error}"))?;
     for name in names {
         move_one(dir, name, &into).map_err(|error| format!("cannot move {name}: {error}"))?;
     }

@@ -42,8 +42,9 @@ pub(super) fn replace(
     recovery.continue_audit_log(written.map_err(|why| format!("cannot read {AUDIT}: {why}"))?);
     let built = build(dir, hard, kept, recovery);
     built.map_err(|error| format!("cannot build the new files: {error}"))?;
-    let folder = quarantine::folder_name(dir, prefix).map_err(|error| error.to_string())?;
-    mark(dir, &format!("out {folder}"))?;
+    let subdirectory =
+        quarantine::subdirectory_name(dir, prefix).map_err(|error| error.to_string())?;
+    mark(dir, &format!("out {subdirectory}"))?;
     put_in_place(dir)
 }
 
@@ -141,19 +142,20 @@ fn snapshot(
 /// step can be repeated. Returns the name of the directory with the old files.
 pub(super) fn put_in_place(dir: &Dir) -> Result<String, String> {
     let text = read_mark(dir).map_err(|error| format!("cannot read {UNFINISHED}: {error}"))?;
-    let parts = text.trim_end().split_once(' ').filter(|(phase, folder)| {
-        let time =
-            folder.split_once('-').filter(|(prefix, _)| [DAMAGED, SUPERSEDED].contains(prefix));
+    let parts = text.trim_end().split_once(' ').filter(|(phase, subdirectory)| {
+        let time = subdirectory
+            .split_once('-')
+            .filter(|(prefix, _)| [DAMAGED, SUPERSEDED].contains(prefix));
         let is_time = time.is_some_and(|(_, time)| time.bytes().all(|byte| byte.is_ascii_digit()));
         is_time && ["out", "in"].contains(phase)
     });
-    let Some((phase, folder)) = parts else {
+    let Some((phase, subdirectory)) = parts else {
         return Err(format!("{UNFINISHED} was not written by a recovery"));
     };
     let failed = |error: io::Error| format!("cannot put the new files in place: {error}");
     if phase == "out" {
-        quarantine::move_into(dir, folder, &quarantine::ours(dir).map_err(failed)?)?;
-        mark(dir, &format!("in {folder}"))?;
+        quarantine::move_into(dir, subdirectory, &quarantine::ours(dir).map_err(failed)?)?;
+        mark(dir, &format!("in {subdirectory}"))?;
     }
     let built = match dir.open_dir(BUILT) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -167,7 +169,7 @@ pub(super) fn put_in_place(dir: &Dir) -> Result<String, String> {
         dir.sync().map_err(failed)?;
     }
     dir.unlink(UNFINISHED).and_then(|_| dir.sync()).map_err(failed)?;
-    Ok(folder.to_owned())
+    Ok(subdirectory.to_owned())
 }
 
 /// Durably replaces the marker file.

@@ -32,8 +32,8 @@ pub(in crate::cli) fn run(path: &Path, consent: Consent) -> Result<ExitCode, Str
             return Ok(code);
         }
         let _lock = quarantine::lock(&dir)?;
-        let folder = rebuild::put_in_place(&dir)?;
-        info!("{name}: the recovery is finished; the old files are in {folder}");
+        let subdirectory = rebuild::put_in_place(&dir)?;
+        info!("{name}: the recovery is finished; the old files are in {subdirectory}");
         return Ok(ExitCode::SUCCESS);
     }
     let found = survey(&dir)?;
@@ -45,8 +45,8 @@ pub(in crate::cli) fn run(path: &Path, consent: Consent) -> Result<ExitCode, Str
         return Ok(ExitCode::SUCCESS);
     }
     check_possible(&found)?;
-    for sentence in losses(&found) {
-        warn!("{name}: {sentence}");
+    for message in losses(&found) {
+        warn!("{name}: {message}");
     }
     let plan = format!("{name}: this would keep what is left, and lose the rest");
     if let Some(code) = consent.withheld(&plan, "--accept-loss") {
@@ -65,11 +65,11 @@ pub(in crate::cli) fn run(path: &Path, consent: Consent) -> Result<ExitCode, Str
         recovery.give_up(Reason::StoreReplaced, &[], &FileZones::system());
     }
     recovery.leave(&recovery.state.members().cloned().collect::<Vec<_>>(), &hard);
-    let folder = rebuild::replace(&dir, rebuild::DAMAGED, &hard, kept, &mut recovery)?;
+    let subdirectory = rebuild::replace(&dir, rebuild::DAMAGED, &hard, kept, &mut recovery)?;
     let last = recovery.state.applied();
     info!(
         "{name}: recovered up to the record at index {last}, as a new cluster; the damaged files \
-         are in {folder}"
+         are in {subdirectory}"
     );
     Ok(ExitCode::SUCCESS)
 }
@@ -111,28 +111,28 @@ fn loses_records(found: &Survey) -> bool {
 /// Messages that describe what is damaged and which data is lost.
 fn losses(found: &Survey) -> Vec<String> {
     let damaged = found.parts.iter().filter_map(|part| Some(clause(part, part.wrong.as_ref()?)));
-    let mut sentences: Vec<String> = damaged.collect();
+    let mut messages: Vec<String> = damaged.collect();
     let state = found.replay.state();
     let kept = found.kept.index;
     if loses_records(found) {
         let lasts = found.parts.iter().filter_map(|part| part.indexes.map(|(_, last)| last));
         let known = lasts.max().filter(|&last| last > kept);
         let end = known.map_or(" on".to_owned(), |last| format!(" to {last} or later"));
-        sentences.push(format!(
+        messages.push(format!(
             "all records from index {}{end} are lost; jobs that were due since then do not run, \
              because they may have run already",
             found.kept.next()
         ));
     } else {
-        sentences.push("no record is lost".to_owned());
+        messages.push("no record is lost".to_owned());
     }
-    sentences.push("the output of ended runs is lost".to_owned());
+    messages.push("the output of ended runs is lost".to_owned());
     let newest = bellwether_core::cron::civil::format_utc(state.newest_wall());
-    sentences.push(format!(
+    messages.push(format!(
         "all records up to index {kept} are kept, the last one from {newest}, with {} jobs; {} \
          open runs end as lost",
         state.jobs_by_name().len(),
         state.open_runs().len()
     ));
-    sentences
+    messages
 }

@@ -91,9 +91,10 @@ fn reset(path: &Path, consent: Consent, next: &str) -> Result<ExitCode, String> 
     // List the files again now that the directory is locked, because an agent may have changed them
     // in the meantime.
     let names = to_move(&dir)?;
-    let folder = quarantine::folder_name(&dir, "reset").map_err(|error| error.to_string())?;
-    quarantine::move_into(&dir, &folder, &names)?;
-    info!("{shown}: all data was moved into {folder}; {next}");
+    let subdirectory =
+        quarantine::subdirectory_name(&dir, "reset").map_err(|error| error.to_string())?;
+    quarantine::move_into(&dir, &subdirectory, &names)?;
+    info!("{shown}: all data was moved into {subdirectory}; {next}");
     Ok(ExitCode::SUCCESS)
 }
 
@@ -115,9 +116,10 @@ fn disagree(path: &Path, consent: Consent) -> Result<ExitCode, String> {
     if let Some(code) = consent.withheld(&plan, "--yes") {
         return Ok(code);
     }
-    let folder = quarantine::folder_name(&dir, "reset").map_err(|error| error.to_string())?;
-    quarantine::move_into(&dir, &folder, &[AGREED.to_owned()])?;
-    info!("{shown}: its agreement was moved into {folder}; it may create another cluster");
+    let subdirectory =
+        quarantine::subdirectory_name(&dir, "reset").map_err(|error| error.to_string())?;
+    quarantine::move_into(&dir, &subdirectory, &[AGREED.to_owned()])?;
+    info!("{shown}: its agreement was moved into {subdirectory}; it may create another cluster");
     Ok(ExitCode::SUCCESS)
 }
 

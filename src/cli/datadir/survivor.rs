@@ -62,9 +62,9 @@ pub(in crate::cli) fn run(command: &RecoverCommand) -> Result<ExitCode, String> 
 
 fn recover(command: &RecoverCommand, name: &str) -> Result<ExitCode, String> {
     let (dir, _rights) = quarantine::open_to_change(&command.dir)?;
-    let is_asked = command.consent == Consent::Missing && is_interactive();
+    let must_confirm = command.consent == Consent::Missing && is_interactive();
     // No agent may change the journal between the question and the answer.
-    let may_change = is_asked || command.consent == Consent::Given;
+    let may_change = must_confirm || command.consent == Consent::Given;
     let _lock = if may_change { Some(quarantine::lock(&dir)?) } else { None };
     let (plan, action) = if rebuild::is_unfinished(&dir)? {
         (None, "finish the interrupted recovery")
@@ -80,20 +80,20 @@ fn recover(command: &RecoverCommand, name: &str) -> Result<ExitCode, String> {
         }
         (Some(plan), "make this server the only voter")
     };
-    if is_asked {
+    if must_confirm {
         confirm(action)?;
     } else if let Some(code) =
         command.consent.withheld(&format!("{name}: this would {action}"), "--yes")
     {
         return Ok(code);
     }
-    let folder = match plan {
+    let subdirectory = match plan {
         Some(Plan { hard, kept, mut recovery, .. }) => {
             rebuild::replace(&dir, rebuild::SUPERSEDED, &hard, kept, &mut recovery)?
         }
         None => rebuild::put_in_place(&dir)?,
     };
-    info!("{name}: this server is the only voter now; the old files are in {folder}");
+    info!("{name}: this server is the only voter now; the old files are in {subdirectory}");
     info!("start its agent; then reset each other node, workers too, and let it join this one");
     Ok(ExitCode::SUCCESS)
 }

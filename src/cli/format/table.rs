@@ -31,7 +31,7 @@ const INDENT: &str = "    ";
 pub(in crate::cli) enum Format {
     Columns,
     Wide,
-    /// The answer of the API, byte for byte.
+    /// The response of the API, byte for byte.
     Json,
     Name,
 }
@@ -235,7 +235,7 @@ fn wrap(line: &str, columns: usize) -> String {
 
 /// Calls `take` with each value of a list, as soon as it has arrived.
 pub(in crate::cli) fn each<T: DeserializeOwned>(
-    answer: ClientResponse,
+    response: ClientResponse,
     take: &mut dyn FnMut(T) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     struct Each<'a, T>(&'a mut dyn FnMut(T) -> Result<(), Failure>, &'a mut Option<Failure>);
@@ -259,7 +259,7 @@ pub(in crate::cli) fn each<T: DeserializeOwned>(
     }
 
     let mut failure = None;
-    let body = std::io::BufReader::new(answer.body);
+    let body = std::io::BufReader::new(response.body);
     let read =
         serde_json::Deserializer::from_reader(body).deserialize_seq(Each(take, &mut failure));
     match (failure, read) {
@@ -271,12 +271,12 @@ pub(in crate::cli) fn each<T: DeserializeOwned>(
     }
 }
 
-/// Copies the body of an answer to the output, as it arrives.
-pub(in crate::cli) fn copy(cx: &Context<'_>, mut answer: ClientResponse) -> Result<(), Failure> {
+/// Copies the body of a response to the output, as it arrives.
+pub(in crate::cli) fn copy(cx: &Context<'_>, mut response: ClientResponse) -> Result<(), Failure> {
     let mut buffer = vec![0; 64 * 1024];
     loop {
-        let read = answer.read_some(&mut buffer);
-        match read.map_err(|sentence| Failure::new(NO_RESPONSE, sentence))? {
+        let read = response.read_some(&mut buffer);
+        match read.map_err(|message| Failure::new(NO_RESPONSE, message))? {
             [] => return Ok(()),
             piece => cx.print(piece)?,
         }

@@ -31,7 +31,7 @@ const RESET: &str = "add --reset to move its data aside";
 /// Prepares this node for others.
 pub(in crate::cli) fn init(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut installation = Installation::read(cx)?;
-    let node = LocalNode::ask(cx)?;
+    let node = LocalNode::fetch(cx)?;
     let key = installation.key_to_store(cx, node.has_no_peer())?;
     let key = match key {
         None if !installation.has_key() && node.has_no_peer() => Some(service::new_key()?),
@@ -71,7 +71,7 @@ pub(in crate::cli) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let resets = cx.line.has("reset");
     let servers = resolve(&cx.line.args)?;
     // An agent with a damaged directory does not run, and a worker does not list the members.
-    let node = match LocalNode::ask(cx) {
+    let node = match LocalNode::fetch(cx) {
         Ok(node) if !resets => Some(node),
         _ => None,
     };
@@ -162,7 +162,7 @@ struct LocalNode {
 }
 
 impl LocalNode {
-    fn ask(cx: &Context<'_>) -> Result<Self, Failure> {
+    fn fetch(cx: &Context<'_>) -> Result<Self, Failure> {
         let NodeStatus { agent, tags, .. }: NodeStatus<'static> = cx.client.get("/v1/")?;
         let members = cx.client.get("/v1/members").unwrap_or_default();
         let is_worker = !tags.keys().any(|key| key.raw() == "dkron_server");

@@ -47,12 +47,12 @@ pub(super) fn wait_until_ready(
         };
         if let Some(problem) =
             problems.iter().find(|it| it.code.raw() == ProblemKind::NotJoined.code())
-            && !LocalNode::ask(cx).is_ok_and(|node| is_wanted(&node))
+            && !LocalNode::fetch(cx).is_ok_and(|node| is_wanted(&node))
         {
             return Err(Failure::refused(problem.message.to_string()));
         }
         if ready
-            && let Ok(node) = LocalNode::ask(cx)
+            && let Ok(node) = LocalNode::fetch(cx)
             && is_wanted(&node)
         {
             return Ok(Step::Done(node));

@@ -51,7 +51,7 @@ fn newcomer() -> SimStorage {
 }
 
 /// The cluster, the node and its first voters.
-fn told(contents: &Contents) -> (u64, u32, Vec<u32>) {
+fn membership(contents: &Contents) -> (u64, u32, Vec<u32>) {
     let hard = &contents.files.hard;
     assert_eq!(hard.store.0, u64::from(hard.node.get()) * 10, "one node's identity in one piece");
     let voters = contents.found.records.first().map(|entry| match &entry.record {
@@ -70,10 +70,10 @@ fn a_directory_is_born_as_it_is_asked_for() {
         let mut disk = SimStorage::new();
         for number in [1, 2] {
             let contents = start(&mut disk, birth, number).unwrap();
-            assert_eq!(told(&contents), (cluster, 1, voters.clone()), "{birth:?}");
+            assert_eq!(membership(&contents), (cluster, 1, voters.clone()), "{birth:?}");
         }
         // Who is a member stays it, whatever is asked for, and who is none can found its own.
-        let again = |disk: &mut SimStorage, birth| told(&start(disk, birth, 3).unwrap());
+        let again = |disk: &mut SimStorage, birth| membership(&start(disk, birth, 3).unwrap());
         assert_eq!(again(&mut disk, Birth::Newcomer), (cluster, 1, voters), "{birth:?}");
         let own = if cluster == 0 { 300 } else { cluster };
         assert_eq!(again(&mut disk, Birth::Alone), (own, 1, vec![1]), "{birth:?}");
@@ -85,7 +85,7 @@ fn who_has_agreed_to_a_cluster_does_not_found_another() {
     let mut disk = newcomer();
     assert_eq!(agreed_on(&disk).unwrap(), Some(genesis()));
     assert!(matches!(start(&mut disk, Birth::Alone, 4), Err(BootError::Agreed)));
-    assert_eq!(told(&start(&mut disk, Birth::Newcomer, 4).unwrap()), (0, 1, vec![]));
+    assert_eq!(membership(&start(&mut disk, Birth::Newcomer, 4).unwrap()), (0, 1, vec![]));
     assert_eq!(agreed_on(&disk).unwrap(), Some(genesis()));
 }
 
@@ -96,7 +96,7 @@ fn founders_have_the_same_first_record() {
         start(&mut disk, Birth::Newcomer, number).unwrap();
         announce(&mut disk, Beginning::Founded(genesis())).unwrap();
         let contents = start(&mut disk, Birth::Newcomer, 7).unwrap();
-        assert_eq!(told(&contents), (9, number, vec![1, 2, 3]));
+        assert_eq!(membership(&contents), (9, number, vec![1, 2, 3]));
         let first = &contents.found.records[0];
         assert_eq!((first.index, first.epoch, first.wall), (Index(1), Epoch(0), Wall(5_000)));
         assert_eq!(contents.found.records.len(), 1);
@@ -144,7 +144,7 @@ fn a_birth_that_is_cut_short_is_finished_as_one_node() {
     for birth in [Birth::Alone, Birth::Newcomer] {
         let born = |disk: &mut SimStorage| start(disk, birth, 1).map(drop);
         strike(&SimStorage::new(), born, |disk, what| {
-            let (cluster, number, voters) = told(&start(disk, birth, 2).unwrap());
+            let (cluster, number, voters) = membership(&start(disk, birth, 2).unwrap());
             assert!([1, 2].contains(&number), "{what}");
             match birth {
                 Birth::Alone => {
@@ -177,13 +177,17 @@ fn a_newcomer_becomes_a_member_at_once_or_stays_what_it_was() {
             assert!(contents.files.hard.starts.newest() > boot, "{what}: a start counts once");
             let agreed = agreed_on(disk).unwrap();
             if contents.files.hard.cluster == ClusterId(0) {
-                assert_eq!((told(&contents), agreed), ((0, 1, vec![]), Some(genesis())), "{what}");
+                assert_eq!(
+                    (membership(&contents), agreed),
+                    ((0, 1, vec![]), Some(genesis())),
+                    "{what}"
+                );
                 become_member(disk).unwrap();
             } else {
                 assert_eq!(agreed, None, "{what}");
             }
             let contents = start(disk, Birth::Alone, 4).unwrap();
-            assert_eq!(told(&contents), (cluster, 1, voters.clone()), "{what}");
+            assert_eq!(membership(&contents), (cluster, 1, voters.clone()), "{what}");
         });
     }
 }
