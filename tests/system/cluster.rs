@@ -350,7 +350,15 @@ fn after_a_failover_every_server_says_why_a_run_was_missed() {
     // One server alone can't lead.
     cluster.agents[leader].kill9();
     cluster.agents[others[0]].kill9();
-    pass(Duration::from_secs(4));
+    let survivor = cluster.agents[others[1]].unix();
+    wait_until(AGAIN_WITHIN, "the survivor has no leader", || {
+        survivor.get("/ready").text().contains("no_leader").then_some(())
+    });
+    let next = || survivor.get("/v1/jobs/a/next?count=4").expect(200).json();
+    let fourth = next()[3].clone();
+    wait_until(DEADLINE, "three due times have passed without a leader", || {
+        (text(&next()[0]) >= text(&fourth)).then_some(())
+    });
     cluster.agents[others[0]].relaunch();
     cluster.agents[others[0]].wait_until_ready_again();
     let missed = "/v1/jobs/a/executions?state=missed&_end=1";
