@@ -4,6 +4,7 @@
 use super::ledger::{Ask, Effect, Ledger, Seen};
 use super::reader::{Shown, is_over};
 use crate::common::{Client, Connection, Reply};
+use crate::survival::observer::has_changed;
 use bellwether::rng::Rng;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -319,11 +320,9 @@ impl Writer {
         for (name, runs) in &seen.runs {
             for run in runs.iter().filter(|run| is_over(run)) {
                 let id = run["id"].as_str().expect("an id").to_owned();
-                // A run loses this key when its version is no longer kept.
-                let mut run = run.clone();
-                run["job_version"] = Value::Null;
-                let old = self.ends.entry((name.clone(), id)).or_insert_with(|| run.clone());
-                if *old != run {
+                if let Some(old) = self.ends.insert((name.clone(), id), run.clone())
+                    && has_changed(&old, run)
+                {
                     self.wrong.push(format!("{name}: the end {old} became {run}"));
                 }
             }

@@ -9,7 +9,7 @@ use super::program;
 use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
 use crate::survival::audit::{Job, Losses, audit};
 use crate::survival::jobs::{by_hand, every_second, is_busy};
-use crate::survival::observer::Observer;
+use crate::survival::observer::{JobVersions, Observer};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -129,8 +129,9 @@ fn servers_of_two_versions_run_each_due_time_once() {
         cluster.agents[number % 3].post("/v1/jobs", &job.definition).expect(201);
     }
     let names = jobs.iter().map(|job| job.name.clone()).collect();
+    let first = &cluster.agents[0];
     let mut observer =
-        Observer::start(cluster.agents[0].unix(), names, cluster.agents[0].data_dir());
+        Observer::start_with(JobVersions::NotShownByAll, first.unix(), names, first.data_dir());
     // One server stays behind until the end, so that the journal is one that it reads.
     for (step, (at, version)) in
         [(0, This), (3, This), (1, This), (0, Released), (3, Released), (0, This), (2, This)]

@@ -34,6 +34,14 @@ pub(crate) struct Seen {
     pub(crate) listings: u64,
 }
 
+/// Whether servers show the `job_version` of runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum JobVersions {
+    Shown,
+    /// Some servers are older than this key, so it depends on the server that responds.
+    NotShownByAll,
+}
+
 /// The user, at work in a thread of its own.
 pub(crate) struct Observer {
     stop: Arc<AtomicBool>,
@@ -44,11 +52,22 @@ pub(crate) struct Observer {
 impl Observer {
     /// Starts to ask for `jobs`, in turn. The runs log of `data_dir` is looked at, too.
     pub(crate) fn start(client: Client, jobs: Vec<String>, data_dir: &Path) -> Self {
+        Self::start_with(JobVersions::Shown, client, jobs, data_dir)
+    }
+
+    /// The same for a cluster that may have servers of a released version.
+    pub(crate) fn start_with(
+        job_versions: JobVersions,
+        client: Client,
+        jobs: Vec<String>,
+        data_dir: &Path,
+    ) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let compactions = Arc::new(AtomicU32::new(0));
         let mut user = User {
             client,
             jobs,
+            job_versions,
             seen: Seen::default(),
             turn: 0,
             runs_log: data_dir.join("runs"),
@@ -91,6 +110,7 @@ impl Drop for Observer {
 struct User {
     client: Client,
     jobs: Vec<String>,
+    job_versions: JobVersions,
     seen: Seen,
     turn: usize,
     runs_log: PathBuf,
@@ -160,10 +180,23 @@ impl User {
         self.seen.listings += 1;
         let found = list.iter().map(|item| (text(item, "id").to_owned(), item.clone())).collect();
         let last = self.seen.executions.entry(job.to_owned()).or_default();
+        if self.job_versions == JobVersions::NotShownByAll {
+            add_job_versions(last, &found);
+        }
         if !job.starts_with("loud") {
             self.seen.wrong.extend(contradictions(job, last, &found));
         }
         *last = found;
+    }
+}
+
+/// Gives the runs in `before` that have no `job_version` the one that they have `now`.
+fn add_job_versions(before: &mut BTreeMap<String, Value>, now: &BTreeMap<String, Value>) {
+    for (id, old) in before {
+        if let Some(version) = now.get(id).and_then(|new| new.get("job_version")) {
+            let old = old.as_object_mut().expect("a run");
+            old.entry("job_version").or_insert_with(|| version.clone());
+        }
     }
 }
 
@@ -178,7 +211,9 @@ pub(crate) fn contradictions(
         match now.get(id) {
             None => wrong.push(format!("{job}: {old} is gone")),
             Some(new)
-                if FINAL.contains(&text(old, "state")) && differs(old, new) && !grew(old, new) =>
+                if FINAL.contains(&text(old, "state"))
+                    && has_changed(old, new)
+                    && !grew(old, new) =>
             {
                 wrong.push(format!("{job}: the end {old} became {new}"));
             }
@@ -188,15 +223,14 @@ pub(crate) fn contradictions(
     wrong
 }
 
-/// Whether two executions differ. One has no `job_version` if its server has not kept that version.
-fn differs(old: &Value, new: &Value) -> bool {
-    let mut both = [old.clone(), new.clone()];
-    if both.iter().any(|entry| entry["job_version"].is_null()) {
-        for entry in both.iter_mut().filter_map(Value::as_object_mut) {
-            entry.remove("job_version");
-        }
+/// Whether the ended run `old` has changed in `new`. A run loses its `job_version` when that
+/// version is no longer kept, but it never gets another one, or gets it back.
+pub(crate) fn has_changed(old: &Value, new: &Value) -> bool {
+    let mut old = old.clone();
+    if new.get("job_version").is_none() {
+        old.as_object_mut().expect("a run").remove("job_version");
     }
-    both[0] != both[1]
+    old != *new
 }
 
 /// Whether `new` is the entry `old` of due times that were skipped in a row, with more of them.
@@ -215,4 +249,20 @@ fn grew(old: &Value, new: &Value) -> bool {
 #[track_caller]
 pub(crate) fn text<'a>(item: &'a Value, key: &str) -> &'a str {
     item[key].as_str().unwrap_or_else(|| panic!("no {key} in {item}"))
+}
+
+#[test]
+fn an_ended_run_may_only_lose_its_job_version() {
+    let with = |version: u64| json!({"state": "failed", "job_version": version});
+    let without = || json!({"state": "failed"});
+    for (old, new, is_change) in [
+        (with(4), with(4), false),
+        (with(4), without(), false),
+        (without(), without(), false),
+        (with(4), with(5), true),
+        (without(), with(4), true),
+        (with(4), json!({"state": "lost"}), true),
+    ] {
+        assert_eq!(has_changed(&old, &new), is_change, "{old} {new}");
+    }
 }
