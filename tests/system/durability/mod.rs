@@ -11,6 +11,7 @@ mod ledger;
 mod reader;
 
 use crate::common::{Agent, Client, DEADLINE, Seed, pass, wait_for_a_file_beside, wait_until};
+use bellwether::store::VERSIONS_MAX;
 use client::{Counts, Writer, executions};
 use reader::{Shown, is_over};
 use serde_json::{Value, json};
@@ -25,29 +26,38 @@ const WRITERS: usize = 8;
 /// Kills in each of the four trials.
 const ROUNDS: u32 = 50;
 
+/// How many former versions of jobs the state has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum History {
+    /// Those that the writers leave.
+    Small,
+    /// Also as many as are kept of the job [`scratch`], which make each snapshot 6 MB large.
+    Large,
+}
+
 #[test]
 fn answered_changes_survive_kills_during_snapshots() {
-    trial("many snapshots", "4096");
+    trial("many snapshots", "4096", History::Small);
 }
 
 #[test]
 fn answered_changes_survive_kills_during_snapshots_with_another_seed() {
-    trial("many snapshots again", "64KiB");
+    trial("many snapshots again", "64KiB", History::Small);
 }
 
 #[test]
 fn answered_changes_survive_kills_between_snapshots() {
-    trial("some snapshots", "512KiB");
+    trial("some snapshots", "512KiB", History::Small);
 }
 
 #[test]
 fn answered_changes_survive_kills_long_before_a_snapshot() {
-    trial("few snapshots", "2MiB");
+    trial("few snapshots", "2MiB", History::Large);
 }
 
-fn trial(title: &str, snapshot_after: &str) {
+fn trial(title: &str, snapshot_after: &str, history: History) {
     let began = Instant::now();
-    let mut trial = Trial::begin(title, snapshot_after);
+    let mut trial = Trial::begin(title, snapshot_after, history);
     let mut rounds = 0;
     // A slow machine needs more rounds to fill a segment.
     while rounds < ROUNDS || (!trial.has_compacted() && rounds < 4 * ROUNDS) {
@@ -73,6 +83,7 @@ fn trial(title: &str, snapshot_after: &str) {
 struct Trial {
     agent: Agent,
     writers: Vec<Writer>,
+    history: History,
     /// The different snapshot files that were found after kills.
     snapshots: BTreeSet<(u64, i64)>,
     /// The names of the first journal segments that were found after kills.
@@ -81,20 +92,29 @@ struct Trial {
 }
 
 impl Trial {
-    fn begin(title: &str, snapshot_after: &str) -> Self {
+    fn begin(title: &str, snapshot_after: &str, history: History) -> Self {
         let seed = Seed::new(title);
         let agent = Agent::builder().flag("--snapshot-after", snapshot_after).start();
         // Fill most of the first segment, so that the next one begins early in the trial.
         for number in 0..120 {
             agent.unix().post("/v1/jobs", scratch(number % 10)).expect(201);
         }
-        remove_scratch(&agent.unix());
+        if history == History::Small {
+            remove_scratch(&agent.unix());
+        }
         let writers = (0..WRITERS).map(Writer::new).collect();
-        Self { agent, writers, snapshots: BTreeSet::new(), firsts: BTreeSet::new(), seed }
+        Self { agent, writers, history, snapshots: BTreeSet::new(), firsts: BTreeSet::new(), seed }
     }
 
     /// One round: clients change jobs, the agent is killed and restarted, and all jobs are checked.
     fn round(&mut self) {
+        if self.history == History::Large {
+            // A snapshot is due when the journal has grown by the size of the last one. The writers
+            // alone would need minutes for that.
+            for number in 0..4 {
+                self.agent.unix().post("/v1/jobs", scratch(number)).expect(201);
+            }
+        }
         let shown = self.load_and_kill();
         self.note_files();
         self.agent.relaunch();
@@ -159,7 +179,10 @@ impl Trial {
         });
         let wrong: Vec<&String> = self.writers.iter().flat_map(|writer| &writer.wrong).collect();
         assert!(wrong.is_empty(), "{} things are wrong: {wrong:#?}", wrong.len());
-        let known: BTreeSet<String> = self.writers.iter().flat_map(Writer::names).collect();
+        let mut known: BTreeSet<String> = self.writers.iter().flat_map(Writer::names).collect();
+        if self.history == History::Large {
+            known.insert("scratch".to_owned());
+        }
         let strange: Vec<&String> = jobs.keys().filter(|name| !known.contains(*name)).collect();
         assert!(strange.is_empty(), "no client made {strange:?}");
     }
@@ -191,6 +214,11 @@ impl Trial {
             assert!(runs.iter().all(is_over), "{name}: {runs:?}");
             let good = runs.iter().filter(|run| run["state"] == "succeeded").count();
             assert_eq!(job["success_count"], json!(good), "{job}");
+        }
+        if self.history == History::Large {
+            let versions = unix.get("/v1/jobs/scratch/versions").expect(200).json();
+            assert_eq!(versions.as_array().map(Vec::len), Some(VERSIONS_MAX + 1));
+            remove_scratch(&unix);
         }
         let books = books(&unix);
         self.agent.restart();
