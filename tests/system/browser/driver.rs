@@ -5,12 +5,13 @@
 use crate::common::{DEADLINE, Keeper, is_root, say, wait_until};
 use bellwether::text::from_base64;
 use serde_json::{Value, json};
-use std::cell::RefCell;
+use std::cell::{RefCell, RefMut};
 use std::fs;
 use std::io::{self, BufRead, BufReader, PipeWriter, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Condvar, LazyLock, Mutex, MutexGuard};
 use std::time::Instant;
 use tempfile::TempDir;
 
@@ -32,18 +33,39 @@ const FLAGS: [&str; 9] = [
 /// After so many Tabs, the focus has been everywhere.
 const FOCUSABLE_MAX: usize = 100;
 
-/// A browser with its own profile. It ends when this is dropped.
-pub(crate) struct Browser {
-    link: RefCell<Link>,
-    _keeper: Keeper,
-    _profile: TempDir,
+/// How many browsers run at once. More would only take the processors from each other.
+const BROWSERS_MAX: usize = 3;
+
+static POOL: Mutex<Pool> = Mutex::new(Pool { in_use: 0, waiting: 0, idle: Vec::new() });
+static POOL_CHANGED: Condvar = Condvar::new();
+
+/// A start of Chromium costs more than most tests, so a test passes its process on to one that
+/// waits. No process is kept for later, because nothing would remove its profile at the end.
+struct Pool {
+    in_use: usize,
+    waiting: usize,
+    idle: Vec<Chromium>,
 }
 
-struct Link {
+/// The right to use one of the browsers.
+struct Permit;
+
+/// A browser that shares no cookies, storage, cache or pages with that of another test.
+pub(crate) struct Browser {
+    /// `None` only after it was passed on.
+    chromium: RefCell<Option<Chromium>>,
+    context: Value,
+    _permit: Permit,
+}
+
+/// A process with its own profile. It ends when this is dropped.
+struct Chromium {
     commands: PipeWriter,
     messages: Receiver<Value>,
     last_id: u64,
     events: Vec<Value>,
+    _keeper: Keeper,
+    _profile: TempDir,
 }
 
 /// One page of a browser.
@@ -52,22 +74,46 @@ pub(crate) struct Tab<'b> {
     session: String,
 }
 
-impl Browser {
-    /// Starts a browser. Returns `None`, and says so, if this host has none; in CI it must have
-    /// one.
-    pub(crate) fn start() -> Option<Self> {
-        let found = Command::new("chromium").arg("--version").stdin(Stdio::null()).output();
-        if !found.is_ok_and(|output| output.status.success()) {
-            assert!(std::env::var_os("CI").is_none(), "there is no chromium: sh tests/setup.sh");
-            say("SKIPPED, the dashboard was not tested: install chromium");
-            return None;
+impl Permit {
+    /// Waits until fewer than [`BROWSERS_MAX`] are in use. Also returns an idle process, if any.
+    fn take() -> (Self, Option<Chromium>) {
+        let mut pool = pool();
+        pool.waiting += 1;
+        while pool.in_use == BROWSERS_MAX {
+            pool = POOL_CHANGED.wait(pool).expect("nothing panics with the lock");
         }
+        pool.waiting -= 1;
+        pool.in_use += 1;
+        (Self, pool.idle.pop())
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        pool().in_use -= 1;
+        POOL_CHANGED.notify_one();
+    }
+}
+
+fn pool() -> MutexGuard<'static, Pool> {
+    POOL.lock().expect("nothing panics with the lock")
+}
+
+impl Chromium {
+    fn is_installed() -> bool {
+        let found = Command::new("chromium").arg("--version").stdin(Stdio::null()).output();
+        found.is_ok_and(|output| output.status.success())
+    }
+
+    fn start() -> Self {
         let profile = tempfile::tempdir().expect("a folder for the profile can be made");
         let (input, commands) = io::pipe().expect("a pipe");
         let (messages, output) = io::pipe().expect("a pipe");
         let mut command = Command::new("sh");
         command.args(["-c", START, "chromium"]).args(FLAGS);
-        command.args(is_root().then_some("--no-sandbox"));
+        if is_root() {
+            command.arg("--no-sandbox");
+        }
         command.arg(format!("--user-data-dir={}", profile.path().display()));
         command.env("HOME", profile.path()).stdin(input).stdout(output).stderr(Stdio::null());
         let keeper = Keeper::start(command).expect("the browser starts");
@@ -80,8 +126,51 @@ impl Browser {
                 }
             }
         });
-        let link = Link { commands, messages: receiver, last_id: 0, events: Vec::new() };
-        Some(Self { link: RefCell::new(link), _keeper: keeper, _profile: profile })
+        Self {
+            commands,
+            messages: receiver,
+            last_id: 0,
+            events: Vec::new(),
+            _keeper: keeper,
+            _profile: profile,
+        }
+    }
+
+    #[track_caller]
+    fn call(&mut self, session: Option<&str>, method: &str, params: Value) -> Value {
+        self.last_id += 1;
+        let mut message = json!({"id": self.last_id, "method": method, "params": params});
+        if let Some(session) = session {
+            message["sessionId"] = session.into();
+        }
+        write!(self.commands, "{message}\0").expect("the browser runs");
+        loop {
+            let reply = self.messages.recv_timeout(DEADLINE).expect("the browser answers");
+            if reply["id"] != self.last_id {
+                self.events.push(reply);
+                continue;
+            }
+            assert!(reply.get("error").is_none(), "{method}: {}", reply["error"]);
+            return reply["result"].clone();
+        }
+    }
+}
+
+impl Browser {
+    /// Waits for a free browser. Returns `None`, and says so, if this host has none; in CI it must
+    /// have one. A test calls this before it starts its agents, which would otherwise wait too.
+    pub(crate) fn start() -> Option<Self> {
+        static IS_INSTALLED: LazyLock<bool> = LazyLock::new(Chromium::is_installed);
+        if !*IS_INSTALLED {
+            assert!(std::env::var_os("CI").is_none(), "there is no chromium: sh tests/setup.sh");
+            say("SKIPPED, the dashboard was not tested: install chromium");
+            return None;
+        }
+        let (permit, idle) = Permit::take();
+        let mut chromium = idle.unwrap_or_else(Chromium::start);
+        let created = chromium.call(None, "Target.createBrowserContext", json!({}));
+        let context = created["browserContextId"].clone();
+        Some(Self { chromium: RefCell::new(Some(chromium)), context, _permit: permit })
     }
 
     /// Opens an empty page in a window of its own: what is hidden asks for nothing.
@@ -89,7 +178,7 @@ impl Browser {
         let target = self.call(
             None,
             "Target.createTarget",
-            json!({"url": "about:blank", "newWindow": true}),
+            json!({"url": "about:blank", "newWindow": true, "browserContextId": self.context}),
         );
         let target = json!({"targetId": target["targetId"], "flatten": true});
         let session = self.call(None, "Target.attachToTarget", target)["sessionId"].clone();
@@ -101,23 +190,28 @@ impl Browser {
         tab
     }
 
+    fn chromium(&self) -> RefMut<'_, Chromium> {
+        RefMut::map(self.chromium.borrow_mut(), |chromium| chromium.as_mut().expect("it is in use"))
+    }
+
     #[track_caller]
     fn call(&self, session: Option<&str>, method: &str, params: Value) -> Value {
-        let link = &mut *self.link.borrow_mut();
-        link.last_id += 1;
-        let mut message = json!({"id": link.last_id, "method": method, "params": params});
-        if let Some(session) = session {
-            message["sessionId"] = session.into();
+        self.chromium().call(session, method, params)
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        let mut chromium = self.chromium.take().expect("it is dropped once");
+        if std::thread::panicking() {
+            return;
         }
-        write!(link.commands, "{message}\0").expect("the browser runs");
-        loop {
-            let reply = link.messages.recv_timeout(DEADLINE).expect("the browser answers");
-            if reply["id"] != link.last_id {
-                link.events.push(reply);
-                continue;
-            }
-            assert!(reply.get("error").is_none(), "{method}: {}", reply["error"]);
-            return reply["result"].clone();
+        let context = json!({"browserContextId": self.context});
+        chromium.call(None, "Target.disposeBrowserContext", context);
+        chromium.events.clear();
+        let mut pool = pool();
+        if pool.idle.len() < pool.waiting {
+            pool.idle.push(chromium);
         }
     }
 }
@@ -289,7 +383,7 @@ impl Tab<'_> {
     pub(crate) fn events(&self, method: &str) -> Vec<Value> {
         // Everything that came before the reply to a new command is there.
         self.eval("0");
-        let events = &mut self.browser.link.borrow_mut().events;
+        let events = &mut self.browser.chromium().events;
         let (found, others) = events.drain(..).partition(|event: &Value| {
             event["method"] == method && event["sessionId"] == *self.session
         });
