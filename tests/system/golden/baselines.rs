@@ -15,6 +15,8 @@ pub(crate) struct Baseline {
     pub(crate) rewrite_dkron: &'static [(&'static str, &'static str)],
     /// The data directories of single nodes that were stopped.
     pub(crate) stopped: &'static [&'static str],
+    /// Further flags of the agent on the directory of the single node.
+    pub(crate) flags: &'static [&'static str],
     /// Further paths that are requested from the single node.
     pub(crate) paths: &'static [&'static str],
     /// The keys of a job that it does not restore from a backup.
@@ -23,6 +25,8 @@ pub(crate) struct Baseline {
     pub(crate) forwarded_restore: u16,
     /// Whether its launcher can execute a new program while it has runs.
     pub(crate) upgrades_launcher: bool,
+    /// Whether it has record schema 8: locks, versions, reruns, silences and timed suspensions.
+    pub(crate) has_controls: bool,
     /// Command lines, each with its exit code and a part of its output, in order.
     pub(crate) commands: &'static [(&'static str, i32, &'static str)],
 }
@@ -34,10 +38,12 @@ pub(crate) const FIRST: Baseline = Baseline {
     rewrite_reason: first_release::rewrite_reason,
     rewrite_dkron: &first_release::AS_SENT,
     stopped: &["single"],
+    flags: &[],
     paths: &[],
     not_restored: &["version"],
     forwarded_restore: 503,
     upgrades_launcher: false,
+    has_controls: false,
     // It has no command that sends a request.
     commands: &[],
 };
@@ -53,6 +59,7 @@ pub(crate) const SECOND: Baseline = Baseline {
     rewrite_reason: |reason| reason,
     rewrite_dkron: &[],
     stopped: &["single", "outages"],
+    flags: &[],
     paths: &[
         "/v1/audit",
         "/v1/executions",
@@ -62,6 +69,7 @@ pub(crate) const SECOND: Baseline = Baseline {
     not_restored: &["version", "recent"],
     forwarded_restore: 200,
     upgrades_launcher: true,
+    has_controls: false,
     commands: &[
         ("add greet @manually -- echo hello", 0, "greet"),
         ("add fails @manually -- false", 0, "fails"),
@@ -85,10 +93,68 @@ pub(crate) const SECOND: Baseline = Baseline {
     ],
 };
 
+/// Version 0.2.0: record schema 8, launcher protocol 5, and the audit log.
+pub(crate) const THIRD: Baseline = Baseline {
+    commit: "24e6d28",
+    rewrite_body: |body| body,
+    rewrite_reason: |reason| reason,
+    rewrite_dkron: &[],
+    stopped: &["single", "suspended"],
+    // The recorded entries must not expire.
+    flags: &["--audit-age", "36500d"],
+    paths: &[
+        "/v1/audit",
+        "/v1/audit/changes",
+        "/v1/audit/refusals",
+        "/v1/audit/runs",
+        "/v1/executions",
+        "/v1/jobs/deleted/versions",
+        "/v1/jobs/forgets/versions",
+        "/v1/jobs/rerun/rerun?since=2026-01-01T00:00:00Z&until=2026-02-01T00:00:00Z",
+        "/v1/jobs/revised/versions",
+        "/v1/locks",
+        "/v1/metadata",
+        "/v1/suspensions",
+    ],
+    not_restored: &["version", "recent"],
+    forwarded_restore: 200,
+    upgrades_launcher: true,
+    has_controls: true,
+    commands: &[
+        ("add greet @manually --lock disk -- echo hello", 0, "greet"),
+        ("add fails @manually -- false", 0, "fails"),
+        ("run greet -f", 0, "hello\n"),
+        ("run fails -f", 1, ""),
+        ("jobs -o name", 0, "fails\ngreet\n"),
+        ("jobs", 0, "greet"),
+        ("runs greet", 0, "succeeded"),
+        ("output greet", 0, "hello\n"),
+        ("status", 0, "fails"),
+        ("nodes", 0, "golden"),
+        ("whoami", 0, "admin"),
+        ("job disable greet --for 1h", 0, "greet"),
+        ("job show greet", 0, "disabled"),
+        ("job enable greet", 0, "greet"),
+        (r#"api PATCH /v1/jobs/greet -d {"command":"false"}"#, 0, "greet"),
+        ("job history greet", 0, "command"),
+        ("job rollback greet", 0, "greet"),
+        ("silence fails --for 1h", 0, "fails"),
+        ("unsilence fails", 0, "fails"),
+        ("audit --job greet", 0, "create"),
+        ("audit verify", 0, "changes"),
+        ("backup jobs.backup", 0, ""),
+        ("job delete greet", 0, "greet"),
+        ("job show greet", 1, "greet"),
+        ("restore jobs.backup --dry-run", 0, "created"),
+        ("restore jobs.backup", 0, "created"),
+        ("run greet -f", 0, "hello\n"),
+    ],
+};
+
 /// The baseline that `GOLDEN_BASELINE` names, or all of them.
 pub(crate) fn selected() -> Vec<&'static Baseline> {
     let named = std::env::var("GOLDEN_BASELINE").ok();
-    let mut all = vec![&FIRST, &SECOND];
+    let mut all = vec![&FIRST, &SECOND, &THIRD];
     all.retain(|baseline| named.as_ref().is_none_or(|commit| commit == baseline.commit));
     assert!(!all.is_empty(), "{named:?} is not a baseline");
     all

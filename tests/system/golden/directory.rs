@@ -81,7 +81,8 @@ fn each_record_of_a_killed_node_says_what_it_said() {
 #[track_caller]
 fn check_agent(baseline: &Baseline, dir: &TempDir) {
     let flags = ["--node-name", "golden", "--tag", "role=web", "--tag", "zone=a ß"];
-    let mut agent = agent().args(flags).flag("--timezone", "UTC").data_dir(dir.path()).start();
+    let builder = agent().args(flags).args(baseline.flags.iter().copied());
+    let mut agent = builder.flag("--timezone", "UTC").data_dir(dir.path()).start();
     let client = agent.unix();
     // 8a78954 showed no address of a node without a network.
     let masked = [&MASKED[..], &["Addr", "Port:"]].concat();

@@ -130,8 +130,9 @@ fn servers_of_two_versions_run_each_due_time_once() {
     }
     let names = jobs.iter().map(|job| job.name.clone()).collect();
     let first = &cluster.agents[0];
-    let mut observer =
-        Observer::start_with(JobVersions::NotShownByAll, first.unix(), names, first.data_dir());
+    let job_versions =
+        if baseline().has_controls { JobVersions::Shown } else { JobVersions::NotShownByAll };
+    let mut observer = Observer::start_with(job_versions, first.unix(), names, first.data_dir());
     // One server stays behind until the end, so that the journal is one that it reads.
     for (step, (at, version)) in
         [(0, This), (3, This), (1, This), (0, Released), (3, Released), (0, This), (2, This)]
@@ -161,7 +162,7 @@ fn servers_of_two_versions_run_each_due_time_once() {
 /// An older leader would ignore the keys that it does not know.
 #[test]
 #[ignore = "needs the released program: make compat"]
-fn locks_and_suspensions_are_refused_until_all_servers_are_upgraded() {
+fn locks_and_suspensions_are_refused_unless_all_servers_know_them() {
     let mut cluster = Cluster::found();
     cluster.replace(0, Version::This, false);
     cluster.replace(1, Version::This, false);
@@ -180,6 +181,10 @@ fn locks_and_suspensions_are_refused_until_all_servers_are_upgraded() {
         cluster.transfer_to(leader);
         let store = || (client.post("/v1/jobs", &job).status == 201).then_some(());
         wait_until(AGAIN_WITHIN, "the job is stored", store);
+        if baseline().has_controls {
+            check_controls(&client, &requests);
+            continue;
+        }
         let before = client.get("/v1/jobs/a").json();
         let rerun = ("/v1/jobs/a/rerun?at=12:00", json!({}), 404);
         for (path, body, _) in requests.iter().chain([&rerun]) {
@@ -189,13 +194,20 @@ fn locks_and_suspensions_are_refused_until_all_servers_are_upgraded() {
         assert_eq!(client.get("/v1/jobs/a").json(), before);
     }
     cluster.replace(2, Version::This, false);
+    check_controls(&client, &requests);
+}
+
+/// Sends each request until it gets its status. The job `a` has no lock before.
+#[track_caller]
+fn check_controls(client: &Client, requests: &[(&str, Value, u16)]) {
     for (path, body, status) in requests {
         wait_until(AGAIN_WITHIN, path, || {
-            (client.post(path, &body).status == status).then_some(())
+            (client.post(path, body).status == *status).then_some(())
         });
     }
-    // The version from before the upgrade is back.
+    // The rollback has restored the version without the lock.
     assert_eq!(client.get("/v1/jobs/a").json()["lock"], "");
+    client.post("/v1/unpause", "").expect(200);
 }
 
 /// The first released version does not know the messages with which a restore is passed on.
@@ -222,7 +234,7 @@ fn a_restore_is_passed_on_only_to_a_leader_that_can_take_it() {
     }
 }
 
-/// The released version can't read what this one keeps of the past. To go back, restore a backup.
+/// A released version may not read what this one keeps of the past. To go back, restore a backup.
 #[test]
 #[ignore = "needs the released program: make compat"]
 fn the_released_version_takes_a_backup_of_this_one() {

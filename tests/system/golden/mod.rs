@@ -8,6 +8,7 @@
 //! `GOLDEN_BASELINE` limits the tests to one baseline.
 
 mod answers;
+mod audit_log;
 mod baselines;
 mod cluster;
 mod compare;
@@ -20,6 +21,7 @@ mod notes;
 mod records;
 mod restore;
 mod sealed;
+mod suspensions;
 
 use crate::common::{Agent, Builder};
 use std::path::PathBuf;
