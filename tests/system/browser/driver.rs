@@ -29,6 +29,16 @@ const FLAGS: [&str; 9] = [
     "--disable-gpu",
     "--disable-dev-shm-usage",
 ];
+/// What no test looks at: a first window, extensions, and the bars of each window, which are web
+/// pages too. These took more processor time than the dashboard.
+const LEAN_FLAGS: [&str; 5] = [
+    "--no-startup-window",
+    "--disable-extensions",
+    "--disable-component-extensions-with-background-pages",
+    "--disable-breakpad",
+    "--disable-features=InitialWebUI,PreloadTopChromeWebUI,SpareRendererForSitePerProcess,\
+     WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,WebUIOmniboxPopup,WebUIReloadButton",
+];
 
 /// After so many Tabs, the focus has been everywhere.
 const FOCUSABLE_MAX: usize = 100;
@@ -110,7 +120,7 @@ impl Chromium {
         let (input, commands) = io::pipe().expect("a pipe");
         let (messages, output) = io::pipe().expect("a pipe");
         let mut command = Command::new("sh");
-        command.args(["-c", START, "chromium"]).args(FLAGS);
+        command.args(["-c", START, "chromium"]).args(FLAGS).args(LEAN_FLAGS);
         if is_root() {
             command.arg("--no-sandbox");
         }
