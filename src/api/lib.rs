@@ -79,11 +79,12 @@ use bellwether_core::run::session::Sessions;
 use bellwether_core::schedule::Scheduler;
 use bellwether_core::settings::Settings;
 use bellwether_core::store::{Job, KeyedRecord, Record, RequestKey, State, Unapplied};
-use bellwether_http::{Body, Request, Response};
+use bellwether_http::{Request, Response};
 
 use auth::authorize;
 use cluster::voters;
 use jobs::{dry_run, render as job_object, trigger};
+use response::pretty;
 use router::call::Call;
 use router::{idempotency, params, source, table, upgrade};
 
@@ -279,14 +280,31 @@ pub enum OnApplied {
     Claimed {
         /// How the client gets the job.
         style: JobStyle,
+        /// Whether the JSON is indented for people (`?pretty`).
+        is_pretty: bool,
     },
     /// A response that was prepared before the change.
     Fixed(Response),
     /// The voters as JSON.
     Voters {
         /// Whether the JSON is indented for people (`?pretty`).
-        pretty: bool,
+        is_pretty: bool,
     },
+}
+
+impl OnApplied {
+    /// Indents `response` if the client wants that. A fixed response is indented already.
+    fn finish(&self, mut response: Response) -> Response {
+        let is_pretty = match self {
+            Self::Stored(stored) => stored.is_pretty,
+            Self::Claimed { is_pretty, .. } | Self::Voters { is_pretty } => *is_pretty,
+            Self::Fixed(_) => false,
+        };
+        if is_pretty {
+            pretty::indent(&mut response);
+        }
+        response
+    }
 }
 
 /// Handles one request of `peer`.
@@ -300,14 +318,14 @@ pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAct
             .map_err(Into::into),
         None => {
             let request = &*authorize::received(request, peer);
-            table::find(request).and_then(|found| Ok(answer(&view, request, peer, &found)?))
+            table::find(request).and_then(|found| Ok(respond(&view, request, peer, &found)?))
         }
     };
     match handled {
-        Ok(answer) => answer,
+        Ok(action) => action,
         Err(mut refused) => {
-            if let (Body::Bytes(body), true) = (&mut refused.body, wants_pretty(request)) {
-                *body = bellwether_core::job::pretty(body);
+            if wants_pretty(request) {
+                pretty::indent(&mut refused);
             }
             ApiAction::Now(refused)
         }
@@ -335,15 +353,15 @@ pub fn keyed(record: Record, key: Option<RequestKey>) -> Record {
 
 /// The response to a change of `lock` that is applied. `group` is the journal index of its record.
 pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: Index) -> Response {
-    match (then, lock.job(view.state).filter(|job| view.scope.contains(job))) {
-        (OnApplied::Fixed(response), _) => response,
-        (OnApplied::Voters { pretty }, _) => {
-            let body = voters::shown(view);
-            Response::json(200, if pretty { bellwether_core::job::pretty(&body) } else { body })
-        }
+    if let OnApplied::Fixed(response) = then {
+        return response;
+    }
+    let job = lock.job(view.state).filter(|job| view.scope.contains(job));
+    let response = match (&then, job) {
+        (OnApplied::Voters { .. }, _) => Response::json(200, voters::shown(view)),
         (OnApplied::Stored(stored), Some(job)) => {
             // Whoever may store a job may see its secrets.
-            let style = JobStyle { pretty: false, secrets: true };
+            let style = JobStyle { secrets: true };
             let body = job_object::job(view, job, stored.warnings.clone(), style);
             let response = stored.response(view, &job.name, body);
             match stored.run_once {
@@ -351,12 +369,13 @@ pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: In
                 RunOnce::No | RunOnce::Wanted => response,
             }
         }
-        (OnApplied::Claimed { style }, Some(job)) => {
-            let body = job_object::job(view, job, Vec::new(), style);
+        (OnApplied::Claimed { style, .. }, Some(job)) => {
+            let body = job_object::job(view, job, Vec::new(), *style);
             Response::json(200, body).header("X-Execution-Group", group.to_string())
         }
-        (OnApplied::Stored(_) | OnApplied::Claimed { .. }, None) => overtaken(),
-    }
+        _ => return overtaken(),
+    };
+    then.finish(response)
 }
 
 /// The record that claims a manual run of `job`.
@@ -401,11 +420,30 @@ pub fn outcome_unknown() -> Response {
     ApiError::new(ErrorCode::OutcomeUnknown, sentence).into()
 }
 
-fn answer(
+fn respond(
     view: &ApiView<'_>,
     request: &Request,
     peer: &Caller,
     found: &table::RouteMatch,
+) -> Handled {
+    let is_dry = found.route.changes && authorize::is_dry_run(request);
+    let mut action = dispatch(view, request, peer, found, is_dry)?;
+    if wants_pretty(request) {
+        pretty::indent_action(&mut action);
+    }
+    if is_dry {
+        action = dry_run::planned(view, action);
+    }
+    Ok(action)
+}
+
+/// Checks a request, and calls its handler if this node can do that now.
+fn dispatch(
+    view: &ApiView<'_>,
+    request: &Request,
+    peer: &Caller,
+    found: &table::RouteMatch,
+    is_dry: bool,
 ) -> Handled {
     authorize::admit(view, request, peer, found.route)?;
     if !view.is_server && !found.route.on_worker {
@@ -421,7 +459,6 @@ fn answer(
         return Err(ApiError::new(ErrorCode::Starting, view.host.obstacle().unwrap_or(sentence)));
     }
     upgrade::check(view, found.route, request)?;
-    let is_dry = found.route.changes && authorize::is_dry_run(request);
     let key = if found.route.changes && !is_dry {
         idempotency::key_of(request, &peer.scope, &found.object(), found.route.is_streamed)?
     } else {
@@ -452,15 +489,12 @@ fn answer(
     if found.route.role.is_some() && view.state.is_half_restored() {
         return Ok(ApiAction::Later);
     }
-    let mut answer = (found.route.handler)(&call)?;
-    if let ApiAction::Stream(_, stream) = &mut answer {
+    let mut action = (found.route.handler)(&call)?;
+    if let ApiAction::Stream(_, stream) = &mut action {
         stream.limit_to(&peer.scope);
     }
-    if is_dry {
-        return Ok(dry_run::planned(view, answer));
-    }
-    attach_key(&mut answer, key);
-    Ok(answer)
+    attach_key(&mut action, key);
+    Ok(action)
 }
 
 /// Gives a change the idempotency key of its request.

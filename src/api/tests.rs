@@ -49,7 +49,7 @@ use bellwether_core::store::{
     self, Claim, Ending, Entry, FinalState, Finished, FireTrigger, Member, MemberState, Servers,
     Skip, SkipReason,
 };
-use bellwether_http::{BodyPiece, Connection, ListenerSettings};
+use bellwether_http::{Body, BodyPiece, Connection, ListenerSettings};
 
 use super::*;
 

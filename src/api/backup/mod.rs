@@ -87,7 +87,8 @@ pub struct Restore {
     staged_bytes: usize,
     replace: bool,
     plan: RestorePlan,
-    pretty: bool,
+    /// Whether the JSON is indented for people (`?pretty`).
+    pub(crate) is_pretty: bool,
     /// The name of the caller, for the journal.
     pub actor: String,
     /// The client's idempotency key. Its hash of the request is complete when the whole body has
@@ -111,7 +112,7 @@ pub(super) fn backup(call: &Call<'_>) -> Handled {
     let Some(lines) = BackupLines::new(call.view, backup).map(Items::Backup) else {
         return Err(ApiError::new(ErrorCode::Starting, "a restore is being applied; try again"));
     };
-    Ok(ApiAction::Stream(head, Box::new(ResponseStream::new(lines, false))))
+    Ok(ApiAction::Stream(head, Box::new(ResponseStream::new(lines))))
 }
 
 /// Handles `POST /v1/restore`.
@@ -142,7 +143,7 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
         staged_bytes: 0,
         replace,
         plan,
-        pretty: call.wants_pretty(),
+        is_pretty: false,
         actor: call.peer.who.clone(),
         key: None,
         body: StableHash::default(),
@@ -260,7 +261,7 @@ impl Restore {
     /// 409 if there would be too many jobs, or if the idempotency key was used for another request.
     /// If this is a repetition of a completed restore, the response to that restore.
     pub fn commit(&self, view: &ApiView<'_>, id: u64) -> Result<RestoreCommit, Response> {
-        let style = JobStyle { pretty: self.pretty, secrets: true };
+        let style = JobStyle { secrets: true };
         let view = &view.within(&self.plan.editor.scope);
         let repeat = self.key.as_ref().and_then(|key| idempotency::repeat(view, key, style));
         if let Some(answer) = repeat {
@@ -293,7 +294,10 @@ impl Restore {
             differences: std::mem::take(&mut self.plan.differences),
         };
         let items = Items::Restored(results);
-        let stream = ResponseStream::new(items, self.pretty);
+        let mut stream = ResponseStream::new(items);
+        if self.is_pretty {
+            stream.indent();
+        }
         (Response::new(200, Body::Empty), Box::new(stream))
     }
 

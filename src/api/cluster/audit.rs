@@ -45,7 +45,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let mut shown = page.cut(found);
     shown.truncate(SHOWN_MAX);
     let shown: Vec<AuditItem<'_>> = shown.into_iter().map(item).collect();
-    let response = call.json(200, shown.to_json());
+    let response = Response::json(200, shown.to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", total.to_string())))
 }
 

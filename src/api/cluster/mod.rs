@@ -43,9 +43,8 @@ const NAMESAKES_SHOWN_MAX: usize = 16;
 pub(super) fn status(call: &Call<'_>) -> Handled {
     let view = call.view;
     let role = call.peer.role;
-    let pretty = call.wants_pretty();
     if !view.scope.is_limited() {
-        return Ok(ApiAction::Now(call.json(200, node_status(view, role).to_json())));
+        return Ok(ApiAction::Now(Response::json(200, node_status(view, role).to_json())));
     }
     Ok(search::start(view, move |view, _| {
         let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::default()))?.len();
@@ -55,9 +54,7 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
         let agent = &mut status.agent;
         [agent.jobs, agent.open_runs, agent.processes] =
             [jobs, total, here].map(|count| count.to_string().into());
-        let body =
-            if pretty { bellwether_core::job::pretty(&status.to_json()) } else { status.to_json() };
-        Ok(Outcome::Response(Response::json(200, body)))
+        Ok(Outcome::Response(Response::json(200, status.to_json())))
     }))
 }
 
@@ -132,12 +129,12 @@ pub(super) fn members(call: &Call<'_>) -> Handled {
     }
     let count = members.len().to_string();
     let body = array(call.view, page.cut(members).into());
-    Ok(ApiAction::Now(call.json(200, body).header("X-Total-Count", count)))
+    Ok(ApiAction::Now(Response::json(200, body).header("X-Total-Count", count)))
 }
 
 pub(super) fn leader(call: &Call<'_>) -> Handled {
     match leader_json(call.view) {
-        Some(body) => Ok(ApiAction::Now(call.json(200, body))),
+        Some(body) => Ok(ApiAction::Now(Response::json(200, body))),
         None => Err(ApiError::new(ErrorCode::NoLeader, "there is no leader at the moment")),
     }
 }
@@ -160,7 +157,7 @@ pub(super) fn next_leader(view: &ApiView<'_>, to: Option<NodeId>) -> Response {
 pub(super) fn is_leader(call: &Call<'_>) -> Handled {
     let leads = call.view.leader.is_some_and(|(id, _)| id == call.view.me);
     let (status, words) = if leads { (200, "I am a leader") } else { (404, "I am a follower") };
-    Ok(ApiAction::Now(call.json(status, words.to_json())))
+    Ok(ApiAction::Now(Response::json(status, words.to_json())))
 }
 
 pub(super) fn leave(call: &Call<'_>) -> Handled {
@@ -174,8 +171,8 @@ pub(super) fn leave(call: &Call<'_>) -> Handled {
 }
 
 /// Reports only that the process responds.
-pub(super) fn health(call: &Call<'_>) -> Handled {
-    Ok(ApiAction::Now(call.json(200, Health { status: "healthy".into() }.to_json())))
+pub(super) fn health(_: &Call<'_>) -> Handled {
+    Ok(ApiAction::Now(Response::json(200, Health { status: "healthy".into() }.to_json())))
 }
 
 /// This route needs no authorisation, so only a caller with a role for all jobs sees names and
@@ -203,9 +200,9 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
     }
     let body = readiness.to_json();
     Ok(ApiAction::Now(if readiness.ready {
-        call.json(200, body)
+        Response::json(200, body)
     } else {
-        call.json(503, body).header("Retry-After", "1")
+        Response::json(503, body).header("Retry-After", "1")
     }))
 }
 

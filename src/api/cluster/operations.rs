@@ -119,7 +119,7 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
     }
     let body = member_object(call.view, member).to_json();
     let change = Change::Operation(Operation::Remove(member.id));
-    Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(call.json(200, body))))
+    Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(Response::json(200, body))))
 }
 
 /// Drains a node: it gets no new runs.
@@ -134,7 +134,7 @@ pub(crate) fn undrain(call: &Call<'_>) -> Handled {
 
 /// Shows whether the cluster is paused, since when, and the note about it.
 pub(crate) fn pause_state(call: &Call<'_>) -> Handled {
-    Ok(ApiAction::Now(call.json(200, pause_object(call.view).to_json())))
+    Ok(ApiAction::Now(Response::json(200, pause_object(call.view).to_json())))
 }
 
 pub(crate) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
@@ -186,7 +186,7 @@ pub(crate) fn unpause(call: &Call<'_>) -> Handled {
 }
 
 fn set_paused(call: &Call<'_>, operation: Operation, after: &PauseState<'_>) -> Handled {
-    let response = call.json(200, after.to_json());
+    let response = Response::json(200, after.to_json());
     Ok(call.change(ChangeLock::Pause, Change::Operation(operation), OnApplied::Fixed(response)))
 }
 
@@ -194,7 +194,7 @@ fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
     let member = member_named(call.view, call.segment(0))?;
     let mut object = member_object(call.view, member);
     object.drained = drained;
-    let response = call.json(200, object.to_json());
+    let response = Response::json(200, object.to_json());
     if call.view.state.is_drained(member.id) == drained {
         return Ok(ApiAction::Now(response));
     }
@@ -232,7 +232,7 @@ fn shown(call: &Call<'_>, job: &Job, execution: &Execution) -> Response {
     let mut body = Vec::new();
     let style = Style { output_max: Some(0), ..Style::default() };
     Shown::Run(*execution).render(call.view, job, style, None, &mut body);
-    call.json(200, body)
+    Response::json(200, body)
 }
 
 /// Checks that a node, given with its name, has been unreachable for at least [`GONE_AFTER`].

@@ -10,6 +10,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::store::{Member, MemberState, Servers};
+use bellwether_http::Response;
 
 use super::{ambiguous, member_named, member_object, namesakes};
 use crate::change::Change;
@@ -22,7 +23,7 @@ use crate::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, cluster, c
 const NAMED_MAX: usize = 16;
 
 pub(crate) fn list(call: &Call<'_>) -> Handled {
-    Ok(ApiAction::Now(call.json(200, shown(call.view))))
+    Ok(ApiAction::Now(Response::json(200, shown(call.view))))
 }
 
 /// Adds the nodes in `add` to the wanted voters and removes those in `remove`.
@@ -187,7 +188,7 @@ fn want(call: &Call<'_>, add: &[NodeId], remove: &[NodeId]) -> Handled {
         return list(call);
     }
     let change = Change::Voters(Servers { wanted, ..servers.clone() });
-    let then = OnApplied::Voters { pretty: call.wants_pretty() };
+    let then = OnApplied::Voters { is_pretty: false };
     Ok(call.change(ChangeLock::Members, change, then))
 }
 

@@ -153,7 +153,7 @@ pub struct StoredJobResponse {
     /// Whether the definition is the same as before the request.
     pub is_unchanged: bool,
     /// Whether the JSON is indented for people (`?pretty`).
-    pub pretty: bool,
+    pub(crate) is_pretty: bool,
     /// The keys that the client wants.
     pub(crate) fields: Fields,
     /// Whether the job also runs once immediately.
@@ -166,7 +166,6 @@ impl StoredJobResponse {
     /// The response for the job `name`, whose compact JSON is `body`.
     pub(crate) fn response(&self, view: &ApiView<'_>, name: &str, body: Vec<u8>) -> Response {
         let body = only(view, &self.fields, body);
-        let body = if self.pretty { bellwether_core::job::pretty(&body) } else { body };
         let mut response = Response::json(self.status, body);
         if self.status == 201 {
             response = response.header("Location", render::location(name));

@@ -12,13 +12,13 @@ use bellwether_http::Response;
 use super::{preview, render};
 use crate::cluster::voters;
 use crate::types::JsonStr;
-use crate::{ApiAction, ApiView, ChangeRequest, JobStyle, NotificationTest, OnApplied, left};
+use crate::{ApiAction, ApiView, ChangeRequest, NotificationTest, OnApplied, left};
 
 /// The answer without the change that `answer` wants.
 pub(crate) fn planned(view: &ApiView<'_>, answer: ApiAction) -> ApiAction {
     match answer {
         ApiAction::Change(mut change) if change.instead.is_none() => {
-            change.instead = Some(response(view, &change));
+            change.instead = Some(change.then.finish(response(view, &change)));
             ApiAction::Change(change)
         }
         ApiAction::Leave => ApiAction::Now(left(view)),
@@ -35,18 +35,16 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
     let stored = change.lock.job(view.state);
     match (&change.then, &change.record) {
         (OnApplied::Fixed(response), _) => response.clone(),
-        (OnApplied::Voters { pretty }, Record::Config(servers)) => {
-            let body = voters::shown_as(view, servers);
-            Response::json(200, if *pretty { bellwether_core::job::pretty(&body) } else { body })
+        (OnApplied::Voters { .. }, Record::Config(servers)) => {
+            Response::json(200, voters::shown_as(view, servers))
         }
-        (OnApplied::Claimed { style }, _) => match stored {
+        (OnApplied::Claimed { style, .. }, _) => match stored {
             Some(job) => Response::json(200, render::job(view, job, Vec::new(), *style)),
             None => crate::overtaken(),
         },
         (OnApplied::Stored(then), record) => {
-            let style = JobStyle { pretty: false, secrets: true };
             let body = match (record.job_put(), stored) {
-                (Some(put), _) => job_as(view, put, then.warnings.clone(), style),
+                (Some(put), _) => job_as(view, put, then.warnings.clone()),
                 (_, Some(job)) => {
                     let hot = render::hot(view, job, then.warnings.clone(), &|tags| {
                         render::has_node(view, tags)
@@ -56,7 +54,7 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
                     let before = RunTotals::default();
                     let RunTotals { recent, failures_in_a_row, .. } = before;
                     let hot = RunTotals { counts, recent, failures_in_a_row, ..hot };
-                    render::rendered(&job.spec, &hot, style)
+                    render::rendered(&job.spec, &hot)
                 }
                 (_, None) => return crate::overtaken(),
             };
@@ -67,7 +65,7 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
 }
 
 /// The job object if `put` were stored. Its version is that of the stored job, and 0 for a new one.
-fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>, style: JobStyle) -> Vec<u8> {
+fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>) -> Vec<u8> {
     let stored = view.state.job_named(&put.name);
     let now = view.now.wall;
     let has_node = |tags: &[u8]| render::has_node(view, tags);
@@ -83,7 +81,7 @@ fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>, style: JobSty
         warnings: JsonStr::all(limited(lasting.into_iter().chain(warnings))),
         ..before
     };
-    render::rendered(&put.spec, &totals, style)
+    render::rendered(&put.spec, &totals)
 }
 
 /// The next due time of the job if `put` were stored.

@@ -76,11 +76,7 @@ pub(crate) fn clear_history(call: &Call<'_>) -> Handled {
     let change = Change::ClearHistory(call.editor().change(call.view, job)?);
     check_version(call, Some(job))?;
     let lock = ChangeLock::Job(job.name.to_string());
-    let then = StoredJobResponse {
-        status: 200,
-        pretty: call.wants_pretty(),
-        ..StoredJobResponse::default()
-    };
+    let then = StoredJobResponse { status: 200, ..StoredJobResponse::default() };
     Ok(call.change(lock, change, OnApplied::Stored(then)))
 }
 
@@ -182,8 +178,7 @@ pub(super) fn store_as(
 ) -> Handled {
     let put = call.editor().put(call.view, &job, times)?;
     let warnings = [job.warnings, then.warnings].concat();
-    let then =
-        StoredJobResponse { warnings, ignored: job.ignored, pretty: call.wants_pretty(), ..then };
+    let then = StoredJobResponse { warnings, ignored: job.ignored, ..then };
     let stored = call.view.state.job_named(&put.name);
     // The response to a request with a key is kept, and only a record can do that.
     if let Some(job) = stored.filter(|job| put.leaves_unchanged(job) && !call.has_key()) {

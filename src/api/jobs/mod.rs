@@ -28,16 +28,16 @@ use std::rc::Rc;
 use super::index::Pending;
 use super::index::job_lists::ListQuery;
 use super::index::order::{Order, Rank, Snapshot};
-use super::response::etag::{Responder, job_tag, tagged};
+use super::response::etag::{Responder, body_hash, job_tag, tagged};
 use super::response::fields::Fields;
 use super::response::fingerprint::Print;
 use super::response::paging::{JobQuery, Page};
 use super::response::search::once;
 use super::response::stream::{Items, ResponseStream};
 use super::response::{fingerprint, search};
-use super::{ApiAction, Call, Handled, JobStyle};
+use super::{ApiAction, Call, Handled};
 use bellwether_base::rng::stable_hash;
-use bellwether_core::job::{RunTotals, known_keys, pretty};
+use bellwether_core::job::{RunTotals, known_keys};
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::State;
 use bellwether_http::{Body, Response};
@@ -68,7 +68,7 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
             Ok((jobs, total, print))
         })?;
         let print = fingerprint::of_jobs(view, print, &fields, style, budget)?;
-        let stream = ResponseStream::new(Items::Jobs(std::mem::take(jobs), style), style.pretty);
+        let stream = ResponseStream::new(Items::Jobs(std::mem::take(jobs), style));
         Ok(responder.stream(stream.only(fields.clone()), Some(*total), print))
     }))
 }
@@ -81,13 +81,11 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
     let fields = Fields::of(call, known_keys().chain(render::NAMED_KEYS).chain([FILE]))?;
     let hot = render::hot_to_read(view, job, &|tags| render::has_node(view, tags));
     let hot = RunTotals { undelivered: render::undelivered_about(view, job), ..hot };
-    let compact = JobStyle { pretty: false, ..style };
-    let mut body = render::rendered(&style.definition(job), &hot, compact);
+    let mut body = render::rendered(&style.definition(job), &hot);
     render::add_named(view, job, |key| fields.names(key), &mut body);
     let body = definition::only(view, &fields, body);
     if !render::has_many_children(view, job) {
-        let body = if style.pretty { pretty(&body) } else { body };
-        let tag = job_tag(job, stable_hash(&body));
+        let tag = job_tag(job, body_hash(&body, call.wants_pretty()));
         return Ok(ApiAction::Now(tagged(call.headers(), tag, Response::json(200, body))));
     }
     // Any record may have changed the children.

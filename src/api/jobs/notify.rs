@@ -1,10 +1,10 @@
 //! Tests whether the recipients of a job can be reached.
 
 use bellwether_base::ident::JobId;
-use bellwether_core::job::pretty;
 use bellwether_core::json::object::ToJson;
 use bellwether_http::Response;
 
+use crate::response::pretty;
 use crate::types::NotifyResult;
 use crate::{ApiAction, Call, Handled};
 
@@ -16,7 +16,7 @@ pub struct NotificationTest {
     /// Whether messages are sent. A dry run only lists the recipients.
     pub sends: bool,
     /// Whether the JSON is indented for people (`?pretty`).
-    pub(crate) pretty: bool,
+    pub(crate) is_pretty: bool,
 }
 
 /// What became of a test message.
@@ -45,13 +45,16 @@ impl NotificationTest {
     /// The response with what became of each message.
     pub fn response(&self, results: &[NotificationTestResult]) -> Response {
         let json = Vec::from_iter(results.iter().map(NotificationTestResult::object)).to_json();
-        Response::json(200, if self.pretty { pretty(&json) } else { json })
+        let mut response = Response::json(200, json);
+        if self.is_pretty {
+            pretty::indent(&mut response);
+        }
+        response
     }
 }
 
 /// Sends a test to everybody who is told about a job.
 pub(crate) fn test(call: &Call<'_>) -> Handled {
     let job = call.job()?.id;
-    let pretty = call.wants_pretty();
-    Ok(ApiAction::TestNotifications(NotificationTest { job, sends: true, pretty }))
+    Ok(ApiAction::TestNotifications(NotificationTest { job, sends: true, is_pretty: false }))
 }

@@ -2,7 +2,7 @@
 
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::{self, Explanation, Expression, JobTraits, Zone, civil};
-use bellwether_core::job::{Spec, pretty};
+use bellwether_core::job::Spec;
 use bellwether_core::json::object::ToJson;
 use bellwether_http::Response;
 
@@ -28,13 +28,13 @@ pub(crate) fn of_job(call: &Call<'_>) -> Handled {
     if !spec.parent_job.is_empty() {
         let body =
             if call.has(&EXPLAIN) { SchedulePreview::default().to_json() } else { b"[]".to_vec() };
-        return Ok(ApiAction::Now(call.json(200, body)));
+        return Ok(ApiAction::Now(Response::json(200, body)));
     }
     let zone = spec_zone(call.view, &spec)?;
     let times = next_times(call.view, &spec, &zone, (job.anchor, job.decided_until), count)?;
     match cron::parse(&spec.schedule).ok().filter(|_| call.has(&EXPLAIN)) {
         Some(expression) => explained(call, &expression, &zone, &job.name, &times),
-        None => Ok(ApiAction::Now(call.json(200, shown_times(&times, &zone).to_json()))),
+        None => Ok(ApiAction::Now(Response::json(200, shown_times(&times, &zone).to_json()))),
     }
 }
 
@@ -89,7 +89,7 @@ pub(crate) fn of_schedule(call: &Call<'_>) -> Handled {
     if call.has(&EXPLAIN) {
         explained(call, &expression, &zone, name, &times)
     } else {
-        Ok(ApiAction::Now(call.json(200, shown_times(&times, &zone).to_json())))
+        Ok(ApiAction::Now(Response::json(200, shown_times(&times, &zone).to_json())))
     }
 }
 
@@ -110,7 +110,6 @@ fn explained(
     let warnings = JsonStr::all(warnings);
     let mut preview = SchedulePreview { times, text, warnings, same_second: None };
     let name = name.to_owned();
-    let wants_pretty = call.wants_pretty();
     Ok(search::start(call.view, move |view, _| {
         // The count is that of all jobs.
         if let Some(at) = first.filter(|_| !view.scope.is_limited()) {
@@ -120,8 +119,7 @@ fn explained(
             let own = own.map_or(0, |times| times.count(at.plus(-1), at));
             preview.same_second = counted.ok().map(|due| due.of(None)[0].saturating_sub(own));
         }
-        let body = if wants_pretty { pretty(&preview.to_json()) } else { preview.to_json() };
-        Ok(Outcome::Response(Response::json(200, body)))
+        Ok(Outcome::Response(Response::json(200, preview.to_json())))
     }))
 }
 

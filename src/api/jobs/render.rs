@@ -10,9 +10,7 @@ use bellwether_core::job::fields::recipient::{recipients, rules};
 use bellwether_core::job::fields::value::Texts;
 use bellwether_core::job::format::canonical::{masked, peek};
 use bellwether_core::job::warnings::{self, TagLookup, limited};
-use bellwether_core::job::{
-    JobSilence, NamedKeys, RunTotals, UndeliveredNotification, pretty, render,
-};
+use bellwether_core::job::{JobSilence, NamedKeys, RunTotals, UndeliveredNotification, render};
 use bellwether_core::schedule::fits;
 use bellwether_core::store::{Job, Silence};
 
@@ -38,8 +36,6 @@ pub(crate) const OPEN_RUNS: &str = "open_runs";
 /// How a client gets the JSON object of a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct JobStyle {
-    /// Whether the JSON is indented for people (`?pretty`).
-    pub pretty: bool,
     /// Whether the client may see secrets.
     pub secrets: bool,
 }
@@ -60,14 +56,14 @@ pub(crate) fn job(
 ) -> Vec<u8> {
     let hot = hot(view, job, warnings, &|tags| has_node(view, tags));
     let hot = RunTotals { undelivered: undelivered_about(view, job), ..hot };
-    rendered(&style.definition(job), &hot, style)
+    rendered(&style.definition(job), &hot)
 }
 
 /// The JSON object with the definition `spec`, which has its canonical form.
-pub(super) fn rendered(spec: &[u8], hot: &RunTotals, style: JobStyle) -> Vec<u8> {
+pub(super) fn rendered(spec: &[u8], hot: &RunTotals) -> Vec<u8> {
     let mut out = Vec::with_capacity(spec.len() + SHOWN_BYTES);
     render(spec, hot, &mut out);
-    if style.pretty { pretty(&out) } else { out }
+    out
 }
 
 /// Adds the wanted ones of [`NAMED_KEYS`] to the JSON object of `job` at the end of `out`.

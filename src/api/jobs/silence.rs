@@ -57,5 +57,5 @@ fn shown(call: &Call<'_>, job: &Job, silence: Option<&Silence>) -> Response {
     let style = call.job_style();
     let totals = render::hot(view, job, Vec::new(), &|tags| render::has_node(view, tags));
     let totals = RunTotals { silence: silence.map(render::silence), ..totals };
-    Response::json(200, render::rendered(&style.definition(job), &totals, style))
+    Response::json(200, render::rendered(&style.definition(job), &totals))
 }

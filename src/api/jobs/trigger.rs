@@ -11,14 +11,13 @@ use bellwether_core::store::{Claim, FireTrigger, Job, Overlap, Reason, RunState,
 use bellwether_http::{Body, Response};
 
 use super::stored::stored_spec;
-use crate::change::Change;
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::response::etag::check_version;
 use crate::response::stream::{ExecutionItem, Items, ResponseStream};
 use crate::router::call::bad_query;
 use crate::router::params::{FORCE, WAIT};
 use crate::runs::render::Style;
-use crate::{ApiView, Call, ChangeLock, Handled, OnApplied, Scope};
+use crate::{ApiView, Call, Handled, Scope};
 
 /// The header field with the claim of the runs that a request has started.
 const GROUP: &str = "X-Execution-Group";
@@ -31,8 +30,7 @@ pub(crate) fn run(call: &Call<'_>) -> Handled {
     check_version(call, Some(job))?;
     let force = call.has(&FORCE);
     let claim = claim_manually(call.view, job, force)?;
-    let lock = ChangeLock::Job(job.name.to_string());
-    Ok(call.change(lock, Change::Claim(claim), OnApplied::Claimed { style: call.job_style() }))
+    Ok(call.claim(job, claim))
 }
 
 /// How a client waits for the end of a run.
@@ -43,7 +41,7 @@ pub struct RunWait {
     /// The longest time to wait.
     pub time: Duration,
     /// Whether the JSON is indented for people (`?pretty`).
-    pretty: bool,
+    pub(crate) is_pretty: bool,
     scope: Scope,
 }
 
@@ -60,7 +58,7 @@ pub(crate) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError> {
     }
     let job = call.segment(0).to_owned();
     let scope = call.peer.scope.clone();
-    Ok(Some(RunWait { job, time, pretty: call.wants_pretty(), scope }))
+    Ok(Some(RunWait { job, time, is_pretty: false, scope }))
 }
 
 /// The claim that `response` names, if a run was started.
@@ -79,7 +77,10 @@ pub fn runs_of_group(
     let runs = state.job_or_deleted(job).into_iter().flat_map(Job::executions);
     let runs = runs.filter(|execution| execution.group == group);
     let items = runs.map(|execution| (job, ExecutionItem::Run(execution.id()))).collect();
-    let mut stream = ResponseStream::new(Items::Executions(items, Style::default()), wait.pretty);
+    let mut stream = ResponseStream::new(Items::Executions(items, Style::default()));
+    if wait.is_pretty {
+        stream.indent();
+    }
     stream.limit_to(&wait.scope);
     let status = if state.fire(job, group).is_some() { 202 } else { 200 };
     (Response::new(status, Body::Empty).header(GROUP, group.to_string()), stream)

@@ -10,6 +10,7 @@ use bellwether_core::job::format::canonical::masked;
 use bellwether_core::job::{Spec, ValidJob};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::store::{Job, Operation, Revision, VERSIONS_MAX, Version};
+use bellwether_http::Response;
 
 use super::definition::{known_body, malformed};
 use super::edit::{check_count, check_links, store_as, times};
@@ -44,7 +45,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let current = call.view.job_named(call.segment(0)).map(|job| job.version);
     let item = |at: usize| object(&steps[..=at], current, call.job_style());
     let shown: Vec<JobVersion> = page.cut(order).into_iter().take(SHOWN_MAX).map(item).collect();
-    let response = call.json(200, shown.to_json());
+    let response = Response::json(200, shown.to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", steps.len().to_string())))
 }
 
@@ -81,7 +82,7 @@ pub(crate) fn clear(call: &Call<'_>) -> Handled {
         let current = Some(version.number);
         object(&[Step::Stored(version)], current, call.job_style())
     });
-    let response = call.json(200, Vec::from_iter(left).to_json());
+    let response = Response::json(200, Vec::from_iter(left).to_json());
     let lock = ChangeLock::Job(call.segment(0).into());
     let change = Operation::ClearVersions(jobs);
     Ok(call.change(lock, Change::Operation(change), OnApplied::Fixed(response)))

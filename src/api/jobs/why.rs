@@ -74,10 +74,9 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
     }
     let reply = question.reply(explained);
     let Some((_, record)) = reply.explained.pending else {
-        return Ok(ApiAction::Now(call.json(200, reply.object().to_json())));
+        return Ok(ApiAction::Now(Response::json(200, reply.object().to_json())));
     };
-    let stream =
-        ResponseStream::new(Items::Why(Some(Box::new(reply)), record), call.wants_pretty());
+    let stream = ResponseStream::new(Items::Why(Some(Box::new(reply)), record));
     Ok(ApiAction::Stream(Response::new(200, Body::Empty), Box::new(stream.single())))
 }
 

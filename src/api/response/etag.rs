@@ -6,6 +6,7 @@
 //! as `"7"`, or as the tag from a GET response.
 
 use bellwether_base::rng::stable_hash;
+use bellwether_core::job::pretty;
 use bellwether_core::store::Job;
 use bellwether_http::{Body, Headers, Response};
 
@@ -18,6 +19,11 @@ pub(crate) fn job_tag(job: &Job, print: u64) -> String {
     format!("\"{}-{print:016x}\"", job.version)
 }
 
+/// The hash of the compact JSON `body` as the client gets it, because other bytes need another tag.
+pub(crate) fn body_hash(body: &[u8], is_pretty: bool) -> u64 {
+    if is_pretty { stable_hash(&pretty(body)) } else { stable_hash(body) }
+}
+
 /// Adds `tag` to `response`, or returns 304 if the client already has the body with this tag.
 pub(crate) fn tagged(headers: &Headers, tag: String, response: Response) -> Response {
     let is_known = is_known(headers, &tag);
@@ -28,19 +34,18 @@ pub(crate) fn tagged(headers: &Headers, tag: String, response: Response) -> Resp
 #[derive(Clone)]
 pub(crate) struct Responder {
     headers: Headers,
-    pub(crate) pretty: bool,
+    is_pretty: bool,
 }
 
 impl Responder {
     pub(crate) fn of(call: &Call<'_>) -> Self {
-        Self { headers: call.headers().clone(), pretty: call.wants_pretty() }
+        Self { headers: call.headers().clone(), is_pretty: call.wants_pretty() }
     }
 
     /// The response with the JSON `body` and its tag, or 304. `total` is the number of items on all
     /// pages, if it is known.
     pub(crate) fn json(&self, body: Vec<u8>, total: Option<usize>) -> Outcome {
-        let body = if self.pretty { bellwether_core::job::pretty(&body) } else { body };
-        let print = stable_hash(&body);
+        let print = body_hash(&body, self.is_pretty);
         Outcome::Response(self.complete(Response::json(200, body), total, Some(print)))
     }
 

@@ -10,6 +10,7 @@ use std::fmt;
 use bellwether_core::schedule::Budget;
 use bellwether_http::Response;
 
+use super::pretty;
 use super::stream::ResponseStream;
 use crate::index::{Need, Overview, Pending};
 use crate::{ApiAction, ApiView, Scope};
@@ -31,6 +32,8 @@ pub struct Search {
     task: Task,
     need: Option<Need>,
     scope: Scope,
+    /// Whether the JSON is indented for people (`?pretty`).
+    pub(super) is_pretty: bool,
 }
 
 /// Takes the first step of `task`, which is the only one for most requests.
@@ -38,7 +41,8 @@ pub(crate) fn start(
     view: &ApiView<'_>,
     task: impl FnMut(&ApiView<'_>, &mut Budget) -> Result<Outcome, Pending> + 'static,
 ) -> ApiAction {
-    let mut search = Search { task: Box::new(task), need: None, scope: view.scope.clone() };
+    let mut search =
+        Search { task: Box::new(task), need: None, scope: view.scope.clone(), is_pretty: false };
     match search.resume(view) {
         Some((response, None)) => ApiAction::Now(response),
         Some((head, Some(stream))) => ApiAction::Stream(head, stream),
@@ -73,6 +77,14 @@ impl Search {
         &mut self,
         view: &ApiView<'_>,
     ) -> Option<(Response, Option<Box<ResponseStream>>)> {
+        let (mut response, mut stream) = self.step(view)?;
+        if self.is_pretty {
+            pretty::indent_result(&mut response, stream.as_deref_mut());
+        }
+        Some((response, stream))
+    }
+
+    fn step(&mut self, view: &ApiView<'_>) -> Option<(Response, Option<Box<ResponseStream>>)> {
         let view = &view.within(&self.scope);
         let mut budget = Budget::step();
         self.need = loop {

@@ -122,10 +122,22 @@ pub(super) fn spend_on_run(view: &ApiView<'_>, job: &Job, shown: &Shown<'_>, bud
 
 impl ResponseStream {
     /// Creates the stream for an array of `items`, or for the lines of a backup.
-    pub(crate) fn new(items: Items, wants_pretty: bool) -> Self {
-        let pretty = wants_pretty.then(Pretty::default);
-        let (outputs, fields, scope) = Default::default();
-        Self { items, parent: None, outputs, is_array: true, is_empty: true, fields, pretty, scope }
+    pub(crate) fn new(items: Items) -> Self {
+        Self {
+            items,
+            parent: None,
+            outputs: BTreeMap::new(),
+            is_array: true,
+            is_empty: true,
+            fields: Fields::default(),
+            pretty: None,
+            scope: Scope::default(),
+        }
+    }
+
+    /// Indents the JSON. Must be called before the first piece.
+    pub(crate) fn indent(&mut self) {
+        self.pretty = Some(Pretty::default());
     }
 
     /// Leaves out what is not in `scope` at the time of writing.
@@ -135,7 +147,7 @@ impl ResponseStream {
 
     /// Creates the stream for the object of one job.
     pub(crate) fn of_parent(parent: ParentObject, style: JobStyle) -> Self {
-        let nothing = Self::new(Items::Jobs(Snapshot::default(), style), style.pretty).single();
+        let nothing = Self::new(Items::Jobs(Snapshot::default(), style)).single();
         Self { parent: Some(parent), is_empty: false, ..nothing }
     }
 

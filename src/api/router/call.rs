@@ -9,7 +9,7 @@ use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::moment::{self, Direction, Form, Moment};
 use bellwether_core::cron::{Zone, duration};
-use bellwether_core::store::Job;
+use bellwether_core::store::{Claim, Job};
 use bellwether_http::{Headers, Request, Response};
 
 use super::idempotency::has_own_key;
@@ -220,7 +220,7 @@ impl<'a> Call<'a> {
     }
 
     pub(crate) fn job_style(&self) -> JobStyle {
-        JobStyle { pretty: self.wants_pretty(), secrets: self.peer.sees_secrets() }
+        JobStyle { secrets: self.peer.sees_secrets() }
     }
 
     pub(crate) fn segment(&self, at: usize) -> &'a str {
@@ -248,25 +248,25 @@ impl<'a> Call<'a> {
 
     /// A change that settles no due times first.
     pub(crate) fn change(&self, lock: ChangeLock, change: Change, then: OnApplied) -> ApiAction {
-        let record = change.into();
-        let actor = self.peer.who.clone();
-        let settle = None;
-        let instead = None;
-        let key = None;
         ApiAction::Change(Box::new(ChangeRequest {
             lock,
-            settle,
-            record,
-            instead,
-            actor,
+            settle: None,
+            record: change.into(),
+            instead: None,
+            actor: self.peer.who.clone(),
             scope: self.peer.scope.clone(),
-            key,
+            key: None,
             then,
         }))
     }
 
+    /// The change that starts runs of `job`.
+    pub(crate) fn claim(&self, job: &Job, claim: Claim) -> ApiAction {
+        let then = OnApplied::Claimed { style: self.job_style(), is_pretty: false };
+        self.change(ChangeLock::Job(job.name.to_string()), Change::Claim(claim), then)
+    }
+
     pub(crate) fn json(&self, status: u16, body: Vec<u8>) -> Response {
-        let body = if self.wants_pretty() { bellwether_core::job::pretty(&body) } else { body };
         Response::json(status, body)
     }
 }

@@ -105,8 +105,7 @@ pub(crate) fn repeat(view: &ApiView<'_>, key: &RequestKey, style: JobStyle) -> O
         // The job is deleted or has left the scope, so the response has only its name.
         None => {
             let name = JsonStr::from(&*answered.name);
-            let named = DeletedJob { id: name.clone(), name }.to_json();
-            if style.pretty { bellwether_core::job::pretty(&named) } else { named }
+            DeletedJob { id: name.clone(), name }.to_json()
         }
     };
     let mut response =

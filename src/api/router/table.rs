@@ -442,7 +442,7 @@ fn describe(call: &Call<'_>) -> Handled {
             return Err(SCHEMA.invalid("must be the name of one of the components/schemas"));
         }
     }
-    Ok(ApiAction::Now(call.json(200, document.to_string().into_bytes())))
+    Ok(ApiAction::Now(Response::json(200, document.to_string().into_bytes())))
 }
 
 /// The segments that have names in `path`; `None` if it is another path.

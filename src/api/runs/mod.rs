@@ -120,7 +120,7 @@ pub(super) fn unknown() -> ApiError {
 /// The response with one execution of `job` and its output.
 pub(super) fn single(call: &Call<'_>, job: &Job, found: &Shown<'_>) -> Handled {
     let items = Items::Executions([(job.id, ExecutionItem::of(found))].into(), style(call, false)?);
-    let stream = ResponseStream::new(items, call.wants_pretty()).single();
+    let stream = ResponseStream::new(items).single();
     Ok(ApiAction::Stream(Response::new(200, Body::Empty), Box::new(stream)))
 }
 
@@ -225,7 +225,7 @@ impl RunList {
         Outcome::Next(Box::new(move |view, budget| {
             let print = fingerprint::of_runs(view, &mut print, &fields, style, budget)?;
             let items = Items::Executions(std::mem::take(&mut items), style);
-            let stream = ResponseStream::new(items, responder.pretty).only(fields.clone());
+            let stream = ResponseStream::new(items).only(fields.clone());
             Ok(responder.stream(stream, total, print))
         }))
     }

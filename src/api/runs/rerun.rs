@@ -6,18 +6,18 @@ use bellwether_core::cron::civil::{FIRST, format_utc};
 use bellwether_core::cron::moment::Direction;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::store::{FinalState, Job};
+use bellwether_http::Response;
 
 use super::due_times::{DueTime, due_times};
 use super::history::id_of;
 use super::render::Shown;
 use super::{existing_job, find_named};
-use crate::change::Change;
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::trigger::{Rerun, claim_rerun};
 use crate::response::etag::check_version;
 use crate::router::params::{DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
 use crate::types::{ExecutionState, FailedDueTime, RerunPlan};
-use crate::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, conflict};
+use crate::{ApiAction, ApiView, Call, Handled, conflict};
 
 /// Most open reruns of one job.
 pub(crate) const RERUNS_MAX: usize = 100;
@@ -48,7 +48,7 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
         lost: lost.count() as u64,
         complete_since: complete_since(view, job).filter(|&complete| Some(complete) > since),
     };
-    Ok(ApiAction::Now(call.json(200, plan.to_json())))
+    Ok(ApiAction::Now(Response::json(200, plan.to_json())))
 }
 
 /// Repeats the due time in the query where it has not succeeded.
@@ -122,8 +122,7 @@ fn start(
     let nodes = repeated.iter().map(Shown::node).collect();
     let claim =
         claim_rerun(view, job, force, &Rerun { due: at, nodes, succeeded: &due.succeeded })?;
-    let lock = ChangeLock::Job(job.name.to_string());
-    Ok(call.change(lock, Change::Claim(claim), OnApplied::Claimed { style: call.job_style() }))
+    Ok(call.claim(job, claim))
 }
 
 /// The start of the oldest run in the history, if that has dropped runs that did not succeed.

@@ -8,6 +8,7 @@ use bellwether_core::job::fields::value::Word;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::store::{LockUse, State};
+use bellwether_http::Response;
 
 use crate::response::paging::Page;
 use crate::runs::holders::job_of;
@@ -24,7 +25,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let places = || state.used_locks().flat_map(|(name, used)| places_of(name, used));
     let shown = page.cut(places()).into_iter().take(SHOWN_MAX);
     let shown: Vec<HeldLock<'_>> = shown.map(|place| object(state, place)).collect();
-    let response = call.json(200, shown.to_json());
+    let response = Response::json(200, shown.to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", places().count().to_string())))
 }
 
