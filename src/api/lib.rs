@@ -51,7 +51,8 @@ pub use jobs::notify::{NotificationTest, NotificationTestResult};
 pub use jobs::recipients::DeliveryTools;
 pub use jobs::render::JobStyle;
 pub use jobs::render::undelivered;
-pub use jobs::trigger::{RunWait, group_of, runs_of_group};
+pub use jobs::trigger::{RunWait, runs_of_group};
+pub use response::group::group_of;
 pub use response::search::Search;
 pub use response::stream::{ResponseStream, StreamProgress};
 pub use router::idempotency::{add_key, key_text};
@@ -84,6 +85,7 @@ use bellwether_http::{Request, Response};
 use auth::authorize;
 use cluster::voters;
 use jobs::{dry_run, render as job_object, trigger};
+use response::group::with_group;
 use response::pretty;
 use router::call::Call;
 use router::{idempotency, params, source, table, upgrade};
@@ -365,13 +367,13 @@ pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: In
             let body = job_object::job(view, job, stored.warnings.clone(), style);
             let response = stored.response(view, &job.name, body);
             match stored.run_once {
-                RunOnce::Done => response.header("X-Execution-Group", group.to_string()),
+                RunOnce::Done => with_group(response, group),
                 RunOnce::No | RunOnce::Wanted => response,
             }
         }
         (OnApplied::Claimed { style, .. }, Some(job)) => {
             let body = job_object::job(view, job, Vec::new(), *style);
-            Response::json(200, body).header("X-Execution-Group", group.to_string())
+            with_group(Response::json(200, body), group)
         }
         _ => return overtaken(),
     };

@@ -13,14 +13,13 @@ use bellwether_http::{Body, Response};
 use super::stored::stored_spec;
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::response::etag::check_version;
+use crate::response::group::with_group;
 use crate::response::stream::{ExecutionItem, Items, ResponseStream};
 use crate::router::call::bad_query;
 use crate::router::params::{FORCE, WAIT};
 use crate::runs::render::Style;
 use crate::{ApiView, Call, Handled, Scope};
 
-/// The header field with the claim of the runs that a request has started.
-const GROUP: &str = "X-Execution-Group";
 /// The longest time that a client can wait for the end of a run.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
 
@@ -61,12 +60,6 @@ pub(crate) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError> {
     Ok(Some(RunWait { job, time, is_pretty: false, scope }))
 }
 
-/// The claim that `response` names, if a run was started.
-pub fn group_of(response: &Response) -> Option<Index> {
-    let (_, group) = response.headers.iter().find(|(name, _)| *name == GROUP)?;
-    group.parse().ok().map(Index)
-}
-
 /// The response to a client that has waited for the runs of `job` that the record `group` has
 /// claimed: these runs, with status 200 if all have ended, and otherwise 202.
 pub fn runs_of_group(
@@ -83,7 +76,7 @@ pub fn runs_of_group(
     }
     stream.limit_to(&wait.scope);
     let status = if state.fire(job, group).is_some() { 202 } else { 200 };
-    (Response::new(status, Body::Empty).header(GROUP, group.to_string()), stream)
+    (with_group(Response::new(status, Body::Empty), group), stream)
 }
 
 /// A due time that is to be repeated.

@@ -21,6 +21,7 @@ use crate::auth::tokens::hash_of;
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::render;
 use crate::jobs::render::JobStyle;
+use crate::response::group::with_group;
 use crate::types::{DeletedJob, JsonStr};
 use crate::{ApiView, OnApplied, Scope, WAIT};
 
@@ -114,7 +115,7 @@ pub(crate) fn repeat(view: &ApiView<'_>, key: &RequestKey, style: JobStyle) -> O
         response = response.header("Location", render::location(&answered.name));
     }
     if answered.claimed {
-        response = response.header("X-Execution-Group", index.to_string());
+        response = with_group(response, index);
     }
     Some(response)
 }
