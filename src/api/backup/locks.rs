@@ -5,9 +5,10 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use bellwether_core::job::Lock;
+use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, JobPut};
 
-use super::settle::{CHECKED_AT_ONCE, Pruned};
+use super::settle::Pruned;
 use crate::jobs::locks::{check_agreement, disagreement};
 use crate::{ApiError, ApiView};
 
@@ -47,16 +48,24 @@ impl RestoredLocks {
     ///
     /// # Errors
     /// 409 if such a job defines a lock differently.
-    pub(super) fn step(&mut self, view: &ApiView<'_>, pruned: &Pruned) -> Result<bool, ApiError> {
+    pub(super) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        pruned: &Pruned,
+        budget: &mut Budget,
+    ) -> Result<bool, ApiError> {
         let is_replaced = |job: &Job| {
             self.replaced.contains(&job.name) || pruned.iter().any(|(name, _)| *name == job.name)
         };
-        let mut rest =
-            self.locks.range((self.checked.take().map_or(Unbounded, Excluded), Unbounded));
-        for (name, (lock, job)) in rest.by_ref().take(CHECKED_AT_ONCE) {
+        let start = self.checked.clone().map_or(Unbounded, Excluded);
+        for (name, (lock, job)) in self.locks.range((start, Unbounded)) {
+            if budget.is_spent() {
+                return Ok(false);
+            }
+            budget.spend(1);
             check_agreement(view, (job, lock), &is_replaced)?;
             self.checked = Some(Rc::clone(name));
         }
-        Ok(rest.next().is_none())
+        Ok(true)
     }
 }

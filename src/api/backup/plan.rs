@@ -15,11 +15,12 @@ use bellwether_core::job::warnings::limited;
 use bellwether_core::job::{Draft, differences};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::json::quoted;
+use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, RestorePart};
 
 use super::locks::RestoredLocks;
 use super::report::UnchangedJobs;
-use super::settle::{CHECKED_AT_ONCE, Link, LinkCheck, Links, Pruned, SetMembers, check_unchanged};
+use super::settle::{Link, LinkCheck, Links, Pruned, SetMembers, check_unchanged};
 use crate::change::Editor;
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::definition::invalid;
@@ -269,33 +270,41 @@ impl RestorePlan {
     /// about a lock; 403 if the caller may not delete them; and 400 if a parent job is wrong.
     pub(crate) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
         let view = &view.within(&self.editor.scope);
-        loop {
-            let step = std::mem::replace(&mut self.step, Step::Done);
-            let before = std::mem::discriminant(&step);
-            self.step = match step {
-                Step::Reading => Step::Dependencies,
-                Step::Dependencies => self.check_dependencies(view)?,
-                Step::Unchanged(last) => self.check_unchanged(view, last)?,
-                Step::Removals(last, members) => self.find_removals(view, last, members)?,
-                Step::Links(mut check) => {
-                    let is_done = check.step(view, &self.links, &self.pruned, self.replace)?;
-                    if is_done { Step::Locks } else { Step::Links(check) }
-                }
-                Step::Locks if self.replace || self.locks.step(view, &self.pruned)? => Step::Done,
-                Step::Locks => Step::Locks,
-                Step::Done => return Ok(true),
-            };
-            if std::mem::discriminant(&self.step) == before {
+        let budget = &mut Budget::step();
+        while !matches!(self.step, Step::Done) {
+            if budget.is_spent() {
                 return Ok(false);
             }
+            self.step = match std::mem::replace(&mut self.step, Step::Done) {
+                Step::Reading => Step::Dependencies,
+                Step::Dependencies => self.check_dependencies(view, budget)?,
+                Step::Unchanged(last) => self.check_unchanged(view, last, budget)?,
+                Step::Removals(last, members) => self.find_removals(view, last, members, budget)?,
+                Step::Links(mut check) => {
+                    let is_done =
+                        check.step(view, &self.links, &self.pruned, self.replace, budget)?;
+                    if is_done { Step::Locks } else { Step::Links(check) }
+                }
+                Step::Locks => {
+                    let is_done = self.replace || self.locks.step(view, &self.pruned, budget)?;
+                    if is_done { Step::Done } else { Step::Locks }
+                }
+                Step::Done => Step::Done,
+            };
         }
+        Ok(true)
     }
 
-    fn check_dependencies(&mut self, view: &ApiView<'_>) -> Result<Step, ApiError> {
-        for _ in 0..CHECKED_AT_ONCE {
+    fn check_dependencies(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+    ) -> Result<Step, ApiError> {
+        while !budget.is_spent() {
             let Some((name, version)) = self.dependencies.pop_first() else {
                 return Ok(Step::Unchanged(None));
             };
+            budget.spend(1);
             check_unchanged(view, &name, version)?;
         }
         Ok(Step::Dependencies)
@@ -304,20 +313,22 @@ impl RestorePlan {
     fn check_unchanged(
         &self,
         view: &ApiView<'_>,
-        mut last: Option<Rc<str>>,
+        last: Option<Rc<str>>,
+        budget: &mut Budget,
     ) -> Result<Step, ApiError> {
-        let mut rest = self.unchanged.range((last.take().map_or(Unbounded, Excluded), Unbounded));
-        for (name, (_, version)) in rest.by_ref().take(CHECKED_AT_ONCE) {
+        let start = last.map_or(Unbounded, Excluded);
+        for (name, (_, version)) in self.unchanged.range((start, Unbounded)) {
             check_unchanged(view, name, Some(*version))?;
-            last = Some(Rc::clone(name));
-        }
-        Ok(match rest.next() {
-            Some(_) => Step::Unchanged(last),
-            None if self.prune || (self.is_dry && self.replace) => {
-                Step::Removals(None, SetMembers::default())
+            budget.spend(1);
+            if budget.is_spent() {
+                return Ok(Step::Unchanged(Some(Rc::clone(name))));
             }
-            None => Step::Links(LinkCheck::default()),
-        })
+        }
+        if self.prune || (self.is_dry && self.replace) {
+            Ok(Step::Removals(None, SetMembers::default()))
+        } else {
+            Ok(Step::Links(LinkCheck::default()))
+        }
     }
 
     /// Looks at the stored jobs after `last`, for `prune` or for a dry run with `replace`.
@@ -326,19 +337,21 @@ impl RestorePlan {
         view: &ApiView<'_>,
         last: Option<Rc<str>>,
         mut members: SetMembers,
+        budget: &mut Budget,
     ) -> Result<Step, ApiError> {
         let names = view.state.names_in((last.as_deref().map_or(Unbounded, Excluded), Unbounded));
-        let jobs = names.take(CHECKED_AT_ONCE).filter_map(|(_, id)| view.state.job(*id));
-        let jobs: Vec<&Job> = jobs.collect();
-        for job in jobs.iter().filter(|job| view.scope.contains(job)) {
-            if self.prune && set_of(job) == self.set {
-                members.add(job, &self.links);
-            } else if self.replace && !self.links.contains_key(&*job.name) {
-                self.say(RestoredJob::new(&job.name, RestoreResult::Removed))?;
+        for job in names.filter_map(|(_, id)| view.state.job(*id)) {
+            if view.scope.contains_within(job, budget) {
+                if self.prune && set_of(job) == self.set {
+                    members.add(job, &self.links);
+                } else if self.replace && !self.links.contains_key(&*job.name) {
+                    self.say(RestoredJob::new(&job.name, RestoreResult::Removed))?;
+                }
             }
-        }
-        if let Some(last) = jobs.get(CHECKED_AT_ONCE - 1) {
-            return Ok(Step::Removals(Some(Rc::clone(&last.name)), members));
+            budget.spend(1);
+            if budget.is_spent() {
+                return Ok(Step::Removals(Some(Rc::clone(&job.name)), members));
+            }
         }
         let set = self.set.as_deref().unwrap_or_default();
         let pruned = members.prune(view, &self.editor, set, &self.links, self.delete_up_to)?;

@@ -6,6 +6,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
+use bellwether_core::schedule::Budget;
 use bellwether_core::store::{ChainError, Job, check_chain};
 
 use crate::change::{Authorized, Editor, HIDDEN_CHILD};
@@ -15,8 +16,6 @@ use crate::{ApiView, conflict};
 
 /// Most jobs that one restore deletes from its set.
 pub(crate) const PRUNED_MAX: usize = 1_000;
-/// Most jobs that one step looks at.
-pub(crate) const CHECKED_AT_ONCE: usize = 4_096;
 /// Most jobs that an error message names.
 const NAMED_MAX: usize = 10;
 
@@ -148,18 +147,22 @@ impl LinkCheck {
         links: &Links,
         pruned: &Pruned,
         replace: bool,
+        budget: &mut Budget,
     ) -> Result<bool, ApiError> {
         let pruned: BTreeSet<&str> = pruned.iter().map(|(name, _)| &**name).collect();
-        let start = self.last.take().map_or(Unbounded, Excluded);
-        let mut rest = links.range((start, Unbounded));
-        for (name, link) in rest.by_ref().take(CHECKED_AT_ONCE) {
+        let start = self.last.clone().map_or(Unbounded, Excluded);
+        for (name, link) in links.range((start, Unbounded)) {
+            if budget.is_spent() {
+                return Ok(false);
+            }
+            budget.spend(1);
             if pruned.contains(&*link.parent) {
                 return Err(orphaned(name));
             }
             self.check(view, links, name, replace).map_err(|error| unlinked(&error))?;
             self.last = Some(name.clone());
         }
-        Ok(rest.next().is_none())
+        Ok(true)
     }
 
     fn check(

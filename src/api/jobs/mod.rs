@@ -44,9 +44,6 @@ use bellwether_http::{Body, Response};
 use definition::FILE;
 use dependents::ParentObject;
 
-/// How many names are read between two checks of the budget.
-const NAMES_AT_ONCE: usize = 4_096;
-
 /// Lists the jobs that match the filters of the query.
 pub(super) fn list(call: &Call<'_>) -> Handled {
     let page = Page::of(call, false)?;
@@ -126,21 +123,26 @@ impl PageByName {
         budget: &mut Budget,
     ) -> Result<Snapshot, Pending> {
         let positions = page.positions(usize::MAX);
-        while !budget.is_spent() {
-            let count = NAMES_AT_ONCE.min(positions.end - self.read);
-            let cursor = self.last.as_deref().map_or(Unbounded, Excluded);
-            let names: Vec<_> = if page.descending {
-                state.names_in((Unbounded, cursor)).rev().take(count).collect()
-            } else {
-                state.names_in((cursor, Unbounded)).take(count).collect()
-            };
-            let Some((last, _)) = names.last() else { return Ok(std::mem::take(&mut self.jobs)) };
-            let shown = names.iter().skip(positions.start.saturating_sub(self.read));
-            self.jobs.append(shown.map(|(_, id)| (0, **id)).collect::<Vec<_>>().into());
-            self.last = Some(Rc::clone(last));
-            self.read += names.len();
-            budget.scan_entries(names.len());
+        let last = self.last.take();
+        let cursor = last.as_deref().map_or(Unbounded, Excluded);
+        let range = if page.descending { (Unbounded, cursor) } else { (cursor, Unbounded) };
+        let mut names = state.names_in(range);
+        let mut shown = Vec::new();
+        while self.read < positions.end {
+            let next = if page.descending { names.next_back() } else { names.next() };
+            let Some((name, id)) = next else { break };
+            if self.read >= positions.start {
+                shown.push((0, *id));
+            }
+            self.read += 1;
+            budget.scan_entries(1);
+            if budget.is_spent() {
+                self.last = Some(Rc::clone(name));
+                self.jobs.append(shown.into());
+                return Err(Pending::Turn);
+            }
         }
-        Err(Pending::Turn)
+        self.jobs.append(shown.into());
+        Ok(std::mem::take(&mut self.jobs))
     }
 }

@@ -7,7 +7,7 @@ use bellwether_core::store::{Facts, JobPut};
 
 use super::*;
 use crate::backup::plan::COMPARED_MAX;
-use crate::backup::settle::CHECKED_AT_ONCE;
+
 use crate::index::due_counter::WORK_MAX;
 use crate::index::metadata_counts::COUNTED_MAX;
 use crate::status::lanes::LANES_MAX;
@@ -265,7 +265,7 @@ fn a_dropped_list_is_freed_in_steps() {
 
 #[test]
 fn a_large_restore_is_checked_in_steps_and_compares_a_limited_number_of_jobs() {
-    const JOBS: usize = 3 * CHECKED_AT_ONCE;
+    const JOBS: usize = 3 * 4_096;
     let metadata = || [("set".to_owned(), "s".to_owned())].into();
     let world = world_of(JOBS + 1, |_| Spec { metadata: metadata(), ..scheduled("@daily") });
     let request = request("POST /v1/restore?set=s&prune");
