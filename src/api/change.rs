@@ -85,10 +85,14 @@ impl Editor {
         self.check_name(view, name)?;
         let keeps_omitted = mode == Mode::Merge && view.state.job_named(name).is_some();
         let is_replaced = |draft: &Draft, key| !keeps_omitted || draft.has(key);
-        if let Some(user) = self.scope.user().filter(|_| is_replaced(draft, "run_as_user")) {
+        if let Some(user) = self.scope.user()
+            && is_replaced(draft, "run_as_user")
+        {
             draft.set_default("run_as_user", None, user);
         }
-        if let Some(node) = self.scope.node().filter(|_| is_replaced(draft, "tags")) {
+        if let Some(node) = self.scope.node()
+            && is_replaced(draft, "tags")
+        {
             draft.set_default("tags", Some(NODE_TAG), node);
         }
         Ok(())

@@ -240,8 +240,9 @@ impl ApiError {
 
 impl From<ApiError> for ErrorBody {
     fn from(error: ApiError) -> Self {
+        let detail = if error.detail == error.message { None } else { Some(error.detail.into()) };
         Self {
-            detail: (error.detail != error.message).then(|| error.detail.into()),
+            detail,
             error: error.message.into(),
             code: error.code.name().into(),
             job: error.job.map(Into::into),

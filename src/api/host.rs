@@ -47,7 +47,10 @@ impl HostStatus {
     /// Why the launcher of this node would refuse a job with this `run_as_user`. `None` if it would
     /// not, for an empty name, and while the policy is not known.
     pub fn refusal_of(&self, user: &str) -> Option<String> {
-        self.policy.as_ref().filter(|_| !user.is_empty())?.refusal(user)
+        if user.is_empty() {
+            return None;
+        }
+        self.policy.as_ref()?.refusal(user)
     }
 
     /// The state of the launcher's policy, if it is known.

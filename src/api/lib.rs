@@ -314,16 +314,7 @@ pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAct
     view.scope = peer.scope.clone();
     let bound = view.api_address;
     view.api_address = bound.and_then(|bound| authorize::called_address(bound, request));
-    let handled = match dashboard_page(request) {
-        Some(page) => authorize::check_host(&view, request, peer)
-            .map(|()| ApiAction::Now(page))
-            .map_err(Into::into),
-        None => {
-            let request = &*authorize::received(request, peer);
-            table::find(request).and_then(|found| Ok(respond(&view, request, peer, &found)?))
-        }
-    };
-    match handled {
+    match route(&view, request, peer) {
         Ok(action) => action,
         Err(mut refused) => {
             if wants_pretty(request) {
@@ -336,8 +327,13 @@ pub fn handle(mut view: ApiView<'_>, request: &Request, peer: &Caller) -> ApiAct
 
 /// `peer` with the first of its roles that allows `request`. Only local users have several.
 pub fn caller_for(peer: &Caller, request: &Request) -> Caller {
-    let needed = (!peer.others.is_empty()).then(|| table::find(request).ok()?.route.role).flatten();
-    needed.map_or_else(|| peer.clone(), |role| peer.acting_as(role))
+    if !peer.others.is_empty()
+        && let Ok(found) = table::find(request)
+        && let Some(role) = found.route.role
+    {
+        return peer.acting_as(role);
+    }
+    peer.clone()
 }
 
 /// Why the answer of this server to a read may differ from the leader's; `None` if it does not.
@@ -422,12 +418,14 @@ pub fn outcome_unknown() -> Response {
     ApiError::new(ErrorCode::OutcomeUnknown, sentence).into()
 }
 
-fn respond(
-    view: &ApiView<'_>,
-    request: &Request,
-    peer: &Caller,
-    found: &table::RouteMatch,
-) -> Handled {
+fn route(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Result<ApiAction, Response> {
+    if let Some(page) = dashboard_page(request) {
+        authorize::check_host(view, request, peer)?;
+        return Ok(ApiAction::Now(page));
+    }
+    let request = &*authorize::received(request, peer);
+    let found = &table::find(request)?;
+
     let is_dry = found.route.changes && authorize::is_dry_run(request);
     let mut action = dispatch(view, request, peer, found, is_dry)?;
     if wants_pretty(request) {
@@ -466,13 +464,17 @@ fn dispatch(
     } else {
         None
     };
-    let call = Call::new(view, peer, request, (&found.route.query, &found.segments));
-    if let Some(wait) = trigger::wait(&call)?.filter(|_| !is_dry) {
+    let call = Call::new(view, peer, request, &found.route.query, &found.segments);
+    if let Some(wait) = trigger::wait(&call)?
+        && !is_dry
+    {
         return Ok(ApiAction::Wait(Box::new(wait)));
     }
-    let repeat = key.as_ref().and_then(|key| idempotency::repeat(view, key, call.job_style()));
     // A repeated restore can only be recognised after its whole body is read.
-    if let Some(response) = repeat.filter(|_| !found.route.is_streamed) {
+    if !found.route.is_streamed
+        && let Some(key) = &key
+        && let Some(response) = idempotency::repeat(view, key, call.job_style())
+    {
         return Ok(ApiAction::Now(response));
     }
     // The node must know that a request is a restore, to forward its body in pieces.

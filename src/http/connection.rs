@@ -188,7 +188,9 @@ impl Connection {
             return None;
         }
         let piece = self.body.as_mut()?.take(now.mono)?;
-        self.body.take_if(|_| piece.is_last);
+        if piece.is_last {
+            self.body = None;
+        }
         Some(piece)
     }
 
@@ -335,7 +337,7 @@ impl Connection {
 
     /// The stream whose next piece should be added now.
     pub fn wants_stream(&self) -> Option<StreamId> {
-        self.stream_id().filter(|_| self.has_room())
+        if self.has_room() { self.stream_id() } else { None }
     }
 
     /// The stream that is the body of the current answer.

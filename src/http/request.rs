@@ -300,7 +300,10 @@ fn parse_length(digits: &str) -> Result<usize, HttpError> {
 
 /// HTTP/1.0 has no interim responses, so an expectation in it is ignored (RFC 9110, 10.1.1).
 fn expects_continue(headers: &Headers, version_10: bool) -> Result<bool, HttpError> {
-    let expectations: Vec<&str> = headers.list("expect").filter(|_| !version_10).collect();
+    if version_10 {
+        return Ok(false);
+    }
+    let expectations: Vec<&str> = headers.list("expect").collect();
     if expectations.iter().all(|text| text.eq_ignore_ascii_case("100-continue")) {
         Ok(!expectations.is_empty())
     } else {

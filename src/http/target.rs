@@ -150,7 +150,7 @@ fn hex_value(digit: u8) -> Option<u8> {
 fn without_scheme(target: &str) -> Option<&str> {
     ["http://", "https://"].into_iter().find_map(|scheme| {
         let start = target.get(..scheme.len())?;
-        start.eq_ignore_ascii_case(scheme).then_some(target.get(scheme.len()..)?)
+        if start.eq_ignore_ascii_case(scheme) { target.get(scheme.len()..) } else { None }
     })
 }
 

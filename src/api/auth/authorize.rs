@@ -83,11 +83,13 @@ fn is_limited(request: &Request) -> bool {
 
 /// The request with the path that the client has sent.
 pub(crate) fn received<'r>(request: &'r Request, peer: &Caller) -> Cow<'r, Request> {
-    let is_forwarded = peer.origin == CallerOrigin::Forwarded && is_limited(request);
-    match request.path.strip_prefix(LIMITED_PATH).filter(|_| is_forwarded) {
-        Some(path) => Cow::Owned(Request { path: path.to_owned(), ..request.clone() }),
-        None => Cow::Borrowed(request),
+    if peer.origin == CallerOrigin::Forwarded
+        && is_limited(request)
+        && let Some(path) = request.path.strip_prefix(LIMITED_PATH)
+    {
+        return Cow::Owned(Request { path: path.to_owned(), ..request.clone() });
     }
+    Cow::Borrowed(request)
 }
 
 /// Prepares a request and its caller for forwarding to the leader. This node has already authorised
@@ -275,7 +277,10 @@ pub fn check_origin(hosts: &HostRule, request: &Request) -> Result<(), ApiError>
 /// The origin of the page that sends `request`, if the settings allow this page to use the API.
 fn foreign_origin<'a>(hosts: &HostRule, request: &'a Request) -> Option<&'a str> {
     let mut origins = request.headers.all("Origin");
-    let origin = origins.next().filter(|_| origins.next().is_none())?;
+    let origin = origins.next()?;
+    if origins.next().is_some() {
+        return None;
+    }
     hosts.origins.iter().any(|known| known == origin).then_some(origin)
 }
 

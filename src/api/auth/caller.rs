@@ -58,8 +58,14 @@ pub enum TokenError {
 impl Caller {
     /// A caller that has `role` for all jobs.
     pub fn new(role: Option<Role>, who: impl Into<String>, origin: CallerOrigin) -> Self {
-        let (scope, others) = Default::default();
-        Self { role, scope, others, who: who.into(), origin, expires: None }
+        Self {
+            role,
+            scope: Scope::default(),
+            others: Vec::new(),
+            who: who.into(),
+            origin,
+            expires: None,
+        }
     }
 
     /// The client of a Unix socket to whom `roles` apply. `own` is the scope of the user's own
@@ -74,7 +80,9 @@ impl Caller {
         }
         let has_own = roles.contains(&SocketRole::Own);
         // It comes last, so that it serves only the requests that no other role allows.
-        all.extend(own.filter(|_| has_own).map(|scope| (Role::Write, scope)));
+        if has_own && let Some(scope) = own {
+            all.push((Role::Write, scope));
+        }
         if all.is_empty() {
             let origin = if has_own { CallerOrigin::Nameless } else { CallerOrigin::UnixSocket };
             return Self::new(None, who, origin);

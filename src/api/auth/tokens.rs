@@ -87,7 +87,10 @@ impl TokenRights {
         // A user in the scope also permits changes to that user's jobs, which is not always less.
         let is_wider = scope.scope.user().is_some() && rest.role == Role::Write;
         let is_within = scope.scope == rest.scope || !(rest.scope.is_limited() || is_wider);
-        is_within.then(|| Self {
+        if !is_within {
+            return None;
+        }
+        Some(Self {
             role: self.role.shared_with(other.role),
             scope: scope.scope.clone(),
             expires: self.expires.into_iter().chain(other.expires).min(),
@@ -208,13 +211,17 @@ pub fn token_line(
     check_token_name(name)?;
     let hash: String = hash_of(token).iter().map(|byte| format!("{byte:02x}")).collect();
     let TokenRights { role, scope, expires } = rights.into();
-    let jobs = Some(scope.patterns().join(",")).filter(|patterns| !patterns.is_empty());
-    let limits = [
-        jobs.map(|patterns| format!(" jobs={patterns}")),
-        scope.user().map(|user| format!(" user={user}")),
-        expires.map(|at| format!(" expires={}", format_utc(at))),
-    ];
-    Ok(format!("{name} {} {hash}{}", role.name(), String::from_iter(limits.into_iter().flatten())))
+    let mut line = format!("{name} {} {hash}", role.name());
+    if !scope.patterns().is_empty() {
+        line += &format!(" jobs={}", scope.patterns().join(","));
+    }
+    if let Some(user) = scope.user() {
+        line += &format!(" user={user}");
+    }
+    if let Some(at) = expires {
+        line += &format!(" expires={}", format_utc(at));
+    }
+    Ok(line)
 }
 
 fn check_token_name(name: &str) -> Result<(), String> {
@@ -258,7 +265,8 @@ pub struct TokenCheck {
 impl TokenCheck {
     /// Accepts only these tokens from now on.
     pub fn accept_only(&mut self, tokens: Vec<ApiToken>) {
-        (self.tokens, self.checked_minute) = (tokens, None);
+        self.tokens = tokens;
+        self.checked_minute = None;
     }
 
     /// Applies the valid lines of a file that has an error. They can revoke a token or reduce its
@@ -267,7 +275,9 @@ impl TokenCheck {
         let listed: BTreeMap<_, _> = listed.iter().map(|it| (it.hash, &it.rights)).collect();
         self.tokens.retain_mut(|token| {
             let shared = listed.get(&token.hash).and_then(|other| token.rights.shared_with(other));
-            shared.map(|shared| token.rights = shared).is_some()
+            let Some(shared) = shared else { return false };
+            token.rights = shared;
+            true
         });
         self.checked_minute = None;
     }
@@ -288,10 +298,11 @@ impl TokenCheck {
         let found: Vec<String> = soon
             .map(|(name, at)| format!("the token {name} expires at {}", format_utc(at)))
             .collect();
-        (found != self.expiring).then(|| {
-            self.expiring.clone_from(&found);
-            found
-        })
+        if found == self.expiring {
+            return None;
+        }
+        self.expiring.clone_from(&found);
+        Some(found)
     }
 
     /// How many tokens are accepted.
@@ -361,13 +372,16 @@ impl TokenCheck {
         if self.wrong.len() >= ADDRESSES_MAX && !self.wrong.contains_key(&place) {
             self.wrong.retain(|_, (since, _)| is_recent(*since, now));
             let oldest = self.wrong.iter().min_by_key(|(_, (since, _))| *since);
-            if let Some((&oldest, _)) = oldest.filter(|_| self.wrong.len() >= ADDRESSES_MAX) {
+            if self.wrong.len() >= ADDRESSES_MAX
+                && let Some((&oldest, _)) = oldest
+            {
                 self.wrong.remove(&oldest);
             }
         }
         let (since, count) = self.wrong.entry(place).or_insert((now, 0));
         if !is_recent(*since, now) {
-            (*since, *count) = (now, 0);
+            *since = now;
+            *count = 0;
         }
         *count += 1;
     }

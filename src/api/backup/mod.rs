@@ -124,11 +124,12 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
                         the one file of a form";
         return Err(ApiError::new(ErrorCode::UnsupportedMediaType, sentence));
     }
+    let form = if is("multipart/") { Some(kind) } else { None };
     let plan = RestorePlan::of(call)?;
     let replace = call.has(&REPLACE);
     let partial = call.has(&PARTIAL);
     Ok(ApiAction::Restore(Box::new(Restore {
-        reader: ObjectReader::new(is("multipart/").then_some(kind)),
+        reader: ObjectReader::new(form),
         is_begun: false,
         is_backup: false,
         names: BTreeMap::new(),
@@ -179,7 +180,9 @@ impl Restore {
             Vec::new()
         };
         let needs = self.plan.take(view, part, about_request)?;
-        self.staged += usize::from(needs);
+        if needs {
+            self.staged += 1;
+        }
         Ok(needs)
     }
 
@@ -396,13 +399,17 @@ impl Restore {
         if self.refused_more == 0 && all > refused && !is_forbidden {
             error = error.with_remedy(Remedy::Partial);
         }
-        let named = self.refused.iter().map(|error| match &error.job {
-            Some(name) => error.clone().in_job(name).message,
-            None => error.message.clone(),
-        });
-        let more = (!self.partial && self.refused_more > 0)
-            .then(|| format!("and {} more", self.refused_more));
-        error.message += &format!(": {}", named.chain(more).collect::<Vec<_>>().join(" | "));
+        let mut named = Vec::new();
+        for error in &self.refused {
+            named.push(match &error.job {
+                Some(name) => error.clone().in_job(name).message,
+                None => error.message.clone(),
+            });
+        }
+        if !self.partial && self.refused_more > 0 {
+            named.push(format!("and {} more", self.refused_more));
+        }
+        error.message += &format!(": {}", named.join(" | "));
         error.detail = format!("{jobs} can't be stored; nothing was changed");
         error.errors = self.refused.iter().take(ERRORS_MAX).cloned().collect();
         Err(error)
@@ -432,7 +439,9 @@ impl Restore {
             );
             return Err(place.locate(ApiError::new(ErrorCode::TooManyJobs, sentence)));
         }
-        self.new += usize::from(view.state.job_named(&part.put.name).is_none());
+        if view.state.job_named(&part.put.name).is_none() {
+            self.new += 1;
+        }
         self.check_count(view)
     }
 
@@ -471,7 +480,7 @@ impl Restore {
         self.plan.own(view, &name, &mut draft)?;
         let repaired = draft.repair_note();
         // The definition depends on a stored job only for the secrets that it has masks for.
-        let stored = view.state.job_named(&name).filter(|_| draft.has_mask());
+        let stored = if draft.has_mask() { view.state.job_named(&name) } else { None };
         let stored = stored.and_then(|job| Spec::from_bytes(&job.spec).ok());
         let job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
         let times = Times { mark: kept.decided_until, anchor: kept.anchor };

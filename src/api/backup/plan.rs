@@ -164,15 +164,16 @@ impl RestorePlan {
             let detail = format!("is {}, but the request is for \"{set}\"", quoted(&other));
             return Err(invalid(detail).in_field("metadata.set"));
         }
-        let owner = view.state.job_named(name).map(set_of).filter(|_| !self.adopt);
-        match owner {
-            Some(owner) if owner.as_ref() != Some(set) => {
-                let owner = owner
-                    .map_or("no set".to_owned(), |owner| format!("the set {}", quoted(&owner)));
-                Err(invalid(format!("it exists and belongs to {owner}")).with_remedy(Remedy::Adopt))
-            }
-            Some(_) | None => Ok(()),
+        let Some(stored) = view.state.job_named(name) else { return Ok(()) };
+        let owner = set_of(stored);
+        if self.adopt || owner.as_ref() == Some(set) {
+            return Ok(());
         }
+        let owner = match owner {
+            Some(owner) => format!("the set {}", quoted(&owner)),
+            None => "no set".to_owned(),
+        };
+        Err(invalid(format!("it exists and belongs to {owner}")).with_remedy(Remedy::Adopt))
     }
 
     /// Makes the restore fail if the stored job `name` is changed, created or deleted before the
@@ -205,20 +206,27 @@ impl RestorePlan {
         // A restore that replaces all jobs deletes those that it does not store.
         let same = stored.filter(|job| !self.replace && put.leaves_unchanged(job));
         if !self.is_dry {
-            self.unchanged.extend(same.map(|job| (Rc::clone(&job.name), (job.id, job.version))));
-            stored.into_iter().for_each(|job| self.compare(job, &put.spec));
+            if let Some(job) = same {
+                self.unchanged.insert(Rc::clone(&job.name), (job.id, job.version));
+            }
+            if let Some(job) = stored {
+                self.compare(job, &put.spec);
+            }
             return Ok(same.is_none());
         }
         let definition = (&*put.spec, &*put.timing.timezone);
         let lasting = render::lasting(view, definition, &|tags| render::has_node(view, tags));
         let warnings = limited(lasting.into_iter().chain(warnings));
         let next = next_of(view, put).map(|at| at.wall());
-        let differences = stored.map(|job| {
+        let mut changes = None;
+        if same.is_none()
+            && let Some(job) = stored
+        {
             let mut all = JobDifference::all(differences(&job.spec, &put.spec));
             let before = view.scheduler.next_due(job, view.now).map(|at| at.wall());
-            all.extend(JobDifference::of_times("next", before, next).filter(|_| same.is_none()));
-            all
-        });
+            all.extend(JobDifference::of_times("next", before, next));
+            changes = Some(all);
+        }
         let result = match (stored, same) {
             (None, _) => RestoreResult::Created,
             (_, None) => RestoreResult::Replaced,
@@ -227,7 +235,7 @@ impl RestorePlan {
         self.say(RestoredJob {
             warnings: JsonStr::all(warnings),
             next: Some(next),
-            changes: differences.filter(|_| same.is_none()),
+            changes,
             ..RestoredJob::new(&put.name, result)
         })?;
         Ok(false)
@@ -356,9 +364,9 @@ impl RestorePlan {
         let set = self.set.as_deref().unwrap_or_default();
         let pruned = members.prune(view, &self.editor, set, &self.links, self.delete_up_to)?;
         if self.is_dry {
-            pruned.iter().try_for_each(|(name, _)| {
-                self.say(RestoredJob::new(name, RestoreResult::Removed))
-            })?;
+            for (name, _) in &pruned {
+                self.say(RestoredJob::new(name, RestoreResult::Removed))?;
+            }
         }
         self.pruned = pruned;
         Ok(Step::Links(LinkCheck::default()))

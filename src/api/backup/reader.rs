@@ -160,8 +160,9 @@ impl ObjectReader {
                     return Err(ApiError::new(ErrorCode::Malformed, other));
                 }
                 self.is_utf8 = true;
-                self.at +=
-                    if rest.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len() } else { 0 };
+                if rest.starts_with(BYTE_ORDER_MARK) {
+                    self.at += BYTE_ORDER_MARK.len();
+                }
                 continue;
             }
             let separator = if self.is_array() { b',' } else { b'\n' };
@@ -210,7 +211,9 @@ impl ObjectReader {
                 }
             };
             self.at += 1;
-            self.place.line += usize::from(byte == b'\n');
+            if byte == b'\n' {
+                self.place.line += 1;
+            }
         }
     }
 

@@ -61,7 +61,9 @@ impl SetMembers {
         self.all += 1;
         if !links.contains_key(&*job.name) {
             self.missing_count += 1;
-            self.missing.extend((self.missing.len() < PRUNED_MAX).then_some(job.id));
+            if self.missing.len() < PRUNED_MAX {
+                self.missing.push(job.id);
+            }
         }
     }
 
@@ -114,14 +116,18 @@ impl SetMembers {
             ancestors.take_while(|job| names.contains(&*job.name)).count()
         };
         jobs.sort_by_cached_key(|job| std::cmp::Reverse(depth(job)));
-        let authorize = |job: &Job| match editor.change(view, job) {
-            Ok(id) => Ok((Rc::clone(&job.name), id)),
-            Err(error) => {
-                let detail = format!("the job \"{}\" would be deleted: {}", job.name, error.detail);
-                Err(ApiError::new(error.code, detail).of_job(&*job.name))
+        let mut pruned = Pruned::new();
+        for job in jobs {
+            match editor.change(view, job) {
+                Ok(id) => pruned.push((Rc::clone(&job.name), id)),
+                Err(error) => {
+                    let detail =
+                        format!("the job \"{}\" would be deleted: {}", job.name, error.detail);
+                    return Err(ApiError::new(error.code, detail).of_job(&*job.name));
+                }
             }
-        };
-        jobs.into_iter().map(authorize).collect()
+        }
+        Ok(pruned)
     }
 }
 
@@ -172,7 +178,7 @@ impl LinkCheck {
         name: &str,
         replace: bool,
     ) -> Result<(), ChainError> {
-        let stored = |name: &str| view.state.job_named(name).filter(|_| !replace);
+        let stored = |name: &str| if replace { None } else { view.state.job_named(name) };
         let parent_of = |name: &str| match links.get(name) {
             Some(link) => Some(&*link.parent),
             None => stored(name).map(|job| &*job.timing.parent),

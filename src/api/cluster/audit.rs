@@ -74,7 +74,9 @@ pub fn audit_page(page: Result<AuditPage, String>) -> Response {
         .header("Content-Type", "application/x-ndjson")
         .header(LAST_FIELD, last.to_string())
         .header(PENDING_FIELD, pending.to_string());
-    response.headers.extend(next.map(|next| (NEXT_FIELD, next.to_string())));
+    if let Some(next) = next {
+        response = response.header(NEXT_FIELD, next.to_string());
+    }
     response
 }
 

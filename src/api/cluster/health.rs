@@ -114,18 +114,22 @@ impl ApiView<'_> {
 pub(super) fn warnings(view: &ApiView<'_>, has_role: bool) -> Vec<(&'static str, String)> {
     let mut names: Vec<&str> = view.failed_members().map(|member| &*member.name).collect();
     names.sort_unstable();
-    let failed = match names.len() {
-        0 => None,
-        _ if !has_role => Some("a node does not respond".to_owned()),
-        1 => Some(format!("{} does not respond", listed(&names))),
-        _ => Some(format!("{} do not respond", listed(&names))),
-    };
+    let mut warnings = Vec::new();
+    if !names.is_empty() {
+        let message = match names.len() {
+            _ if !has_role => "a node does not respond".to_owned(),
+            1 => format!("{} does not respond", listed(&names)),
+            _ => format!("{} do not respond", listed(&names)),
+        };
+        warnings.push((NODE_FAILED, message));
+    }
     let quorum = view.quorum();
-    let redundancy = quorum
-        .is_redundancy_lost()
-        .then(|| if has_role { quorum.describe() } else { "no further voter may fail".to_owned() });
-    let all = [(NODE_FAILED, failed), (REDUNDANCY_LOST, redundancy)].into_iter();
-    all.filter_map(|(code, message)| Some((code, message?))).collect()
+    if quorum.is_redundancy_lost() {
+        let message =
+            if has_role { quorum.describe() } else { "no further voter may fail".to_owned() };
+        warnings.push((REDUNDANCY_LOST, message));
+    }
+    warnings
 }
 
 /// The first of `names` for people, such as `a, b, c, d, e and 7 more`.

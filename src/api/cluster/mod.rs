@@ -52,8 +52,9 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
         let here = runs.filter(|(run, _)| run.node == view.me).count();
         let mut status = node_status(view, role);
         let agent = &mut status.agent;
-        [agent.jobs, agent.open_runs, agent.processes] =
-            [jobs, total, here].map(|count| count.to_string().into());
+        agent.jobs = jobs.to_string().into();
+        agent.open_runs = total.to_string().into();
+        agent.processes = here.to_string().into();
         Ok(Outcome::Response(Response::json(200, status.to_json())))
     }))
 }
@@ -179,9 +180,9 @@ pub(super) fn health(_: &Call<'_>) -> Handled {
 /// paths.
 pub(super) fn ready(call: &Call<'_>) -> Handled {
     // `Host` is not checked here, so without a token the caller may be a foreign web page.
-    let role = call.peer.role.filter(|_| call.peer.origin != CallerOrigin::Network);
+    let is_trusted = call.peer.origin != CallerOrigin::Network && !call.peer.scope.is_limited();
+    let role = if is_trusted { call.peer.role } else { None };
     let view = call.view;
-    let role = role.filter(|_| !call.peer.scope.is_limited());
     // A server that the leader rejects gets no journal, so waiting does not end its start.
     let is_cause = |code: &&str| *code != STARTING || view.host.rejection().is_none();
     let mut readiness = Readiness {
@@ -207,12 +208,19 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
 }
 
 fn warnings(view: &ApiView<'_>) -> Vec<JsonStr<'static>> {
-    let is_set_back = view.scheduler.waits_for_clock(view.now);
-    let paused = view.state.paused().map(|_| "paused");
-    let all = view.warnings.iter().copied().chain(paused);
-    let of_host = view.host.problems().keys().map(|kind| kind.code());
-    let of_host = of_host.filter(|code| !view.not_ready.contains(code));
-    JsonStr::all(all.chain(is_set_back.then_some("clock_set_back")).chain(of_host))
+    let mut codes = view.warnings.to_vec();
+    if view.state.paused().is_some() {
+        codes.push("paused");
+    }
+    if view.scheduler.waits_for_clock(view.now) {
+        codes.push("clock_set_back");
+    }
+    for kind in view.host.problems().keys() {
+        if !view.not_ready.contains(&kind.code()) {
+            codes.push(kind.code());
+        }
+    }
+    JsonStr::all(codes)
 }
 
 fn problems<'a>(view: &ApiView<'a>, role: Option<Role>) -> Vec<Problem<'a>> {
@@ -222,7 +230,9 @@ fn problems<'a>(view: &ApiView<'a>, role: Option<Role>) -> Vec<Problem<'a>> {
     };
     for (kind, messages) in view.host.problems() {
         if role.is_some() {
-            messages.iter().for_each(|message| add(kind.code(), message));
+            for message in messages {
+                add(kind.code(), message);
+            }
         } else {
             add(kind.code(), kind.summary());
         }
@@ -236,14 +246,14 @@ fn problems<'a>(view: &ApiView<'a>, role: Option<Role>) -> Vec<Problem<'a>> {
 
 /// The metrics of this node. With `?cluster`, any server answers like the leader.
 pub(super) fn metrics(call: &Call<'_>) -> Handled {
-    match call.has(&CLUSTER) && call.view.leads.is_none() {
-        true if call.view.is_server => Ok(ApiAction::LeaderMetrics),
-        true => Err(ApiError::new(
-            ErrorCode::NotAServer,
-            "this node is a worker; send the request to a server",
-        )),
-        false => Ok(ApiAction::Metrics),
+    if !call.has(&CLUSTER) || call.view.leads.is_some() {
+        return Ok(ApiAction::Metrics);
     }
+    if call.view.is_server {
+        return Ok(ApiAction::LeaderMetrics);
+    }
+    let message = "this node is a worker; send the request to a server";
+    Err(ApiError::new(ErrorCode::NotAServer, message))
 }
 
 /// How many members have each status.
@@ -272,11 +282,14 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
     let (address, port) = address(view, member);
     let status = status_of(view, member);
     let leads = view.leader.is_some_and(|(id, _)| id == member.id);
-    let role = match (leads, member.server) {
-        (true, _) => MemberRole::Leader,
-        (false, true) => MemberRole::Server,
-        (false, false) => MemberRole::Worker,
+    let role = if leads {
+        MemberRole::Leader
+    } else if member.server {
+        MemberRole::Server
+    } else {
+        MemberRole::Worker
     };
+    let tzdata = if member.id == view.me { view.zones.version() } else { None };
     types::Member {
         address: address.into(),
         delegate_current: view.state.schema(),
@@ -295,7 +308,7 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         last_seen: last_seen(view, member),
         role: role.into(),
         status: status.into(),
-        tzdata: view.zones.version().filter(|_| member.id == view.me).map(Into::into),
+        tzdata: tzdata.map(Into::into),
         version: member.version.as_str().into(),
         tracking: tracking::method_of(member).map(|method| method.name().into()),
     }
@@ -303,8 +316,10 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
 
 /// The address for other nodes and its port. A node that has none shows the address of its API.
 fn address(view: &ApiView<'_>, member: &Member) -> (String, u16) {
-    let own = view.api_address.filter(|_| member.address.is_empty() && member.id == view.me);
-    let address = own.map_or_else(|| member.address.clone(), |own| own.to_string());
+    let address = match view.api_address {
+        Some(own) if member.address.is_empty() && member.id == view.me => own.to_string(),
+        _ => member.address.clone(),
+    };
     let (address, port) = address.rsplit_once(':').unwrap_or((&address, "0"));
     (address.to_owned(), port.parse().unwrap_or(0))
 }

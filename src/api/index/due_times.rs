@@ -43,10 +43,11 @@ impl Steps {
         let step = match call.duration(&STEP)? {
             None => STEP_DEFAULT,
             Some(step) => {
-                let seconds = i64::try_from(step.as_secs()).ok();
-                let is_whole = |step: &i64| *step >= STEP_MIN && step % STEP_MIN == 0;
-                let seconds = seconds.filter(is_whole).filter(|_| step.subsec_nanos() == 0);
-                seconds.ok_or_else(|| STEP.invalid("must be whole minutes, such as 15m or 1h"))?
+                let seconds = i64::try_from(step.as_secs()).unwrap_or(0);
+                if seconds < STEP_MIN || seconds % STEP_MIN != 0 || step.subsec_nanos() != 0 {
+                    return Err(STEP.invalid("must be whole minutes, such as 15m or 1h"));
+                }
+                seconds
             }
         };
         let start = call.time(&FROM, Direction::Past)?;
@@ -119,7 +120,7 @@ impl DueTimes {
                 | StateChange::ClockCorrected
                 | StateChange::Restored(_)
         );
-        if let Some(counts) = self.0.as_mut().filter(|_| changes_times) {
+        if changes_times && let Some(counts) = &mut self.0 {
             counts.is_changed = true;
         }
     }
@@ -138,7 +139,10 @@ impl DueTimes {
         let due = self.0.as_ref().filter(|due| due.steps == *steps)?;
         let (at, result) = due.ended?;
         let used = if due.is_changed { CHANGED_USED } else { UNCHANGED_USED };
-        (view.now.mono.since(at) < used).then(|| result.map(|()| due))
+        if view.now.mono.since(at) >= used {
+            return None;
+        }
+        Some(result.map(|()| due))
     }
 
     /// Counts the due times of the next jobs. Returns whether [`DueTimes::get`] has a result.
@@ -197,7 +201,9 @@ impl DueCounts {
                 break;
             };
             let is_frequent = !job.facts.disabled && is_frequent(view.state, job, budget);
-            self.frequent_jobs += u64::from(is_frequent);
+            if is_frequent {
+                self.frequent_jobs += 1;
+            }
             add(&mut self.counts[usize::from(is_frequent)], &counts);
         }
         Ok(false)

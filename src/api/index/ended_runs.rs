@@ -34,8 +34,11 @@ pub(super) fn is_frequent(state: &State, job: &Job, budget: &mut Budget) -> bool
         "" => None,
         name => state.job_named(name),
     };
-    let chain = std::iter::successors(Some(job), parent).take(PARENTS_MAX);
-    let first = chain.inspect(|_| budget.spend(1)).last().unwrap_or(job);
+    let mut first = job;
+    for ancestor in std::iter::successors(Some(job), parent).take(PARENTS_MAX) {
+        budget.spend(1);
+        first = ancestor;
+    }
     budget.scan_entries(first.timing.schedule.len());
     let parsed = cron::parse(&first.timing.schedule);
     parsed.is_ok_and(|expression| expression.schedule.count_per_day(&first.name) > RARE_MAX)
@@ -101,7 +104,9 @@ impl EndedRuns {
         let mut sums = OutcomeCounts::default();
         let minutes = self.minutes.range(from.0.div_euclid(60)..until.0.div_euclid(60));
         for counts in minutes.flat_map(|(_, both)| wanted(both, frequent)) {
-            sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum = sum.saturating_add(*count));
+            for (sum, count) in sums.iter_mut().zip(counts) {
+                *sum = sum.saturating_add(*count);
+            }
         }
         sums
     }

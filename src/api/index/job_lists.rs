@@ -226,7 +226,9 @@ impl JobLists {
     }
 
     pub(crate) fn free_garbage(&mut self, budget: &mut Budget) {
-        while let Some(list) = self.garbage.last_mut().filter(|_| !budget.is_spent()) {
+        while !budget.is_spent()
+            && let Some(list) = self.garbage.last_mut()
+        {
             match list.free_some() {
                 Some(entries) => budget.spend(entries),
                 None => drop(self.garbage.pop()),

@@ -127,7 +127,9 @@ impl MetadataCounter {
             return;
         }
         let (failing, jobs) = values.counts.entry(value).or_default();
-        *failing += u64::from(is_failing);
+        if is_failing {
+            *failing += 1;
+        }
         *jobs += 1;
     }
 

@@ -197,7 +197,8 @@ impl Iterator for Snapshot {
     fn next(&mut self) -> Option<Entry> {
         loop {
             let Part { entries, range, is_reversed } = self.0.front_mut()?;
-            if let Some(at) = if *is_reversed { range.next_back() } else { range.next() } {
+            let next = if *is_reversed { range.next_back() } else { range.next() };
+            if let Some(at) = next {
                 return Some(entries[at]);
             }
             self.0.pop_front();

@@ -47,7 +47,10 @@ pub(crate) struct OldZones<'a> {
 
 impl Zones for OldZones<'_> {
     fn zone(&self, name: &str) -> Option<Zone> {
-        self.zones.zone(name).or_else(|| (self.is_old)(name).then(Zone::utc))
+        match self.zones.zone(name) {
+            None if (self.is_old)(name) => Some(Zone::utc()),
+            zone => zone,
+        }
     }
 }
 
@@ -112,8 +115,9 @@ pub(super) fn known_body(call: &Call<'_>, known: &[Param]) -> Result<Map<String,
 /// A warning if `spec` may run on a node whose launcher would refuse it. The policies of other
 /// nodes are not known.
 pub(crate) fn launcher_warning(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
-    let is_target = || view.state.member(view.me).is_some_and(|me| fits(me, &spec.tags));
-    if let Some(refusal) = view.host.refusal_of(&spec.run_as_user).filter(|_| is_target()) {
+    if let Some(refusal) = view.host.refusal_of(&spec.run_as_user)
+        && view.state.member(view.me).is_some_and(|me| fits(me, &spec.tags))
+    {
         return Some(format!("the job would fail on {}: {refusal}", view.node_name));
     }
     let key = spec.limits.run.needs_cgroup()?;

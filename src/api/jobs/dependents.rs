@@ -37,15 +37,19 @@ impl ParentObject {
     /// `object` is the compact JSON of `job`, in which `dependent_jobs` is empty or left out.
     pub(crate) fn new(job: &Job, mut object: Vec<u8>) -> Self {
         let mut end = 0;
-        let bracket = pairs(&object).find_map(|(key, value)| {
+        let mut bracket = None;
+        for (key, value) in pairs(&object) {
             end += r#","":"#.len() + key.len() + value.len();
-            (key == b"dependent_jobs").then_some(end - 1)
-        });
+            if key == b"dependent_jobs" {
+                bracket = Some(end - 1);
+                break;
+            }
+        }
         Self {
             parent: Rc::clone(&job.name),
             tail: object.split_off(bracket.unwrap_or(0)),
             head: object,
-            cursor: bracket.map(|_| JobCursor::START).unwrap_or_default(),
+            cursor: if bracket.is_some() { JobCursor::START } else { JobCursor::default() },
             batches: BinaryHeap::new(),
         }
     }
@@ -79,7 +83,9 @@ impl ParentObject {
             // A child that was deleted and created again may be in two batches.
             if next != Some(&name) {
                 name.write_json(out);
-                out.extend(next.map(|_| b','));
+                if next.is_some() {
+                    out.push(b',');
+                }
             }
         }
         false

@@ -101,9 +101,8 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     let context = Context { zones: &zones, ..context(view) };
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
     let job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
-    let until = job.spec().disabled_until;
-    if let Some(until) =
-        until.filter(|_| old.as_ref().is_none_or(|old| old.disabled_until != until))
+    if let Some(until) = job.spec().disabled_until
+        && old.as_ref().is_none_or(|old| old.disabled_until != Some(until))
     {
         expiry::check_future("disabled_until", until, view.now.wall)
             .map_err(|it| it.of_job(&name))?;
@@ -149,8 +148,9 @@ fn set_disabled(call: &Call<'_>, disabled: bool, since: Option<Second>) -> Handl
     let mut keys = optional_object(call)?;
     let until = if disabled { expiry::take_end(call, &mut keys)? } else { None };
     keys.insert("disabled".into(), disabled.into());
-    let reason = keys.remove(REASON.key);
-    keys.extend(reason.map(|reason| ("disabled_reason".to_owned(), reason)));
+    if let Some(reason) = keys.remove(REASON.key) {
+        keys.insert("disabled_reason".to_owned(), reason);
+    }
     let job = ValidJob::annotated(&old, &keys, until.map(Second::wall)).map_err(|error| {
         // Released versions have this code for an invalid note.
         let mut error = ApiError::from(error).of_job(&old.name);
@@ -194,12 +194,16 @@ pub(super) fn store_as(
 
 /// Moves the mark, up to which due times are decided, and the anchor, from which `@every` counts,
 /// if the change from `old` to `spec` requires it.
-pub(super) fn times(old: Option<&Spec>, spec: &Spec, now: Second) -> Times {
+pub(super) fn times(old: Option<&Spec>, spec: &Spec, mut now: Second) -> Times {
     let other_times = old.is_none_or(|old| !same_times(old, spec));
     let enabled = old.is_some_and(|old| old.disabled && !spec.disabled);
     // The leader may not have enabled the job yet, but it owes the due times since then.
-    let expired = old.and_then(|old| old.disabled_until).filter(|_| enabled && !other_times);
-    let now = expired.map_or(now, |until| now.min(until.second_rounded_up().plus(-1)));
+    if enabled
+        && !other_times
+        && let Some(until) = old.and_then(|old| old.disabled_until)
+    {
+        now = now.min(until.second_rounded_up().plus(-1));
+    }
     let other_start = old.is_none_or(|old| old.starts_at != spec.starts_at);
     // A due time exactly at `starts_at` must run, so the mark is one second earlier.
     let start = spec.starts_at.map_or(now, |at| at.second().plus(-1));
@@ -208,7 +212,9 @@ pub(super) fn times(old: Option<&Spec>, spec: &Spec, now: Second) -> Times {
     let expired = |old: &Spec| old.expires_at.is_some_and(|at| at.second() < now);
     let revived = old.is_some_and(|old| expired(old) && old.expires_at != spec.expires_at);
     let moves = other_times || enabled || other_start || revived;
-    Times { mark: moves.then(|| now.max(start)), anchor: other_times.then_some(now) }
+    let mark = if moves { Some(now.max(start)) } else { None };
+    let anchor = if other_times { Some(now) } else { None };
+    Times { mark, anchor }
 }
 
 /// The response if the definition is already the wanted one. Then nothing is recorded, except a run
@@ -259,7 +265,9 @@ fn children(view: &ApiView<'_>, job: &Job) -> Option<String> {
     if more > 0 {
         shown.push(format!("{more} more"));
     }
-    shown.extend(view.has_hidden_child(&job.name).then(|| HIDDEN_CHILD.to_owned()));
+    if view.has_hidden_child(&job.name) {
+        shown.push(HIDDEN_CHILD.to_owned());
+    }
     (!shown.is_empty()).then(|| shown.join(", "))
 }
 
@@ -287,8 +295,10 @@ fn check_parent(call: &Call<'_>, spec: &Spec) -> Result<(), ApiError> {
     if view.job_named(parent).is_some_and(|parent| parent.facts.ends.is_ephemeral()) {
         return Err(invalid(ephemeral_parent(parent)).in_field("parent_job"));
     }
-    let stored = spec.ephemeral.then(|| view.state.job_named(name)).flatten();
-    if let Some(children) = stored.and_then(|job| children(view, job)) {
+    if spec.ephemeral
+        && let Some(stored) = view.state.job_named(name)
+        && let Some(children) = children(view, stored)
+    {
         let sentence = format!("the job is the parent_job of {children}; use false");
         return Err(ApiError::new(ErrorCode::HasDependents, sentence).in_field("ephemeral"));
     }

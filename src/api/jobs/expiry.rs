@@ -37,7 +37,7 @@ pub(crate) fn take_end(
         }
         (None, Some(text)) => {
             let blame = |why: String| invalid(why).in_field(ENDS_AT.key);
-            (ENDS_AT.key, call.parse_moment(&text, (now, Direction::Future), &blame)?.at)
+            (ENDS_AT.key, call.parse_moment(&text, now, Direction::Future, &blame)?.at)
         }
     };
     check_future(key, end, now)?;
@@ -52,7 +52,8 @@ pub(super) fn check_future(key: &str, end: Wall, now: Wall) -> Result<(), ApiErr
     if end > now {
         return Ok(());
     }
-    let [end, now] = [end, now].map(|at| format_utc(at.second().wall()));
+    let end = format_utc(end.second().wall());
+    let now = format_utc(now.second().wall());
     Err(invalid(format!("must end in the future, not at {end}; it is {now}")).in_field(key))
 }
 

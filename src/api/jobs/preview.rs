@@ -32,10 +32,12 @@ pub(crate) fn of_job(call: &Call<'_>) -> Handled {
     }
     let zone = spec_zone(call.view, &spec)?;
     let times = next_times(call.view, &spec, &zone, (job.anchor, job.decided_until), count)?;
-    match cron::parse(&spec.schedule).ok().filter(|_| call.has(&EXPLAIN)) {
-        Some(expression) => explained(call, &expression, &zone, &job.name, &times),
-        None => Ok(ApiAction::Now(Response::json(200, shown_times(&times, &zone).to_json()))),
+    if call.has(&EXPLAIN)
+        && let Ok(expression) = cron::parse(&spec.schedule)
+    {
+        return explained(call, &expression, &zone, &job.name, &times);
     }
+    Ok(ApiAction::Now(Response::json(200, shown_times(&times, &zone).to_json())))
 }
 
 /// The next due times of a job with the definition `spec` in `zone`. `marks` are its anchor and the
@@ -112,7 +114,9 @@ fn explained(
     let name = name.to_owned();
     Ok(search::start(call.view, move |view, _| {
         // The count is that of all jobs.
-        if let Some(at) = first.filter(|_| !view.scope.is_limited()) {
+        if !view.scope.is_limited()
+            && let Some(at) = first
+        {
             let steps = Steps::second(at);
             let counted = view.overview.due_at_once.get(view, &steps).ok_or(Need::Second(steps))?;
             let own = view.state.job_named(&name).and_then(|job| view.scheduler.due_times(job));

@@ -24,23 +24,25 @@ pub struct DeliveryTools<'a> {
 impl DeliveryTools<'_> {
     /// A message for each recipient in `rules` that the node `node` cannot reach.
     pub fn warnings(&self, rules: &[NotificationRule], node: &str) -> Vec<String> {
-        let warning = |recipient: Recipient| {
-            let (program, remedy) = match &recipient {
-                Recipient::Mail(_) if !self.has_mail_server => {
-                    ("sendmail".to_owned(), "; install a mail server, or set mail-host")
-                }
-                Recipient::Mail(_) | Recipient::Webhook(_) => ("curl".to_owned(), "; install it"),
-                Recipient::Command(command) => {
-                    (command_words(command).ok()?.into_argv().into_iter().next()?, "")
-                }
-            };
-            (self.is_missing)(&program).then(|| {
-                let to = quoted(&recipient.label());
-                let program = quoted(&program);
-                format!("notify: nothing reaches {to}, because {node} has no {program}{remedy}")
-            })
+        rules.iter().flat_map(recipients).filter_map(|to| self.warning(&to, node)).collect()
+    }
+
+    fn warning(&self, recipient: &Recipient, node: &str) -> Option<String> {
+        let (program, remedy) = match recipient {
+            Recipient::Mail(_) if !self.has_mail_server => {
+                ("sendmail".to_owned(), "; install a mail server, or set mail-host")
+            }
+            Recipient::Mail(_) | Recipient::Webhook(_) => ("curl".to_owned(), "; install it"),
+            Recipient::Command(command) => {
+                (command_words(command).ok()?.into_argv().into_iter().next()?, "")
+            }
         };
-        rules.iter().flat_map(recipients).filter_map(warning).collect()
+        if !(self.is_missing)(&program) {
+            return None;
+        }
+        let to = quoted(&recipient.label());
+        let program = quoted(&program);
+        Some(format!("notify: nothing reaches {to}, because {node} has no {program}{remedy}"))
     }
 }
 
@@ -81,9 +83,12 @@ pub(super) fn undelivered_to(
     };
     let given_up = state.notifications().given_up().get(&to);
     let given_up = given_up.filter(|one| now < one.until && is_wanted(one.job));
-    given_up.and_then(|one| shown(one.job, one.since, false)).or_else(|| {
-        let (_, oldest) = state.notifications().waiting(to).find(|(_, one)| is_wanted(one.job))?;
-        let is_late = now.ms_since(oldest.at) > SHOWN_AFTER_MS;
-        is_late.then(|| shown(oldest.job, oldest.at, oldest.kind.ends_alert()))?
-    })
+    if let Some(found) = given_up.and_then(|one| shown(one.job, one.since, false)) {
+        return Some(found);
+    }
+    let (_, oldest) = state.notifications().waiting(to).find(|(_, one)| is_wanted(one.job))?;
+    if now.ms_since(oldest.at) <= SHOWN_AFTER_MS {
+        return None;
+    }
+    shown(oldest.job, oldest.at, oldest.kind.ends_alert())
 }

@@ -73,9 +73,14 @@ pub(crate) fn add_named(
     wants: impl Fn(&str) -> bool,
     out: &mut Vec<u8>,
 ) {
-    let open_runs = wants(OPEN_RUNS).then(|| job.open_runs().count());
-    let words = wants(WORDS).then(|| schedule_words(view, job)).flatten();
-    NamedKeys { open_runs, schedule_text: words.map(Into::into), file: None }.add_to(out);
+    let mut keys = NamedKeys::default();
+    if wants(OPEN_RUNS) {
+        keys.open_runs = Some(job.open_runs().count());
+    }
+    if wants(WORDS) {
+        keys.schedule_text = schedule_words(view, job).map(Into::into);
+    }
+    keys.add_to(out);
 }
 
 /// The schedule of `job` in words. A job that this node can't read, or that runs after another one,
@@ -116,11 +121,14 @@ pub(crate) fn lasting(
     (spec, zone): (&[u8], &str),
     has_node: TagLookup<'_>,
 ) -> Vec<String> {
-    let is_missing = !zone.is_empty() && view.zones.zone(zone).is_none();
-    let about_zone = is_missing.then(|| {
-        format!("timezone: the system of this node has no {zone:?}, so that the job is never due")
-    });
-    about_zone.into_iter().chain(warnings::lasting(spec, has_node)).collect()
+    let mut all = Vec::new();
+    if !zone.is_empty() && view.zones.zone(zone).is_none() {
+        all.push(format!(
+            "timezone: the system of this node has no {zone:?}, so that the job is never due"
+        ));
+    }
+    all.extend(warnings::lasting(spec, has_node));
+    all
 }
 
 /// The values of a job object that are not part of its definition, such as run counts. `warnings`
@@ -141,8 +149,11 @@ pub(crate) fn has_many_children(view: &ApiView<'_>, job: &Job) -> bool {
 
 /// Like [`hot`], but without the children of a job that [`has_many_children`].
 pub(crate) fn hot_to_read(view: &ApiView<'_>, job: &Job, has_node: TagLookup<'_>) -> RunTotals {
-    let totals = if has_many_children(view, job) { childless } else { hot };
-    totals(view, job, Vec::new(), has_node)
+    if has_many_children(view, job) {
+        childless(view, job, Vec::new(), has_node)
+    } else {
+        hot(view, job, Vec::new(), has_node)
+    }
 }
 
 fn childless(
@@ -170,8 +181,12 @@ fn childless(
 }
 
 pub(super) fn silence(Silence { since, until, author, note }: &Silence) -> JobSilence {
-    let [author, note] = [author, note].map(|text| text.clone().into());
-    JobSilence { since: *since, until: *until, author, note }
+    JobSilence {
+        since: *since,
+        until: *until,
+        author: author.clone().into(),
+        note: note.clone().into(),
+    }
 }
 
 /// The names of the child jobs of `job`, sorted.

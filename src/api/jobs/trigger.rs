@@ -6,6 +6,7 @@ use std::time::Duration;
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::Second;
 use bellwether_core::run::dispatch::BY_HAND_MAX;
+use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{NODES_WITHIN, TargetChoice, choose_targets, why_no_node};
 use bellwether_core::store::{Claim, FireTrigger, Job, Overlap, Reason, RunState, State};
 use bellwether_http::{Body, Response};
@@ -49,9 +50,10 @@ pub struct RunWait {
 /// # Errors
 /// 400 if the time is invalid or too long.
 pub(crate) fn wait(call: &Call<'_>) -> Result<Option<RunWait>, ApiError> {
-    let Some(time) = call.takes(&WAIT).then(|| call.duration(&WAIT)).transpose()?.flatten() else {
+    if !call.takes(&WAIT) {
         return Ok(None);
-    };
+    }
+    let Some(time) = call.duration(&WAIT)? else { return Ok(None) };
     if time > WAIT_MAX {
         return Err(bad_query("wait must be at most 1h"));
     }
@@ -127,16 +129,17 @@ fn check_not_paused(view: &ApiView<'_>, force: bool) -> Result<(), ApiError> {
 }
 
 fn check_alone(view: &ApiView<'_>, job: &Job) -> Result<(), ApiError> {
-    let id = |run| bellwether_core::run::launch::execution_id(view.state, run);
-    let open = || job.open_runs().next().map(|run| format!("the run {} is open", id(run)));
-    let retry = || Some(format!("the run {} is retried", id(job.owed_retries().next()?)));
-    match (job.facts.overlap == Overlap::Forbid).then(|| open().or_else(retry)).flatten() {
-        None => Ok(()),
-        Some(what) => Err(ApiError::new(
-            ErrorCode::Overlap,
-            format!("{what}, and the job forbids two at once"),
-        )),
+    if job.facts.overlap != Overlap::Forbid {
+        return Ok(());
     }
+    let what = if let Some(run) = job.open_runs().next() {
+        format!("the run {} is open", execution_id(view.state, run))
+    } else if let Some(run) = job.owed_retries().next() {
+        format!("the run {} is retried", execution_id(view.state, run))
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::new(ErrorCode::Overlap, format!("{what}, and the job forbids two at once")))
 }
 
 fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun<'_>>) -> Result<Claim, ApiError> {
@@ -206,13 +209,15 @@ fn targets(
         let sentence = format!("{sentence}; nothing was started, try again in a moment");
         return Err(ApiError::new(ErrorCode::Unreachable, sentence));
     }
-    let sentence = match (targets.is_empty(), why.is_empty()) {
-        (false, _) => return Ok(targets),
-        (true, false) => format!("no node can run this job: {why}"),
-        (true, true) if rerun.is_some_and(|rerun| rerun.nodes.is_some()) => {
-            "the node of that run may no longer run this job: see its tags".into()
-        }
-        (true, true) => "no registered node may run this job: see its tags and run_on".into(),
+    if !targets.is_empty() {
+        return Ok(targets);
+    }
+    let sentence = if !why.is_empty() {
+        format!("no node can run this job: {why}")
+    } else if rerun.is_some_and(|rerun| rerun.nodes.is_some()) {
+        "the node of that run may no longer run this job: see its tags".into()
+    } else {
+        "no registered node may run this job: see its tags and run_on".into()
     };
     Err(ApiError::new(ErrorCode::NoNode, sentence))
 }

@@ -58,11 +58,11 @@ pub(crate) fn rollback(call: &Call<'_>) -> Handled {
     let stored = view.job_named(name);
     check_version(call, stored)?;
     let old = stored.and_then(|job| stored_spec(job).ok());
-    let (version, job) = match wanted {
+    let found = match wanted {
         Some(number) => named(&steps, number, old.as_ref(), view),
         None => previous(&steps, old.as_ref(), view),
-    }
-    .map_err(|error| error.of_job(name))?;
+    };
+    let (version, job) = found.map_err(|error| error.of_job(name))?;
     call.editor().check_name(view, name)?;
     check_count(view, stored)?;
     check_links(call, job.spec())?;
@@ -126,7 +126,9 @@ fn object(steps: &[Step<'_>], current: Option<u64>, style: JobStyle) -> JobVersi
             let shown = if style.secrets { (&**spec).into() } else { masked(spec) };
             let mut definition: Value = serde_json::from_slice(&shown).unwrap_or_default();
             // Only the canonical form has this key.
-            definition.as_object_mut().map(|keys| keys.remove("sent"));
+            if let Some(keys) = definition.as_object_mut() {
+                keys.remove("sent");
+            }
             JobVersion {
                 version: *number,
                 time: *time,

@@ -94,7 +94,7 @@ impl WhyQuestion<'_> {
     /// Explains what keeps the job from running now, or else its newest run without a success.
     fn latest(self) -> (Self, Explained) {
         let is_idle = !self.job.has_open_fire() && self.view.state.job(self.job.id).is_some();
-        let obstacle = self.obstacle().filter(|_| is_idle);
+        let obstacle = if is_idle { self.obstacle() } else { None };
         match (obstacle, history::newest(self.job, ..)) {
             (None, Some(at)) => self.about(at, 1).answered(),
             (obstacle, _) => {
@@ -141,8 +141,8 @@ impl WhyQuestion<'_> {
                 explained.text = format!("{} {}", deleted.text, explained.text);
             }
             explained.advice.clear();
-        } else if let Some(count) =
-            replaced_in_a_row(self.job).filter(|_| self.is_replaced(explained))
+        } else if let Some(count) = replaced_in_a_row(self.job)
+            && self.is_replaced(explained)
         {
             explained.text = format!(
                 "Each run is replaced by the next one before it ends, {count} times in a row. {}",
@@ -225,7 +225,7 @@ impl WhyQuestion<'_> {
             return Some(Explained::new("created_later", text));
         }
         let deletion = self.job.deletion()?;
-        self.deleted().filter(|_| self.from > deletion.until.second())
+        if self.from > deletion.until.second() { self.deleted() } else { None }
     }
 
     /// When the job was due at the time of the question; `None` if that is no longer known.
@@ -241,20 +241,23 @@ impl WhyQuestion<'_> {
             let is_known = !revisions.is_empty()
                 || job.updated.second() <= self.from
                 || trail.is_some_and(|first| first <= self.from);
+            if !is_known {
+                return None;
+            }
             let note = disabled_reason(&job.spec);
-            let since = revisions.last();
-            return is_known.then_some(InForce { timing, disabled, note, since, ended: None });
+            return Some(InForce { timing, disabled, note, since: revisions.last(), ended: None });
         };
         let revision = &revisions[at];
         let since = at.checked_sub(1).map(|before| &revisions[before]);
-        (since.is_some() || revisions.len() < bellwether_core::store::REVISIONS_MAX).then(|| {
-            InForce {
-                timing: &revision.timing,
-                disabled: revision.disabled,
-                note: revision.note.clone(),
-                since,
-                ended: Some(revision),
-            }
+        if since.is_none() && revisions.len() >= bellwether_core::store::REVISIONS_MAX {
+            return None;
+        }
+        Some(InForce {
+            timing: &revision.timing,
+            disabled: revision.disabled,
+            note: revision.note.clone(),
+            since,
+            ended: Some(revision),
         })
     }
 
@@ -263,18 +266,20 @@ impl WhyQuestion<'_> {
         let valid = self.in_force()?;
         let has_expired = |until| valid.ended.is_none() && until <= self.from;
         if valid.disabled && !self.job.disabled_until().is_some_and(has_expired) {
-            let since = valid.since.filter(|before| !before.disabled).map_or_else(
-                || "It was disabled".to_owned(),
-                |change| {
+            let since = match valid.since {
+                Some(change) if !change.disabled => {
                     let at = self.show(change.until.second());
                     format!("It was disabled from {at} on, by {}", change.actor)
-                },
-            );
+                }
+                _ => "It was disabled".to_owned(),
+            };
             let note = Some(&valid.note).filter(|note| !note.is_empty());
             let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
             let mut explained = Explained::new("disabled", format!("{since}{note}."));
             explained.advice = "Enable the job.".into();
-            if let Some(until) = self.job.disabled_until().filter(|_| valid.ended.is_none()) {
+            if valid.ended.is_none()
+                && let Some(until) = self.job.disabled_until()
+            {
                 explained.text += &format!(" It is enabled again at {}.", self.show(until));
             }
             return Some(explained);
@@ -312,18 +317,19 @@ impl WhyQuestion<'_> {
             explained.advice = "End the pause.".into();
             return Some(explained);
         }
-        self.view.state.interruptions().rev().find_map(|one| {
-            let InterruptionCause::Pause(note) = &one.cause else { return None };
+        for one in self.view.state.interruptions().rev() {
+            let InterruptionCause::Pause(note) = &one.cause else { continue };
             let since = one.from.second();
             let until = one.until.second();
-            (since < self.from && self.from <= until).then(|| {
+            if since < self.from && self.from <= until {
                 let from = self.show(since);
                 let to = self.show(until);
                 let note = with(note);
                 let text = format!("The cluster was paused from {from} to {to}{note}.");
-                Explained::new("paused", text)
-            })
-        })
+                return Some(Explained::new("paused", text));
+            }
+        }
+        None
     }
 
     /// The job runs after another one, or only manually.
@@ -370,7 +376,7 @@ impl WhyQuestion<'_> {
         }
         let current = moment::schedule(self.view, &self.job.timing);
         let is_due_now = current.is_some_and(|(now, zone)| self.due_by(&now, &zone).is_some());
-        if let Some(change) = valid.ended.filter(|_| is_due_now) {
+        if is_due_now && let Some(change) = valid.ended {
             let old = &valid.timing.schedule;
             let at = self.show(change.until.second());
             let text = format!(

@@ -26,8 +26,8 @@ pub(crate) fn body_hash(body: &[u8], is_pretty: bool) -> u64 {
 
 /// Adds `tag` to `response`, or returns 304 if the client already has the body with this tag.
 pub(crate) fn tagged(headers: &Headers, tag: String, response: Response) -> Response {
-    let is_known = is_known(headers, &tag);
-    if is_known { Response::new(304, Body::Empty) } else { response }.header("ETag", tag)
+    let response = if is_known(headers, &tag) { Response::new(304, Body::Empty) } else { response };
+    response.header("ETag", tag)
 }
 
 /// What a task keeps of its request to make the response.

@@ -29,25 +29,23 @@ impl Fields {
         let Some(list) = call.text(&FIELDS) else {
             return Ok(Self::default());
         };
-        let find = |word: &str| {
-            known.clone().find(|key| *key == word).ok_or_else(|| {
-                let hint = match nearest(word, known.clone()) {
-                    Some(near) => format!("; did you mean {near}?"),
-                    None => String::new(),
-                };
-                let shown: String = escape_control(word).chars().take(SHOWN_MAX).collect();
-                let message = format!("fields: these objects have no key \"{shown}\"{hint}");
-                FIELDS.blame(bad_query(&message))
-            })
-        };
-        list.split(',').map(|word| find(word.trim())).collect::<Result<_, _>>().map(Some).map(Self)
+        let mut keys = BTreeSet::new();
+        for word in list.split(',').map(str::trim) {
+            let Some(key) = known.clone().find(|key| *key == word) else {
+                return Err(unknown_key(word, known));
+            };
+            keys.insert(key);
+        }
+        Ok(Self(Some(keys)))
     }
 
     /// Appends an array with the wanted keys of compact JSON objects.
     pub(crate) fn put_array(&self, objects: impl Iterator<Item = Vec<u8>>, out: &mut Vec<u8>) {
         out.push(b'[');
         for (at, object) in objects.enumerate() {
-            out.extend((at > 0).then_some(b','));
+            if at > 0 {
+                out.push(b',');
+            }
             let start = out.len();
             out.extend(object);
             self.pick(out, start);
@@ -82,4 +80,14 @@ impl Fields {
         }
         out.push(b'}');
     }
+}
+
+fn unknown_key(word: &str, known: impl Iterator<Item = &'static str> + Clone) -> ApiError {
+    let hint = match nearest(word, known) {
+        Some(similar) => format!("; did you mean {similar}?"),
+        None => String::new(),
+    };
+    let shown: String = escape_control(word).chars().take(SHOWN_MAX).collect();
+    let message = format!("fields: these objects have no key \"{shown}\"{hint}");
+    FIELDS.blame(bad_query(&message))
 }

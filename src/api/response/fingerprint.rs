@@ -31,7 +31,8 @@ impl<I> Print<I> {
     pub(crate) fn new(count: usize, total: Option<usize>, items: impl FnOnce() -> I) -> Self {
         let mut out = Encoder::new();
         out.u64(total.map_or(u64::MAX, |total| total as u64));
-        Self { unread: (count <= TAGGED_MAX).then(items), out }
+        let unread = if count <= TAGGED_MAX { Some(items()) } else { None };
+        Self { unread, out }
     }
 
     fn finish(&mut self) -> u64 {

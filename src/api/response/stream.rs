@@ -186,8 +186,10 @@ impl ResponseStream {
             && progress == StreamProgress::More
             && !budget.is_spent()
         {
-            if self.parent.is_some() {
-                self.parent.take_if(|parent| parent.write(view, &mut budget, &mut piece));
+            if let Some(parent) = &mut self.parent {
+                if parent.write(view, &mut budget, &mut piece) {
+                    self.parent = None;
+                }
                 continue;
             }
             let wanted = self.wanted(view);
@@ -265,7 +267,9 @@ impl ResponseStream {
             Items::Jobs(jobs, style) => jobs.next().map(|(_, id)| {
                 if let Some(job) = view.job(id) {
                     let hot = render::hot_to_read(view, job, has_node);
-                    parent = Some(job).filter(|job| render::has_many_children(view, job));
+                    if render::has_many_children(view, job) {
+                        parent = Some(job);
+                    }
                     budget.read_job(view.scheduler, job);
                     budget.spend(hot.dependent_jobs.len());
                     render(&style.definition(job), &hot, piece);

@@ -35,7 +35,8 @@ impl<'a> Call<'a> {
         view: &'a ApiView<'a>,
         peer: &'a Caller,
         request: &'a Request,
-        (params, segments): (&'static [Param], &'a [String]),
+        params: &'static [Param],
+        segments: &'a [String],
     ) -> Self {
         Self { view, peer, request, params, segments }
     }
@@ -64,14 +65,16 @@ impl<'a> Call<'a> {
     /// # Errors
     /// 400 for the first such key.
     pub(crate) fn refuse_unknown_keys(&self) -> Result<(), ApiError> {
-        let known = self.params.iter().chain(&[PRETTY, CONSISTENT]).map(|param| param.key);
-        let is_unknown =
-            |key: &&String| !key.starts_with('_') && !known.clone().any(|it| it == *key);
-        let Some(key) = self.request.query.iter().map(|(key, _)| key).find(is_unknown) else {
-            return Ok(());
-        };
-        let known: Vec<&str> = self.params.iter().map(|param| param.key).collect();
-        Err(bad_query(&format!("this path takes {}, not {}", known.join(", "), quoted(key))))
+        for (key, _) in &self.request.query {
+            let mut known = self.params.iter().chain(&[PRETTY, CONSISTENT]);
+            if key.starts_with('_') || known.any(|param| param.key == key) {
+                continue;
+            }
+            let known: Vec<&str> = self.params.iter().map(|param| param.key).collect();
+            let message = format!("this path takes {}, not {}", known.join(", "), quoted(key));
+            return Err(bad_query(&message));
+        }
+        Ok(())
     }
 
     /// The text of `param`; `None` if it is missing or empty.
@@ -89,11 +92,11 @@ impl<'a> Call<'a> {
     /// # Errors
     /// 400 if the value is not a duration.
     pub(crate) fn duration(&self, param: &Param) -> Result<Option<Duration>, ApiError> {
-        let parse = |text| {
-            duration::parse_with_days(text)
-                .ok_or_else(|| param.invalid("must be a duration such as 90s or 15m"))
-        };
-        self.text(param).map(parse).transpose()
+        let Some(text) = self.text(param) else { return Ok(None) };
+        match duration::parse_with_days(text) {
+            Some(duration) => Ok(Some(duration)),
+            None => Err(param.invalid("must be a duration such as 90s or 15m")),
+        }
     }
 
     /// The number of `param`; `None` if it is missing or empty.
@@ -119,10 +122,11 @@ impl<'a> Call<'a> {
         let (ParamKind::Word(words), Some(text)) = (param.kind, self.text(param)) else {
             return Ok(None);
         };
-        one_of(words, text).map(Some).ok_or_else(|| {
-            let (last, others) = words.split_last().unwrap_or((&"", &[]));
-            param.invalid(format!("must be {} or {last}", others.join(", ")))
-        })
+        if let Some(word) = one_of(words, text) {
+            return Ok(Some(word));
+        }
+        let (last, others) = words.split_last().unwrap_or((&"", &[]));
+        Err(param.invalid(format!("must be {} or {last}", others.join(", "))))
     }
 
     /// The words of `param`; empty if it is missing or empty.
@@ -133,10 +137,14 @@ impl<'a> Call<'a> {
         let (ParamKind::Words(words), Some(text)) = (param.kind, self.text(param)) else {
             return Ok(Vec::new());
         };
-        let found = text.split(',').map(|text| one_of(words, text.trim()));
-        found
-            .collect::<Option<_>>()
-            .ok_or_else(|| param.invalid(format!("must be some of {}", words.join(", "))))
+        let mut found = Vec::new();
+        for text in text.split(',') {
+            let Some(word) = one_of(words, text.trim()) else {
+                return Err(param.invalid(format!("must be some of {}", words.join(", "))));
+            };
+            found.push(word);
+        }
+        Ok(found)
     }
 
     /// The time of `param`; `None` if it is missing or empty.
@@ -158,12 +166,12 @@ impl<'a> Call<'a> {
         direction: Direction,
         start: Option<Wall>,
     ) -> Result<Option<Wall>, ApiError> {
-        let end = match (self.moment(param, self.view.now.wall, direction)?, start) {
-            (Some(Moment { form: Form::TimeOfDay, .. }), Some(start)) => {
-                self.moment(param, start, Direction::Future)?
-            }
-            (end, _) => end,
-        };
+        let mut end = self.moment(param, self.view.now.wall, direction)?;
+        if let Some(Moment { form: Form::TimeOfDay, .. }) = end
+            && let Some(start) = start
+        {
+            end = self.moment(param, start, Direction::Future)?;
+        }
         Ok(end.map(|moment| moment.at))
     }
 
@@ -174,14 +182,15 @@ impl<'a> Call<'a> {
         direction: Direction,
     ) -> Result<Option<Moment>, ApiError> {
         let Some(text) = self.text(param) else { return Ok(None) };
-        self.parse_moment(text, (now, direction), &|why| param.invalid(why)).map(Some)
+        self.parse_moment(text, now, direction, &|why| param.invalid(why)).map(Some)
     }
 
     /// Reads a time in the time zone of the request. `invalid` makes the error for other texts.
     pub(crate) fn parse_moment(
         &self,
         text: &str,
-        (now, direction): (Wall, Direction),
+        now: Wall,
+        direction: Direction,
         invalid: &dyn Fn(String) -> ApiError,
     ) -> Result<Moment, ApiError> {
         let parse = |zone: &Zone| {

@@ -54,9 +54,12 @@ fn operation(route: &Route) -> Value {
     let in_path = names.map(|name| {
         json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } })
     });
-    let reads_state = !route.changes && !route.on_worker;
-    let common = [PRETTY].into_iter().chain(reads_state.then_some(CONSISTENT));
-    let in_query = route.query.iter().copied().chain(common).map(parameter);
+    let mut query = route.query.clone();
+    query.push(PRETTY);
+    if !route.changes && !route.on_worker {
+        query.push(CONSISTENT);
+    }
+    let in_query = query.into_iter().map(parameter);
     let role = route.role.map_or("This needs no role.".to_owned(), |role| {
         let scope = match route.scoping {
             Scoping::Refused => " A caller that is limited to some jobs is refused.",

@@ -23,7 +23,10 @@ pub const LEADER_WAIT: Duration = Duration::from_secs(2);
 
 /// Why the answer of this server may differ from the leader's; `None` if it does not.
 pub(crate) fn staleness(view: &ApiView<'_>, route: &Route) -> Option<ErrorCode> {
-    let why = obstacle(view).filter(|_| view.is_server && !route.changes)?;
+    if !view.is_server || route.changes {
+        return None;
+    }
+    let why = obstacle(view)?;
     match route.source {
         Source::Node => None,
         Source::Copy => Some(why).filter(|why| *why == ErrorCode::NoLeader),

@@ -47,8 +47,11 @@ impl RouteMatch {
     /// and its keys are still valid after an upgrade. So only newer routes can add others.
     pub(crate) fn object(&self) -> Vec<String> {
         let last = self.route.path.rsplit('/').next().unwrap_or_default();
-        let newer = ["executions", "rerun", "rollback"].contains(&last).then(|| last.to_owned());
-        self.segments.iter().cloned().chain(newer).collect()
+        let mut object = self.segments.clone();
+        if ["executions", "rerun", "rollback"].contains(&last) {
+            object.push(last.to_owned());
+        }
+        object
     }
 }
 

@@ -49,7 +49,9 @@ impl<'a> DueTime<'a> {
         }
         for execution in last_attempts() {
             match execution.run.outcome().map(|ending| ending.end) {
-                Some(FinalState::Succeeded) => drop(self.succeeded.insert(execution.run.node)),
+                Some(FinalState::Succeeded) => {
+                    self.succeeded.insert(execution.run.node);
+                }
                 Some(end) => self.unsuccessful.push((end, Shown::Run(*execution))),
                 None => {}
             }
@@ -97,7 +99,8 @@ fn skipped<'a>(
     let from = skip.first.max(*range.start());
     let to = skip.until.min(*range.end());
     if skip.parent.is_some() || skip.first == skip.until {
-        return Box::new(range.contains(&skip.until).then_some(skip.until).into_iter());
+        let due = if range.contains(&skip.until) { Some(skip.until) } else { None };
+        return Box::new(due.into_iter());
     }
     let former = job.revisions().iter().map(|it| (it.until.second(), &it.timing, it.disabled));
     let periods = former.chain([(Second(i64::MAX), &job.timing, job.facts.disabled)]);
@@ -106,12 +109,17 @@ fn skipped<'a>(
         let after = std::mem::replace(&mut began, ended);
         let last = to.min(ended).min(timing.expires.unwrap_or(to));
         let first = from.max(after.plus(1)).max(timing.starts.unwrap_or(from));
-        let (schedule, zone) = (!disabled && first <= last).then(|| schedule(view, timing))??;
+        if disabled || first > last {
+            return None;
+        }
+        let (schedule, zone) = schedule(view, timing)?;
         // Only `@every` depends on this. It counts from the change of the schedule.
-        let anchor = match () {
-            () if after < skip.first => skip.first,
-            () if *timing == job.timing => job.anchor,
-            () => after,
+        let anchor = if after < skip.first {
+            skip.first
+        } else if *timing == job.timing {
+            job.anchor
+        } else {
+            after
         };
         let next = move |&at: &Second| {
             let traits = JobTraits { zone: &zone, name: &job.name, anchor };

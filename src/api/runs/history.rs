@@ -56,7 +56,10 @@ pub(crate) fn outcomes(job: &Job) -> String {
             Shown::Run(execution) => execution.run.outcome()?.end,
             Shown::Skip(_, _, skip) => skip.reason.outcome(),
         };
-        state.name().chars().next().filter(|_| state != FinalState::Skipped)
+        if state == FinalState::Skipped {
+            return None;
+        }
+        state.name().chars().next()
     });
     let newest: Vec<char> = letters.take(RECENT_MAX).collect();
     newest.into_iter().rev().collect()
@@ -82,13 +85,18 @@ pub(crate) fn failures_in_a_row(job: &Job) -> u32 {
             Some((same, failed)) if *same == group => *failed |= has_failed,
             Some((_, false)) => return failures.max(1),
             Some((_, true)) | None => {
-                failures += u32::from(fire.is_some());
+                if fire.is_some() {
+                    failures += 1;
+                }
                 fire = Some((group, has_failed));
             }
         }
     }
+    if let Some((_, true)) = fire {
+        failures += 1;
+    }
     // The runs of a restored job are not kept.
-    (failures + u32::from(fire.is_some_and(|(_, has_failed)| has_failed))).max(1)
+    failures.max(1)
 }
 
 /// Tells the last attempts of a job's ended fires from all others. The runs must be passed newest

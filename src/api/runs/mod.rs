@@ -154,7 +154,9 @@ pub(super) fn busy(call: &Call<'_>) -> Handled {
         }
         while let Some(at) = next_within(budget, &mut unread)? {
             budget.spend(1);
-            if let Some((_, run, job)) = sorted.pop_first().filter(|_| positions.contains(&at)) {
+            if let Some((_, run, job)) = sorted.pop_first()
+                && positions.contains(&at)
+            {
                 push(&mut items, (job, ExecutionItem::Run(run)));
             }
         }

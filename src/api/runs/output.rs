@@ -67,7 +67,8 @@ pub fn output_head(
 ) -> Result<(Response, (u64, u64)), Response> {
     let end = total.unwrap_or_else(|| kept.last().map_or(0, |last| last.1));
     // An empty output has no ranges. All of it is a valid answer, too.
-    let Some(range) = request.range.filter(|_| end > 0) else {
+    let range = if end > 0 { request.range } else { None };
+    let Some(range) = range else {
         let all = if request.follows && total.is_none() { u64::MAX } else { end };
         return Ok((as_text(Response::new(200, Body::Empty)), (0, all)));
     };

@@ -68,12 +68,16 @@ impl RunQuery {
 
     /// The runs since `since` that were missed or lost, and were not rerun.
     pub(crate) fn unstarted(since: Wall) -> Self {
-        let node = None;
-        let until = None;
-        let before = None;
-        let last = None;
         let states = [FinalState::Lost, FinalState::Missed].map(ExecutionState::Ended).into();
-        Self { states, node, since: Some(since), until, before, last, hides_repeated: true }
+        Self {
+            states,
+            node: None,
+            since: Some(since),
+            until: None,
+            before: None,
+            last: None,
+            hides_repeated: true,
+        }
     }
 
     /// The query for the jobs that have such runs.
@@ -90,16 +94,20 @@ impl RunQuery {
             None => self.states.iter().any(|state| state.is_open()),
             Some(_) => self.states.contains(&shown.state(view)),
         };
-        let mut runs = newest_first(job).inspect(|_| budget.scan_entries(1));
         let is_hidden = self.hides(job);
-        let newest =
-            runs.find(|it| may_be(it) && self.takes_otherwise(view, it) && !is_hidden(it))?;
-        Some(Rank { number: group(&newest), text: Rc::clone(&job.name) })
+        for shown in newest_first(job) {
+            budget.scan_entries(1);
+            if may_be(&shown) && self.takes_otherwise(view, &shown) && !is_hidden(&shown) {
+                return Some(Rank { number: group(&shown), text: Rc::clone(&job.name) });
+            }
+        }
+        None
     }
 
     /// Tells whether a run of `job` that the query otherwise takes is left out.
     pub(super) fn hides<'a>(&self, job: &'a Job) -> impl Fn(&Shown<'_>) -> bool + use<'a> {
-        let (hides_repeated, reruns) = (self.hides_repeated, OnceCell::<BTreeMap<_, _>>::new());
+        let hides_repeated = self.hides_repeated;
+        let reruns = OnceCell::<BTreeMap<_, _>>::new();
         let read = || {
             let all = job.executions().filter(|run| run.trigger == FireTrigger::Rerun);
             all.map(|run| (place(job, &run), run.group)).collect()
@@ -116,7 +124,9 @@ impl RunQuery {
         let mut last = self.last.as_ref();
         move |shown| match last {
             Some(id) if self.before == Some(group(shown) + 1) => {
-                last = last.filter(|_| id_of(view, shown) != *id);
+                if id_of(view, shown) == *id {
+                    last = None;
+                }
                 false
             }
             _ => true,
@@ -144,7 +154,8 @@ impl RunQuery {
 
 /// What a rerun has in common with the run that it repeats.
 fn place(job: &Job, run: &Execution) -> (Second, Option<NodeId>) {
-    (run.scheduled_for().second(), job.facts.per_node.then_some(run.run.node))
+    let node = if job.facts.per_node { Some(run.run.node) } else { None };
+    (run.scheduled_for().second(), node)
 }
 
 /// The states that a list of runs shows. Without `state` in the query, skipped and missed runs are

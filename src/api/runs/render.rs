@@ -180,16 +180,18 @@ fn progress(
         // The list of open runs contains a finished run only if it was given up and is still alive.
         RunState::Ended(_) if style.contact => "it was abandoned, but is still running".into(),
         RunState::Ended(ending) => {
-            let output = output.or((style.output_max == Some(0)).then_some(&[]));
+            let output =
+                if style.output_max == Some(0) { Some(output.unwrap_or_default()) } else { output };
             reason::of_run(job, execution.group, &ending, output)
         }
     };
+    let shows_contact = style.contact && view.leads.is_some();
     RunProgress {
         state: Shown::Run(*execution).state(view),
         started_at: started(view, execution),
         reason,
         kill_at: kill_at(view, job, execution),
-        contact: (style.contact && view.leads.is_some()).then(|| contact(view, execution.run.node)),
+        contact: if shows_contact { Some(contact(view, execution.run.node)) } else { None },
     }
 }
 
@@ -210,9 +212,7 @@ pub fn execution_object<'a>(
         ),
     };
     let started_at = Shown::Run(*execution).recorded_start();
-    let kill_at = None;
-    let contact = None;
-    let progress = RunProgress { state: name, started_at, reason, kill_at, contact };
+    let progress = RunProgress { state: name, started_at, reason, kill_at: None, contact: None };
     let style = Style { output_max: Some(output_max), ..Style::default() };
     run_object(state, job, execution, progress, style, output)
 }

@@ -115,7 +115,7 @@ fn start(
         Shown::Run(execution) => view.state.lost_run(execution.id()).is_some(),
         Shown::Skip(..) => false,
     };
-    if let Some(lost) = repeated.iter().find(may_be_alive).filter(|_| !force) {
+    if !force && let Some(lost) = repeated.iter().find(may_be_alive) {
         let sentence = format!("the run {} is lost, and may still be running", id_of(view, lost));
         return Err(refused(sentence).with_remedy(Remedy::Force));
     }
@@ -129,8 +129,11 @@ fn start(
 fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     let ends = job.executions().filter(|one| !one.run.retried).filter_map(|one| one.run.outcome());
     let errors = ends.filter(|it| it.end.may_have_started() && it.end != FinalState::Succeeded);
-    let oldest = || job.executions().next().map(|oldest| Shown::Run(oldest).recorded_start());
-    (job.counts().error_count > errors.count() as u64).then(|| oldest().unwrap_or(view.now.wall))
+    if job.counts().error_count <= errors.count() as u64 {
+        return None;
+    }
+    let oldest = job.executions().next();
+    Some(oldest.map_or(view.now.wall, |oldest| Shown::Run(oldest).recorded_start()))
 }
 
 fn shown(at: Second) -> String {

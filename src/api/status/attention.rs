@@ -55,9 +55,12 @@ impl JobAlerts {
         let health = JobHealth::of(view.scheduler, job, &recent, 1).active(is_paused).at(now);
         let failing_since = health.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
         let is_counted = failing_since.is_some() && recent.dropped_since.is_none();
-        health.times().iter().any(Option::is_some).then(|| Self {
+        if health.times().iter().all(Option::is_none) {
+            return None;
+        }
+        Some(Self {
             job_name: Rc::clone(&job.name),
-            failures: is_counted.then_some(recent.failures),
+            failures: if is_counted { Some(recent.failures) } else { None },
             failing_since: failing_since.map(Wall::second),
             late_since: health.late_from,
             long_since: health.long_from,

@@ -46,11 +46,13 @@ impl BlockedJobs {
             let Some(Blockage { node, since, reason, advice, .. }) = blockage else { continue };
             self.count += 1;
             if self.found.len() < max {
-                let job_name = job.name.to_string().into();
-                let node_name = node.into();
-                let reason = reason.into();
-                let advice = advice.into();
-                self.found.push(BlockedJob { job_name, node_name, since, reason, advice });
+                self.found.push(BlockedJob {
+                    job_name: job.name.to_string().into(),
+                    node_name: node.into(),
+                    since,
+                    reason: reason.into(),
+                    advice: advice.into(),
+                });
             }
         }
         Ok(())

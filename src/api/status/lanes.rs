@@ -76,7 +76,13 @@ fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> L
     runs.sort_by_key(|run| (run.start, run.shown.group(), run.shown.attempt()));
     if runs.len() > SPANS_MAX {
         let slot = |run: &Span<'_>| period.slot_end(run.start.second());
-        runs.dedup_by(|later, run| (slot(later) == slot(run)).then(|| run.merge(later)).is_some());
+        runs.dedup_by(|later, run| {
+            let is_same_slot = slot(later) == slot(run);
+            if is_same_slot {
+                run.merge(later);
+            }
+            is_same_slot
+        });
     }
     let now = view.now.wall.second();
     let is_paused = view.state.paused().is_some();
@@ -98,7 +104,9 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     let mut oldest = None::<Shown<'_>>;
     for run in job.newest_executions().map(Shown::Run) {
         runs += 1;
-        fires += u64::from(oldest.is_none_or(|newer| newer.group() != run.group()));
+        if oldest.is_none_or(|newer| newer.group() != run.group()) {
+            fires += 1;
+        }
         oldest = Some(run);
     }
     let counts = job.counts();
@@ -108,7 +116,7 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
             // Retries are kept but not counted, so the counts alone may not show a loss.
             let is_full = fires >= u64::from(job.facts.keep)
                 || runs < counts.success_count + counts.error_count;
-            last_end.and(is_full.then(|| oldest.started_at(view)))
+            if is_full && last_end.is_some() { Some(oldest.started_at(view)) } else { None }
         }
         // A restore brings the counts without the runs.
         None => last_end,

@@ -128,7 +128,8 @@ impl<'a> Span<'a> {
     /// Takes in a span that starts no earlier.
     pub(super) fn merge(&mut self, later: &Self) {
         if later.severity() >= self.severity() {
-            (self.shown, self.state) = (later.shown, later.state);
+            self.shown = later.shown;
+            self.state = later.state;
         }
         self.end = self.end.zip(later.end).map(|(one, other)| one.max(other));
         self.count += later.count;

@@ -44,7 +44,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     Ok(search::start(call.view, move |view, _| {
         let ended = &view.overview.ended;
-        let counted = view.overview.due.get(view, &steps).filter(|_| ended.is_read());
+        let counted = if ended.is_read() { view.overview.due.get(view, &steps) } else { None };
         let Ok(due) = counted.ok_or(Need::Timeline(steps))? else { return Ok(too_much_work()) };
         let mut timeline = timeline(&steps, ended, frequent, &due.of(frequent));
         timeline.frequent_jobs = Some(due.frequent_jobs);

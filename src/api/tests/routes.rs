@@ -123,7 +123,7 @@ fn every_route_responds_and_requires_its_role() {
 fn a_handler_cannot_read_a_parameter_that_its_route_does_not_name() {
     let world = World::new();
     let request = request("GET /v1/jobs?kill");
-    Call::new(&world.view(), &world.peer, &request, (&[params::FORCE], &[])).has(&params::KILL);
+    Call::new(&world.view(), &world.peer, &request, &[params::FORCE], &[]).has(&params::KILL);
 }
 
 #[test]

@@ -106,7 +106,7 @@ impl Connection {
     /// is `None`, the connection ends without an answer.
     pub(super) fn next_deadline(&self) -> Option<(Mono, Option<&'static str>)> {
         let limits = &self.settings.limits;
-        let stall = (!self.output.is_empty()).then_some((self.progress_at + limits.stall, None));
+        let stall = self.stalled_since().map(|since| (since + limits.stall, None));
         let own = match &self.phase {
             ConnectionPhase::Head(_, Some(started)) => {
                 Some((*started + limits.header_wait, Some("head")))

@@ -37,7 +37,9 @@ impl Connection {
 
     pub(super) fn send_head(&mut self, response: &Response, framing: Framing, now: Now) {
         let class = usize::from(response.status / 100).saturating_sub(2);
-        self.answers.get_mut(class).into_iter().for_each(|count| *count += 1);
+        if let Some(count) = self.answers.get_mut(class) {
+            *count += 1;
+        }
         let persistence = match (self.exchange.keep_alive, self.exchange.version_10) {
             (false, _) => Some("close"),
             (true, true) => Some("keep-alive"),

@@ -15,7 +15,9 @@ impl WhyQuestion<'_> {
     /// Says that `run` is a rerun, and that the job has had another definition since its claim.
     pub(super) fn add_origin(&self, explained: &mut Explained, run: &Execution) {
         let mut origin = String::new();
-        if let Some(due) = run.due.filter(|_| run.trigger == FireTrigger::Rerun) {
+        if run.trigger == FireTrigger::Rerun
+            && let Some(due) = run.due
+        {
             origin += &format!("The due time {} was rerun. ", self.show(due));
         }
         let version = self.view.state.version_at(self.job, run.group);
@@ -29,9 +31,10 @@ impl WhyQuestion<'_> {
     pub(super) fn add_silence(&self, explained: &mut Explained, is_latest: bool) {
         let job = self.job;
         let now = self.view.now.wall;
-        let current = job.silence_at(now).filter(|_| is_latest);
+        let current = if is_latest { job.silence_at(now) } else { None };
         let Some(silence) = current.or_else(|| job.silence_at(self.from.wall())) else { return };
-        let [since, until] = [silence.since, silence.until].map(|at| self.show(at.second()));
+        let since = self.show(silence.since.second());
+        let until = self.show(silence.until.second());
         let verb = if now < silence.until { "is" } else { "was" };
         let note = Some(&silence.note).filter(|note| !note.is_empty());
         let note = note.map_or(String::new(), |note| format!(": \"{note}\""));

@@ -62,12 +62,11 @@ pub(super) fn last_end(question: &WhyQuestion<'_>, parent: &Job) -> Option<Strin
         };
         Some(format!(", but {what} on {}", node_name(question.view.state, one.id())))
     });
-    let unsuccessful = unsuccessful.filter(|_| ending.end == FinalState::Succeeded);
     Some(match unsuccessful {
-        Some(but) => {
+        Some(but) if ending.end == FinalState::Succeeded => {
             format!("{state} on {} at {at}{but}", node_name(question.view.state, last.id()))
         }
-        None => format!("{state} at {at}"),
+        _ => format!("{state} at {at}"),
     })
 }
 
@@ -88,11 +87,6 @@ impl WhyQuestion<'_> {
         let runs: Vec<Execution> = all.into_iter().filter(|run| run.group == group).collect();
         // A failure on one node says more than a run that did not start, and that more than the
         // successes on the others.
-        let severity = |run: &Execution| match run.run.outcome().filter(|_| !run.run.retried) {
-            Some(ending) if ending.end == FinalState::Succeeded => 0,
-            Some(ending) => 1 + u8::from(ending.end.may_have_started()),
-            None => 0,
-        };
         let last =
             runs.iter().max_by_key(|run| (run.run.is_open(), severity(run), run.run.attempt))?;
         let mut explained = match last.run.state {
@@ -277,5 +271,14 @@ fn state_text(end: FinalState) -> &'static str {
         FinalState::TimedOut => "timed out",
         FinalState::Lost => "was lost",
         FinalState::Skipped | FinalState::Missed => "did not start",
+    }
+}
+
+fn severity(run: &Execution) -> u8 {
+    match run.run.outcome() {
+        None => 0,
+        Some(ending) if run.run.retried || ending.end == FinalState::Succeeded => 0,
+        Some(ending) if ending.end.may_have_started() => 2,
+        Some(_) => 1,
     }
 }

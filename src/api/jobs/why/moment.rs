@@ -59,7 +59,7 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
         let until = job.deletion().map_or(at, |deletion| deletion.until.second());
         job.created.second() <= last && at <= until
     };
-    let former = (last < newest.created.second()).then(|| deleted().find(existed)).flatten();
+    let former = if last < newest.created.second() { deleted().find(existed) } else { None };
     Ok((former.unwrap_or(newest), subject))
 }
 

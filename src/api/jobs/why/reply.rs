@@ -27,10 +27,14 @@ pub(super) struct Explained {
 
 impl Explained {
     pub(super) fn new(slug: &'static str, text: impl Into<String>) -> Self {
-        let decided = None;
-        let advice = String::new();
-        let executions = Vec::new();
-        Self { slug, text: text.into(), decided, advice, executions, pending: None }
+        Self {
+            slug,
+            text: text.into(),
+            decided: None,
+            advice: String::new(),
+            executions: Vec::new(),
+            pending: None,
+        }
     }
 }
 
