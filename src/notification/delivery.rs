@@ -69,19 +69,31 @@ pub fn compose(
     let message = NotificationMessage { context, id, facts: &facts, dropped };
     let is_report = message.single().is_some_and(|facts| facts.notification.report.is_some());
     let [usual, .., shortest] = LIMITS;
-    let first = if is_report { MessageLimits { output: TAIL_MAX_BYTES, ..usual } } else { usual };
-    // The outbox gives a program only as many notifications as fit.
-    let complete = |limits| match recipient {
-        Recipient::Mail(_) => limits,
-        _ => MessageLimits { notifications: usize::MAX, ..limits },
-    };
-    let (mut delivery, mut fits) = deliver(&message, recipient, complete(first));
-    for limits in LIMITS.map(complete).into_iter().skip(usize::from(!is_report)).chain([shortest]) {
-        if !fits {
-            (delivery, fits) = deliver(&message, recipient, limits);
+    // A report has all of the output that is kept, if that fits.
+    if is_report {
+        let limits = MessageLimits { output: TAIL_MAX_BYTES, ..usual };
+        let (delivery, fits) = deliver(&message, recipient, for_recipient(limits, recipient));
+        if fits {
+            return delivery;
         }
     }
-    delivery
+    for limits in LIMITS {
+        let (delivery, fits) = deliver(&message, recipient, for_recipient(limits, recipient));
+        if fits {
+            return delivery;
+        }
+    }
+    deliver(&message, recipient, shortest).0
+}
+
+/// The outbox gives a program only as many notifications as fit, so none need be left out.
+fn for_recipient(limits: MessageLimits, recipient: &Recipient) -> MessageLimits {
+    match recipient {
+        Recipient::Mail(_) => limits,
+        Recipient::Webhook(_) | Recipient::Command(_) => {
+            MessageLimits { notifications: usize::MAX, ..limits }
+        }
+    }
 }
 
 /// The process that delivers `message`, and whether its input is short enough.
@@ -133,7 +145,9 @@ fn filled_mail(
     let mut parts: Vec<String> =
         message.facts.chunks(1).take(limits.notifications).map(fill).collect();
     let others = message.facts.len() - parts.len() + message.dropped as usize;
-    parts.extend((others > 0).then(|| format!("and {others} more")));
+    if others > 0 {
+        parts.push(format!("and {others} more"));
+    }
     let lines = parts.iter().map(|part| format!("{}\n", part.trim_end_matches('\n')));
     lines.collect::<Vec<_>>().join("\n")
 }
@@ -184,7 +198,7 @@ fn post(
     let settings = message.context.settings;
     let are_starts =
         message.facts.iter().all(|facts| facts.notification.kind == NotificationKind::Start);
-    let starts = settings.start_webhook.as_ref().filter(|_| are_starts);
+    let starts = if are_starts { settings.start_webhook.as_ref() } else { None };
     let format = starts.into_iter().chain(&settings.webhook).find(|format| format.url == url);
     let mut headers = format.map_or(Vec::new(), |format| format.headers.clone());
     let template = format.and_then(|format| format.template.as_ref());
@@ -248,5 +262,6 @@ fn value(
         }
         key => return Payload::new(message, limits).value(key),
     };
-    TemplateValue { json: (name == "Success").then(|| text.clone()), text }
+    let json = if name == "Success" { Some(text.clone()) } else { None };
+    TemplateValue { text, json }
 }

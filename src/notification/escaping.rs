@@ -151,11 +151,12 @@ impl Place {
                 let inside = string.get(1..string.len().saturating_sub(1)).unwrap_or_default();
                 if quote == '"' { inside.to_owned() } else { inside.replace('\'', "\\u0027") }
             }
-            Syntax::Markup => {
-                [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("\"", "&quot;"), ("'", "&#39;")]
-                    .iter()
-                    .fold(xml_characters(), |text, (sign, entity)| text.replace(sign, entity))
-            }
+            Syntax::Markup => xml_characters()
+                .replace('&', "&amp;")
+                .replace('<', "&lt;")
+                .replace('>', "&gt;")
+                .replace('"', "&quot;")
+                .replace('\'', "&#39;"),
             Syntax::Cdata => xml_characters().replace("]]>", "]]]]><![CDATA[>"),
         };
         if self.is_in_form { percent_encoded(&escaped) } else { escaped }
@@ -192,7 +193,10 @@ fn json_in_field(part: &str) -> Option<String> {
     for piece in pieces {
         let byte = piece.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
         match byte.filter(|byte| (b' '..=b'~').contains(byte)) {
-            Some(byte) => text.extend([char::from(byte)].into_iter().chain(piece.chars().skip(2))),
+            Some(byte) => {
+                text.push(char::from(byte));
+                text.extend(piece.chars().skip(2));
+            }
             None => text.extend(["%", piece]),
         }
     }

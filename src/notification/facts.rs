@@ -89,7 +89,7 @@ impl<'a> NotificationFacts<'a> {
             execution,
             node: node.unwrap_or_default(),
             about_node,
-            failed_node: may_be_blocked.then(|| failed_node(context, notification)).flatten(),
+            failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
             missed_because: job.map_or_else(String::new, |job| missed(context, job, &clock)),
             clock,
             trouble,
@@ -347,15 +347,8 @@ impl<'a> NotificationFacts<'a> {
     fn trouble_before(&self) -> String {
         let since = self.notification.since;
         let time = spoken(between(since, self.notification.at));
-        let has_failed = |run: &Execution| match run.run.state {
-            RunState::Ended(ending) => {
-                let is_last = ending.end.may_have_started() && !run.run.retried;
-                is_last && ending.end != FinalState::Succeeded && ending.finished >= since
-            }
-            RunState::Open | RunState::Queued(_) => false,
-        };
         let runs = self.job.into_iter().flat_map(Job::newest_executions);
-        match runs.filter(has_failed).count() {
+        match runs.filter(|run| has_failed_since(run, since)).count() {
             0 => format!("after {time}"),
             1 => format!("after {time} and 1 failure"),
             count => format!("after {time} and {count} failures"),
@@ -379,8 +372,10 @@ impl<'a> NotificationFacts<'a> {
 
     /// Why the job does not succeed, after a semicolon; empty if that is not known.
     fn why_late(&self) -> &'static str {
-        let replaced = self.job.and_then(replaced_in_a_row);
-        replaced.map_or("", |_| "; each run is replaced by the next one before it ends")
+        match self.job.and_then(replaced_in_a_row) {
+            Some(_) => "; each run is replaced by the next one before it ends",
+            None => "",
+        }
     }
 
     /// How long the open run takes, and how long it usually takes.
@@ -450,8 +445,9 @@ fn missed(context: &MessageContext<'_>, job: &Job, clock: &LocalClock) -> String
     };
     let mut interruptions = context.state.interruptions().rev();
     let found = interruptions.find(|one| covers(skip, one.from, one.until));
-    let Some(one) = found.filter(|_| skip.reason == SkipReason::WindowPassed) else {
-        return why_skipped(skip.reason).into();
+    let one = match found {
+        Some(one) if skip.reason == SkipReason::WindowPassed => one,
+        _ => return why_skipped(skip.reason).into(),
     };
     let what = match one.cause {
         InterruptionCause::NoLeader(_) => "no leader",
@@ -460,4 +456,10 @@ fn missed(context: &MessageContext<'_>, job: &Job, clock: &LocalClock) -> String
         InterruptionCause::ClockJump => "the leader slept or its clock was set",
     };
     format!("{what} from {} to {}", clock.show(one.from), clock.show(one.until))
+}
+
+fn has_failed_since(run: &Execution, since: Wall) -> bool {
+    let RunState::Ended(ending) = run.run.state else { return false };
+    let is_last = ending.end.may_have_started() && !run.run.retried;
+    is_last && ending.end != FinalState::Succeeded && ending.finished >= since
 }

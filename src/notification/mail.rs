@@ -128,7 +128,9 @@ fn notification_text(
     let name = &facts.name;
     let clock = &facts.clock;
     let mut text = facts.sentence();
-    if let Some(last) = facts.last_success().filter(|_| facts.is_failing()) {
+    if facts.is_failing()
+        && let Some(last) = facts.last_success()
+    {
         text += &format!(" The last success was {}.", clock.show(last));
     }
     text += "\n\n";
@@ -153,9 +155,9 @@ fn notification_text(
             line("Details:", &format!("bellwether why {name}"));
         }
     }
-    match message.url(Some(facts)) {
-        url if url.is_empty() => {}
-        url => line("Dashboard:", &url),
+    let url = message.url(Some(facts));
+    if !url.is_empty() {
+        line("Dashboard:", &url);
     }
     let note = facts.job.map_or_else(String::new, |job| text_of(job, "note"));
     if !note.trim().is_empty() {

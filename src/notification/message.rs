@@ -58,11 +58,12 @@ pub(super) fn told(
             newest.insert(notification.job, at);
         }
     }
-    let is_told = |(at, (_, notification)): &(usize, (NotificationId, &Notification))| {
-        !changes_alert(notification.kind) || newest.get(&notification.job) == Some(at)
-    };
-    let told = notifications.into_iter().enumerate().filter(is_told);
-    let mut told: Vec<_> = told.map(|(_, notification)| notification).collect();
+    let mut told = Vec::new();
+    for (at, (id, notification)) in notifications.into_iter().enumerate() {
+        if !changes_alert(notification.kind) || newest.get(&notification.job) == Some(&at) {
+            told.push((id, notification));
+        }
+    }
     told.sort_by_key(|(_, notification)| match notification.kind {
         // The loss of a node may be the cause of all other trouble.
         NotificationKind::Failure if subject_node(notification.job).is_some() => -1,
@@ -142,17 +143,20 @@ impl<'m> NotificationMessage<'m, '_> {
         if let Some(facts) = self.single() {
             return facts.sentence();
         }
-        let group = |(label, facts): &(&str, Vec<&NotificationFacts<'m>>)| {
+        let mut parts = Vec::new();
+        for (label, facts) in &self.groups() {
             let state = match *label {
                 "missed" => "with missed runs",
                 "lost" => "with lost runs",
                 "long" => "running long",
                 other => other,
             };
-            format!("{} {state}{}: {}", counted(facts), since(facts), listed(&names(facts)))
-        };
-        let mut parts: Vec<String> = self.groups().iter().map(group).collect();
-        parts.extend((self.dropped > 0).then(|| self.uncounted()));
+            let names = listed(&names(facts));
+            parts.push(format!("{} {state}{}: {names}", counted(facts), since(facts)));
+        }
+        if self.dropped > 0 {
+            parts.push(self.uncounted());
+        }
         format!("{}.{}", parts.join("; "), self.about_cluster())
     }
 

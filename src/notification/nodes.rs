@@ -39,8 +39,13 @@ struct Wish {
 impl Wish {
     /// The notification with which an alert begins.
     fn alert(self) -> Option<NotificationKind> {
-        let silent = self.recovery.then_some(NotificationKind::Silent);
-        self.failure.then_some(NotificationKind::Failure).or(silent)
+        if self.failure {
+            Some(NotificationKind::Failure)
+        } else if self.recovery {
+            Some(NotificationKind::Silent)
+        } else {
+            None
+        }
     }
 }
 
@@ -57,11 +62,17 @@ pub fn examine_nodes(
     let voters = &state.servers().voters;
     let mut tell = |node, recipient, kind, since, first| {
         let job = node_subject(node);
-        let at = now;
-        let count = 0;
-        let run = None;
-        let report = None;
-        let new = Notification { job, recipient, kind, at, since, count, run, report, first };
+        let new = Notification {
+            job,
+            recipient,
+            kind,
+            at: now,
+            since,
+            count: 0,
+            run: None,
+            report: None,
+            first,
+        };
         if kind == NotificationKind::Failure {
             changes.addresses.extend(subscriptions(
                 state,

@@ -89,7 +89,10 @@ pub fn deferred(
 ) -> Option<(String, bool)> {
     let (ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _)) = process else { return None };
     let is_smtp = matches!(recipient, Recipient::Mail(_)) && settings.mail_server.is_some();
-    let log = is_smtp.then(|| SmtpLog::new(&exit.tail))?;
+    if !is_smtp {
+        return None;
+    }
+    let log = SmtpLog::new(&exit.tail);
     let (deferred, others): (Vec<_>, Vec<_>) =
         log.rejections().partition(|(_, reply)| reply.starts_with('4'));
     let list = Vec::from_iter(deferred.into_iter().map(|(address, _)| address)).join(", ");
@@ -107,7 +110,9 @@ fn of_mail(exit: &Exit) -> Result<(), String> {
 fn listed(clauses: &[String]) -> String {
     let mut shown: Vec<String> = clauses.iter().take(REJECTED_MAX).map(|it| quote(it)).collect();
     let left_out = clauses.len() - shown.len();
-    shown.extend((left_out > 0).then(|| format!("and {left_out} more")));
+    if left_out > 0 {
+        shown.push(format!("and {left_out} more"));
+    }
     shown.join("; ")
 }
 

@@ -28,9 +28,9 @@ impl LocalClock {
     pub(super) fn show(&self, at: Wall) -> String {
         let text = format_in(at.second(), &self.zone);
         let date = text.get(..10).unwrap_or_default();
-        let time = text.get(11..16);
-        let time = time.unwrap_or_default();
-        let (day, today) = (day(at.second(), &self.zone), day(self.now.second(), &self.zone));
+        let time = text.get(11..16).unwrap_or_default();
+        let today = day(self.now.second(), &self.zone);
+        let day = day(at.second(), &self.zone);
         match day.abs_diff(today) {
             0 => time.to_owned(),
             1..=6 => format!("{} {time}", weekday(day)),

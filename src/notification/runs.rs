@@ -133,13 +133,18 @@ impl RunEvents {
             let ending = run.outcome();
             let has_started =
                 ending.map_or(run.state == RunState::Open, |ending| ending.end.may_have_started());
-            let start = (has_started && !run.is_retry() && left.contains(&group))
-                .then(|| (group, RunEvent::start(job.id, execution, claimed)));
-            let end = ending.filter(|_| left.contains(&run.record)).map(|ending| {
+            let mut events = Vec::new();
+            if has_started && !run.is_retry() && left.contains(&group) {
+                events.push((group, RunEvent::start(job.id, execution, claimed)));
+            }
+            if left.contains(&run.record)
+                && let Some(ending) = ending
+            {
                 let is_last = !run.retried && state.owed_retry(execution.id()).is_none();
-                (run.record, RunEvent::end(job.id, execution, is_last, ending.finished))
-            });
-            for (index, event) in start.into_iter().chain(end) {
+                events
+                    .push((run.record, RunEvent::end(job.id, execution, is_last, ending.finished)));
+            }
+            for (index, event) in events {
                 if !event.notifications(state, &rules).is_empty() {
                     self.push(index, RunEvent { is_before_settings: is_new, ..event });
                 }
@@ -208,7 +213,10 @@ impl RunEvents {
     }
 
     fn execution(&self, state: &State, job: JobId, run: RunId) -> Option<Execution> {
-        state.job_or_deleted(job).filter(|_| self.concerns(state, job))?.execution(run)
+        if !self.concerns(state, job) {
+            return None;
+        }
+        state.job_or_deleted(job)?.execution(run)
     }
 
     fn push(&mut self, index: Index, event: RunEvent) {
@@ -266,23 +274,30 @@ impl RunEvent {
             // A report has the output anyway.
             let needs_output = has_output && has_reports && !(is_report && kind.is_some());
             for to in recipients(rule).map(|recipient| recipient.id()) {
-                wanted.extend(kind.map(|kind| (to, kind, is_report)));
-                wanted.extend(needs_output.then_some((to, NotificationKind::Output, true)));
+                if let Some(kind) = kind {
+                    wanted.insert((to, kind, is_report));
+                }
+                if needs_output {
+                    wanted.insert((to, NotificationKind::Output, true));
+                }
             }
         }
         let failures = || state.job_or_deleted(job).map_or(0, |job| RecentRuns::of(job).failures);
-        let notification = |(recipient, kind, is_report): (_, _, bool)| Notification {
-            job,
-            recipient,
-            kind,
-            at,
-            since: at,
-            count: if kind == NotificationKind::Failure { failures().max(1) } else { 1 },
-            run: Some(execution.id()),
-            report: is_report.then(|| Box::new(execution.report())),
-            first: None,
-        };
-        wanted.into_iter().map(notification).collect()
+        let mut notifications = Vec::new();
+        for (recipient, kind, is_report) in wanted {
+            notifications.push(Notification {
+                job,
+                recipient,
+                kind,
+                at,
+                since: at,
+                count: if kind == NotificationKind::Failure { failures().max(1) } else { 1 },
+                run: Some(execution.id()),
+                report: if is_report { Some(Box::new(execution.report())) } else { None },
+                first: None,
+            });
+        }
+        notifications
     }
 }
 

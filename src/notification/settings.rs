@@ -92,7 +92,9 @@ impl NotificationSettings {
 
     /// The environment of the processes that deliver messages.
     pub(super) fn env(&self) -> Vec<(String, String)> {
-        let path = Some(&self.path).filter(|path| !path.is_empty());
-        path.map(|path| ("PATH".to_owned(), path.clone())).into_iter().collect()
+        if self.path.is_empty() {
+            return Vec::new();
+        }
+        vec![("PATH".to_owned(), self.path.clone())]
     }
 }

@@ -45,8 +45,12 @@ pub(super) fn subscriptions(
         return Vec::new();
     }
     let own = job.map_or_else(Vec::new, |job| own_rules(&job.spec));
-    let change = |recipient: Recipient| {
-        let to = Some(recipient.id()).filter(|to| alerted.contains(to))?;
+    let mut changes = Vec::new();
+    for recipient in subscribers(rules) {
+        let to = recipient.id();
+        if !alerted.contains(&to) {
+            continue;
+        }
         let is_own = own.iter().flat_map(recipients).any(|one| one == recipient);
         let subscriber = match recipient {
             Recipient::Command(command) if is_own => Subscriber::Command(command),
@@ -55,10 +59,11 @@ pub(super) fn subscriptions(
         };
         let job_name = job.map_or_else(String::new, |job| job.name.to_string());
         let subscription = Subscription { job_name, subscriber };
-        let is_new = notifications.subscription((subject, to)) != Some(&subscription);
-        is_new.then_some(AddressChange::Subscribed(subject, to, subscription))
-    };
-    subscribers(rules).filter_map(change).collect()
+        if notifications.subscription((subject, to)) != Some(&subscription) {
+            changes.push(AddressChange::Subscribed(subject, to, subscription));
+        }
+    }
+    changes
 }
 
 /// Those of the `forgotten` alerts that stay open in a program, because that has left the settings:

@@ -42,9 +42,10 @@ struct Resolver<'a> {
 
 impl Resolver<'_> {
     fn resolve(self, to: RecipientId, told: NotifiedAlert) -> Option<Notification> {
-        let is_wanted =
-            told.kind.is_trouble() && is_subscribed(self.state, self.rules, (self.job, to));
-        is_wanted.then(|| Notification {
+        if !told.kind.is_trouble() || !is_subscribed(self.state, self.rules, (self.job, to)) {
+            return None;
+        }
+        Some(Notification {
             job: self.job,
             recipient: to,
             kind: NotificationKind::Resolved,
@@ -108,10 +109,11 @@ pub(super) fn examine(
     let now = wall.second();
     let mut known: BTreeMap<RecipientId, NotifiedAlert> =
         state.notifications().told(id).map(|(recipient, told)| (recipient, *told)).collect();
-    let job = state.job(id).filter(|_| !rules.is_empty());
     let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
     let mut findings = Examination::default();
-    if let Some(job) = job {
+    if !rules.is_empty()
+        && let Some(job) = state.job(id)
+    {
         // For people, a disabled job stays in the trouble that it was in.
         if job.facts.disabled {
             let resolved = known.into_iter().filter_map(|(to, told)| resolver.resolve(to, told));
@@ -163,8 +165,10 @@ impl Examined<'_> {
                 return Some(Alert { kind: NotificationKind::Failure, since });
             }
             if wants_failure || !rule.on.iter().any(|kind| kind.is_trouble()) {
-                let is_needed = self.recovers(rule) && self.state.schema() >= REPORTS_SCHEMA;
-                return is_needed.then_some(Alert { kind: NotificationKind::Silent, since });
+                if self.recovers(rule) && self.state.schema() >= REPORTS_SCHEMA {
+                    return Some(Alert { kind: NotificationKind::Silent, since });
+                }
+                return None;
             }
         }
         let times = [
@@ -173,10 +177,14 @@ impl Examined<'_> {
         ];
         let mut found = None;
         for (kind, at) in times {
-            match at.filter(|_| wants(kind)) {
-                Some(at) if at > self.now => self.look_again(at),
-                Some(at) => found = found.or(Some(Alert { kind, since: at.wall() })),
-                None => {}
+            let Some(at) = at else { continue };
+            if !wants(kind) {
+                continue;
+            }
+            if at > self.now {
+                self.look_again(at);
+            } else if found.is_none() {
+                found = Some(Alert { kind, since: at.wall() });
             }
         }
         found
@@ -291,9 +299,9 @@ impl Examined<'_> {
                 if is_unstable { NotificationKind::Unstable } else { NotificationKind::Recovery };
             self.tell(to, kind, told.since, Some(told));
         } else if has_succeeded || self.state.paused().is_none() {
-            match self.resolver.resolve(to, told).filter(|_| recovers) {
-                Some(resolved) => self.findings.notifications.push(resolved),
-                None => self.findings.forgotten.push((self.job.id, to)),
+            match self.resolver.resolve(to, told) {
+                Some(resolved) if recovers => self.findings.notifications.push(resolved),
+                _ => self.findings.forgotten.push((self.job.id, to)),
             }
         }
     }

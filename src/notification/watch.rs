@@ -121,8 +121,10 @@ impl Watch {
             StateChange::Ended(_, run) => Some(*run),
             _ => None,
         };
-        let is_void = matches!(change, StateChange::Void(_));
-        for (job, end, count) in ends.filter(|_| !is_void) {
+        if matches!(change, StateChange::Void(_)) {
+            return;
+        }
+        for (job, end, count) in ends {
             if matches!(end, FinalState::Missed | FinalState::Lost) {
                 let count = u32::try_from(count).unwrap_or(u32::MAX);
                 self.note(state, job, Some(JobEvent { at, count, run }));
@@ -223,7 +225,9 @@ impl Watch {
             changes.decided.extend(new);
         }
         remove_successes_that_recover(&mut changes.decided);
-        changes.position = self.runs.position(state).filter(|_| self.has_caught_up);
+        if self.has_caught_up {
+            changes.position = self.runs.position(state);
+        }
         if self.cursor.is_done() && self.changed.is_empty() {
             changes.until = state.newest_wall();
             // A restore begins another scan, which must not find these events again.
@@ -258,7 +262,10 @@ impl Watch {
         self.read_on(state, defaults, &mut jobs);
         // A job that has changed is examined before the scan comes to it.
         for (id, events) in &mut jobs {
-            let Some(job) = state.job(*id).filter(|_| self.searched.insert(*id)) else { continue };
+            let Some(job) = state.job(*id) else { continue };
+            if !self.searched.insert(*id) {
+                continue;
+            }
             let found = missed_since(job, self.since.max(job.updated));
             // The history also has the misses under this leader.
             if !found.is_empty() {
@@ -355,7 +362,9 @@ fn is_news(
         Some((_, told @ NotifiedAlert { kind: NotificationKind::Missed, .. })) => {
             let own = rules.iter().filter(|rule| recipients(rule).any(|to| to.id() == recipient));
             let is_due = own.filter_map(|rule| rule.remind).any(|remind| told.at + remind <= at);
-            forgotten.extend(is_due.then_some((job, recipient)));
+            if is_due {
+                forgotten.push((job, recipient));
+            }
             is_due
         }
         // The state keeps one alert per job, so only the history shows earlier misses.
