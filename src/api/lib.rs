@@ -336,7 +336,7 @@ pub fn caller_for(peer: &Caller, request: &Request) -> Caller {
     peer.clone()
 }
 
-/// Why the answer of this server to a read may differ from the leader's; `None` if it does not.
+/// Why the response of this server to a read may differ from the leader's; `None` if it does not.
 pub fn staleness(view: &ApiView<'_>, request: &Request) -> Option<ErrorCode> {
     source::staleness(view, table::find(request).ok()?.route)
 }
@@ -406,16 +406,16 @@ pub fn unavailable(code: ErrorCode, message: &str) -> Response {
 }
 
 /// The 409 response to a request that the current state does not allow.
-fn conflict(sentence: &str) -> ApiError {
-    ApiError::new(ErrorCode::Conflict, sentence)
+fn conflict(message: &str) -> ApiError {
+    ApiError::new(ErrorCode::Conflict, message)
 }
 
 /// The 504 response when it is unknown whether the change was made.
 pub fn outcome_unknown() -> Response {
-    let sentence = "timed out waiting for the commit: a disk is full, or the leader is \
+    let message = "timed out waiting for the commit: a disk is full, or the leader is \
                     unreachable; check whether the change was made, or retry with the same \
                     Idempotency-Key";
-    ApiError::new(ErrorCode::OutcomeUnknown, sentence).into()
+    ApiError::new(ErrorCode::OutcomeUnknown, message).into()
 }
 
 fn route(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Result<ApiAction, Response> {
@@ -447,16 +447,16 @@ fn dispatch(
 ) -> Handled {
     authorize::admit(view, request, peer, found.route)?;
     if !view.is_server && !found.route.on_worker {
-        let sentence = "this node is a worker, which keeps no jobs; send the request to a server";
-        return Err(ApiError::new(ErrorCode::NotAServer, sentence));
+        let message = "this node is a worker, which keeps no jobs; send the request to a server";
+        return Err(ApiError::new(ErrorCode::NotAServer, message));
     }
     // Even "not found" could contradict a response that this node sent before its restart. Only the
     // leader has metrics of jobs.
     let shows_jobs = found.route.role.is_some() && !matches!(found.route.reply, ReplyBody::Metrics);
     let is_starting = view.not_ready.contains(&STARTING);
     if shows_jobs && is_starting && !source::is_last_resort(view, found.route) {
-        let sentence = "this node does not yet know all of its journal; try again";
-        return Err(ApiError::new(ErrorCode::Starting, view.host.obstacle().unwrap_or(sentence)));
+        let message = "this node does not yet know all of its journal; try again";
+        return Err(ApiError::new(ErrorCode::Starting, view.host.obstacle().unwrap_or(message)));
     }
     upgrade::check(view, found.route, request)?;
     let key = if found.route.changes && !is_dry {

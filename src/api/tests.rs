@@ -436,8 +436,8 @@ fn check_always(response: &Response, shown: &str) {
     } else if response.status != 304 && header(response, "Accept-Ranges").is_none() {
         let json: serde_json::Value = serde_json::from_str(&body).expect(shown);
         if response.status >= 400 && json != "I am a follower" && json.get("ready").is_none() {
-            let sentence = json["error"].as_str().expect(shown);
-            assert!(!sentence.is_empty() && !sentence.ends_with('.'), "{shown}");
+            let message = json["error"].as_str().expect(shown);
+            assert!(!message.is_empty() && !message.ends_with('.'), "{shown}");
             assert!(json["code"].is_string(), "{shown}");
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! [`Connection`] owns the received bytes that are not parsed yet, the bytes that are still to be
 //! sent, and the deadlines. It handles one request at a time. A pipelined request waits unparsed
-//! until most of the answer to the previous request has been sent.
+//! until most of the response to the previous request has been sent.
 //!
 //! In each turn, the caller passes the bytes that it has read to `received`, calls `poll_request`
 //! until that returns `None`, and sends `output`. After any call, `is_done`, `wants_shutdown`,
@@ -45,14 +45,14 @@ pub struct Connection {
     output: Buffer,
     /// When the client last took some output, or when the output began to wait.
     progress_at: Mono,
-    /// The time since which no answer is left to send.
+    /// The time since which no response is left to send.
     quiet_since: Mono,
     /// How many bytes have arrived since a refusal.
     discarded: usize,
     peer_closed: bool,
     finishing: bool,
-    /// How many answers with status codes from 200, 300, 400 and 500 on were not taken yet.
-    answers: [u64; 4],
+    /// How many responses with status codes from 200, 300, 400 and 500 on were not taken yet.
+    responses: [u64; 4],
 }
 
 #[derive(Debug)]
@@ -63,11 +63,11 @@ enum ConnectionPhase {
     /// The head has arrived. The caller gets the request once the body is complete, or at once if
     /// the body is streamed.
     Request(Box<Request>),
-    /// The caller has the request and must answer it.
+    /// The caller has the request and must respond to it.
     Responding,
-    /// The head of the answer is in the output, and the caller adds the body in pieces.
+    /// The head of the response is in the output, and the caller adds the body in pieces.
     Streaming(StreamId),
-    /// The last answer is complete, but not sent yet. `linger` is true if the client may still be
+    /// The last response is complete, but not sent yet. `linger` is true if the client may still be
     /// sending.
     Closing { linger: bool },
     /// Everything was sent at this time. Further received bytes are dropped.
@@ -76,7 +76,7 @@ enum ConnectionPhase {
     Done,
 }
 
-/// The properties of a request that influence its answer.
+/// The properties of a request that influence its response.
 #[derive(Clone, Copy, Debug)]
 struct Exchange {
     head_only: bool,
@@ -99,7 +99,7 @@ impl Connection {
             discarded: 0,
             peer_closed: false,
             finishing: false,
-            answers: [0; 4],
+            responses: [0; 4],
         }
     }
 
@@ -142,7 +142,7 @@ impl Connection {
 
     /// The next request, which must be answered by [`Connection::respond`], or `None` while another
     /// request is being answered. Call it after `received`, `closed_by_peer`, `sent`, `respond` and
-    /// the last piece of a `stream`. The connection itself answers malformed requests.
+    /// the last piece of a `stream`. The connection itself responds to malformed requests.
     pub fn poll_request(&mut self, now: Now) -> Option<Request> {
         self.advance(now);
         if self.body.as_ref().is_some_and(|body| !body.is_streamed) {
@@ -169,7 +169,7 @@ impl Connection {
 
     /// Makes [`Connection::poll_request`] return the next request without the rest of its body,
     /// which the connection does not keep. If a part is missing when the request is answered, the
-    /// connection ends with the answer.
+    /// connection ends with the response.
     pub fn skip_body(&mut self) {
         if let (ConnectionPhase::Request(_), Some(body)) = (&self.phase, &mut self.body) {
             body.is_streamed = true;
@@ -195,18 +195,18 @@ impl Connection {
     }
 
     /// Whether the request that was polled last must still be answered. If its body is malformed,
-    /// late or truncated, the connection answers it.
+    /// late or truncated, the connection responds to it.
     pub fn is_answering(&self) -> bool {
         matches!(self.phase, ConnectionPhase::Responding)
     }
 
-    /// Answers the request that was polled last. If a part of its body is missing, the connection
-    /// ends with the answer. If the request or the status does not allow a body, the body of the
-    /// response is dropped. If this body is a stream, the caller must not send it, and
+    /// Responds to the request that was polled last. If a part of its body is missing, the
+    /// connection ends with the response. If the request or the status does not allow a body, the
+    /// body of the response is dropped. If this body is a stream, the caller must not send it, and
     /// [`Connection::stream_id`] returns `None`.
     ///
     /// # Panics
-    /// If no request is waiting for an answer. Does nothing if the connection has ended.
+    /// If no request is waiting for a response. Does nothing if the connection has ended.
     pub fn respond(&mut self, response: Response, now: Now) {
         if self.is_done() {
             return;
@@ -287,18 +287,18 @@ impl Connection {
         }
     }
 
-    /// Ends the connection when all answers are sent. If no request has begun, this happens
-    /// immediately. Otherwise, the next answer is the last one, and its head announces that.
+    /// Ends the connection when all responses are sent. If no request has begun, this happens
+    /// immediately. Otherwise, the next response is the last one, and its head announces that.
     pub fn finish(&mut self, now: Now) {
         self.finishing = true;
         self.advance(now);
         self.settle(now);
     }
 
-    /// How many answers have begun since the last call, with status codes from 200, 300, 400 and
+    /// How many responses have begun since the last call, with status codes from 200, 300, 400 and
     /// 500 on.
     pub fn take_answers(&mut self) -> [u64; 4] {
-        std::mem::take(&mut self.answers)
+        std::mem::take(&mut self.responses)
     }
 
     /// Ends the connection at once. Output that was not sent is lost.
@@ -340,7 +340,7 @@ impl Connection {
         if self.has_room() { self.stream_id() } else { None }
     }
 
-    /// The stream that is the body of the current answer.
+    /// The stream that is the body of the current response.
     pub fn stream_id(&self) -> Option<StreamId> {
         if let ConnectionPhase::Streaming(id) = self.phase { Some(id) } else { None }
     }
@@ -361,7 +361,7 @@ impl Connection {
         self.next_deadline().map(|(at, _)| at)
     }
 
-    /// The time since which the connection has had no complete request and no unsent answer. If
+    /// The time since which the connection has had no complete request and no unsent response. If
     /// there are too many connections, the one that has waited longest is closed.
     pub fn waiting_since(&self) -> Option<Mono> {
         let is_waiting = match self.phase {

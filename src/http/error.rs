@@ -1,17 +1,17 @@
 //! Why the connection refuses a request before a handler sees it: one constant or function for each
-//! reason, with the status, code and sentence of the answer.
+//! reason, with the status, code and message of the response.
 
 use std::borrow::Cow;
 use std::fmt::Display;
 
 use super::response::Response;
 
-/// An error answer, which ends the connection.
+/// An error response, which ends the connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct HttpError {
     status: u16,
     code: &'static str,
-    sentence: Cow<'static, str>,
+    message: Cow<'static, str>,
 }
 
 /// The parts of a request that can be too large.
@@ -83,30 +83,30 @@ impl HttpError {
         "the version is not supported; HTTP/1.0 and HTTP/1.1 are",
     );
 
-    const fn new(status: u16, code: &'static str, sentence: &'static str) -> Self {
-        Self { status, code, sentence: Cow::Borrowed(sentence) }
+    const fn new(status: u16, code: &'static str, message: &'static str) -> Self {
+        Self { status, code, message: Cow::Borrowed(message) }
     }
 
-    const fn bad(sentence: &'static str) -> Self {
-        Self::new(400, "bad_request", sentence)
+    const fn bad(message: &'static str) -> Self {
+        Self::new(400, "bad_request", message)
     }
 
     /// `byte` is not allowed in `place`.
     pub(super) fn bad_byte(byte: u8, place: &str) -> Self {
-        let sentence = format!("byte 0x{byte:02x} may not be in {place}").into();
-        Self { sentence, ..Self::bad("") }
+        let message = format!("byte 0x{byte:02x} may not be in {place}").into();
+        Self { message, ..Self::bad("") }
     }
 
     /// The query of the target cannot be decoded.
     pub(super) fn query(error: impl Display) -> Self {
-        let sentence = format!("the query of the request target {error}").into();
-        Self { sentence, ..Self::bad("") }
+        let message = format!("the query of the request target {error}").into();
+        Self { message, ..Self::bad("") }
     }
 
     /// A part of the request did not arrive in time. `part` is the head or the body.
     pub(super) fn too_slow(part: &str) -> Self {
-        let sentence = format!("timed out reading the request's {part}").into();
-        Self { status: 408, code: "timeout", sentence }
+        let message = format!("timed out reading the request's {part}").into();
+        Self { status: 408, code: "timeout", message }
     }
 
     /// `part` is larger than `max`.
@@ -124,12 +124,12 @@ impl HttpError {
             RequestPart::Body => (413, "body_too_large", "the body is too large"),
         };
         let unit = if part == RequestPart::FieldCount { "" } else { " bytes" };
-        let sentence = format!("{problem}; at most {max}{unit} are allowed").into();
-        Self { status, code, sentence }
+        let message = format!("{problem}; at most {max}{unit} are allowed").into();
+        Self { status, code, message }
     }
 
-    /// The answer, without the fields that the connection adds.
+    /// The response, without the fields that the connection adds.
     pub(super) fn response(&self) -> Response {
-        Response::error(self.status, self.code, &self.sentence)
+        Response::error(self.status, self.code, &self.message)
     }
 }

@@ -1,6 +1,6 @@
 //! One HTTP/1.x connection, seen from the server: bytes in, requests out, responses in, bytes out.
 //!
-//! [`Connection`] owns the framing, the limits, the deadlines, and the answers to malformed
+//! [`Connection`] owns the framing, the limits, the deadlines, and the responses to malformed
 //! requests. It uses no socket and no clock, and does not interpret paths. Its caller reads while
 //! `wants_read`, writes `output`, and calls `handle_timeout` at `poll_timeout`.
 //!

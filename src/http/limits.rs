@@ -35,11 +35,11 @@ pub struct Limits {
     pub body_wait: Duration,
     /// Slowest rate of a body, in bytes per second; 0 adds nothing to `body_wait`.
     pub body_rate_min: u32,
-    /// How long a client may accept no bytes of its answer. After that, the connection is closed.
+    /// How long a client may accept no bytes of its response. After that, the connection is closed.
     pub stall: Duration,
-    /// How long a refused client may continue to send after the answer. If the socket were closed
+    /// How long a refused client may continue to send after the response. If the socket were closed
     /// with unread bytes, the kernel would reset the connection, and the client would lose the
-    /// answer.
+    /// response.
     pub linger: Duration,
     /// How much a refused client may continue to send, in bytes.
     pub linger_max_bytes: usize,

@@ -12,7 +12,7 @@ use bellwether_base::time::{UtcTime, Wall};
 const OWN_FIELDS: [&str; 5] =
     ["Connection", "Content-Length", "Date", "Transfer-Encoding", "X-Whom"];
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Response {
     /// From 200 to 599.
@@ -47,11 +47,11 @@ impl Response {
         Self::new(status, Body::Bytes(json))
     }
 
-    /// A response with the JSON object of an error: `sentence` for people, `code` for programs.
-    pub fn error(status: u16, code: &'static str, sentence: &str) -> Self {
-        let sentence = serde_json::Value::from(sentence);
+    /// A response with the JSON object of an error: `message` for people, `code` for programs.
+    pub fn error(status: u16, code: &'static str, message: &str) -> Self {
+        let message = serde_json::Value::from(message);
         let code = serde_json::Value::from(code);
-        let json = format!("{{\"error\":{sentence},\"code\":{code}}}");
+        let json = format!("{{\"error\":{message},\"code\":{code}}}");
         Self::json(status, json.into_bytes())
     }
 
@@ -87,8 +87,8 @@ pub(super) enum Framing {
     UntilClose,
 }
 
-/// Appends the head of `response` to `out`. `now` is the time of the answer, and `persistence` the
-/// value of the field `Connection`.
+/// Appends the head of `response` to `out`. `now` is the time of the response, and `persistence`
+/// the value of the field `Connection`.
 pub(super) fn encode_head(
     response: &Response,
     whom: &str,

@@ -56,7 +56,7 @@ impl Peer {
         Self { connection, now, requests: Vec::new(), wire: Vec::new() }
     }
 
-    /// Sends `bytes`, answers every request with its path, and takes all output.
+    /// Sends `bytes`, responds to every request with its path, and takes all output.
     fn feed(&mut self, bytes: &[u8]) {
         self.connection.received(bytes, self.now);
         self.serve();
@@ -74,7 +74,7 @@ impl Peer {
         self.drain();
     }
 
-    /// Takes the arrived pieces of a streamed body, and answers after the last one.
+    /// Takes the arrived pieces of a streamed body, and responds after the last one.
     fn take_body(&mut self) {
         while let Some(piece) = self.connection.poll_body(self.now) {
             self.requests.last_mut().unwrap().body.extend(piece.bytes);
@@ -162,7 +162,7 @@ fn read_chunks(mut wire: &[u8]) -> (Vec<u8>, &[u8]) {
     }
 }
 
-/// Sends `input`, cut in many ways, and returns the requests and answers, which must be the same
+/// Sends `input`, cut in many ways, and returns the requests and responses, which must be the same
 /// each time and follow [`check_rules`].
 #[track_caller]
 fn converse(input: &[u8]) -> (Vec<Request>, Vec<ParsedResponse>) {
@@ -200,8 +200,8 @@ fn in_pieces(input: &[u8], cuts: &[usize]) -> Peer {
     peer
 }
 
-/// Checks what holds for any input: each request has one answer, there is at most one refusal and
-/// nothing after it, and every answer names the node.
+/// Checks what holds for any input: each request has one response, there is at most one refusal and
+/// nothing after it, and every response names the node.
 #[track_caller]
 fn check_rules(peer: &Peer, input: &[u8]) {
     let shown = String::from_utf8_lossy(input);

@@ -18,7 +18,7 @@ use super::context::MessageContext;
 use super::escaping::{BodyType, TemplateValue};
 use super::facts::NotificationFacts;
 use super::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
-use super::message::{MessageLimits, NotificationMessage, output_record, told};
+use super::message::{MessageLimits, NotificationMessage, output_record, relevant};
 use super::payload::{Payload, payload};
 use super::settings::{Heartbeat, NotificationSettings};
 use super::template::{Template, content_type};
@@ -50,7 +50,7 @@ const LIMITS: [MessageLimits; 4] = [
 ];
 
 /// The process that tells `recipient` of `notices`, which are in order of their ids. `dropped`
-/// further notifications are only counted. `outputs` has what [`output_records`] has asked for.
+/// further notifications are only counted. `outputs` has what [`output_records`] has requested.
 pub fn compose(
     context: &MessageContext<'_>,
     recipient: &Recipient,
@@ -65,7 +65,7 @@ pub fn compose(
     let output = |run: &Execution| outputs.get(&output_record(run)?).copied();
     let facts = |(_, notification)| NotificationFacts::new(context, notification, output);
     let id = notifications.first().map_or(NotificationId(0), |(id, _)| *id);
-    let facts: Vec<_> = told(notifications.to_vec()).into_iter().map(facts).collect();
+    let facts: Vec<_> = relevant(notifications.to_vec()).into_iter().map(facts).collect();
     let message = NotificationMessage { context, id, facts: &facts, dropped };
     let is_report = message.single().is_some_and(|facts| facts.notification.report.is_some());
     let [usual, .., shortest] = LIMITS;
@@ -152,7 +152,7 @@ fn filled_mail(
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// The process that tells somebody else that the cluster works; `None` if nobody is to be told.
+/// The process that tells somebody else that the cluster works; `None` if nobody is to be notified.
 pub fn heartbeat(settings: &NotificationSettings) -> Option<Delivery> {
     let (program, input) = match settings.heartbeat.as_ref()? {
         Heartbeat::Command(command) => (program(command), String::new()),

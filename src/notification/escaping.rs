@@ -37,7 +37,7 @@ pub struct TemplateValue {
 
 /// Where a value is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Place {
+pub(super) struct SlotSyntax {
     syntax: Syntax,
     is_in_form: bool,
 }
@@ -97,8 +97,8 @@ impl BodyType {
     }
 
     /// The place of each slot in `skeleton`.
-    pub(super) fn places(self, skeleton: &str) -> Vec<Place> {
-        let place = |is_in_form| move |syntax| Place { syntax, is_in_form };
+    pub(super) fn slot_syntaxes(self, skeleton: &str) -> Vec<SlotSyntax> {
+        let slot = |is_in_form| move |syntax| SlotSyntax { syntax, is_in_form };
         let all = |text: &str, syntax| vec![syntax; text.matches(SLOT).count()];
         let syntaxes = match self {
             Self::Plain => all(skeleton, Syntax::Plain),
@@ -112,10 +112,10 @@ impl BodyType {
                     None => all(part, Syntax::Field),
                 };
                 let parts = skeleton.split('&').flat_map(key_and_value);
-                return parts.flat_map(of_part).map(place(true)).collect();
+                return parts.flat_map(of_part).map(slot(true)).collect();
             }
         };
-        syntaxes.into_iter().map(place(false)).collect()
+        syntaxes.into_iter().map(slot(false)).collect()
     }
 
     /// What is wrong with the JSON in `skeleton`, if it has any.
@@ -132,7 +132,7 @@ impl BodyType {
     }
 }
 
-impl Place {
+impl SlotSyntax {
     /// `value` as it must be written here.
     pub(super) fn escape(self, value: &TemplateValue) -> String {
         let text = &value.text;

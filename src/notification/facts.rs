@@ -44,7 +44,7 @@ pub(super) struct NotificationFacts<'a> {
     pub(super) clock: LocalClock,
     /// What the recipient knows of if the notification is a reminder, and otherwise the
     /// notification itself.
-    trouble: NotificationKind,
+    alert: NotificationKind,
     missed_because: String,
     now: Wall,
     pub(super) next: Option<Wall>,
@@ -59,12 +59,12 @@ impl<'a> NotificationFacts<'a> {
         let MessageContext { state, scheduler, now, .. } = *context;
         let job = state.job_or_deleted(notification.job);
         let execution = execution_of(state, notification);
-        let told = state
+        let notified = state
             .notifications()
             .told(notification.job)
             .find(|(to, _)| *to == notification.recipient);
-        let trouble = match (notification.kind, told) {
-            (NotificationKind::Reminder, Some((_, told))) => told.kind,
+        let alert = match (notification.kind, notified) {
+            (NotificationKind::Reminder, Some((_, notified))) => notified.kind,
             (kind, _) => kind,
         };
         let clock = LocalClock::new(job.map_or_else(Zone::utc, |job| zone(context, job)), now);
@@ -78,7 +78,7 @@ impl<'a> NotificationFacts<'a> {
         let node = notification.run.map(|run| node_name(state, run).into_owned());
         let node = node.or_else(|| about_node.as_ref().map(|node| node.name.clone()));
         let may_be_blocked = matches!(
-            trouble,
+            alert,
             NotificationKind::Missed | NotificationKind::Late | NotificationKind::Long
         );
         Self {
@@ -92,7 +92,7 @@ impl<'a> NotificationFacts<'a> {
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
             missed_because: job.map_or_else(String::new, |job| missed(context, job, &clock)),
             clock,
-            trouble,
+            alert,
             now,
             next: state.job(notification.job).and_then(next).map(|next| next.wall()),
         }
@@ -117,7 +117,7 @@ impl<'a> NotificationFacts<'a> {
             NotificationKind::Output => "output",
             NotificationKind::Resolved => "resolved",
             NotificationKind::Silent => "failing",
-            NotificationKind::Reminder => match self.trouble {
+            NotificationKind::Reminder => match self.alert {
                 NotificationKind::Late => "still late",
                 NotificationKind::Long => "still running",
                 NotificationKind::Unstable => "still unstable",
@@ -136,11 +136,11 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// The notification in sentences with full stops.
-    pub(super) fn sentence(&self) -> String {
+    pub(super) fn text(&self) -> String {
         match (&self.about_node, &self.failed_node) {
-            (Some(node), _) => node.sentence.clone(),
-            (None, Some((_, advice))) => format!("{} {advice}", self.job_sentence()),
-            (None, None) => self.job_sentence(),
+            (Some(node), _) => node.text.clone(),
+            (None, Some((_, advice))) => format!("{} {advice}", self.job_text()),
+            (None, None) => self.job_text(),
         }
     }
 
@@ -159,7 +159,7 @@ impl<'a> NotificationFacts<'a> {
         let notification = self.notification;
         let place =
             if self.node.is_empty() { name.clone() } else { format!("{name} on {}", self.node) };
-        match self.trouble {
+        match self.alert {
             NotificationKind::Failure | NotificationKind::Reminder => {
                 let times = match notification.count {
                     ..=1 => String::new(),
@@ -167,7 +167,7 @@ impl<'a> NotificationFacts<'a> {
                 };
                 format!("{place}: {}{times}", self.outcome())
             }
-            NotificationKind::Recovery => format!("{name}: recovered {}", self.trouble_before()),
+            NotificationKind::Recovery => format!("{name}: recovered {}", self.ended_alert()),
             NotificationKind::Missed if self.is_lost() => format!("{place}: {}", self.outcome()),
             NotificationKind::Missed => {
                 let because = match &*self.missed_because {
@@ -188,22 +188,22 @@ impl<'a> NotificationFacts<'a> {
         }
     }
 
-    fn job_sentence(&self) -> String {
+    fn job_text(&self) -> String {
         let name = &self.name;
         let notification = self.notification;
         let ended = self.ending().map(|ending| ending.finished);
         let at = self.clock.show_with_zone(ended.unwrap_or(notification.at));
         let on = if self.node.is_empty() { String::new() } else { format!(" on {}", self.node) };
-        match self.trouble {
+        match self.alert {
             _ if notification.kind == NotificationKind::Reminder => {
                 let since = self.clock.show_with_zone(notification.since);
-                let times = match (self.trouble, notification.count) {
+                let times = match (self.alert, notification.count) {
                     (NotificationKind::Failure | NotificationKind::Reminder, 2..) => {
                         format!(", {} times in a row", notification.count)
                     }
                     _ => String::new(),
                 };
-                let cause = match self.trouble {
+                let cause = match self.alert {
                     NotificationKind::Failure | NotificationKind::Reminder => self.reason(),
                     NotificationKind::Late => self.why_late().into(),
                     _ => String::new(),
@@ -228,7 +228,7 @@ impl<'a> NotificationFacts<'a> {
                 format!("{name} failed{on} at {at}{tries}{took}{}.", self.reason())
             }
             NotificationKind::Recovery => {
-                format!("{name} recovered at {at}, {}.", self.trouble_before())
+                format!("{name} recovered at {at}, {}.", self.ended_alert())
             }
             NotificationKind::Missed if self.is_lost() => {
                 format!("A run of {name}{on} was lost at {at}{}.", self.reason())
@@ -270,7 +270,7 @@ impl<'a> NotificationFacts<'a> {
 
     /// Whether the job fails.
     pub(super) fn is_failing(&self) -> bool {
-        matches!(self.trouble, NotificationKind::Failure | NotificationKind::Reminder)
+        matches!(self.alert, NotificationKind::Failure | NotificationKind::Reminder)
     }
 
     /// Whether the job exists, so that users can do something with it.
@@ -343,8 +343,8 @@ impl<'a> NotificationFacts<'a> {
         self.ending().is_some_and(|ending| ending.end == FinalState::Lost)
     }
 
-    /// How long the trouble took that is over, and how often the job has failed in that time.
-    fn trouble_before(&self) -> String {
+    /// How long the alert took that is over, and how often the job has failed in that time.
+    fn ended_alert(&self) -> String {
         let since = self.notification.since;
         let time = spoken(between(since, self.notification.at));
         let runs = self.job.into_iter().flat_map(Job::newest_executions);

@@ -1,5 +1,5 @@
-//! Notifications: people are told once that something went wrong with a job or a node, and that it
-//! works again.
+//! Notifications: people are notified once that something went wrong with a job or a node, and that
+//! it works again.
 //!
 //! The leader decides each notification, and the decision is a record, so a new leader repeats
 //! nothing and forgets nothing: see [`bellwether_core::store::Notifications`]. A message to a
@@ -7,6 +7,7 @@
 //! delivers it.
 #![forbid(unsafe_code)]
 
+mod alerts;
 mod batch;
 mod context;
 mod delivery;
@@ -27,7 +28,6 @@ mod settings;
 mod smtp;
 mod subscribers;
 mod template;
-mod trouble;
 mod watch;
 
 pub use bellwether_core::job::fields::recipient::{OWNER, Recipient, recipients, rules};

@@ -127,7 +127,7 @@ fn notification_text(
 ) -> String {
     let name = &facts.name;
     let clock = &facts.clock;
-    let mut text = facts.sentence();
+    let mut text = facts.text();
     if facts.is_failing()
         && let Some(last) = facts.last_success()
     {
@@ -167,7 +167,7 @@ fn notification_text(
 }
 
 fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
-    let mut text = format!("{}\n\n", message.sentence());
+    let mut text = format!("{}\n\n", message.text());
     for facts in message.facts.iter().take(limits.notifications) {
         text += &format!("[{}] {}\n", facts.label(), facts.headline());
         let output = facts.output.unwrap_or_default();

@@ -1,7 +1,7 @@
 //! A message to one recipient: which outputs it needs, and what it says.
 //!
-//! One notification is told with all its details. Several notifications become a summary, in which
-//! the jobs that are still in trouble come first.
+//! One notification is shown with all its details. Several notifications become a summary, in which
+//! the jobs that still have an alert come first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use bellwether_core::store::{Execution, Notification, State, subject_node};
 
 use super::context::MessageContext;
 use super::facts::{NotificationFacts, execution_of};
-use super::nodes::voters_sentence;
+use super::nodes::voters_text;
 
 /// Most outputs that one message shows.
 pub const OUTPUTS_MAX: usize = 5;
@@ -25,14 +25,14 @@ pub(super) struct MessageLimits {
     pub(super) output: usize,
     /// Most bytes of a note.
     pub(super) note: usize,
-    /// Most notifications that are told one by one.
+    /// Most notifications that are shown one by one.
     pub(super) notifications: usize,
 }
 
 /// The records with the outputs that a message about `notices` shows, at most [`OUTPUTS_MAX`].
 pub fn output_records(state: &State, notifications: &[&Notification]) -> Vec<Index> {
     let numbered = notifications.iter().map(|notification| (NotificationId(0), *notification));
-    let runs = told(numbered.collect())
+    let runs = relevant(numbered.collect())
         .into_iter()
         .filter_map(|(_, notification)| output_record(&execution_of(state, notification)?));
     runs.take(OUTPUTS_MAX).collect()
@@ -47,9 +47,9 @@ pub(super) fn changes_alert(kind: NotificationKind) -> bool {
     kind.is_trouble() || kind.ends_alert() || kind == NotificationKind::Reminder
 }
 
-/// The notifications that still matter, worst first: not the trouble of a job that is over when the
+/// The notifications that still matter, worst first: not the alert of a job that is over when the
 /// message is sent.
-pub(super) fn told(
+pub(super) fn relevant(
     notifications: Vec<(NotificationId, &Notification)>,
 ) -> Vec<(NotificationId, &Notification)> {
     let mut newest = BTreeMap::<JobId, usize>::new();
@@ -58,14 +58,14 @@ pub(super) fn told(
             newest.insert(notification.job, at);
         }
     }
-    let mut told = Vec::new();
+    let mut relevant = Vec::new();
     for (at, (id, notification)) in notifications.into_iter().enumerate() {
         if !changes_alert(notification.kind) || newest.get(&notification.job) == Some(&at) {
-            told.push((id, notification));
+            relevant.push((id, notification));
         }
     }
-    told.sort_by_key(|(_, notification)| match notification.kind {
-        // The loss of a node may be the cause of all other trouble.
+    relevant.sort_by_key(|(_, notification)| match notification.kind {
+        // The loss of a node may be the cause of all other alerts.
         NotificationKind::Failure if subject_node(notification.job).is_some() => -1,
         NotificationKind::Failure | NotificationKind::Reminder | NotificationKind::Unstable => 0,
         NotificationKind::Missed => 1,
@@ -78,7 +78,7 @@ pub(super) fn told(
         | NotificationKind::Silent
         | NotificationKind::Test => 5,
     });
-    told
+    relevant
 }
 
 /// What a message says, whatever its format.
@@ -139,9 +139,9 @@ impl<'m> NotificationMessage<'m, '_> {
     }
 
     /// The message in a sentence with a full stop.
-    pub(super) fn sentence(&self) -> String {
+    pub(super) fn text(&self) -> String {
         if let Some(facts) = self.single() {
-            return facts.sentence();
+            return facts.text();
         }
         let mut parts = Vec::new();
         for (label, facts) in &self.groups() {
@@ -170,7 +170,7 @@ impl<'m> NotificationMessage<'m, '_> {
             text += &format!(" In all, {failed} nodes do not respond.");
         }
         if nodes().any(|node| node.is_voter) {
-            text += &voters_sentence(self.context);
+            text += &voters_text(self.context);
         }
         if let Some((name, advice)) =
             self.facts.iter().find_map(|facts| Some((&facts.name, facts.advice()?)))
@@ -236,10 +236,10 @@ fn counted(facts: &[&NotificationFacts<'_>]) -> String {
     }
 }
 
-/// Since when the first of the jobs has been in trouble.
+/// Since when the first of the jobs has had its alert.
 fn since(facts: &[&NotificationFacts<'_>]) -> String {
-    let troubled = facts.iter().filter(|facts| facts.notification.kind.is_trouble());
-    let first = troubled.min_by_key(|facts| facts.notification.since);
+    let alerting = facts.iter().filter(|facts| facts.notification.kind.is_trouble());
+    let first = alerting.min_by_key(|facts| facts.notification.since);
     first.map_or_else(String::new, |first| {
         format!(" since {}", first.clock.show(first.notification.since))
     })

@@ -30,13 +30,13 @@ const _: () = assert!(NODE_ALERTS_MAX * 4 < WAITING_MAX);
 
 /// What one recipient wants to know, according to all rules that name it.
 #[derive(Clone, Copy, Default)]
-struct Wish {
+struct NodeSubscription {
     failure: bool,
     recovery: bool,
     remind: Option<Duration>,
 }
 
-impl Wish {
+impl NodeSubscription {
     /// The notification with which an alert begins.
     fn alert(self) -> Option<NotificationKind> {
         if self.failure {
@@ -49,8 +49,8 @@ impl Wish {
     }
 }
 
-/// Adds what is to be told about nodes at `now` to `changes`. `silent_for` returns how long a node
-/// has been silent, and `None` if it responds.
+/// Adds the notifications that are due about nodes at `now` to `changes`. `silent_for` returns how
+/// long a node has been silent, and `None` if it responds.
 pub fn examine_nodes(
     state: &State,
     defaults: &[NotificationRule],
@@ -58,9 +58,9 @@ pub fn examine_nodes(
     now: Wall,
     changes: &mut NotificationChanges,
 ) {
-    let wishes = wishes(defaults);
+    let subscribed = node_subscriptions(defaults);
     let voters = &state.servers().voters;
-    let mut tell = |node, recipient, kind, since, first| {
+    let mut notify = |node, recipient, kind, since, first| {
         let job = node_subject(node);
         let new = Notification {
             job,
@@ -84,16 +84,18 @@ pub fn examine_nodes(
         changes.decided.push(new);
     };
     let mut known = BTreeMap::<RecipientId, usize>::new();
-    for (node, to, told) in state.notifications().node_alerts() {
+    for (node, to, notified) in state.notifications().node_alerts() {
         *known.entry(to).or_default() += 1;
-        let wish = wishes.get(&to).copied().unwrap_or_default();
+        let subscription = subscribed.get(&to).copied().unwrap_or_default();
         let is_over = !is_expected(state, node) || silent_for(node).is_none();
-        if wish.alert() != Some(told.kind) || is_over && !wish.recovery {
+        if subscription.alert() != Some(notified.kind) || is_over && !subscription.recovery {
             changes.forgotten.push((node_subject(node), to));
         } else if is_over {
-            tell(node, to, NotificationKind::Recovery, told.since, Some(told.first));
-        } else if wish.failure && wish.remind.is_some_and(|remind| told.at + remind <= now) {
-            tell(node, to, NotificationKind::Reminder, told.since, Some(told.first));
+            notify(node, to, NotificationKind::Recovery, notified.since, Some(notified.first));
+        } else if subscription.failure
+            && subscription.remind.is_some_and(|remind| notified.at + remind <= now)
+        {
+            notify(node, to, NotificationKind::Reminder, notified.since, Some(notified.first));
         }
     }
     for Member { id, .. } in state.members().filter(|member| is_expected(state, member.id)) {
@@ -103,28 +105,30 @@ pub fn examine_nodes(
         let lost = silent_for(*id).filter(|silent| is_wanted && *silent >= LOST_AFTER);
         let Some(silent) = lost else { continue };
         let since = Wall(now.0.saturating_sub(silent.as_millis() as i64));
-        for (&to, kind) in wishes.iter().filter_map(|(to, wish)| Some((to, wish.alert()?))) {
+        for (&to, kind) in
+            subscribed.iter().filter_map(|(to, subscription)| Some((to, subscription.alert()?)))
+        {
             let knows = state.notifications().told(node_subject(*id)).any(|(other, _)| other == to);
             let count = known.entry(to).or_default();
             if !knows && (is_voter || *count < NODE_ALERTS_MAX) {
                 *count += 1;
-                tell(*id, to, kind, since, None);
+                notify(*id, to, kind, since, None);
             }
         }
     }
 }
 
-fn wishes(defaults: &[NotificationRule]) -> BTreeMap<RecipientId, Wish> {
-    let mut wishes = BTreeMap::<RecipientId, Wish>::new();
+fn node_subscriptions(defaults: &[NotificationRule]) -> BTreeMap<RecipientId, NodeSubscription> {
+    let mut subscribed = BTreeMap::<RecipientId, NodeSubscription>::new();
     for rule in node_rules(defaults).into_iter().filter(|rule| !rule.each_run) {
         for recipient in recipients(&rule) {
-            let wish = wishes.entry(recipient.id()).or_default();
-            wish.failure |= rule.on.contains(&NotificationKind::Failure);
-            wish.recovery |= rule.on.contains(&NotificationKind::Recovery);
-            wish.remind = [wish.remind, rule.remind].into_iter().flatten().min();
+            let subscription = subscribed.entry(recipient.id()).or_default();
+            subscription.failure |= rule.on.contains(&NotificationKind::Failure);
+            subscription.recovery |= rule.on.contains(&NotificationKind::Recovery);
+            subscription.remind = [subscription.remind, rule.remind].into_iter().flatten().min();
         }
     }
-    wishes
+    subscribed
 }
 
 /// Whether the cluster counts on `node`. A voter that has left still counts for the majority.
@@ -141,7 +145,7 @@ pub(super) struct NodeFacts {
     pub(super) event: &'static str,
     /// One word for the subject of a mail.
     pub(super) label: &'static str,
-    pub(super) sentence: String,
+    pub(super) text: String,
     pub(super) is_voter: bool,
 }
 
@@ -155,8 +159,8 @@ impl NodeFacts {
         let state = context.state;
         let name = state.last_name(node).map_or_else(|| node.to_string(), escape_control);
         let is_voter = state.servers().voters.contains(&node);
-        let voters = if is_voter { voters_sentence(context) } else { String::new() };
-        let (event, label, sentence) = if notification.kind != NotificationKind::Recovery {
+        let voters = if is_voter { voters_text(context) } else { String::new() };
+        let (event, label, text) = if notification.kind != NotificationKind::Recovery {
             let since = clock.show_with_zone(notification.since);
             let advice = advice(state, node, None);
             let text = format!("Node {name} has not responded since {since}.{voters} {advice}.");
@@ -169,12 +173,12 @@ impl NodeFacts {
             let text = format!("Node {name}, which did not respond, was removed or replaced.");
             ("node_recovery", "removed", text)
         };
-        Self { name, event, label, sentence, is_voter }
+        Self { name, event, label, text, is_voter }
     }
 }
 
 /// How many voters may fail, as a sentence after a blank.
-pub(super) fn voters_sentence(context: &MessageContext<'_>) -> String {
+pub(super) fn voters_text(context: &MessageContext<'_>) -> String {
     let mut clause = context.quorum.describe();
     if let Some(first) = clause.get_mut(..1) {
         first.make_ascii_uppercase();

@@ -56,7 +56,7 @@ impl<'a> Payload<'a> {
                 let shown = message.facts.iter().take(limits.notifications);
                 Content::Summary {
                     event: message.event(),
-                    text: message.sentence(),
+                    text: message.text(),
                     url: message.url(None),
                     dropped: message.dropped.saturating_add(left_out),
                     jobs: shown.map(|facts| JobEvent::new(message, facts, limits)).collect(),
@@ -92,7 +92,7 @@ impl<'a> JobEvent<'a> {
         });
         Self {
             event: facts.event(),
-            text: facts.sentence(),
+            text: facts.text(),
             job_name: if facts.about_node.is_some() { "" } else { &facts.name },
             node_name: facts.about_node.as_ref().map(|node| &*node.name),
             note: shortened(&note, limits.note).to_owned(),

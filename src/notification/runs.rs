@@ -201,7 +201,7 @@ impl RunEvents {
         }
     }
 
-    /// Whether a rule of the job is about runs. This is asked for each run of each job.
+    /// Whether a rule of the job is about runs. This is checked for each run of each job.
     fn concerns(&self, state: &State, job: JobId) -> bool {
         state.job_or_deleted(job).is_some_and(|job| {
             self.has_each_run
@@ -259,7 +259,7 @@ impl RunEvent {
         }
     }
 
-    /// The notifications that `rules` ask for, at most one of each kind for each recipient.
+    /// The notifications that `rules` request, at most one of each kind for each recipient.
     fn notifications(&self, state: &State, rules: &[NotificationRule]) -> Vec<Notification> {
         let Self { job, execution, at, .. } = *self;
         let has_reports = state.schema() >= REPORTS_SCHEMA;

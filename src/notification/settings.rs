@@ -1,4 +1,4 @@
-//! What the agent is told about notifications.
+//! The agent's settings for notifications.
 
 use bellwether_core::job::NotificationRule;
 use bellwether_core::job::fields::recipient::Recipient;
@@ -27,7 +27,7 @@ pub struct NotificationSettings {
     /// The address under which people reach the API, without a slash at the end; empty if
     /// messages have no links to the dashboard.
     pub url: String,
-    /// Who is told again and again that the cluster works.
+    /// Who is notified again and again that the cluster works.
     pub heartbeat: Option<Heartbeat>,
     /// The name of this node.
     pub node_name: String,

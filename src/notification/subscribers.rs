@@ -35,7 +35,7 @@ pub(super) fn subscriptions(
 ) -> Vec<AddressChange> {
     let notifications = state.notifications();
     let job = state.job(subject);
-    let known = notifications.told(subject).map(|(to, told)| (to, told.kind));
+    let known = notifications.told(subject).map(|(to, notified)| (to, notified.kind));
     let alerts = known.chain(new.iter().map(|one| (one.recipient, one.kind)));
     let alerted: Vec<RecipientId> =
         alerts.filter(|(_, kind)| kind.is_trouble()).map(|(to, _)| to).collect();

@@ -94,9 +94,9 @@ impl Template {
         let mut texts = self.skeleton.split(SLOT);
         let mut out = texts.next().unwrap_or_default().to_owned();
         let mut known = BTreeMap::new();
-        let slots = self.names.iter().zip(body_type.places(&self.skeleton));
-        for ((name, place), text) in slots.zip(texts) {
-            out += &place.escape(known.entry(*name).or_insert_with(|| value(name)));
+        let slots = self.names.iter().zip(body_type.slot_syntaxes(&self.skeleton));
+        for ((name, slot), text) in slots.zip(texts) {
+            out += &slot.escape(known.entry(*name).or_insert_with(|| value(name)));
             out += text;
         }
         out

@@ -771,7 +771,7 @@ fn the_rules_of_the_agent_can_name_the_owner_of_a_job() {
     }
 }
 
-/// A busy leader may not have noted until when all was told.
+/// A busy leader may not have noted until when all was notified.
 #[test]
 fn a_new_leader_does_not_repeat_missed_due_times() {
     let mut world = World::new();

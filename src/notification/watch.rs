@@ -2,7 +2,7 @@
 //!
 //! A job is examined after each record that concerns it, and when one of its deadlines has passed.
 //! After an election, all jobs are examined once in steps. The former leader may have failed before
-//! it could tell what had happened.
+//! it could send its notifications.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,9 +20,9 @@ use bellwether_core::store::{
     SkipReason, State, StateChange,
 };
 
+use super::alerts::examine;
 use super::runs::RunEvents;
 use super::subscribers::subscriptions;
-use super::trouble::examine;
 
 /// How many jobs are examined for one record.
 const JOBS_AT_ONCE: usize = 1_000;
@@ -35,19 +35,19 @@ const CHANGE_BYTES: usize = 63;
 const CHANGED_MAX: usize = 100_000;
 /// Most misses of one job that wait. Further lost runs are dropped and counted.
 const EVENTS_MAX: usize = 16;
-/// A new leader tells events of its predecessor that are not older than this.
+/// A new leader notifies of events of its predecessor that are not older than this.
 const CATCH_UP: Duration = Duration::from_secs(3_600);
 
 /// Due times that a job has missed, or a run that was lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct JobEvent {
+struct MissEvent {
     at: Wall,
     /// How many due times were missed.
     count: u32,
     run: Option<RunId>,
 }
 
-/// The jobs that may have news.
+/// The jobs that may need a notification.
 #[derive(Debug)]
 pub struct Watch {
     /// Whether the agent has rules for jobs without their own.
@@ -59,9 +59,9 @@ pub struct Watch {
     /// Whether the first scan has found all events of runs that the former leader has left.
     has_caught_up: bool,
     runs: RunEvents,
-    /// What happened before this time is no news.
+    /// What happened before this time is not notified.
     since: Wall,
-    changed: BTreeMap<JobId, Vec<JobEvent>>,
+    changed: BTreeMap<JobId, Vec<MissEvent>>,
     /// When jobs must be examined again, in order of time and by job.
     deadlines: BTreeSet<(Second, JobId)>,
     deadline_of: BTreeMap<JobId, Second>,
@@ -127,13 +127,13 @@ impl Watch {
         for (job, end, count) in ends {
             if matches!(end, FinalState::Missed | FinalState::Lost) {
                 let count = u32::try_from(count).unwrap_or(u32::MAX);
-                self.note(state, job, Some(JobEvent { at, count, run }));
+                self.note(state, job, Some(MissEvent { at, count, run }));
             }
         }
     }
 
-    /// A job has changed. Without an event, its trouble may have changed.
-    fn note(&mut self, state: &State, job: JobId, event: Option<JobEvent>) {
+    /// A job has changed. Without an event, its alert may have changed.
+    fn note(&mut self, state: &State, job: JobId, event: Option<MissEvent>) {
         // Most jobs concern nobody, and this is asked after each of their runs.
         let has_rules = |job: &Job| peek(&job.spec, ["notify"]) != [b"[]"];
         let concerns = self.has_defaults
@@ -150,7 +150,7 @@ impl Watch {
                 self.runs.dropped += 1;
             }
         } else {
-            // The next look at all jobs finds its trouble.
+            // The next look at all jobs finds its alert.
             self.cursor.rewind_to(job);
             self.searched.remove(&job);
         }
@@ -176,8 +176,8 @@ impl Watch {
         self.is_busy() || self.next_deadline().is_some_and(|at| at <= now)
     }
 
-    /// Examines the next jobs, and returns what is to be told. The record must be applied before
-    /// the next call.
+    /// Examines the next jobs, and returns the notifications that are due. The record must be
+    /// applied before the next call.
     pub fn decide(
         &mut self,
         state: &State,
@@ -212,8 +212,8 @@ impl Watch {
                 new.retain(|notification| notification.kind != NotificationKind::Late);
             }
             for event in merge_misses(state, id, events) {
-                for notification in tell_event(id, &rules, event, &new) {
-                    if is_news(state, &rules, &notification, &new, &mut forgotten) {
+                for notification in notifications_of(id, &rules, event, &new) {
+                    if is_new_to_recipient(state, &rules, &notification, &new, &mut forgotten) {
                         new.push(notification);
                     }
                 }
@@ -242,7 +242,7 @@ impl Watch {
         state: &State,
         defaults: &[NotificationRule],
         now: Second,
-    ) -> BTreeMap<JobId, Vec<JobEvent>> {
+    ) -> BTreeMap<JobId, Vec<MissEvent>> {
         let mut jobs = BTreeMap::new();
         while jobs.len() < JOBS_AT_ONCE {
             let due = self.deadlines.first().filter(|(at, _)| *at <= now);
@@ -283,7 +283,7 @@ impl Watch {
         &mut self,
         state: &State,
         defaults: &[NotificationRule],
-        jobs: &mut BTreeMap<JobId, Vec<JobEvent>>,
+        jobs: &mut BTreeMap<JobId, Vec<MissEvent>>,
     ) {
         // The scan goes on however many jobs have changed, because events of runs wait for it.
         for _ in 0..JOBS_AT_ONCE {
@@ -295,7 +295,7 @@ impl Watch {
         }
         if self.cursor.is_done() {
             self.has_caught_up = true;
-            // Recipients may know of the trouble of jobs that no longer exist.
+            // Recipients may know of alerts of jobs that no longer exist.
             let gone = state.notifications().troubled_jobs().filter(|id| state.job(*id).is_none());
             jobs.extend(gone.map(|id| (id, Vec::new())));
         }
@@ -322,7 +322,8 @@ fn remove_successes_that_recover(decided: &mut Vec<Notification>) {
     });
 }
 
-/// Whether `run` of `job` was lost. Each such run is told, because someone must check its effects.
+/// Whether `run` of `job` was lost. Each such run is notified, because someone must check its
+/// effects.
 fn is_lost(state: &State, job: JobId, run: Option<RunId>) -> bool {
     let execution = run.and_then(|run| state.job(job)?.execution(run));
     let ending = execution.and_then(|execution| execution.run.outcome());
@@ -330,9 +331,9 @@ fn is_lost(state: &State, job: JobId, run: Option<RunId>) -> bool {
 }
 
 /// `events` with one for all due times that the job has missed.
-fn merge_misses(state: &State, job: JobId, events: Vec<JobEvent>) -> Vec<JobEvent> {
-    let is_miss = |event: &JobEvent| !is_lost(state, job, event.run);
-    let mut merged: Vec<JobEvent> = Vec::new();
+fn merge_misses(state: &State, job: JobId, events: Vec<MissEvent>) -> Vec<MissEvent> {
+    let is_miss = |event: &MissEvent| !is_lost(state, job, event.run);
+    let mut merged: Vec<MissEvent> = Vec::new();
     for event in events {
         match merged.iter_mut().find(|first| is_miss(&event) && is_miss(first)) {
             Some(first) => first.count = first.count.saturating_add(event.count),
@@ -342,9 +343,10 @@ fn merge_misses(state: &State, job: JobId, events: Vec<JobEvent>) -> Vec<JobEven
     merged
 }
 
-/// Whether `notification` tells its recipient something new. Missed due times are told once until
-/// the job succeeds, and again when a reminder is due; the old alert is then added to `forgotten`.
-fn is_news(
+/// Whether `notification` tells its recipient something new. Missed due times are notified once
+/// until the job succeeds, and again when a reminder is due; the old alert is then added to
+/// `forgotten`.
+fn is_new_to_recipient(
     state: &State,
     rules: &[NotificationRule],
     notification: &Notification,
@@ -359,31 +361,33 @@ fn is_news(
     }
     match state.notifications().told(job).find(|(to, _)| *to == recipient) {
         None => true,
-        Some((_, told @ NotifiedAlert { kind: NotificationKind::Missed, .. })) => {
+        Some((_, notified @ NotifiedAlert { kind: NotificationKind::Missed, .. })) => {
             let own = rules.iter().filter(|rule| recipients(rule).any(|to| to.id() == recipient));
-            let is_due = own.filter_map(|rule| rule.remind).any(|remind| told.at + remind <= at);
+            let is_due =
+                own.filter_map(|rule| rule.remind).any(|remind| notified.at + remind <= at);
             if is_due {
                 forgotten.push((job, recipient));
             }
             is_due
         }
         // The state keeps one alert per job, so only the history shows earlier misses.
-        Some((_, told)) => {
-            let misses = state.job(job).map(|job| missed_since(job, told.since));
+        Some((_, notified)) => {
+            let misses = state.job(job).map(|job| missed_since(job, notified.since));
             let all = misses.iter().flatten().filter(|miss| !is_lost(state, job, miss.run));
             all.map(|miss| u64::from(miss.count)).sum::<u64>() <= u64::from(count)
         }
     }
 }
 
-/// The notifications about an event. Whoever is told that the job has failed does not need them.
-fn tell_event(
+/// The notifications about an event. Whoever is notified that the job has failed does not need
+/// them.
+fn notifications_of(
     job: JobId,
     rules: &[NotificationRule],
-    event: JobEvent,
+    event: MissEvent,
     new: &[Notification],
 ) -> Vec<Notification> {
-    let JobEvent { at, count, run } = event;
+    let MissEvent { at, count, run } = event;
     let kind = NotificationKind::Missed;
     let wanted = rules.iter().filter(|rule| rule.on.contains(&kind));
     let to = wanted.flat_map(|rule| recipients(rule).map(|recipient| recipient.id()));
@@ -407,12 +411,12 @@ fn tell_event(
 }
 
 /// What the history of `job` says about missed due times and lost runs after `since`.
-fn missed_since(job: &Job, since: Wall) -> Vec<JobEvent> {
-    let event = |at, count, run| JobEvent { at, count, run };
+fn missed_since(job: &Job, since: Wall) -> Vec<MissEvent> {
+    let event = |at, count, run| MissEvent { at, count, run };
     let skips = job.skips().rev().take_while(|(_, wall, _)| *wall > since);
     let missed = skips
         .filter(|(.., skip)| !matches!(skip.reason, SkipReason::Overlap | SkipReason::Withdrawn));
-    let mut events: Vec<JobEvent> =
+    let mut events: Vec<MissEvent> =
         missed.map(|(_, wall, skip)| event(*wall, skip.count, None)).collect();
     let ended = job.newest_executions().filter_map(|execution| match execution.run.state {
         RunState::Ended(ending) => Some((execution.id(), ending)),

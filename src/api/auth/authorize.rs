@@ -110,16 +110,16 @@ pub fn forwarded(peer: Caller, request: Request) -> (Caller, Request) {
     (Caller { origin: CallerOrigin::Forwarded, others: Vec::new(), expires: None, ..peer }, request)
 }
 
-/// The caller as a leader of a released version can be told of it. Such a leader knows neither
+/// The caller as a leader of a released version can read it. Such a leader knows neither
 /// scopes nor the role `audit`.
 ///
 /// # Errors
 /// 503 for a caller with a scope, which that leader would not apply.
 pub fn for_older_leader(peer: Caller) -> Result<Caller, ApiError> {
     if peer.scope.is_limited() {
-        let sentence = "the leader is of an older version, which cannot limit you to some jobs; \
+        let message = "the leader is of an older version, which cannot limit you to some jobs; \
                         upgrade all servers first";
-        return Err(ApiError::new(ErrorCode::NotUpgraded, sentence));
+        return Err(ApiError::new(ErrorCode::NotUpgraded, message));
     }
     let role = peer.role.map(|role| if role == Role::Audit { Role::Read } else { role });
     Ok(Caller { role, ..peer })
@@ -144,53 +144,53 @@ pub(crate) fn admit(
         check_origin(view.hosts, request)?;
     }
     let Some(needed) = route.role else { return Ok(()) };
-    let has = peer.role.ok_or_else(|| stranger(peer.origin))?;
-    let sentence = if !has.includes(needed) {
+    let has = peer.role.ok_or_else(|| unknown_caller(peer.origin))?;
+    let message = if !has.includes(needed) {
         format!("this needs the role {}; you have {}", needed.name(), has.name())
     } else if peer.scope.is_limited() && route.scoping == Scoping::Refused {
         format!("this concerns all jobs; your role {} is for {}", has.name(), peer.scope)
     } else {
         return Ok(());
     };
-    Err(ApiError::new(ErrorCode::Forbidden, sentence))
+    Err(ApiError::new(ErrorCode::Forbidden, message))
 }
 
 /// The response to a caller without any rights. It says how to get some.
-fn stranger(origin: CallerOrigin) -> ApiError {
+fn unknown_caller(origin: CallerOrigin) -> ApiError {
     let how = "bellwether help keygen says how to get one";
-    let (challenge, sentence) = match origin {
+    let (challenge, message) = match origin {
         CallerOrigin::UnixSocket => {
-            let sentence = "this socket serves root, the user that the agent runs as, and the \
+            let message = "this socket serves root, the user that the agent runs as, and the \
                             accounts in the setting socket-role";
-            return ApiError::new(ErrorCode::Forbidden, sentence);
+            return ApiError::new(ErrorCode::Forbidden, message);
         }
         CallerOrigin::Nameless => {
-            let sentence = "socket-role gives you your own jobs, but the agent has found no name \
+            let message = "socket-role gives you your own jobs, but the agent has found no name \
                             for your user that a job can have in run_as_user";
-            return ApiError::new(ErrorCode::Forbidden, sentence);
+            return ApiError::new(ErrorCode::Forbidden, message);
         }
         CallerOrigin::WithoutToken(TokenError::Expired(at)) => {
-            let sentence = format!("the token expired at {}; {how}", format_utc(at));
-            ("Bearer error=\"invalid_token\"", sentence)
+            let message = format!("the token expired at {}; {how}", format_utc(at));
+            ("Bearer error=\"invalid_token\"", message)
         }
         CallerOrigin::WithoutToken(TokenError::TooMany) => {
-            let sentence = "too many invalid tokens from this address; try again in a second";
-            return ApiError::new(ErrorCode::TooMany, sentence);
+            let message = "too many invalid tokens from this address; try again in a second";
+            return ApiError::new(ErrorCode::TooMany, message);
         }
         CallerOrigin::WithoutToken(TokenError::Missing) => {
             ("Bearer", format!("a token is needed, as in \"Authorization: Bearer TOKEN\"; {how}"))
         }
         CallerOrigin::WithoutToken(TokenError::Wrong) => {
-            let sentence = format!("the token is not in the token-file of this node; {how}");
-            ("Bearer error=\"invalid_token\"", sentence)
+            let message = format!("the token is not in the token-file of this node; {how}");
+            ("Bearer error=\"invalid_token\"", message)
         }
         CallerOrigin::Network | CallerOrigin::WithToken | CallerOrigin::Forwarded => {
-            let sentence = "this address serves root and the user that the agent runs as; call as \
+            let message = "this address serves root and the user that the agent runs as; call as \
                             one of them, use the Unix socket, or set token-file and send a token";
-            ("Bearer", sentence.to_owned())
+            ("Bearer", message.to_owned())
         }
     };
-    ApiError::new(ErrorCode::Unauthorized, sentence).header("WWW-Authenticate", challenge)
+    ApiError::new(ErrorCode::Unauthorized, message).header("WWW-Authenticate", challenge)
 }
 
 /// A page that directs its own name to this node (DNS rebinding) would send no token. So the name
@@ -206,7 +206,7 @@ pub(crate) fn check_host(
     if peer.origin != CallerOrigin::Network {
         return Ok(());
     }
-    let misdirected = |sentence: &str| Err(ApiError::new(ErrorCode::Misdirected, sentence));
+    let misdirected = |message: &str| Err(ApiError::new(ErrorCode::Misdirected, message));
     let Some(host) = &request.host else {
         return misdirected("the Host header is missing; it must name this node");
     };
@@ -223,7 +223,7 @@ pub(crate) fn check_host(
     ))
 }
 
-/// Whether `name` is an address, or a name that no stranger can register and then direct to this
+/// Whether `name` is an address, or a name that no outsider can register and then direct to this
 /// node (DNS rebinding): a single word, as in a compose file, or a name that is reserved for use
 /// inside a host or a cluster.
 fn is_unregistrable(name: &str) -> bool {
@@ -247,8 +247,8 @@ pub fn check_origin(hosts: &HostRule, request: &Request) -> Result<(), ApiError>
         return Ok(());
     }
     let refuse = |what: &str| {
-        let sentence = format!("cross-site changes are not allowed ({what})");
-        Err(ApiError::new(ErrorCode::CrossSite, sentence))
+        let message = format!("cross-site changes are not allowed ({what})");
+        Err(ApiError::new(ErrorCode::CrossSite, message))
     };
     let mut sites = request.headers.all("Sec-Fetch-Site");
     match (sites.next(), sites.next()) {
@@ -297,8 +297,8 @@ impl ForeignPage {
     /// The page that sent `request`; `None` if there is none, or if it may not see the response.
     pub fn of(request: &Request, hosts: &HostRule) -> Option<Self> {
         let origin = foreign_origin(hosts, request)?.to_owned();
-        let asks = request.headers.get("Access-Control-Request-Method").is_some();
-        Some(Self { origin, is_preflight: asks && request.method == Method::Options })
+        let names_method = request.headers.get("Access-Control-Request-Method").is_some();
+        Some(Self { origin, is_preflight: names_method && request.method == Method::Options })
     }
 
     /// Adds to `response` what the browser needs to show it to the page.

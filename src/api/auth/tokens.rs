@@ -368,8 +368,8 @@ impl TokenCheck {
     }
 
     fn count_wrong(&mut self, from: IpAddr, now: Mono) {
-        let place = network(from);
-        if self.wrong.len() >= ADDRESSES_MAX && !self.wrong.contains_key(&place) {
+        let prefix = network(from);
+        if self.wrong.len() >= ADDRESSES_MAX && !self.wrong.contains_key(&prefix) {
             self.wrong.retain(|_, (since, _)| is_recent(*since, now));
             let oldest = self.wrong.iter().min_by_key(|(_, (since, _))| *since);
             if self.wrong.len() >= ADDRESSES_MAX
@@ -378,7 +378,7 @@ impl TokenCheck {
                 self.wrong.remove(&oldest);
             }
         }
-        let (since, count) = self.wrong.entry(place).or_insert((now, 0));
+        let (since, count) = self.wrong.entry(prefix).or_insert((now, 0));
         if !is_recent(*since, now) {
             *since = now;
             *count = 0;

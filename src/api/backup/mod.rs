@@ -39,7 +39,7 @@ use bellwether_core::store::{
 };
 use bellwether_http::{Body, BodyPiece, Response, Streamed};
 use plan::RestorePlan;
-use reader::{ObjectReader, Place, ReadStep, malformed};
+use reader::{ObjectReader, ReadStep, TextPosition, malformed};
 use report::RestoreResults;
 
 /// The path of the route.
@@ -105,8 +105,8 @@ pub fn streamed() -> Streamed {
 /// Handles `GET /v1/backup`.
 pub(super) fn backup(call: &Call<'_>) -> Handled {
     let Some(backup) = call.view.state.begin_backup() else {
-        let sentence = format!("{BACKUPS_MAX} backups are being read already; try again later");
-        return Err(ApiError::new(ErrorCode::Overloaded, sentence));
+        let message = format!("{BACKUPS_MAX} backups are being read already; try again later");
+        return Err(ApiError::new(ErrorCode::Overloaded, message));
     };
     let head = Response::new(200, Body::Empty).header("Content-Type", "application/x-ndjson");
     let Some(lines) = BackupLines::new(call.view, backup).map(Items::Backup) else {
@@ -120,9 +120,9 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
     let kind = call.headers().get("Content-Type").unwrap_or_default();
     let is = |start: &str| kind.get(..start.len()).is_some_and(|k| k.eq_ignore_ascii_case(start));
     if is("multipart/") && !is("multipart/form-data;") {
-        let sentence = "send the backup itself as the body, as curl's --data-binary does, or as \
+        let message = "send the backup itself as the body, as curl's --data-binary does, or as \
                         the one file of a form";
-        return Err(ApiError::new(ErrorCode::UnsupportedMediaType, sentence));
+        return Err(ApiError::new(ErrorCode::UnsupportedMediaType, message));
     }
     let form = if is("multipart/") { Some(kind) } else { None };
     let plan = RestorePlan::of(call)?;
@@ -232,27 +232,27 @@ impl Restore {
             if let Some(part) = self.ready.pop() {
                 return Ok(ReadStep::Item(Box::new(self.stage(part))));
             }
-            let (place, object) = match self.reader.next()? {
+            let (position, object) = match self.reader.next()? {
                 ReadStep::Item(item) => item,
                 ReadStep::NeedsMore => return Ok(ReadStep::NeedsMore),
                 ReadStep::Done if self.refuse_waiting()? => continue,
                 ReadStep::Done => return self.check_refused().map(|()| ReadStep::Done),
             };
-            if !self.reader.is_array() && self.is_edge(&object, place)? {
+            if !self.reader.is_array() && self.is_edge(&object, position)? {
                 continue;
             }
             let name = object.get("name").and_then(Value::as_str).map(str::to_owned);
             match self.part(view, id, object) {
                 Ok(part) => {
-                    check_schema(view, &part, place)?;
-                    self.check_size(view, &part, place)?;
+                    check_schema(view, &part, position)?;
+                    self.check_size(view, &part, position)?;
                     self.add(view, part);
                 }
                 Err(mut error) => {
                     let shown =
                         |name: String| escape_control(&name).chars().take(NAME_MAX_CHARS).collect();
                     error.job = name.map(shown);
-                    self.refuse(place.locate(error))?;
+                    self.refuse(position.locate(error))?;
                 }
             }
         }
@@ -267,8 +267,8 @@ impl Restore {
         let style = JobStyle { secrets: true };
         let view = &view.within(&self.plan.editor.scope);
         let repeat = self.key.as_ref().and_then(|key| idempotency::repeat(view, key, style));
-        if let Some(answer) = repeat {
-            return Err(answer);
+        if let Some(response) = repeat {
+            return Err(response);
         }
         self.check_count(view)?;
         let jobs = u32::try_from(self.jobs()).ok();
@@ -305,7 +305,11 @@ impl Restore {
     }
 
     /// Whether `object` is the first or the last line of a backup.
-    fn is_edge(&mut self, object: &Map<String, Value>, place: Place) -> Result<bool, ApiError> {
+    fn is_edge(
+        &mut self,
+        object: &Map<String, Value>,
+        position: TextPosition,
+    ) -> Result<bool, ApiError> {
         let number = |key: &str| object.get(key).and_then(Value::as_u64);
         if !std::mem::replace(&mut self.is_begun, true) {
             let Some(format) = object.get("format") else {
@@ -315,11 +319,11 @@ impl Restore {
             };
             if format.as_str() != Some(FORMAT) {
                 let why = format!("the format of a backup must be \"{FORMAT}\"");
-                return Err(malformed(place, &why));
+                return Err(malformed(position, &why));
             }
             if number("version") != Some(VERSION) {
                 let why = format!("the version of a backup must be {VERSION}");
-                return Err(malformed(place, &why));
+                return Err(malformed(position, &why));
             }
             self.is_backup = true;
             return Ok(true);
@@ -330,7 +334,7 @@ impl Restore {
         let jobs = self.names.len() + self.refused.len() + self.refused_more;
         if number("jobs") != Some(jobs as u64) {
             let why = format!("the last line gives another number of jobs than {jobs}");
-            return Err(malformed(place, &why));
+            return Err(malformed(position, &why));
         }
         self.reader.expect_end();
         Ok(true)
@@ -429,15 +433,15 @@ impl Restore {
         &mut self,
         view: &ApiView<'_>,
         part: &RestorePart,
-        place: Place,
+        position: TextPosition,
     ) -> Result<(), ApiError> {
         self.staged_bytes += part.staged_bytes();
         if self.names.len() > JOBS_MAX || self.staged_bytes > STAGED_MAX_BYTES {
-            let sentence = format!(
+            let message = format!(
                 "at most {JOBS_MAX} jobs, which take at most {STAGED_MAX_BYTES} bytes, are \
                  restored at once"
             );
-            return Err(place.locate(ApiError::new(ErrorCode::TooManyJobs, sentence)));
+            return Err(position.locate(ApiError::new(ErrorCode::TooManyJobs, message)));
         }
         if view.state.job_named(&part.put.name).is_none() {
             self.new += 1;
@@ -449,8 +453,8 @@ impl Restore {
         if self.replace || view.state.jobs_by_name().len() + self.new <= JOBS_MAX {
             return Ok(());
         }
-        let sentence = format!("there would be more than {JOBS_MAX} jobs, which is the limit");
-        Err(ApiError::new(ErrorCode::TooManyJobs, sentence))
+        let message = format!("there would be more than {JOBS_MAX} jobs, which is the limit");
+        Err(ApiError::new(ErrorCode::TooManyJobs, message))
     }
 
     /// Validates and authorizes one job.
@@ -516,12 +520,16 @@ impl Restore {
 }
 
 /// Refuses a job that not all servers can read.
-fn check_schema(view: &ApiView<'_>, part: &RestorePart, place: Place) -> Result<(), ApiError> {
+fn check_schema(
+    view: &ApiView<'_>,
+    part: &RestorePart,
+    position: TextPosition,
+) -> Result<(), ApiError> {
     if view.state.schema() == SCHEMA || part.put.schema() <= view.state.schema() {
         return Ok(());
     }
     let name = &part.put.name;
-    let sentence =
+    let message =
         format!("an older server could not read the job \"{name}\"; upgrade all servers first");
-    Err(place.locate(ApiError::new(ErrorCode::NotUpgraded, sentence).of_job(name)))
+    Err(position.locate(ApiError::new(ErrorCode::NotUpgraded, message).of_job(name)))
 }

@@ -110,8 +110,8 @@ impl RestorePlan {
             ),
             (set.is_none() && (prune || adopt), "prune and adopt need the name of a set in set"),
         ];
-        if let Some((_, sentence)) = refused.iter().find(|(is_wrong, _)| *is_wrong) {
-            return Err(bad_query(sentence));
+        if let Some((_, message)) = refused.iter().find(|(is_wrong, _)| *is_wrong) {
+            return Err(bad_query(message));
         }
         if let Some(name) = set {
             check_job_name(name).map_err(|why| SET.invalid(why.to_string()))?;
@@ -255,11 +255,11 @@ impl RestorePlan {
         let row = job.to_json();
         self.rows_bytes += row.len();
         if self.rows_bytes > ROWS_MAX_BYTES {
-            let sentence = format!(
+            let message = format!(
                 "the response would be longer than {ROWS_MAX_BYTES} bytes; restore the jobs in \
                  parts"
             );
-            return Err(ApiError::new(ErrorCode::TooManyJobs, sentence));
+            return Err(ApiError::new(ErrorCode::TooManyJobs, message));
         }
         self.rows.insert(job.name.unwrap_or_default().raw().to_owned(), row);
         Ok(())

@@ -33,16 +33,16 @@ pub enum ReadStep<T> {
 }
 
 /// The next object with its position in the text.
-type NextObject = ReadStep<(Place, Map<String, Value>)>;
+type NextObject = ReadStep<(TextPosition, Map<String, Value>)>;
 
 /// The position of an object: its line and, in an array, its number. Both count from 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Place {
+pub struct TextPosition {
     line: usize,
     number: Option<usize>,
 }
 
-impl Place {
+impl TextPosition {
     /// Gives `error` the line, and begins its message with the position.
     pub(crate) fn locate(self, mut error: ApiError) -> ApiError {
         error.message = format!("{self}: {}", error.message);
@@ -51,7 +51,7 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for TextPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.number {
             Some(number) => write!(f, "job {number} (line {})", self.line),
@@ -87,7 +87,7 @@ pub struct ObjectReader {
     /// The number of bytes of `text` that have been read.
     at: usize,
     /// The position of the next object.
-    place: Place,
+    position: TextPosition,
     expected: Expected,
     /// The number of bytes of the next object that must arrive before it is parsed again.
     wanted: usize,
@@ -110,7 +110,7 @@ impl ObjectReader {
             boundary: form.map(boundary),
             text: Vec::new(),
             at: 0,
-            place: Place { line: 1, number: None },
+            position: TextPosition { line: 1, number: None },
             expected: if form.is_some() { Expected::FormHead } else { Expected::Start },
             wanted: 0,
             is_complete: false,
@@ -129,7 +129,7 @@ impl ObjectReader {
 
     /// Whether the text is a JSON array.
     pub fn is_array(&self) -> bool {
-        self.place.number.is_some()
+        self.position.number.is_some()
     }
 
     /// Allows nothing but white space after the last object.
@@ -174,7 +174,7 @@ impl ObjectReader {
                     return Ok(ReadStep::NeedsMore);
                 }
                 (Expected::Start, b'[') => {
-                    self.place.number = Some(1);
+                    self.position.number = Some(1);
                     Expected::FirstObject
                 }
                 (Expected::FirstObject | Expected::Separator, b']') if self.is_array() => {
@@ -201,7 +201,7 @@ impl ObjectReader {
                 (Expected::Separator, b'{') => {
                     let why = "each job must have a line of its own; curl keeps the line ends if \
                                you use --data-binary instead of -d";
-                    return Err(malformed(self.place, why));
+                    return Err(malformed(self.position, why));
                 }
                 (Expected::Separator, _) => {
                     return self.refuse("each job must have a line of its own");
@@ -212,7 +212,7 @@ impl ObjectReader {
             };
             self.at += 1;
             if byte == b'\n' {
-                self.place.line += 1;
+                self.position.line += 1;
             }
         }
     }
@@ -225,7 +225,7 @@ impl ObjectReader {
         }
         let found = text::first_char(rest).map(text::character);
         let found = found.map(|name| format!("; there is {name}")).unwrap_or_default();
-        Err(malformed(self.place, &format!("{why}{found}")))
+        Err(malformed(self.position, &format!("{why}{found}")))
     }
 
     fn at_end<T>(&self) -> Result<ReadStep<T>, ApiError> {
@@ -236,12 +236,12 @@ impl ObjectReader {
             (Expected::Ignored, _) | (Expected::End, None) => Ok(ReadStep::Done),
             (_, Some(_)) => Err(not_one_file()),
             (Expected::Start, None) if self.at == self.text.len() => {
-                let sentence = "the body is empty; a backup or an array of jobs is needed";
-                Err(ApiError::new(ErrorCode::Incomplete, sentence))
+                let message = "the body is empty; a backup or an array of jobs is needed";
+                Err(ApiError::new(ErrorCode::Incomplete, message))
             }
             (_, None) => {
-                let sentence = "the backup is incomplete: its end is missing";
-                Err(ApiError::new(ErrorCode::Incomplete, sentence))
+                let message = "the backup is incomplete: its end is missing";
+                Err(ApiError::new(ErrorCode::Incomplete, message))
             }
         }
     }
@@ -280,7 +280,7 @@ impl ObjectReader {
         if rest.len() < self.wanted && !self.is_complete {
             return Ok(ReadStep::NeedsMore);
         }
-        let place = self.place;
+        let position = self.position;
         let rest = rest.get(..OBJECT_MAX_BYTES).unwrap_or(rest);
         let may_continue = !self.is_complete && rest.len() < OBJECT_MAX_BYTES;
         let read = match json::read_first_object(rest) {
@@ -289,23 +289,26 @@ impl ObjectReader {
             Err(error) if may_continue && is_near_end(&error, rest) => None,
             Err(error) => {
                 let why = format!("{} (column {})", error.message, error.column);
-                return Err(malformed(Place { line: place.line + error.line - 1, ..place }, &why));
+                return Err(malformed(
+                    TextPosition { line: position.line + error.line - 1, ..position },
+                    &why,
+                ));
             }
         };
         let Some((object, length)) = read else {
             if rest.len() == OBJECT_MAX_BYTES {
                 let why = format!("it is too long, a job has at most {OBJECT_MAX_BYTES} bytes");
-                return Err(malformed(place, &why));
+                return Err(malformed(position, &why));
             }
             self.wanted = OBJECT_MAX_BYTES.min(2 * rest.len());
             return self.at_end();
         };
-        self.place.line += rest[..length].iter().filter(|&&byte| byte == b'\n').count();
-        self.place.number = place.number.map(|number| number + 1);
+        self.position.line += rest[..length].iter().filter(|&&byte| byte == b'\n').count();
+        self.position.number = position.number.map(|number| number + 1);
         self.at += length;
         self.wanted = 0;
         self.expected = Expected::Separator;
-        Ok(ReadStep::Item((place, object)))
+        Ok(ReadStep::Item((position, object)))
     }
 }
 
@@ -319,9 +322,9 @@ fn not_one_file() -> ApiError {
     ApiError::new(ErrorCode::Malformed, "the form must have one file and nothing else")
 }
 
-/// The 400 response to a text that is malformed at `place`.
-pub(crate) fn malformed(place: Place, why: &str) -> ApiError {
-    place.locate(ApiError::new(ErrorCode::Malformed, why))
+/// The 400 response to a text that is malformed at `position`.
+pub(crate) fn malformed(position: TextPosition, why: &str) -> ApiError {
+    position.locate(ApiError::new(ErrorCode::Malformed, why))
 }
 
 #[cfg(test)]
@@ -344,11 +347,11 @@ mod tests {
                     reader.feed(&text[at..next], next == text.len());
                     at = next;
                 }
-                Ok(ReadStep::Item((place, object))) => {
+                Ok(ReadStep::Item((position, object))) => {
                     if object.contains_key("end") {
                         reader.expect_end();
                     }
-                    found.push(format!("{place} {}", Value::from(object)));
+                    found.push(format!("{position} {}", Value::from(object)));
                 }
                 Ok(ReadStep::Done) => {
                     found.push("done".into());

@@ -24,7 +24,7 @@ pub const PENDING_FIELD: &str = "X-Audit-Pending";
 /// Most entries in one response.
 const SHOWN_MAX: usize = 1_000;
 
-/// Lists the changes that somebody asked for, newest first.
+/// Lists the changes that somebody requested, newest first.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
     call.refuse_unknown_keys()?;
     let page = Page::of(call, true)?;

@@ -91,12 +91,12 @@ impl ApiView<'_> {
     pub(super) fn responds(&self, node: NodeId) -> bool {
         let voters = &self.state.servers().voters;
         let now = self.now.mono;
-        let asks_voters =
+        let polls_voters =
             self.leads.is_some() || self.leader.is_none() && voters.contains(&self.me);
         let is_live = self.live.contains(&node) || self.uptime < HEARD_WITHIN;
         match self.leads {
             _ if self.leader.is_some_and(|(leader, _)| leader == node) || node == self.me => true,
-            _ if asks_voters && voters.contains(&node) => {
+            _ if polls_voters && voters.contains(&node) => {
                 self.heard_until.get(&node).is_some_and(|&until| now < until)
             }
             Some(leads) => {

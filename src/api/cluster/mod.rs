@@ -111,7 +111,7 @@ fn server_names<'a>(view: &ApiView<'a>) -> Vec<&'a str> {
     names
 }
 
-/// Lists the nodes. With `?cluster`, any server answers like the leader.
+/// Lists the nodes. With `?cluster`, any server responds like the leader.
 pub(super) fn members(call: &Call<'_>) -> Handled {
     let leads = call.view.leads.is_some();
     let has_leader = call.view.leader.is_some();
@@ -244,7 +244,7 @@ fn problems<'a>(view: &ApiView<'a>, role: Option<Role>) -> Vec<Problem<'a>> {
     problems
 }
 
-/// The metrics of this node. With `?cluster`, any server answers like the leader.
+/// The metrics of this node. With `?cluster`, any server responds like the leader.
 pub(super) fn metrics(call: &Call<'_>) -> Handled {
     if !call.has(&CLUSTER) || call.view.leads.is_some() {
         return Ok(ApiAction::Metrics);

@@ -23,7 +23,7 @@ use crate::error::{ApiError, ErrorCode};
 use crate::jobs::definition::{malformed, optional_object};
 use crate::jobs::expiry;
 use crate::router::params::NOTE;
-use crate::runs::render::{Shown, Style};
+use crate::runs::render::{HistoryEntry, Style};
 use crate::types::PauseState;
 use crate::{
     ApiAction, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, runs,
@@ -70,7 +70,7 @@ pub(crate) fn forget(call: &Call<'_>) -> Handled {
 
 /// Ends the run that the path names by the change that `decide` returns, or shows the run if it is
 /// over. A run that is over stays over, so every server can show it with its output, which the
-/// leader's answer to another node could not contain.
+/// leader's response to another node could not contain.
 fn end(
     call: &Call<'_>,
     is_over: &dyn Fn(&Execution) -> bool,
@@ -82,7 +82,7 @@ fn end(
         Some((job, execution)) if call.peer.origin == CallerOrigin::Forwarded => {
             Ok(ApiAction::Now(shown(call, job, execution)))
         }
-        Some((job, execution)) => runs::single(call, job, &Shown::Run(*execution)),
+        Some((job, execution)) => runs::single(call, job, &HistoryEntry::Run(*execution)),
         None if call.view.leads.is_none() => Ok(ApiAction::Forward),
         None => {
             let (job, mut execution) = found?;
@@ -109,8 +109,8 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
     };
     let servers = call.view.state.servers();
     if servers.voters.contains(&member.id) || servers.wanted.contains(&member.id) {
-        let sentence = format!("{} votes; remove it under /v1/voters first", member.name);
-        return Err(conflict(&sentence));
+        let message = format!("{} votes; remove it under /v1/voters first", member.name);
+        return Err(conflict(&message));
     }
     // A node gets the store number of the one that takes over its name, after a longer silence.
     let is_successor = |other: &Member| other.id != member.id && other.store == member.store;
@@ -223,15 +223,15 @@ fn execution<'a>(call: &Call<'a>) -> Result<(&'a Job, Execution), ApiError> {
         let execution = job.executions().find(|one| execution_id(view.state, one.id()) == id)?;
         Some((job, execution))
     });
-    let sentence = "no run of this id is open, and the job keeps none";
-    kept.ok_or_else(|| ApiError::new(ErrorCode::NotFound, sentence))
+    let message = "no run of this id is open, and the job keeps none";
+    kept.ok_or_else(|| ApiError::new(ErrorCode::NotFound, message))
 }
 
 /// The response with an execution, but without its output, which would have to be read first.
 fn shown(call: &Call<'_>, job: &Job, execution: &Execution) -> Response {
     let mut body = Vec::new();
     let style = Style { output_max: Some(0), ..Style::default() };
-    Shown::Run(*execution).render(call.view, job, style, None, &mut body);
+    HistoryEntry::Run(*execution).render(call.view, job, style, None, &mut body);
     Response::json(200, body)
 }
 

@@ -181,8 +181,8 @@ fn want(call: &Call<'_>, add: &[NodeId], remove: &[NodeId]) -> Handled {
         return Err(conflict("the last voter can't be removed; add another first"));
     }
     if wanted.len() > VOTERS_MAX {
-        let sentence = format!("{} voters are too many; at most {VOTERS_MAX} vote", wanted.len());
-        return Err(conflict(&sentence));
+        let message = format!("{} voters are too many; at most {VOTERS_MAX} vote", wanted.len());
+        return Err(conflict(&message));
     }
     if wanted == servers.wanted {
         return list(call);
@@ -235,6 +235,6 @@ fn names(body: &mut Map<String, Value>, Param { key, .. }: Param) -> Result<Vec<
     list.into_iter().map(text).collect()
 }
 
-fn malformed(sentence: &str) -> ApiError {
-    ApiError::new(ErrorCode::Malformed, sentence)
+fn malformed(message: &str) -> ApiError {
+    ApiError::new(ErrorCode::Malformed, message)
 }

@@ -14,14 +14,14 @@ use bellwether_core::store::{Execution, FinalState, Job, JobCursor, RunState, St
 
 use crate::ApiView;
 use crate::runs::history::newest_first;
-use crate::runs::render::Shown;
+use crate::runs::render::HistoryEntry;
 
 /// How long the counts are kept, in minutes.
 const KEPT_MINUTES: i64 = 7 * 24 * 60;
 
 /// With more due times in a day, a job is frequent.
 const RARE_MAX: u64 = 24;
-/// How many parents of a job are asked for their schedule.
+/// How many parents of a job are searched for a schedule.
 const PARENTS_MAX: usize = 100;
 
 /// How many runs ended in each [`FinalState`], by its `kind`.
@@ -142,13 +142,13 @@ impl EndedRuns {
         let is_frequent = runs > 0 && is_frequent(state, job, budget);
         for shown in newest_first(job) {
             match shown {
-                Shown::Run(execution) if execution.run.record <= until => {
+                HistoryEntry::Run(execution) if execution.run.record <= until => {
                     self.count_run(state, &execution, is_frequent);
                 }
-                Shown::Skip(index, wall, skip) if index <= until => {
+                HistoryEntry::Skip(index, wall, skip) if index <= until => {
                     self.count(state, wall, skip.reason.outcome(), is_frequent);
                 }
-                Shown::Run(_) | Shown::Skip(..) => {}
+                HistoryEntry::Run(_) | HistoryEntry::Skip(..) => {}
             }
         }
     }

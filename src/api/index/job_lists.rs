@@ -74,7 +74,7 @@ struct SortedJobs {
     refresh: Option<Refresh>,
     /// Whether a refresh has just ended, and its request has yet to take the list.
     is_refreshed: Cell<bool>,
-    /// When a client last asked for the list.
+    /// When a client last requested the list.
     used: Cell<Mono>,
 }
 
@@ -168,7 +168,7 @@ impl SortedJobs {
     }
 }
 
-/// The lists that clients have asked for lately.
+/// The lists that clients have requested lately.
 #[derive(Debug)]
 pub(crate) struct JobLists {
     lists: Vec<SortedJobs>,

@@ -199,8 +199,8 @@ pub enum RunOnce {
     Done,
 }
 
-pub(crate) fn malformed(sentence: String) -> ApiError {
-    ApiError::new(ErrorCode::Malformed, sentence)
+pub(crate) fn malformed(message: String) -> ApiError {
+    ApiError::new(ErrorCode::Malformed, message)
 }
 
 pub(crate) fn invalid(detail: impl Into<String>) -> ApiError {

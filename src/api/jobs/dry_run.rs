@@ -14,9 +14,9 @@ use crate::cluster::voters;
 use crate::types::JsonStr;
 use crate::{ApiAction, ApiView, ChangeRequest, NotificationTest, OnApplied, left};
 
-/// The answer without the change that `answer` wants.
-pub(crate) fn planned(view: &ApiView<'_>, answer: ApiAction) -> ApiAction {
-    match answer {
+/// The same action without its change.
+pub(crate) fn planned(view: &ApiView<'_>, action: ApiAction) -> ApiAction {
+    match action {
         ApiAction::Change(mut change) if change.instead.is_none() => {
             change.instead = Some(change.then.finish(response(view, &change)));
             ApiAction::Change(change)
@@ -46,15 +46,15 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
             let body = match (record.job_put(), stored) {
                 (Some(put), _) => job_as(view, put, then.warnings.clone()),
                 (_, Some(job)) => {
-                    let hot = render::hot(view, job, then.warnings.clone(), &|tags| {
+                    let totals = render::totals(view, job, then.warnings.clone(), &|tags| {
                         render::has_node(view, tags)
                     });
                     // The history is cleared.
                     let counts = Counts::default();
                     let before = RunTotals::default();
                     let RunTotals { recent, failures_in_a_row, .. } = before;
-                    let hot = RunTotals { counts, recent, failures_in_a_row, ..hot };
-                    render::rendered(&job.spec, &hot)
+                    let totals = RunTotals { counts, recent, failures_in_a_row, ..totals };
+                    render::rendered(&job.spec, &totals)
                 }
                 (_, None) => return crate::overtaken(),
             };
@@ -72,7 +72,7 @@ fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>) -> Vec<u8> {
     let definition = (&*put.spec, &*put.timing.timezone);
     let lasting = render::lasting(view, definition, &has_node);
     let before = match stored {
-        Some(job) => render::hot(view, job, Vec::new(), &has_node),
+        Some(job) => render::totals(view, job, Vec::new(), &has_node),
         None => RunTotals { created_at: now, ..RunTotals::default() },
     };
     let totals = RunTotals {

@@ -45,9 +45,9 @@ pub(crate) fn delete(call: &Call<'_>) -> Handled {
     let authorized = call.editor().change(call.view, job)?;
     check_version(call, Some(job))?;
     if let Some(children) = children(call.view, job) {
-        let sentence =
+        let message =
             format!("the job is the parent_job of {children}; change or delete that first");
-        return Err(ApiError::new(ErrorCode::HasDependents, sentence).of_job(&*job.name));
+        return Err(ApiError::new(ErrorCode::HasDependents, message).of_job(&*job.name));
     }
     let body = render::job(call.view, job, Vec::new(), call.job_style());
     let change = Change::Delete { job: authorized, kill: call.has(&KILL) };
@@ -127,8 +127,8 @@ pub(super) fn check_count(view: &ApiView<'_>, stored: Option<&Job>) -> Result<()
     if stored.is_some() || view.state.jobs().len() < JOBS_MAX {
         return Ok(());
     }
-    let sentence = format!("there are {JOBS_MAX} jobs already, which is the limit");
-    Err(ApiError::new(ErrorCode::TooManyJobs, sentence))
+    let message = format!("there are {JOBS_MAX} jobs already, which is the limit");
+    Err(ApiError::new(ErrorCode::TooManyJobs, message))
 }
 
 /// Checks what links `spec` to other jobs: its parent job and its lock.
@@ -185,11 +185,11 @@ pub(super) fn store_as(
         return Ok(unchanged(call, job, put, then));
     }
     let lock = ChangeLock::Job(put.name.clone());
-    let mut answer = call.change(lock, change(put), OnApplied::Stored(then));
-    if let ApiAction::Change(change) = &mut answer {
+    let mut action = call.change(lock, change(put), OnApplied::Stored(then));
+    if let ApiAction::Change(change) = &mut action {
         change.settle = stored.map(|job| job.id);
     }
-    Ok(answer)
+    Ok(action)
 }
 
 /// Moves the mark, up to which due times are decided, and the anchor, from which `@every` counts,
@@ -239,11 +239,11 @@ fn unchanged(
     }
     let response = applied(call.view, &lock, OnApplied::Stored(then), Index(0));
     let nothing = OnApplied::Stored(StoredJobResponse::default());
-    let mut answer = call.change(lock, Change::Put(put), nothing);
-    if let ApiAction::Change(change) = &mut answer {
+    let mut action = call.change(lock, Change::Put(put), nothing);
+    if let ApiAction::Change(change) = &mut action {
         change.instead = Some(response);
     }
-    answer
+    action
 }
 
 /// A warning if `dependent_jobs`, which a request cannot set, names a job that is no child of
@@ -299,8 +299,8 @@ fn check_parent(call: &Call<'_>, spec: &Spec) -> Result<(), ApiError> {
         && let Some(stored) = view.state.job_named(name)
         && let Some(children) = children(view, stored)
     {
-        let sentence = format!("the job is the parent_job of {children}; use false");
-        return Err(ApiError::new(ErrorCode::HasDependents, sentence).in_field("ephemeral"));
+        let message = format!("the job is the parent_job of {children}; use false");
+        return Err(ApiError::new(ErrorCode::HasDependents, message).in_field("ephemeral"));
     }
     let parent_of = |of: &str| {
         if of == name {

@@ -76,9 +76,9 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     let style = call.job_style();
     let fields = Fields::of(call, known_keys().chain(render::NAMED_KEYS).chain([FILE]))?;
-    let hot = render::hot_to_read(view, job, &|tags| render::has_node(view, tags));
-    let hot = RunTotals { undelivered: render::undelivered_about(view, job), ..hot };
-    let mut body = render::rendered(&style.definition(job), &hot);
+    let totals = render::totals_to_read(view, job, &|tags| render::has_node(view, tags));
+    let totals = RunTotals { undelivered: render::undelivered_about(view, job), ..totals };
+    let mut body = render::rendered(&style.definition(job), &totals);
     render::add_named(view, job, |key| fields.names(key), &mut body);
     let body = definition::only(view, &fields, body);
     if !render::has_many_children(view, job) {

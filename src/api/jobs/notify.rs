@@ -8,7 +8,7 @@ use crate::response::pretty;
 use crate::types::NotifyResult;
 use crate::{ApiAction, Call, Handled};
 
-/// A request to send a test to everybody who is told about a job.
+/// A request to send a test to everybody who is notified about a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NotificationTest {
     /// The job.
@@ -53,7 +53,7 @@ impl NotificationTest {
     }
 }
 
-/// Sends a test to everybody who is told about a job.
+/// Sends a test to everybody who is notified about a job.
 pub(crate) fn test(call: &Call<'_>) -> Handled {
     let job = call.job()?.id;
     Ok(ApiAction::TestNotifications(NotificationTest { job, sends: true, is_pretty: false }))

@@ -56,11 +56,11 @@ pub(super) fn next_times(
         return Ok(Vec::new());
     }
     let expression = cron::parse(&spec.schedule).map_err(|error| bad_query(&error.to_string()))?;
-    let place = JobTraits { zone, name: &spec.name, anchor: marks.0 };
+    let traits = JobTraits { zone, name: &spec.name, anchor: marks.0 };
     // A correction of the clock may have moved the decided time to before `starts_at`.
     let starts = spec.starts_at.map_or(Second(0), |at| at.second().plus(-1));
     let from = marks.1.max(view.now.wall.second()).max(starts);
-    Ok(due_times(&expression.schedule, &place, from, count, spec.expires_at.map(Wall::second)))
+    Ok(due_times(&expression.schedule, &traits, from, count, spec.expires_at.map(Wall::second)))
 }
 
 /// The time zone of the schedule of `spec`.
@@ -69,9 +69,9 @@ pub(super) fn spec_zone(view: &ApiView<'_>, spec: &Spec) -> Result<Zone, ApiErro
     known_zone(view, own.as_deref().unwrap_or(&spec.timezone))
 }
 
-/// Lists the next due times of a schedule that need not belong to a job. With `explain`, the answer
-/// also has the schedule in words, warnings about probable mistakes, and how many other jobs are
-/// due at the same time.
+/// Lists the next due times of a schedule that need not belong to a job. With `explain`, the
+/// response also has the schedule in words, warnings about probable mistakes, and how many other
+/// jobs are due at the same time.
 pub(crate) fn of_schedule(call: &Call<'_>) -> Handled {
     if !call.has(&SCHEDULE) {
         return Err(SCHEDULE.invalid("is missing; give the schedule to preview"));
@@ -86,8 +86,8 @@ pub(crate) fn of_schedule(call: &Call<'_>) -> Handled {
     let zone = known_zone(call.view, zone_name).map_err(|error| source.blame(error))?;
     let now = call.view.now.wall.second();
     let name = call.text(&NAME).unwrap_or("");
-    let place = JobTraits { zone: &zone, name, anchor: now };
-    let times = due_times(&expression.schedule, &place, now, count, None);
+    let traits = JobTraits { zone: &zone, name, anchor: now };
+    let times = due_times(&expression.schedule, &traits, now, count, None);
     if call.has(&EXPLAIN) {
         explained(call, &expression, &zone, name, &times)
     } else {
@@ -95,8 +95,8 @@ pub(crate) fn of_schedule(call: &Call<'_>) -> Handled {
     }
 }
 
-/// The answer about the next due `times` of a schedule, with an explanation. `name` is that of its
-/// job, if it has one.
+/// The response about the next due `times` of a schedule, with an explanation. `name` is that of
+/// its job, if it has one.
 fn explained(
     call: &Call<'_>,
     expression: &Expression,
@@ -105,10 +105,10 @@ fn explained(
     times: &[Second],
 ) -> Handled {
     let now = call.view.now.wall.second();
-    let Explanation { sentence, warnings, .. } = cron::explain(expression, zone, now);
+    let Explanation { sentence: text, warnings, .. } = cron::explain(expression, zone, now);
     let first = times.first().copied();
     let times = shown_times(times, zone);
-    let text = sentence.into();
+    let text = text.into();
     let warnings = JsonStr::all(warnings);
     let mut preview = SchedulePreview { times, text, warnings, same_second: None };
     let name = name.to_owned();
@@ -136,7 +136,7 @@ fn preview_count(call: &Call<'_>) -> Result<usize, ApiError> {
 
 fn due_times(
     schedule: &cron::Schedule,
-    place: &JobTraits<'_>,
+    traits: &JobTraits<'_>,
     from: Second,
     count: usize,
     last: Option<Second>,
@@ -144,7 +144,7 @@ fn due_times(
     let mut at = from;
     let mut times = Vec::new();
     while times.len() < count {
-        match schedule.next_after(at, place) {
+        match schedule.next_after(at, traits) {
             Some(due) if last.is_none_or(|last| due <= last) => {
                 times.push(due);
                 at = due;

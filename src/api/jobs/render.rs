@@ -54,15 +54,15 @@ pub(crate) fn job(
     warnings: Vec<String>,
     style: JobStyle,
 ) -> Vec<u8> {
-    let hot = hot(view, job, warnings, &|tags| has_node(view, tags));
-    let hot = RunTotals { undelivered: undelivered_about(view, job), ..hot };
-    rendered(&style.definition(job), &hot)
+    let totals = totals(view, job, warnings, &|tags| has_node(view, tags));
+    let totals = RunTotals { undelivered: undelivered_about(view, job), ..totals };
+    rendered(&style.definition(job), &totals)
 }
 
 /// The JSON object with the definition `spec`, which has its canonical form.
-pub(super) fn rendered(spec: &[u8], hot: &RunTotals) -> Vec<u8> {
+pub(super) fn rendered(spec: &[u8], totals: &RunTotals) -> Vec<u8> {
     let mut out = Vec::with_capacity(spec.len() + SHOWN_BYTES);
-    render(spec, hot, &mut out);
+    render(spec, totals, &mut out);
     out
 }
 
@@ -133,7 +133,7 @@ pub(crate) fn lasting(
 
 /// The values of a job object that are not part of its definition, such as run counts. `warnings`
 /// are those about the request; the lasting ones of the job are added.
-pub(crate) fn hot(
+pub(crate) fn totals(
     view: &ApiView<'_>,
     job: &Job,
     warnings: Vec<String>,
@@ -147,12 +147,12 @@ pub(crate) fn has_many_children(view: &ApiView<'_>, job: &Job) -> bool {
     view.state.child_count(&job.name) > CHILDREN_AT_ONCE
 }
 
-/// Like [`hot`], but without the children of a job that [`has_many_children`].
-pub(crate) fn hot_to_read(view: &ApiView<'_>, job: &Job, has_node: TagLookup<'_>) -> RunTotals {
+/// Like [`totals`], but without the children of a job that [`has_many_children`].
+pub(crate) fn totals_to_read(view: &ApiView<'_>, job: &Job, has_node: TagLookup<'_>) -> RunTotals {
     if has_many_children(view, job) {
         childless(view, job, Vec::new(), has_node)
     } else {
-        hot(view, job, Vec::new(), has_node)
+        totals(view, job, Vec::new(), has_node)
     }
 }
 

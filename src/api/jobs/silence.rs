@@ -55,7 +55,7 @@ fn change(call: &Call<'_>, job: &Job, operation: Operation, after: Option<&Silen
 fn shown(call: &Call<'_>, job: &Job, silence: Option<&Silence>) -> Response {
     let view = call.view;
     let style = call.job_style();
-    let totals = render::hot(view, job, Vec::new(), &|tags| render::has_node(view, tags));
+    let totals = render::totals(view, job, Vec::new(), &|tags| render::has_node(view, tags));
     let totals = RunTotals { silence: silence.map(render::silence), ..totals };
     Response::json(200, render::rendered(&style.definition(job), &totals))
 }

@@ -144,9 +144,9 @@ fn check_alone(view: &ApiView<'_>, job: &Job) -> Result<(), ApiError> {
 
 fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun<'_>>) -> Result<Claim, ApiError> {
     if view.leads.is_some_and(|leads| !leads.dispatch.has_room_for_manual()) {
-        let sentence =
+        let message =
             format!("{BY_HAND_MAX} manual runs are waiting to start; try again in a moment");
-        return Err(ApiError::new(ErrorCode::Overloaded, sentence));
+        return Err(ApiError::new(ErrorCode::Overloaded, message));
     }
     let trigger = if rerun.is_some() { FireTrigger::Rerun } else { FireTrigger::Manual };
     let targets = targets(view, job, rerun)?;
@@ -156,12 +156,12 @@ fn claim(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun<'_>>) -> Result<Cla
     };
     let runs = view.state.admission(job, (trigger, &targets), view.now.wall);
     if let Some(reasons) = runs.into_iter().map(refusal).collect::<Option<Vec<_>>>() {
-        let sentence = if reasons.contains(&Some(Reason::Overlap)) {
+        let message = if reasons.contains(&Some(Reason::Overlap)) {
             "another run of the job is open, and as many wait for it as queue_max allows"
         } else {
             "the lock of the job is held, and too many runs wait for a lock already"
         };
-        return Err(ApiError::new(ErrorCode::Overlap, sentence));
+        return Err(ApiError::new(ErrorCode::Overlap, message));
     }
     let due = rerun.map(|rerun| rerun.due);
     let clock_era = view.state.clock_era();
@@ -177,9 +177,11 @@ fn targets(
     let spec = stored_spec(job)?;
     let salt = view.state.applied().0 as i64;
     let sessions = view.leads.map(|leads| leads.sessions);
-    let near = |node| sessions.is_some_and(|all| all.is_responsive(node, view.now.mono));
+    let is_reachable = |node| sessions.is_some_and(|all| all.is_responsive(node, view.now.mono));
     let among = |is_wanted: &dyn Fn(NodeId) -> bool| {
-        choose_targets(view.state, &spec, job.id, salt, &|node| near(node) && is_wanted(node))
+        choose_targets(view.state, &spec, job.id, salt, &|node| {
+            is_reachable(node) && is_wanted(node)
+        })
     };
     let TargetChoice { mut targets, mut missing } = among(&|_| true);
     if let Some(Rerun { nodes: Some(nodes), succeeded, .. }) = rerun {
@@ -196,28 +198,28 @@ fn targets(
             missing = wanted - targets.len();
         }
     }
-    let why = why_no_node(view.state, &spec.tags, &near);
+    let why = why_no_node(view.state, &spec.tags, &is_reachable);
     // Nodes need a few seconds to reconnect to a new leader. After that time, the run starts on the
     // reachable nodes without the others.
     let age = sessions.map(|all| all.age(view.now.mono).as_secs());
     let is_young = age.is_some_and(|age| age < NODES_WITHIN.unsigned_abs());
     if missing > 0 && (targets.is_empty() || is_young) {
-        let sentence = match targets.len() {
+        let message = match targets.len() {
             0 => format!("no node can run this job at the moment: {why}"),
             found => format!("only {found} of the nodes that are to run this job have come back"),
         };
-        let sentence = format!("{sentence}; nothing was started, try again in a moment");
-        return Err(ApiError::new(ErrorCode::Unreachable, sentence));
+        let message = format!("{message}; nothing was started, try again in a moment");
+        return Err(ApiError::new(ErrorCode::Unreachable, message));
     }
     if !targets.is_empty() {
         return Ok(targets);
     }
-    let sentence = if !why.is_empty() {
+    let message = if !why.is_empty() {
         format!("no node can run this job: {why}")
     } else if rerun.is_some_and(|rerun| rerun.nodes.is_some()) {
         "the node of that run may no longer run this job: see its tags".into()
     } else {
         "no registered node may run this job: see its tags and run_on".into()
     };
-    Err(ApiError::new(ErrorCode::NoNode, sentence))
+    Err(ApiError::new(ErrorCode::NoNode, message))
 }

@@ -171,8 +171,8 @@ fn named(
     let Some(version) = stored(steps).find(|version| version.number == number) else {
         let kept: Vec<String> = stored(steps).map(|version| version.number.to_string()).collect();
         let kept = bellwether_base::text::abridged(&kept, 10);
-        let sentence = format!("the job has no version {number}; these are kept: {kept}");
-        return Err(ApiError::new(ErrorCode::NotFound, sentence));
+        let message = format!("the job has no version {number}; these are kept: {kept}");
+        return Err(ApiError::new(ErrorCode::NotFound, message));
     };
     let spec = Spec::from_bytes(&version.spec)
         .map_err(|error| ApiError::new(ErrorCode::Bug, unreadable(&error)))?;

@@ -9,7 +9,7 @@ pub(crate) mod moment;
 pub(crate) mod reply;
 
 use crate::response::stream::{Items, ResponseStream};
-use crate::runs::render::Shown;
+use crate::runs::render::HistoryEntry;
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::Second;
 use bellwether_core::cron::civil::format_in;
@@ -59,9 +59,9 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
         Subject::Latest => current.latest(),
         Subject::Time(at) => {
             let is_minute = at.0 % 60 == 0 && current.about(at, 1).due().is_none();
-            current.about(at, if is_minute { 60 } else { 1 }).answered()
+            current.about(at, if is_minute { 60 } else { 1 }).explained()
         }
-        Subject::Day(from, until) => current.about(from, until - from).narrowed().answered(),
+        Subject::Day(from, until) => current.about(from, until - from).narrowed().explained(),
         Subject::Execution(shown) => current.execution(&shown),
     };
     question.add_context(&mut explained);
@@ -86,8 +86,8 @@ impl WhyQuestion<'_> {
         Self { from, until: from.plus(seconds), ..self.clone() }
     }
 
-    fn answered(self) -> (Self, Explained) {
-        let explained = self.answer();
+    fn explained(self) -> (Self, Explained) {
+        let explained = self.explanation();
         (self, explained)
     }
 
@@ -96,7 +96,7 @@ impl WhyQuestion<'_> {
         let is_idle = !self.job.has_open_fire() && self.view.state.job(self.job.id).is_some();
         let obstacle = if is_idle { self.obstacle() } else { None };
         match (obstacle, history::newest(self.job, ..)) {
-            (None, Some(at)) => self.about(at, 1).answered(),
+            (None, Some(at)) => self.about(at, 1).explained(),
             (obstacle, _) => {
                 let explained = obstacle.or_else(|| self.deleted()).unwrap_or_else(|| self.never());
                 (self, explained)
@@ -114,11 +114,13 @@ impl WhyQuestion<'_> {
         }
     }
 
-    fn execution(&self, shown: &Shown<'_>) -> (Self, Explained) {
+    fn execution(&self, shown: &HistoryEntry<'_>) -> (Self, Explained) {
         let question = self.about(history::due_time(shown), 1);
         let explained = match *shown {
-            Shown::Run(run) => question.of_runs(vec![run]).unwrap_or_else(|| self.forgotten()),
-            Shown::Skip(_, wall, skip) => question.of_skip(skip.until, wall, skip),
+            HistoryEntry::Run(run) => {
+                question.of_runs(vec![run]).unwrap_or_else(|| self.forgotten())
+            }
+            HistoryEntry::Skip(_, wall, skip) => question.of_skip(skip.until, wall, skip),
         };
         (question, explained)
     }
@@ -190,7 +192,7 @@ impl WhyQuestion<'_> {
         self.view.scheduler.next_due(self.job, self.view.now)
     }
 
-    fn answer(&self) -> Explained {
+    fn explanation(&self) -> Explained {
         self.ran()
             .or_else(|| self.not_there())
             .or_else(|| self.obstacle())

@@ -88,7 +88,7 @@ pub(crate) fn is_known(headers: &Headers, tag: &str) -> bool {
 /// # Errors
 /// 412 if `If-Match` or `If-None-Match` excludes the stored version.
 pub(crate) fn check_version(call: &Call<'_>, stored: Option<&Job>) -> Result<(), ApiError> {
-    let refuse = |sentence: &str| Err(ApiError::new(ErrorCode::VersionMismatch, sentence));
+    let refuse = |message: &str| Err(ApiError::new(ErrorCode::VersionMismatch, message));
     let is_stored = |tag: &str| {
         stored.is_some_and(|job| tag == "*" || version_of(tag) == job.version.to_string())
     };

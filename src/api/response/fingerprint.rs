@@ -14,7 +14,7 @@ use crate::index::Pending;
 use crate::index::order::Snapshot;
 use crate::jobs::render::{JobStyle, OPEN_RUNS, has_many_children};
 use crate::runs::history::outcomes;
-use crate::runs::render::{Shown, Style};
+use crate::runs::render::{HistoryEntry, Style};
 
 /// Most objects in a list with an entity tag.
 const TAGGED_MAX: usize = 1_000;
@@ -96,7 +96,7 @@ pub(crate) fn of_runs(
         spend_on_run(view, job, &shown, budget);
         match shown {
             // The rest of the object of an ended run changes only with a record about it.
-            Shown::Run(execution) if !execution.run.is_open() && !style.contact => {
+            HistoryEntry::Run(execution) if !execution.run.is_open() && !style.contact => {
                 out.put(&execution.id()).u64(execution.run.record.0);
                 out.bool(view.state.job(id).is_none());
                 out.put(&view.state.version_at(job, execution.group));
@@ -104,10 +104,10 @@ pub(crate) fn of_runs(
                     out.u64(usual_duration(job).map_or(u64::MAX, |usual| usual.as_millis() as u64));
                 }
             }
-            Shown::Skip(index, wall, skip) => {
+            HistoryEntry::Skip(index, wall, skip) => {
                 out.put(&index).put(&wall).u32(skip.count);
             }
-            Shown::Run(_) => {
+            HistoryEntry::Run(_) => {
                 let mut object = Vec::new();
                 shown.render(view, job, style, None, &mut object);
                 fields.pick(&mut object, 0);

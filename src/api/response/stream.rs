@@ -21,7 +21,7 @@ use crate::jobs::dependents::ParentObject;
 use crate::jobs::render;
 use crate::jobs::render::JobStyle;
 use crate::jobs::why::reply::WhyReply;
-use crate::runs::render::{Shown, Style};
+use crate::runs::render::{HistoryEntry, Style};
 use crate::types::{BackupFooter, BackupHeader};
 use crate::{ApiView, Scope};
 
@@ -88,21 +88,25 @@ pub(crate) enum ExecutionItem {
 }
 
 impl ExecutionItem {
-    pub(crate) fn of(shown: &Shown<'_>) -> Self {
+    pub(crate) fn of(shown: &HistoryEntry<'_>) -> Self {
         match shown {
-            Shown::Run(execution) => Self::Run(execution.id()),
-            Shown::Skip(index, _, _) => Self::Skip(*index),
+            HistoryEntry::Run(execution) => Self::Run(execution.id()),
+            HistoryEntry::Skip(index, _, _) => Self::Skip(*index),
         }
     }
 
     /// The entry, if it still exists.
-    pub(crate) fn find<'a>(self, view: &ApiView<'a>, job: JobId) -> Option<(&'a Job, Shown<'a>)> {
+    pub(crate) fn find<'a>(
+        self,
+        view: &ApiView<'a>,
+        job: JobId,
+    ) -> Option<(&'a Job, HistoryEntry<'a>)> {
         let job = view.job_or_deleted(job)?;
         let shown = match self {
-            Self::Run(id) => Shown::Run(job.execution(id)?),
+            Self::Run(id) => HistoryEntry::Run(job.execution(id)?),
             Self::Skip(wanted) => {
                 let (index, wall, skip) = job.skips().find(|(index, _, _)| *index == wanted)?;
-                Shown::Skip(*index, *wall, skip)
+                HistoryEntry::Skip(*index, *wall, skip)
             }
         };
         Some((job, shown))
@@ -110,12 +114,17 @@ impl ExecutionItem {
 }
 
 /// Accounts for finding and rendering an execution of `job`.
-pub(super) fn spend_on_run(view: &ApiView<'_>, job: &Job, shown: &Shown<'_>, budget: &mut Budget) {
+pub(super) fn spend_on_run(
+    view: &ApiView<'_>,
+    job: &Job,
+    shown: &HistoryEntry<'_>,
+    budget: &mut Budget,
+) {
     budget.spend(2);
     budget.scan_bytes(job.spec.len());
     budget.scan_entries(view.state.fire(job.id, shown.group()).map_or(0, |fire| fire.runs.len()));
     // The time of a kill is looked up in the audit trail.
-    if matches!(shown, Shown::Run(execution) if execution.run.killed == Killed::OnRequest) {
+    if matches!(shown, HistoryEntry::Run(execution) if execution.run.killed == Killed::OnRequest) {
         budget.scan_entries(view.state.audit().len());
     }
 }
@@ -266,13 +275,13 @@ impl ResponseStream {
             Items::Restored(results) => results.next(view, has_node, piece),
             Items::Jobs(jobs, style) => jobs.next().map(|(_, id)| {
                 if let Some(job) = view.job(id) {
-                    let hot = render::hot_to_read(view, job, has_node);
+                    let totals = render::totals_to_read(view, job, has_node);
                     if render::has_many_children(view, job) {
                         parent = Some(job);
                     }
                     budget.read_job(view.scheduler, job);
-                    budget.spend(hot.dependent_jobs.len());
-                    render(&style.definition(job), &hot, piece);
+                    budget.spend(totals.dependent_jobs.len());
+                    render(&style.definition(job), &totals, piece);
                     render::add_named(view, job, |key| self.fields.names(key), piece);
                 }
             }),

@@ -294,6 +294,6 @@ pub(crate) fn known_zone(view: &ApiView<'_>, name: &str) -> Result<Zone, ApiErro
 }
 
 /// The 400 response to an invalid query.
-pub(crate) fn bad_query(sentence: &str) -> ApiError {
-    ApiError::new(ErrorCode::BadQuery, sentence)
+pub(crate) fn bad_query(message: &str) -> ApiError {
+    ApiError::new(ErrorCode::BadQuery, message)
 }

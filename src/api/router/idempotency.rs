@@ -82,10 +82,10 @@ pub(crate) fn key_of(
     let visible = text.bytes().all(|byte| byte.is_ascii_graphic());
     let alone = request.headers.all(HEADER).count() == 1;
     if !alone || !visible || !(1..=KEY_MAX_BYTES).contains(&text.len()) {
-        let sentence = format!(
+        let message = format!(
             "{HEADER} must be given once, as 1 to {KEY_MAX_BYTES} visible ASCII characters"
         );
-        return Err(ApiError::new(ErrorCode::BadIdempotencyKey, sentence));
+        return Err(ApiError::new(ErrorCode::BadIdempotencyKey, message));
     }
     let body = if is_streamed { &[] } else { request.body.as_slice() };
     let print = print(request, object, body);
@@ -94,27 +94,27 @@ pub(crate) fn key_of(
 
 /// The response to a repeated request; `None` if no change with this key is known.
 pub(crate) fn repeat(view: &ApiView<'_>, key: &RequestKey, style: JobStyle) -> Option<Response> {
-    let (index, answered) = view.state.answered(&key.text, view.now.wall)?;
-    if answered.key.print != key.print {
-        let sentence = format!("{HEADER} was used for another request less than an hour ago");
-        return Some(ApiError::new(ErrorCode::IdempotencyKeyReused, sentence).into());
+    let (index, stored) = view.state.answered(&key.text, view.now.wall)?;
+    if stored.key.print != key.print {
+        let message = format!("{HEADER} was used for another request less than an hour ago");
+        return Some(ApiError::new(ErrorCode::IdempotencyKeyReused, message).into());
     }
-    let body = match view.job(answered.job) {
+    let body = match view.job(stored.job) {
         Some(job) => render::job(view, job, Vec::new(), style),
         // The change was a restore. The list in its response is not kept.
-        None if answered.name.is_empty() => b"[]".to_vec(),
+        None if stored.name.is_empty() => b"[]".to_vec(),
         // The job is deleted or has left the scope, so the response has only its name.
         None => {
-            let name = JsonStr::from(&*answered.name);
+            let name = JsonStr::from(&*stored.name);
             DeletedJob { id: name.clone(), name }.to_json()
         }
     };
     let mut response =
-        Response::new(answered.key.status, Body::Bytes(body)).header("Idempotent-Replayed", "true");
-    if answered.key.status == 201 {
-        response = response.header("Location", render::location(&answered.name));
+        Response::new(stored.key.status, Body::Bytes(body)).header("Idempotent-Replayed", "true");
+    if stored.key.status == 201 {
+        response = response.header("Location", render::location(&stored.name));
     }
-    if answered.claimed {
+    if stored.claimed {
         response = with_group(response, index);
     }
     Some(response)

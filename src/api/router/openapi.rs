@@ -181,7 +181,7 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
             ("the job, or with wait its executions", schema)
         }
         ReplyBody::Preview => {
-            // With `explain`, the answer is an object.
+            // With `explain`, the response is an object.
             let mut schema = SchedulePreview::schema();
             schema["type"] = json!(["array", "object"]);
             schema["items"] = Wall::schema();

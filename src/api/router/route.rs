@@ -25,7 +25,7 @@ pub(crate) struct Route {
     pub(crate) is_local: bool,
     /// Whether no record shows that the change was made, so that a node must not repeat it.
     pub(crate) is_unrecorded: bool,
-    /// Who answers, if the handler changes nothing.
+    /// Who responds, if the handler changes nothing.
     pub(crate) source: Source,
     /// The oldest schema of records that the cluster must have.
     pub(crate) schema: u16,
@@ -61,9 +61,9 @@ pub(crate) enum Scoping {
 /// What the response to a read depends on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Source {
-    /// The node that is asked.
+    /// The node that gets the request.
     Node,
-    /// Only the replicated state. Each server answers, which keeps long lists from the leader.
+    /// Only the replicated state. Each server responds, which keeps long lists from the leader.
     Copy,
     /// What the leader knows.
     Leader,
@@ -171,7 +171,7 @@ impl Route {
         Self { summary, scoping, ..self }
     }
 
-    /// Says who answers a read, if not the leader.
+    /// Says who serves a read, if not the leader.
     pub(super) fn served_by(self, source: Source) -> Self {
         Self { source, ..self }
     }

@@ -1,7 +1,7 @@
-//! Decides which server answers a read.
+//! Decides which server serves a read.
 //!
 //! Only the leader knows what open runs do and which nodes respond, so the other servers forward
-//! reads to it. A server that cannot ask the leader answers from its own copy of the state, and
+//! reads to it. A server that cannot reach the leader responds from its own copy of the state, and
 //! says so in the header field [`STALE_FIELD`].
 
 use std::time::Duration;
@@ -14,14 +14,14 @@ use crate::error::{ApiError, ErrorCode};
 /// an [`ErrorCode`].
 pub const STALE_FIELD: &str = "X-Stale";
 
-/// The oldest schema of records with which a leader answers all reads for other servers, and
+/// The oldest schema of records with which a leader serves all reads for other servers, and
 /// refuses a request that was meant for another epoch.
 pub const FORWARD_SCHEMA: u16 = 7;
 
 /// How long a request waits for the next leader after a server has lost the last one.
 pub const LEADER_WAIT: Duration = Duration::from_secs(2);
 
-/// Why the answer of this server may differ from the leader's; `None` if it does not.
+/// Why the response of this server may differ from the leader's; `None` if it does not.
 pub(crate) fn staleness(view: &ApiView<'_>, route: &Route) -> Option<ErrorCode> {
     if !view.is_server || route.changes {
         return None;
@@ -54,7 +54,7 @@ pub(crate) fn is_last_resort(view: &ApiView<'_>, route: &Route) -> bool {
         && has_journal
 }
 
-/// Refuses a question that no copy of the state can answer.
+/// Refuses a request that no copy of the state can serve.
 ///
 /// # Errors
 /// 503 on a server that does not lead.
@@ -67,7 +67,7 @@ pub(crate) fn require_leader(view: &ApiView<'_>, what: &str) -> Result<(), ApiEr
     Err(ApiError::new(code, format!("only the leader knows {what}, and {why}")))
 }
 
-/// Why this server cannot get the leader's answer.
+/// Why this server cannot get the leader's response.
 fn obstacle(view: &ApiView<'_>) -> Option<ErrorCode> {
     if view.leads.is_some() {
         return None;

@@ -428,8 +428,8 @@ pub(crate) fn not_taken(request: &Request, allowed: &[&str]) -> Response {
         let body = AllowedMethods { allow: JsonStr::all(allowed.iter().copied()) }.to_json();
         return Response::json(200, body).header("Allow", allow);
     }
-    let sentence = format!("this path takes {allow}, not {}", request.method.name());
-    ApiError::new(ErrorCode::MethodNotAllowed, sentence).header("Allow", allow).into()
+    let message = format!("this path takes {allow}, not {}", request.method.name());
+    ApiError::new(ErrorCode::MethodNotAllowed, message).header("Allow", allow).into()
 }
 
 /// The description of the API.

@@ -36,9 +36,9 @@ pub(crate) fn check(view: &ApiView<'_>, route: &Route, request: &Request) -> Res
         BodyKind::Keys(_) | BodyKind::None | BodyKind::Backup => None,
     };
     let Some(what) = what else { return Ok(()) };
-    let sentence =
+    let message =
         format!("a server of an older version does not know {what}; upgrade all servers first");
-    Err(ApiError::new(ErrorCode::NotUpgraded, sentence))
+    Err(ApiError::new(ErrorCode::NotUpgraded, message))
 }
 
 /// The keys of the job in a body, which may have it as a job file.

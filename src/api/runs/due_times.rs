@@ -8,7 +8,7 @@ use bellwether_base::time::Second;
 use bellwether_core::cron::JobTraits;
 use bellwether_core::store::{Execution, FinalState, FireTrigger, InterruptionCause, Job, Skip};
 
-use super::render::Shown;
+use super::render::HistoryEntry;
 use crate::ApiView;
 use crate::jobs::why::moment::schedule;
 
@@ -21,7 +21,7 @@ pub(super) struct DueTime<'a> {
     /// Whether one of its runs is open, or needs a retry.
     pub(super) is_open: bool,
     /// The last attempts that have not succeeded, or its skip.
-    pub(super) unsuccessful: Vec<(FinalState, Shown<'a>)>,
+    pub(super) unsuccessful: Vec<(FinalState, HistoryEntry<'a>)>,
     /// The nodes on which it has succeeded.
     pub(super) succeeded: BTreeSet<NodeId>,
 }
@@ -29,7 +29,10 @@ pub(super) struct DueTime<'a> {
 impl<'a> DueTime<'a> {
     /// What has failed or was missed. A lost run counts only for an idempotent job, because it may
     /// have succeeded.
-    pub(super) fn failures(&self, job: &Job) -> impl Iterator<Item = &(FinalState, Shown<'a>)> {
+    pub(super) fn failures(
+        &self,
+        job: &Job,
+    ) -> impl Iterator<Item = &(FinalState, HistoryEntry<'a>)> {
         let is_idempotent = job.facts.ends.is_idempotent();
         self.unsuccessful.iter().filter(move |(end, _)| match end {
             FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
@@ -44,7 +47,7 @@ impl<'a> DueTime<'a> {
         if fire.first().is_some_and(|first| first.trigger == FireTrigger::Rerun) {
             // Unless each node has its own run, a rerun may have replaced a run on another node.
             let is_left = |node| last_attempts().all(|execution| execution.run.node != node);
-            let is_left = |shown: &Shown<'_>| shown.node().is_some_and(is_left);
+            let is_left = |shown: &HistoryEntry<'_>| shown.node().is_some_and(is_left);
             self.unsuccessful.retain(|(_, shown)| job.facts.per_node && is_left(shown));
         }
         for execution in last_attempts() {
@@ -52,7 +55,7 @@ impl<'a> DueTime<'a> {
                 Some(FinalState::Succeeded) => {
                     self.succeeded.insert(execution.run.node);
                 }
-                Some(end) => self.unsuccessful.push((end, Shown::Run(*execution))),
+                Some(end) => self.unsuccessful.push((end, HistoryEntry::Run(*execution))),
                 None => {}
             }
         }
@@ -81,7 +84,8 @@ pub(super) fn due_times<'a>(
         let times: Vec<Second> =
             skipped(view, job, skip, range).filter(is_left).take(max).collect();
         for due in times {
-            let unsuccessful = vec![(skip.reason.outcome(), Shown::Skip(*index, *wall, skip))];
+            let unsuccessful =
+                vec![(skip.reason.outcome(), HistoryEntry::Skip(*index, *wall, skip))];
             found.insert(due, DueTime { unsuccessful, ..DueTime::default() });
         }
     }

@@ -7,7 +7,7 @@ use bellwether_base::ident::Index;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::store::{Execution, FinalState, Job, Status};
 
-use super::render::Shown;
+use super::render::HistoryEntry;
 use crate::ApiView;
 
 /// Most outcomes in `recent` of a job object.
@@ -17,7 +17,7 @@ const LOOKED_MAX: usize = 1_000;
 
 /// All runs and skips in the history of the job, newest first. Of the runs of one fire, the last
 /// attempts come first, in order of node.
-pub(crate) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>> {
+pub(crate) fn newest_first(job: &Job) -> impl Iterator<Item = HistoryEntry<'_>> {
     let mut runs = job.newest_executions().peekable();
     let mut fire = Vec::<Execution>::new();
     let runs = std::iter::from_fn(move || {
@@ -28,8 +28,9 @@ pub(crate) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>> {
         }
         fire.pop()
     });
-    let mut runs = runs.map(Shown::Run).peekable();
-    let skips = job.skips().rev().map(|(index, wall, skip)| Shown::Skip(*index, *wall, skip));
+    let mut runs = runs.map(HistoryEntry::Run).peekable();
+    let skips =
+        job.skips().rev().map(|(index, wall, skip)| HistoryEntry::Skip(*index, *wall, skip));
     let mut skips = skips.peekable();
     std::iter::from_fn(move || match (runs.peek(), skips.peek()) {
         (Some(run), Some(skip)) if run.group() < skip.group() => skips.next(),
@@ -39,10 +40,10 @@ pub(crate) fn newest_first(job: &Job) -> impl Iterator<Item = Shown<'_>> {
 }
 
 /// The id of an execution.
-pub(crate) fn id_of(view: &ApiView<'_>, shown: &Shown<'_>) -> String {
+pub(crate) fn id_of(view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> String {
     match shown {
-        Shown::Run(execution) => execution_id(view.state, execution.id()),
-        Shown::Skip(index, _, _) => format!("{index}-skip"),
+        HistoryEntry::Run(execution) => execution_id(view.state, execution.id()),
+        HistoryEntry::Skip(index, _, _) => format!("{index}-skip"),
     }
 }
 
@@ -52,9 +53,9 @@ pub(crate) fn outcomes(job: &Job) -> String {
     let mut is_last = last_attempts(job);
     let letters = newest_first(job).filter_map(|shown| {
         let state = match shown {
-            Shown::Run(execution) if !is_last(&execution) => return None,
-            Shown::Run(execution) => execution.run.outcome()?.end,
-            Shown::Skip(_, _, skip) => skip.reason.outcome(),
+            HistoryEntry::Run(execution) if !is_last(&execution) => return None,
+            HistoryEntry::Run(execution) => execution.run.outcome()?.end,
+            HistoryEntry::Skip(_, _, skip) => skip.reason.outcome(),
         };
         if state == FinalState::Skipped {
             return None;

@@ -35,14 +35,14 @@ use bellwether_core::store::Job;
 use bellwether_http::{Body, Response};
 use history::{id_of, newest_first};
 use query::states;
-use render::{Shown, Style};
+use render::{HistoryEntry, Style};
 
 /// Lists the executions of a job, newest first.
 pub(super) fn list(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
     let wanted = states(call)?;
     let page = Page::of(call, true)?;
-    let mut found: Vec<Shown<'_>> =
+    let mut found: Vec<HistoryEntry<'_>> =
         newest_first(job).filter(|item| wanted.contains(&item.state(call.view))).collect();
     // This puts the executions in the order of their claims. The sort below is stable, so
     // executions with equal values keep this order.
@@ -50,8 +50,8 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
     let view = call.view;
     match call.word(&RUN_SORT)? {
         Some("started_at") => found.sort_by_key(|item| item.started_at(view)),
-        Some("finished_at") => found.sort_by_key(Shown::finished_at),
-        Some("attempt") => found.sort_by_key(Shown::attempt),
+        Some("finished_at") => found.sort_by_key(HistoryEntry::finished_at),
+        Some("attempt") => found.sort_by_key(HistoryEntry::attempt),
         Some("state") => found.sort_by_key(|item| item.state(view).name()),
         _ => {
             found.sort_by_key(|item| (item.group(), item.attempt()));
@@ -62,7 +62,7 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
     }
     let total = found.len();
     let found = found.iter().map(|item| (job.id, ExecutionItem::of(item)));
-    Ok(RunList::of(call, false)?.answer(view, page.cut(found), total))
+    Ok(RunList::of(call, false)?.into_action(view, page.cut(found), total))
 }
 
 /// Shows the execution with the given id.
@@ -79,14 +79,15 @@ pub(super) fn find_named<'a>(
     call: &Call<'a>,
     name: &str,
     id: &str,
-) -> Result<(&'a Job, Shown<'a>), ApiError> {
+) -> Result<(&'a Job, HistoryEntry<'a>), ApiError> {
     let view = call.view;
     let group = group_in(id);
     let deleted = view.deleted_named(name);
     // The id of a job is the index of the record that created it, which precedes all its claims.
     let older = |job: &&Job| Some(Index(job.id.0)) < group;
     let owner = deleted.chain(view.job_named(name)).filter(older).last();
-    let is_meant = |shown: &Shown<'_>| Some(shown.group()) == group && id_of(view, shown) == id;
+    let is_meant =
+        |shown: &HistoryEntry<'_>| Some(shown.group()) == group && id_of(view, shown) == id;
     let found = owner.and_then(|job| Some((job, newest_first(job).find(is_meant)?)));
     found.ok_or_else(|| existing_job(call, name).err().unwrap_or_else(unknown))
 }
@@ -113,12 +114,12 @@ pub(super) fn group_in(id: &str) -> Option<Index> {
 
 /// The response if the job has no execution with the given id.
 pub(super) fn unknown() -> ApiError {
-    let sentence = "the job has no execution of this id, or it is no longer kept";
-    ApiError::new(ErrorCode::NotFound, sentence)
+    let message = "the job has no execution of this id, or it is no longer kept";
+    ApiError::new(ErrorCode::NotFound, message)
 }
 
 /// The response with one execution of `job` and its output.
-pub(super) fn single(call: &Call<'_>, job: &Job, found: &Shown<'_>) -> Handled {
+pub(super) fn single(call: &Call<'_>, job: &Job, found: &HistoryEntry<'_>) -> Handled {
     let items = Items::Executions([(job.id, ExecutionItem::of(found))].into(), style(call, false)?);
     let stream = ResponseStream::new(items).single();
     Ok(ApiAction::Stream(Response::new(200, Body::Empty), Box::new(stream)))
@@ -141,7 +142,7 @@ pub(super) fn busy(call: &Call<'_>) -> Handled {
         for (run, job) in runs.take(positions.end).skip(positions.start) {
             push(&mut items, (job, ExecutionItem::Run(run)));
         }
-        return Ok(list.answer(view, items, total));
+        return Ok(list.into_action(view, items, total));
     }
     let mut unsorted = runs.collect::<Vec<_>>().into_iter();
     let mut sorted = BTreeSet::new();
@@ -232,7 +233,7 @@ impl RunList {
         }))
     }
 
-    fn answer(
+    fn into_action(
         self,
         view: &ApiView<'_>,
         mut items: VecDeque<(JobId, ExecutionItem)>,

@@ -7,7 +7,7 @@ use bellwether_base::ident::{JobId, RunId};
 use bellwether_http::{Body, Headers, Response};
 
 use super::find_named;
-use super::render::Shown;
+use super::render::HistoryEntry;
 use crate::error::{ApiError, ErrorCode};
 use crate::router::params::FOLLOW;
 use crate::{ApiAction, Call, Handled};
@@ -38,7 +38,8 @@ enum ByteRange {
 
 /// Responds with the output of an execution.
 pub(crate) fn show(call: &Call<'_>) -> Handled {
-    let (job, Shown::Run(execution)) = find_named(call, call.segment(0), call.segment(1))? else {
+    let (job, HistoryEntry::Run(execution)) = find_named(call, call.segment(0), call.segment(1))?
+    else {
         // Nothing was run, so nothing was printed.
         return Ok(ApiAction::Now(as_text(Response::new(200, Body::Empty))));
     };
@@ -66,7 +67,7 @@ pub fn output_head(
     total: Option<u64>,
 ) -> Result<(Response, (u64, u64)), Response> {
     let end = total.unwrap_or_else(|| kept.last().map_or(0, |last| last.1));
-    // An empty output has no ranges. All of it is a valid answer, too.
+    // An empty output has no ranges. All of it is a valid response, too.
     let range = if end > 0 { request.range } else { None };
     let Some(range) = range else {
         let all = if request.follows && total.is_none() { u64::MAX } else { end };
@@ -80,8 +81,8 @@ pub fn output_head(
     let found = kept.iter().map(shared).find(|(start, end)| start < end);
     let total = total.map_or("*".to_owned(), |total| total.to_string());
     let Some((start, end)) = found else {
-        let sentence = format!("no byte of this range is kept; {}", name_ranges(kept));
-        let refused = ApiError::new(ErrorCode::RangeNotKept, sentence);
+        let message = format!("no byte of this range is kept; {}", name_ranges(kept));
+        let refused = ApiError::new(ErrorCode::RangeNotKept, message);
         return Err(refused.header("Content-Range", format!("bytes */{total}")).into());
     };
     let field = format!("bytes {start}-{}/{total}", end - 1);

@@ -13,7 +13,7 @@ use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Execution, FinalState, FireTrigger, Job};
 
 use super::history::{id_of, newest_first};
-use super::render::Shown;
+use super::render::HistoryEntry;
 use crate::error::ApiError;
 use crate::index::order::Rank;
 use crate::router::params::{BEFORE, NODE, SINCE, STATE, UNTIL};
@@ -22,7 +22,7 @@ use crate::types::ExecutionState;
 use crate::{ApiView, Call};
 
 /// A list of jobs is used for all values of `since` and `until` in this many milliseconds, because
-/// a client that asks for the last hour again and again means another time in each request.
+/// a client that requests the last hour again and again means another time in each request.
 const TIME_STEP_MS: i64 = 600_000;
 
 /// Which runs a client wants.
@@ -90,7 +90,7 @@ impl RunQuery {
     /// The place of `job` in the order of the newest such run; `None` if it has none.
     pub(crate) fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
         // The state of an open run changes without a record.
-        let may_be = |shown: &Shown<'_>| match shown.finished_at() {
+        let may_be = |shown: &HistoryEntry<'_>| match shown.finished_at() {
             None => self.states.iter().any(|state| state.is_open()),
             Some(_) => self.states.contains(&shown.state(view)),
         };
@@ -105,7 +105,7 @@ impl RunQuery {
     }
 
     /// Tells whether a run of `job` that the query otherwise takes is left out.
-    pub(super) fn hides<'a>(&self, job: &'a Job) -> impl Fn(&Shown<'_>) -> bool + use<'a> {
+    pub(super) fn hides<'a>(&self, job: &'a Job) -> impl Fn(&HistoryEntry<'_>) -> bool + use<'a> {
         let hides_repeated = self.hides_repeated;
         let reruns = OnceCell::<BTreeMap<_, _>>::new();
         let read = || {
@@ -114,13 +114,15 @@ impl RunQuery {
         };
         move |shown| match shown {
             _ if !hides_repeated => false,
-            Shown::Run(run) => reruns.get_or_init(read).get(&place(job, run)) > Some(&run.group),
-            Shown::Skip(_, _, skip) => job.was_all_rerun(skip),
+            HistoryEntry::Run(run) => {
+                reruns.get_or_init(read).get(&place(job, run)) > Some(&run.group)
+            }
+            HistoryEntry::Skip(_, _, skip) => job.was_all_rerun(skip),
         }
     }
 
     /// Tells whether runs follow the last one before the page. They must be passed in order.
-    pub(super) fn follows(&self, view: &ApiView<'_>) -> impl FnMut(&Shown<'_>) -> bool {
+    pub(super) fn follows(&self, view: &ApiView<'_>) -> impl FnMut(&HistoryEntry<'_>) -> bool {
         let mut last = self.last.as_ref();
         move |shown| match last {
             Some(id) if self.before == Some(group(shown) + 1) => {
@@ -134,15 +136,15 @@ impl RunQuery {
     }
 
     /// Whether the client wants this run.
-    pub(crate) fn takes(&self, view: &ApiView<'_>, shown: &Shown<'_>) -> bool {
+    pub(crate) fn takes(&self, view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> bool {
         self.states.contains(&shown.state(view)) && self.takes_otherwise(view, shown)
     }
 
     /// Whether the client wants the run, if it is in one of the wanted states.
-    fn takes_otherwise(&self, view: &ApiView<'_>, shown: &Shown<'_>) -> bool {
+    fn takes_otherwise(&self, view: &ApiView<'_>, shown: &HistoryEntry<'_>) -> bool {
         let is_on = |name: &String| match shown {
-            Shown::Run(execution) => node_name(view.state, execution.id()) == **name,
-            Shown::Skip(..) => false,
+            HistoryEntry::Run(execution) => node_name(view.state, execution.id()) == **name,
+            HistoryEntry::Skip(..) => false,
         };
         let at = shown.recorded_start();
         self.before.is_none_or(|before| group(shown) < before)
@@ -181,6 +183,6 @@ pub(super) fn states(call: &Call<'_>) -> Result<Vec<ExecutionState>, ApiError> {
 }
 
 /// The group of a run as a signed number.
-pub(crate) fn group(shown: &Shown<'_>) -> i64 {
+pub(crate) fn group(shown: &HistoryEntry<'_>) -> i64 {
     i64::try_from(shown.group().0).unwrap_or(i64::MAX)
 }

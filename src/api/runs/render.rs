@@ -19,7 +19,7 @@ use crate::{ApiView, LeaderView};
 
 /// One run, or one range of skipped due times.
 #[derive(Clone, Copy)]
-pub(crate) enum Shown<'a> {
+pub(crate) enum HistoryEntry<'a> {
     Run(Execution),
     Skip(Index, Wall, &'a Skip),
 }
@@ -37,12 +37,12 @@ pub(crate) struct Style {
     pub(crate) reason: bool,
 }
 
-impl Shown<'_> {
+impl HistoryEntry<'_> {
     /// The state of the execution.
     pub(crate) fn state(&self, view: &ApiView<'_>) -> ExecutionState {
         match self {
-            Shown::Skip(_, _, skip) => ExecutionState::Ended(skip.reason.outcome()),
-            Shown::Run(execution) => match execution.run.state {
+            HistoryEntry::Skip(_, _, skip) => ExecutionState::Ended(skip.reason.outcome()),
+            HistoryEntry::Run(execution) => match execution.run.state {
                 RunState::Ended(ending) => ExecutionState::Ended(ending.end),
                 RunState::Open | RunState::Queued(_) if execution.run.killed != Killed::No => {
                     ExecutionState::Terminating
@@ -62,32 +62,32 @@ impl Shown<'_> {
     /// The journal index of the claim or the skip.
     pub(crate) fn group(&self) -> Index {
         match self {
-            Shown::Run(execution) => execution.group,
-            Shown::Skip(index, _, _) => *index,
+            HistoryEntry::Run(execution) => execution.group,
+            HistoryEntry::Skip(index, _, _) => *index,
         }
     }
 
     /// The node of the run; `None` for skipped due times.
     pub(super) fn node(&self) -> Option<NodeId> {
         match self {
-            Shown::Run(execution) => Some(execution.run.node),
-            Shown::Skip(..) => None,
+            HistoryEntry::Run(execution) => Some(execution.run.node),
+            HistoryEntry::Skip(..) => None,
         }
     }
 
     /// The number of the attempt, from 1.
     pub(crate) fn attempt(&self) -> u32 {
         match self {
-            Shown::Run(execution) => execution.run.attempt,
-            Shown::Skip(..) => 1,
+            HistoryEntry::Run(execution) => execution.run.attempt,
+            HistoryEntry::Skip(..) => 1,
         }
     }
 
     /// When the run started, or when the due times were skipped.
     pub(crate) fn started_at(&self, view: &ApiView<'_>) -> Wall {
         match self {
-            Shown::Run(execution) => started(view, execution),
-            Shown::Skip(_, wall, _) => *wall,
+            HistoryEntry::Run(execution) => started(view, execution),
+            HistoryEntry::Skip(_, wall, _) => *wall,
         }
     }
 
@@ -95,31 +95,31 @@ impl Shown<'_> {
     /// [`Self::started_at`], this changes only with a record.
     pub(super) fn recorded_start(&self) -> Wall {
         match self {
-            Shown::Run(execution) => match execution.run.state {
+            HistoryEntry::Run(execution) => match execution.run.state {
                 RunState::Ended(ending) => ending.started,
                 RunState::Open | RunState::Queued(_) => {
                     execution.run.not_before.unwrap_or(execution.claimed)
                 }
             },
-            Shown::Skip(_, wall, _) => *wall,
+            HistoryEntry::Skip(_, wall, _) => *wall,
         }
     }
 
     /// When the run ended, or when the due times were skipped; `None` while the run is open.
     pub(crate) fn finished_at(&self) -> Option<Wall> {
         match self {
-            Shown::Run(execution) => match execution.run.state {
+            HistoryEntry::Run(execution) => match execution.run.state {
                 RunState::Open | RunState::Queued(_) => None,
                 RunState::Ended(ending) => Some(ending.finished),
             },
-            Shown::Skip(_, wall, _) => Some(*wall),
+            HistoryEntry::Skip(_, wall, _) => Some(*wall),
         }
     }
 
     /// The journal index of the record with the end of the output; `None` if the object does not
     /// depend on it.
     pub(crate) fn output(&self, job: &Job, style: Style) -> Option<Index> {
-        let Shown::Run(execution) = self else { return None };
+        let HistoryEntry::Run(execution) = self else { return None };
         let has_cause = || Cause::of(job, execution).is_some_and(|cause| cause.needs_output());
         let is_needed = style.output_max != Some(0) || style.reason && has_cause();
         (is_needed && execution.may_have_output()).then_some(execution.run.record)
@@ -138,7 +138,7 @@ impl Shown<'_> {
     }
 }
 
-impl<'a> Shown<'a> {
+impl<'a> HistoryEntry<'a> {
     /// The object that [`Self::render`] writes.
     pub(crate) fn object(
         self,
@@ -148,11 +148,11 @@ impl<'a> Shown<'a> {
         output: Option<&'a [u8]>,
     ) -> types::Execution<'a> {
         match self {
-            Shown::Run(execution) => {
+            HistoryEntry::Run(execution) => {
                 let progress = progress(view, job, &execution, style, output);
                 run_object(view.state, job, &execution, progress, style, output)
             }
-            Shown::Skip(index, wall, skip) => skip_object(job, index, wall, skip),
+            HistoryEntry::Skip(index, wall, skip) => skip_object(job, index, wall, skip),
         }
     }
 }
@@ -187,7 +187,7 @@ fn progress(
     };
     let shows_contact = style.contact && view.leads.is_some();
     RunProgress {
-        state: Shown::Run(*execution).state(view),
+        state: HistoryEntry::Run(*execution).state(view),
         started_at: started(view, execution),
         reason,
         kill_at: kill_at(view, job, execution),
@@ -211,7 +211,7 @@ pub fn execution_object<'a>(
             reason::of_run(job, execution.group, &ending, output),
         ),
     };
-    let started_at = Shown::Run(*execution).recorded_start();
+    let started_at = HistoryEntry::Run(*execution).recorded_start();
     let progress = RunProgress { state: name, started_at, reason, kill_at: None, contact: None };
     let style = Style { output_max: Some(output_max), ..Style::default() };
     run_object(state, job, execution, progress, style, output)
@@ -283,7 +283,7 @@ fn kill_at(view: &ApiView<'_>, job: &Job, execution: &Execution) -> Option<Wall>
     if execution.run.state != RunState::Open || execution.run.killed != Killed::OnRequest {
         return None;
     }
-    // The answer to the request is made before the state changes.
+    // The response to the request is made before the state changes.
     let killed = if view.state.is_to_end(run) { view.state.killed_at(run)? } else { view.now.wall };
     let spec = claimed_spec(view.state.fire(job.id, run.group)?)?;
     Some(killed + spec.kill_grace)
@@ -345,7 +345,7 @@ fn run_contact(view: &ApiView<'_>, execution: &Execution) -> RunContact {
 fn started(view: &ApiView<'_>, execution: &Execution) -> Wall {
     match (execution.run.state, run_contact(view, execution)) {
         (RunState::Open, RunContact::Running(since)) => since,
-        _ => Shown::Run(*execution).recorded_start(),
+        _ => HistoryEntry::Run(*execution).recorded_start(),
     }
 }
 

@@ -10,7 +10,7 @@ use bellwether_http::Response;
 
 use super::due_times::{DueTime, due_times};
 use super::history::id_of;
-use super::render::Shown;
+use super::render::HistoryEntry;
 use super::{existing_job, find_named};
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::trigger::{Rerun, claim_rerun};
@@ -57,16 +57,16 @@ pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
     let at = call.time(&DUE_AT, Direction::Past)?;
     let at = at.ok_or_else(|| DUE_AT.invalid("is missing; give the due time to repeat"))?.second();
     let Some(due) = due_times(call.view, job, &(at..=at), 1).remove(&at) else {
-        let sentence = format!("the history of the job has no due time {}", shown(at));
-        return Err(ApiError::new(ErrorCode::NotFound, sentence).of_job(&*job.name));
+        let message = format!("the history of the job has no due time {}", shown(at));
+        return Err(ApiError::new(ErrorCode::NotFound, message).of_job(&*job.name));
     };
-    let mut repeated: Vec<Shown<'_>> = due.failures(job).map(|(_, shown)| *shown).collect();
+    let mut repeated: Vec<HistoryEntry<'_>> = due.failures(job).map(|(_, shown)| *shown).collect();
     if repeated.is_empty() {
         repeated.extend(due.unsuccessful.iter().map(|(_, shown)| *shown));
     }
     if repeated.is_empty() && !due.is_open {
-        let sentence = format!("the due time {} has succeeded; rerun its run by id", shown(at));
-        return Err(conflict(&sentence).of_job(&*job.name));
+        let message = format!("the due time {} has succeeded; rerun its run by id", shown(at));
+        return Err(conflict(&message).of_job(&*job.name));
     }
     start(call, job, (at, &due), &repeated)
 }
@@ -76,18 +76,18 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
     let (owner, original) = find_named(call, call.segment(0), call.segment(1))?;
     let job = existing_job(call, call.segment(0))?;
     let at = match original {
-        Shown::Run(execution) => execution.scheduled_for().second(),
-        Shown::Skip(_, _, skip) if skip.count > 1 && skip.parent.is_none() => {
+        HistoryEntry::Run(execution) => execution.scheduled_for().second(),
+        HistoryEntry::Skip(_, _, skip) if skip.count > 1 && skip.parent.is_none() => {
             let first = shown(skip.first);
             let last = shown(skip.until);
-            let sentence = format!("this stands for the due times from {first} to {last}");
-            return Err(conflict(&format!("{sentence}; rerun them by time")).of_job(&*job.name));
+            let message = format!("this stands for the due times from {first} to {last}");
+            return Err(conflict(&format!("{message}; rerun them by time")).of_job(&*job.name));
         }
-        Shown::Skip(_, _, skip) => skip.until,
+        HistoryEntry::Skip(_, _, skip) => skip.until,
     };
     let mut due = due_times(call.view, job, &(at..=at), 1).remove(&at).unwrap_or_default();
     due.is_open |= call.view.state.fire(owner.id, original.group()).is_some();
-    let mut repeated: Vec<Shown<'_>> = due.failures(job).map(|(_, shown)| *shown).collect();
+    let mut repeated: Vec<HistoryEntry<'_>> = due.failures(job).map(|(_, shown)| *shown).collect();
     if job.facts.per_node || repeated.is_empty() {
         repeated.push(original);
     }
@@ -99,27 +99,27 @@ fn start(
     call: &Call<'_>,
     job: &Job,
     (at, due): (Second, &DueTime<'_>),
-    repeated: &[Shown<'_>],
+    repeated: &[HistoryEntry<'_>],
 ) -> Handled {
     check_version(call, Some(job))?;
     let view = call.view;
     let force = call.has(&FORCE_RERUN);
-    let refused = |sentence: String| ApiError::new(ErrorCode::Overlap, sentence).of_job(&*job.name);
+    let refused = |message: String| ApiError::new(ErrorCode::Overlap, message).of_job(&*job.name);
     if due.is_open {
         return Err(refused(format!("a run for the due time {} is still open", shown(at))));
     }
     if job.open_reruns().count() >= RERUNS_MAX {
         return Err(refused(format!("{RERUNS_MAX} reruns are open, which is the limit")));
     }
-    let may_be_alive = |shown: &&Shown<'_>| match shown {
-        Shown::Run(execution) => view.state.lost_run(execution.id()).is_some(),
-        Shown::Skip(..) => false,
+    let may_be_alive = |shown: &&HistoryEntry<'_>| match shown {
+        HistoryEntry::Run(execution) => view.state.lost_run(execution.id()).is_some(),
+        HistoryEntry::Skip(..) => false,
     };
     if !force && let Some(lost) = repeated.iter().find(may_be_alive) {
-        let sentence = format!("the run {} is lost, and may still be running", id_of(view, lost));
-        return Err(refused(sentence).with_remedy(Remedy::Force));
+        let message = format!("the run {} is lost, and may still be running", id_of(view, lost));
+        return Err(refused(message).with_remedy(Remedy::Force));
     }
-    let nodes = repeated.iter().map(Shown::node).collect();
+    let nodes = repeated.iter().map(HistoryEntry::node).collect();
     let claim =
         claim_rerun(view, job, force, &Rerun { due: at, nodes, succeeded: &due.succeeded })?;
     Ok(call.claim(job, claim))
@@ -133,7 +133,7 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
         return None;
     }
     let oldest = job.executions().next();
-    Some(oldest.map_or(view.now.wall, |oldest| Shown::Run(oldest).recorded_start()))
+    Some(oldest.map_or(view.now.wall, |oldest| HistoryEntry::Run(oldest).recorded_start()))
 }
 
 fn shown(at: Second) -> String {

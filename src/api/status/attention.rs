@@ -13,7 +13,7 @@ use bellwether_core::store::{FinalState, Job};
 use crate::ApiView;
 use crate::index::order::Rank;
 use crate::runs::history::{id_of, newest_first};
-use crate::runs::render::Shown;
+use crate::runs::render::HistoryEntry;
 use crate::types::AttentionItem;
 
 /// What is wrong with a job, or will be from these times on.
@@ -73,7 +73,7 @@ impl JobAlerts {
     pub(super) fn with_execution(self, view: &ApiView<'_>, job: &Job) -> Self {
         let failure = self.failing_since.and_then(|_| newest_first(job).find(has_failed));
         let open = self.long_since.and_then(|_| job.execution(job.open_runs().next()?));
-        let execution_id = failure.or(open.map(Shown::Run)).map(|shown| id_of(view, &shown));
+        let execution_id = failure.or(open.map(HistoryEntry::Run)).map(|shown| id_of(view, &shown));
         Self { execution_id, ..self }
     }
 
@@ -94,8 +94,8 @@ pub(crate) fn rank(
 }
 
 /// Whether a run counts as a failure of its job.
-fn has_failed(shown: &Shown<'_>) -> bool {
-    let Shown::Run(execution) = shown else { return false };
+fn has_failed(shown: &HistoryEntry<'_>) -> bool {
+    let HistoryEntry::Run(execution) = shown else { return false };
     execution.run.outcome().is_some_and(|ending| {
         ending.end != FinalState::Succeeded
             && ending.end.may_have_started()

@@ -1,6 +1,6 @@
 //! The timeline with a lane for each job, which shows overlaps and gaps.
 //!
-//! A dashboard asks for this twice a minute. The order of the jobs is kept from one request to the
+//! A dashboard requests this twice a minute. The order of the jobs is kept from one request to the
 //! next, see [`crate::index::job_lists`], so a request reads only the histories that it shows.
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use crate::response::etag::Responder;
 use crate::response::paging::Page;
 use crate::response::search::{self, next_within, once};
 use crate::router::params::JOB;
-use crate::runs::render::Shown;
+use crate::runs::render::HistoryEntry;
 use crate::status::attention::JobAlerts;
 use crate::status::period::{Period, Severity, Span};
 use crate::types::{DueSpan, Lane, Lanes};
@@ -37,14 +37,14 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let one = call.text(&JOB).map(|name| call.job_named(name)).transpose()?;
     let mut chosen = one.map(|job| (page.cut([job.id]).into_iter(), 1));
     let responder = Responder::of(call);
-    let mut troubled = None;
+    let mut alerting = None;
     let mut lanes = Vec::new();
     Ok(search::start(call.view, move |view, budget| {
         let (ids, jobs) = once(&mut chosen, || {
-            let troubled = once(&mut troubled, || needing_attention(view))?.clone();
+            let alerting = once(&mut alerting, || needing_attention(view))?.clone();
             let all = view.overview.list(view, ListQuery::Lanes(period.in_whole_hours()))?;
             let mut seen = BTreeSet::new();
-            let ids = troubled.chain(all.snapshot(0..LANES_MAX)).map(|(_, id)| id);
+            let ids = alerting.chain(all.snapshot(0..LANES_MAX)).map(|(_, id)| id);
             Ok((page.cut(ids.filter(|id: &JobId| seen.insert(*id))).into_iter(), all.len()))
         })?;
         while let Some(id) = next_within(budget, ids)? {
@@ -101,8 +101,8 @@ fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> L
 fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     let mut runs = 0;
     let mut fires = 0;
-    let mut oldest = None::<Shown<'_>>;
-    for run in job.newest_executions().map(Shown::Run) {
+    let mut oldest = None::<HistoryEntry<'_>>;
+    for run in job.newest_executions().map(HistoryEntry::Run) {
         runs += 1;
         if oldest.is_none_or(|newer| newer.group() != run.group()) {
             fires += 1;

@@ -22,30 +22,33 @@ const SHOWN_MAX: usize = 1_000;
 pub(crate) fn list(call: &Call<'_>) -> Handled {
     let state = call.view.state;
     let page = Page::limited(call, SHOWN_MAX, usize::MAX)?;
-    let places = || state.used_locks().flat_map(|(name, used)| places_of(name, used));
-    let shown = page.cut(places()).into_iter().take(SHOWN_MAX);
-    let shown: Vec<HeldLock<'_>> = shown.map(|place| object(state, place)).collect();
+    let instances = || state.used_locks().flat_map(|(name, used)| instances_of(name, used));
+    let shown = page.cut(instances()).into_iter().take(SHOWN_MAX);
+    let shown: Vec<HeldLock<'_>> = shown.map(|instance| object(state, instance)).collect();
     let response = Response::json(200, shown.to_json());
-    Ok(ApiAction::Now(response.header("X-Total-Count", places().count().to_string())))
+    Ok(ApiAction::Now(response.header("X-Total-Count", instances().count().to_string())))
 }
 
 /// The holders of a lock on one node, or in the cluster.
-struct Place<'a> {
+struct LockInstance<'a> {
     name: &'a str,
     used: &'a LockUse,
     node: Option<NodeId>,
     holders: Vec<(RunId, u16)>,
 }
 
-fn places_of<'a>(name: &'a str, used: &'a LockUse) -> impl Iterator<Item = Place<'a>> {
-    let mut places = BTreeMap::<_, Vec<_>>::new();
+fn instances_of<'a>(name: &'a str, used: &'a LockUse) -> impl Iterator<Item = LockInstance<'a>> {
+    let mut instances = BTreeMap::<_, Vec<_>>::new();
     for (node, run, slots) in used.holders() {
-        places.entry(node).or_default().push((run, slots));
+        instances.entry(node).or_default().push((run, slots));
     }
-    places.into_iter().map(move |(node, holders)| Place { name, used, node, holders })
+    instances.into_iter().map(move |(node, holders)| LockInstance { name, used, node, holders })
 }
 
-fn object<'a>(state: &'a State, Place { name, used, node, holders }: Place<'a>) -> HeldLock<'a> {
+fn object<'a>(
+    state: &'a State,
+    LockInstance { name, used, node, holders }: LockInstance<'a>,
+) -> HeldLock<'a> {
     let holder = |&(run, _): &(RunId, u16)| LockHolder {
         job: job_of(state, run).map_or("", |job| &job.name).into(),
         run: execution_id(state, run).into(),

@@ -10,7 +10,7 @@ use bellwether_core::store::{FinalState, Job};
 use crate::index::order::Rank;
 use crate::router::params::{FROM, REACHES};
 use crate::runs::history::{id_of, newest_first};
-use crate::runs::render::Shown;
+use crate::runs::render::HistoryEntry;
 use crate::types::{ExecutionState, RunSpan};
 use crate::{ApiError, ApiView, Call};
 
@@ -86,7 +86,7 @@ impl Period {
 /// One run or one range of skipped due times, or several of them merged.
 pub(super) struct Span<'a> {
     /// The worst of them, and its state.
-    pub(super) shown: Shown<'a>,
+    pub(super) shown: HistoryEntry<'a>,
     state: ExecutionState,
     pub(super) start: Wall,
     /// `None` while a run is open.
@@ -106,10 +106,12 @@ pub(super) enum Severity {
 }
 
 impl<'a> Span<'a> {
-    fn of(view: &ApiView<'_>, shown: Shown<'a>) -> Self {
+    fn of(view: &ApiView<'_>, shown: HistoryEntry<'a>) -> Self {
         let (start, end, count) = match shown {
-            Shown::Run(_) => (shown.started_at(view), shown.finished_at(), 1),
-            Shown::Skip(_, _, skip) => (skip.first.wall(), Some(skip.until.wall()), skip.count),
+            HistoryEntry::Run(_) => (shown.started_at(view), shown.finished_at(), 1),
+            HistoryEntry::Skip(_, _, skip) => {
+                (skip.first.wall(), Some(skip.until.wall()), skip.count)
+            }
         };
         Self { shown, state: shown.state(view), start, end, count: count.into() }
     }

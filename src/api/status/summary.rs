@@ -1,6 +1,6 @@
 //! The route that says in one response what needs attention, what runs, and what comes next.
 //!
-//! A dashboard asks for this every few seconds. All lists in it are kept from one request to the
+//! A dashboard requests this every few seconds. All lists in it are kept from one request to the
 //! next, see [`crate::index::job_lists`].
 
 use bellwether_base::ident::JobId;
@@ -9,7 +9,7 @@ use bellwether_core::json::object::ToJson;
 
 use super::attention::JobAlerts;
 use super::blocked::BlockedJobs;
-use super::timeline::Troubles;
+use super::timeline::AlertList;
 use crate::cluster::operations::pause_object;
 use crate::cluster::{count_members, leader_name};
 use crate::index::job_lists::ListQuery;
@@ -37,13 +37,13 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     let since = Wall(call.view.now.wall.0.saturating_sub(UNSTARTED_MS));
     let mut runs = NewestRuns::new(RunQuery::unstarted(since), page);
-    let mut troubles = Troubles::new(page);
+    let mut alerts = AlertList::new(page);
     let mut attention = None;
     let mut unstarted = None;
     let mut blocked = BlockedJobs::new();
     // The result of each list is kept, so the lists need not be in the cache at the same time.
     Ok(search::start(call.view, move |view, budget| {
-        let attention = once(&mut attention, || Ok(Vec::from(troubles.step(view, budget)?.0)))?;
+        let attention = once(&mut attention, || Ok(Vec::from(alerts.step(view, budget)?.0)))?;
         let unstarted = once(&mut unstarted, || Ok(Vec::from(runs.step(view, budget)?.0)))?;
         blocked.step(view, budget, SHOWN_MAX)?;
         let by_next = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;

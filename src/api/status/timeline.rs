@@ -159,26 +159,26 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
     }))
 }
 
-/// Lists the jobs that need someone, the newest trouble first.
+/// Lists the jobs that need someone, the newest alert first.
 pub(crate) fn attention(call: &Call<'_>) -> Handled {
-    let mut troubles = Troubles::new(Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?);
+    let mut alerts = AlertList::new(Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?);
     let responder = Responder::of(call);
     Ok(search::start(call.view, move |view, budget| {
-        let (found, total) = troubles.step(view, budget)?;
+        let (found, total) = alerts.step(view, budget)?;
         let items: Vec<_> = found.iter().map(JobAlerts::object).collect();
         Ok(responder.json(items.to_json(), total))
     }))
 }
 
 /// Finds a page of the jobs that need someone, in steps.
-pub(super) struct Troubles {
+pub(super) struct AlertList {
     page: Page,
     /// The jobs that are still to be read.
     jobs: Option<Snapshot>,
     found: Vec<JobAlerts>,
 }
 
-impl Troubles {
+impl AlertList {
     pub(crate) fn new(page: Page) -> Self {
         Self { page, jobs: None, found: Vec::new() }
     }

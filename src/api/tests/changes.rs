@@ -203,7 +203,7 @@ fn only_who_may_change_a_job_sees_its_secrets() {
     }
 }
 
-/// Each answer about the job has the warnings that are still true of it.
+/// Each response about the job has the warnings that are still true of it.
 #[test]
 fn every_answer_about_a_job_has_its_lasting_warnings() {
     let shell = "~ \"warnings\":[\"command: no shell reads it";
@@ -282,7 +282,7 @@ fn a_request_that_leaves_the_job_as_it_is_makes_no_new_version() {
         ("POST /v1/jobs/a/enable\n\n{\"note\":\"why\"}", "200 | -X-Unchanged | ~ why"),
         ("POST /v1/jobs/a/toggle", "200 | -X-Unchanged | ~ \"disabled\":true"),
     ]);
-    // The answer to a request with a key is kept, which needs a record.
+    // The response to a request with a key is kept, which needs a record.
     let keyed = "PATCH /v1/jobs/a\nIdempotency-Key: k\n\n{}";
     world.talk(&[
         (keyed, "201 | -X-Unchanged | ~ \"version\":8,"),

@@ -1,4 +1,4 @@
-//! Tests of jobs as files: in requests, in answers, and there and back.
+//! Tests of jobs as files: in requests, in responses, and there and back.
 
 use super::changes::upgraded;
 use super::*;
@@ -35,7 +35,7 @@ fn a_request_can_have_a_file_instead_of_keys() {
 
 #[test]
 fn what_is_wrong_in_a_file_has_its_line() {
-    for (file, sentence) in [
+    for (file, message) in [
         ("", "line 1: a job begins with its name, as in [backup]"),
         ("[a]\nscedule = x\n", "line 2: \"scedule\" is not a key of a job; did you mean schedule?"),
         ("[a]\n\nschedule = 99 * * * *", "line 3: schedule: minute field: 99 is out of range"),
@@ -53,7 +53,7 @@ fn what_is_wrong_in_a_file_has_its_line() {
     ] {
         let refused = World::new().body(&send("POST /v1/jobs", file), 400);
         let found = refused["error"].as_str().unwrap();
-        assert!(found.starts_with(sentence), "{file}\n{found}");
+        assert!(found.starts_with(message), "{file}\n{found}");
     }
 }
 

@@ -79,7 +79,7 @@ fn jobs_are_filtered_sorted_and_paged() {
     }
 }
 
-/// The jobs and runs of a list have only the keys that the client asks for.
+/// The jobs and runs of a list have only the keys that the client requests.
 #[test]
 fn a_list_shows_only_the_wanted_fields() {
     let mut world = world();
@@ -105,13 +105,13 @@ fn a_list_shows_only_the_wanted_fields() {
     ] {
         world.talk(&[(&format!("GET /v1/{target}"), &format!("200 | {wanted}"))]);
     }
-    for (target, sentence) in [
+    for (target, message) in [
         ("jobs?fields=nam", "fields: these objects have no key \\\"nam\\\"; did you mean name?"),
         ("jobs?fields=name,,next", "no key \\\"\\\""),
         ("jobs?fields=exit_code", "no key \\\"exit_code\\\""),
         ("jobs/c/executions?fields=exitcode", "did you mean exit_code?"),
     ] {
-        world.talk(&[(&format!("GET /v1/{target}"), &format!("400 | ~ {sentence}"))]);
+        world.talk(&[(&format!("GET /v1/{target}"), &format!("400 | ~ {message}"))]);
     }
 }
 
@@ -187,7 +187,7 @@ fn no_due_time_before_starts_at_is_shown() {
 #[test]
 fn invalid_list_queries_are_refused() {
     let mut world = world();
-    for (query, sentence) in [
+    for (query, message) in [
         ("_start=x", "_start must be an integer"),
         ("_start=-1", "_start must be an integer"),
         ("_start=1.5", "_start must be an integer"),
@@ -198,7 +198,7 @@ fn invalid_list_queries_are_refused() {
         ("status=bad", "status must be untriggered, running, success"),
         ("disabled=1", "disabled must be true or false"),
     ] {
-        let wanted = format!("400 | ~ {sentence} | ~ \"code\":\"bad_query\"");
+        let wanted = format!("400 | ~ {message} | ~ \"code\":\"bad_query\"");
         world.talk(&[(&format!("GET /v1/jobs?{query}"), &wanted)]);
     }
 }

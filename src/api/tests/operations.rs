@@ -79,7 +79,7 @@ fn the_leader_shows_when_each_node_last_answered() {
     assert_eq!(seen(&mut world), [now, before, before]);
     world.established = false;
     assert_eq!(seen(&mut world), [now.into(), Value::Null, Value::Null]);
-    // Without a leader, the node answers itself.
+    // Without a leader, the node responds itself.
     assert_eq!(world.body("GET /v1/members?cluster", 200)[1]["last_seen"], Value::Null);
     let follower = ApiView { leader: Some((node(2), Epoch(1))), ..world.view() };
     let forwarded = handle(follower, &request("GET /v1/members?cluster"), &world.peer);
@@ -133,7 +133,7 @@ fn the_leader_says_what_a_run_without_a_process_waits_for() {
     world.talk(&[("GET /v1/jobs/a/executions/7-n1-1", &reason("\""))]);
 }
 
-/// The answer said that the output was dropped to make room.
+/// The response said that the output was dropped to make room.
 #[test]
 fn a_run_that_is_over_is_shown_with_its_output_by_every_server() {
     let mut world = world();

@@ -72,7 +72,7 @@ fn the_runs_of_all_jobs_are_filtered_and_paged() {
         let known = header(&response, "X-Total-Count").unwrap_or("-");
         assert_eq!((&*shown(&response), known), (wanted, total), "{query}");
     }
-    for (query, sentence) in [
+    for (query, message) in [
         ("state=bad", "state must be some of all, claimed, queued"),
         ("state=failed,", "state must be some of"),
         ("since=soon", "since must be a time such as 2026-01-02T03:04:05Z, 2026-01-02, 3:00"),
@@ -82,7 +82,7 @@ fn the_runs_of_all_jobs_are_filtered_and_paged() {
         ("_start=10001", "_start must be at most 10000"),
         ("fields=jobname", "did you mean job_name?"),
     ] {
-        world.talk(&[(&format!("GET /v1/executions?{query}"), &format!("400 | ~ {sentence}"))]);
+        world.talk(&[(&format!("GET /v1/executions?{query}"), &format!("400 | ~ {message}"))]);
     }
     world.talk(&[("GET /v1/executions?job=none", "404 | ~ no job named")]);
 }
@@ -217,7 +217,7 @@ fn a_page_far_from_the_newest_run_is_found_too() {
     }
 }
 
-/// Lists are dropped if there are too many, or if nobody asks for them any more.
+/// Lists are dropped if there are too many, or if nobody requests them any more.
 #[test]
 fn a_limited_number_of_lists_is_kept_for_a_limited_time() {
     let mut world = world();

@@ -93,14 +93,14 @@ fn a_timeline_counts_what_has_ended_and_what_is_due() {
     world.talk(&[("GET /v1/timeline?job=none", "404")]);
     let whole = world.body("GET /v1/timeline", 200);
     assert_eq!(whole["steps"].as_array().unwrap().len(), 97);
-    for (query, sentence) in [
+    for (query, message) in [
         ("step=10s", "step must be whole minutes"),
         ("step=90s", "step must be whole minutes"),
         ("step=0", "step must be whole minutes"),
         ("from=1h&until=2026-06-01T11:00:00Z", "from must be before until"),
         ("from=7d&until=7d&step=20m", "at most 1000 steps"),
     ] {
-        world.talk(&[(&format!("GET /v1/timeline?{query}"), &format!("400 | ~ {sentence}"))]);
+        world.talk(&[(&format!("GET /v1/timeline?{query}"), &format!("400 | ~ {message}"))]);
     }
 }
 

@@ -8,7 +8,7 @@ use crate::request::{Head, Method};
 use crate::upload::IncomingBody;
 
 impl Connection {
-    /// Parses received bytes until a request is complete, no bytes are left, or an answer must be
+    /// Parses received bytes until a request is complete, no bytes are left, or a response must be
     /// sent.
     pub(super) fn advance(&mut self, now: Now) {
         loop {
@@ -103,7 +103,7 @@ impl Connection {
     }
 
     /// The next deadline, and the part of the request that is too late at that time. If this part
-    /// is `None`, the connection ends without an answer.
+    /// is `None`, the connection ends without a response.
     pub(super) fn next_deadline(&self) -> Option<(Mono, Option<&'static str>)> {
         let limits = &self.settings.limits;
         let stall = self.stalled_since().map(|since| (since + limits.stall, None));

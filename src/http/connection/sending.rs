@@ -1,4 +1,4 @@
-//! Sends answers, and ends the connection after the last one.
+//! Sends responses, and ends the connection after the last one.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use crate::error::HttpError;
 use crate::head::HeadScanner;
 use crate::response::{self, Body, Framing, Response};
 
-/// Approximate size of the head of an answer, in bytes.
+/// Approximate size of the head of a response, in bytes.
 const HEAD_BYTES: usize = 256;
 
 impl Connection {
-    /// Answers a request that is malformed or late, and ends the connection.
+    /// Responds to a request that is malformed or late, and ends the connection.
     pub(super) fn refuse(&mut self, refusal: &HttpError, now: Now) {
         let head_only = if let ConnectionPhase::Head(scanner, _) = &self.phase {
             let line = self.input.rest().get(scanner.skipped()..).unwrap_or_default();
@@ -37,7 +37,7 @@ impl Connection {
 
     pub(super) fn send_head(&mut self, response: &Response, framing: Framing, now: Now) {
         let class = usize::from(response.status / 100).saturating_sub(2);
-        if let Some(count) = self.answers.get_mut(class) {
+        if let Some(count) = self.responses.get_mut(class) {
             *count += 1;
         }
         let persistence = match (self.exchange.keep_alive, self.exchange.version_10) {
@@ -61,7 +61,7 @@ impl Connection {
         self.output.end()
     }
 
-    /// Notes that the answer is complete, although it may not be sent yet.
+    /// Notes that the response is complete, although it may not be sent yet.
     pub(super) fn complete(&mut self, now: Now) {
         let is_cut = self.is_reading_body();
         self.body = None;
@@ -75,7 +75,7 @@ impl Connection {
         self.settle(now);
     }
 
-    /// Takes the next step to end the connection when the last answer is sent.
+    /// Takes the next step to end the connection when the last response is sent.
     pub(super) fn settle(&mut self, now: Now) {
         let ConnectionPhase::Closing { linger } = self.phase else { return };
         if !self.output.is_empty() {
@@ -88,7 +88,7 @@ impl Connection {
         }
     }
 
-    /// Counts bytes that arrive after the last answer.
+    /// Counts bytes that arrive after the last response.
     pub(super) fn discard(&mut self, count: usize) {
         self.discarded = self.discarded.saturating_add(count);
         let too_much = self.discarded >= self.settings.limits.linger_max_bytes;

@@ -125,7 +125,7 @@ fn a_header_value_cannot_add_a_line() {
 }
 
 #[test]
-fn an_error_sentence_may_contain_any_character() {
+fn an_error_message_may_contain_any_character() {
     let Body::Bytes(json) = Response::error(400, "bad_request", "\"\\\r\n\u{7f}é").body else {
         panic!("an error has a body");
     };
@@ -207,7 +207,7 @@ fn an_aborted_stream_is_cut_and_never_ended() {
 
 #[test]
 fn timeouts_expire_at_their_deadline() {
-    // What arrives, the timeout in seconds after it, and the status of the answer.
+    // What arrives, the timeout in seconds after it, and the status of the response.
     let body = post(&["Content-Length: 5000"], "");
     let slow = body.clone();
     let more = [body, vec![b'x'; 2048 + 1023]].concat();
@@ -345,7 +345,7 @@ fn a_refused_client_that_sends_too_much_is_no_longer_read() {
 
 #[test]
 fn complete_requests_are_answered_after_the_client_has_closed_its_side() {
-    // What arrived before the end, and the answers.
+    // What arrived before the end, and the responses.
     let half = post(&["Content-Length: 3"], "ab");
     let chunk = chunked("3\r\nabc\r\n");
     for (input, statuses) in [

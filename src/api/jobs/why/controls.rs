@@ -39,8 +39,8 @@ impl WhyQuestion<'_> {
         let note = Some(&silence.note).filter(|note| !note.is_empty());
         let note = note.map_or(String::new(), |note| format!(": \"{note}\""));
         let by = &silence.author;
-        let sentence = format!("The job {verb} silenced from {since} to {until}, by {by}{note}. ");
-        explained.text.insert_str(0, &sentence);
+        let message = format!("The job {verb} silenced from {since} to {until}, by {by}{note}. ");
+        explained.text.insert_str(0, &message);
     }
 
     /// Names the holders of the lock, if the run that has caused an overlap still waits for them.

@@ -5,7 +5,7 @@ use super::{Explained, WhyQuestion};
 use crate::runs::history::newest_first;
 use crate::runs::reason;
 use crate::runs::reason::Cause;
-use crate::runs::render::Shown;
+use crate::runs::render::HistoryEntry;
 use crate::types::ExecutionState;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::duration;
@@ -19,22 +19,22 @@ use std::ops::RangeBounds;
 use std::time::Duration;
 
 /// The due time of a run, or the last one of a skip.
-pub(super) fn due_time(shown: &Shown<'_>) -> Second {
+pub(super) fn due_time(shown: &HistoryEntry<'_>) -> Second {
     match shown {
-        Shown::Run(execution) => execution.scheduled_for().second(),
-        Shown::Skip(_, _, skip) => skip.until,
+        HistoryEntry::Run(execution) => execution.scheduled_for().second(),
+        HistoryEntry::Skip(_, _, skip) => skip.until,
     }
 }
 
 /// The due time of the newest run in `range` that has not succeeded, or else of the newest run.
 pub(super) fn newest(job: &Job, range: impl RangeBounds<Second>) -> Option<Second> {
     let all: Vec<_> = newest_first(job).filter(|item| range.contains(&due_time(item))).collect();
-    let has_succeeded = |item: &&Shown<'_>| match item {
-        Shown::Run(execution) => match execution.run.state {
+    let has_succeeded = |item: &&HistoryEntry<'_>| match item {
+        HistoryEntry::Run(execution) => match execution.run.state {
             RunState::Ended(ending) => ending.end == FinalState::Succeeded,
             RunState::Open | RunState::Queued(_) => false,
         },
-        Shown::Skip(..) => false,
+        HistoryEntry::Skip(..) => false,
     };
     all.iter().find(|item| !has_succeeded(item)).or(all.first()).map(due_time)
 }
@@ -125,7 +125,7 @@ impl WhyQuestion<'_> {
     }
 
     fn open(&self, run: &Execution) -> Explained {
-        let shown = Shown::Run(*run);
+        let shown = HistoryEntry::Run(*run);
         let node = node_name(self.view.state, run.id());
         let runs =
             matches!(shown.state(self.view), ExecutionState::Running | ExecutionState::Terminating);

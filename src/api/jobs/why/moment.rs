@@ -6,7 +6,7 @@ use bellwether_core::cron::{self, JobTraits, Schedule, Zone, civil};
 use bellwether_core::store::{Job, JobTiming};
 
 use crate::router::params::AT;
-use crate::runs::render::Shown;
+use crate::runs::render::HistoryEntry;
 use crate::runs::{find_named, group_in};
 use crate::{ApiError, ApiView, Call};
 
@@ -22,7 +22,7 @@ pub(super) enum Subject<'a> {
     /// A day: its first second, and that of the next day.
     Day(Second, Second),
     /// One execution.
-    Execution(Shown<'a>),
+    Execution(HistoryEntry<'a>),
 }
 
 /// The subject of a request, and its job. That is a deleted job if no job of the name exists, or if

@@ -38,7 +38,7 @@ impl Explained {
     }
 }
 
-/// The answer to a question.
+/// The response to a question.
 #[derive(Debug)]
 pub(crate) struct WhyReply {
     pub(super) explained: Explained,
@@ -75,9 +75,9 @@ impl WhyReply {
 }
 
 /// Ends the sentence about a run with its cause.
-pub(super) fn with_cause(sentence: &str, cause: &Cause, output: Option<&[u8]>) -> String {
+pub(super) fn with_cause(message: &str, cause: &Cause, output: Option<&[u8]>) -> String {
     match cause.describe(output).trim_end_matches('.') {
-        "" => format!("{sentence}."),
-        cause => format!("{sentence}: {cause}."),
+        "" => format!("{message}."),
+        cause => format!("{message}: {cause}."),
     }
 }

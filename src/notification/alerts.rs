@@ -1,4 +1,4 @@
-//! Compares the trouble that a job is in with what its recipients have been told.
+//! Compares the alerts of a job with those that its recipients have been notified of.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,11 +20,11 @@ const CHANGES_MAX: usize = 6;
 /// The time in which changes count, and after which it is repeated that a job is unstable.
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// What recipients are to be told about a job now.
+/// The notifications that are due about a job now.
 #[derive(Debug, Default)]
 pub(super) struct Examination {
     pub(super) notifications: Vec<Notification>,
-    /// Those who need not be told that the job works again.
+    /// Those who need not be notified that the job works again.
     pub(super) forgotten: Vec<(JobId, RecipientId)>,
     /// When the job must be looked at again even if nothing happens to it.
     pub(super) again: Option<Second>,
@@ -41,8 +41,8 @@ struct Resolver<'a> {
 }
 
 impl Resolver<'_> {
-    fn resolve(self, to: RecipientId, told: NotifiedAlert) -> Option<Notification> {
-        if !told.kind.is_trouble() || !is_subscribed(self.state, self.rules, (self.job, to)) {
+    fn resolve(self, to: RecipientId, notified: NotifiedAlert) -> Option<Notification> {
+        if !notified.kind.is_trouble() || !is_subscribed(self.state, self.rules, (self.job, to)) {
             return None;
         }
         Some(Notification {
@@ -50,11 +50,11 @@ impl Resolver<'_> {
             recipient: to,
             kind: NotificationKind::Resolved,
             at: self.now.wall(),
-            since: told.since,
+            since: notified.since,
             count: 0,
             run: None,
             report: None,
-            first: Some(told.first),
+            first: Some(notified.first),
         })
     }
 }
@@ -68,16 +68,16 @@ struct Alert {
 
 /// What one recipient wants to know, according to all rules that name it.
 #[derive(Clone, Copy, Default)]
-struct Wish {
-    trouble: Option<Alert>,
+struct AlertSubscription {
+    alert: Option<Alert>,
     recovers: bool,
     remind: Option<Duration>,
 }
 
-impl Wish {
-    fn add(&mut self, rule: &NotificationRule, recovers: bool, trouble: Option<Alert>) {
-        let worst = [self.trouble, trouble].into_iter().flatten();
-        self.trouble = worst.min_by_key(|trouble| trouble.kind);
+impl AlertSubscription {
+    fn add(&mut self, rule: &NotificationRule, recovers: bool, alert: Option<Alert>) {
+        let worst = [self.alert, alert].into_iter().flatten();
+        self.alert = worst.min_by_key(|alert| alert.kind);
         self.recovers |= recovers;
         self.remind = [self.remind, rule.remind].into_iter().flatten().min();
     }
@@ -96,8 +96,8 @@ struct Examined<'a> {
     findings: Examination,
 }
 
-/// What is to be told about the job `id` at `wall`, according to `rules`. `defaults` are the
-/// rules in the settings.
+/// The notifications that are due about the job `id` at `wall`, according to `rules`. `defaults`
+/// are the rules in the settings.
 pub(super) fn examine(
     state: &State,
     scheduler: &Scheduler,
@@ -107,35 +107,39 @@ pub(super) fn examine(
     wall: Wall,
 ) -> Examination {
     let now = wall.second();
-    let mut known: BTreeMap<RecipientId, NotifiedAlert> =
-        state.notifications().told(id).map(|(recipient, told)| (recipient, *told)).collect();
+    let mut known: BTreeMap<RecipientId, NotifiedAlert> = state
+        .notifications()
+        .told(id)
+        .map(|(recipient, notified)| (recipient, *notified))
+        .collect();
     let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
     let mut findings = Examination::default();
     if !rules.is_empty()
         && let Some(job) = state.job(id)
     {
-        // For people, a disabled job stays in the trouble that it was in.
+        // For people, a disabled job keeps the alert that it had.
         if job.facts.disabled {
-            let resolved = known.into_iter().filter_map(|(to, told)| resolver.resolve(to, told));
+            let resolved =
+                known.into_iter().filter_map(|(to, notified)| resolver.resolve(to, notified));
             return Examination { notifications: resolved.collect(), ..findings };
         }
         let recent = RecentRuns::of(job);
         let ended_silence = job.last_silence().filter(|silence| silence.until <= wall);
         let mut examined =
             Examined { state, scheduler, job, recent, now, ended_silence, resolver, findings };
-        let mut wishes = BTreeMap::<RecipientId, Wish>::new();
+        let mut subscriptions = BTreeMap::<RecipientId, AlertSubscription>::new();
         for rule in rules {
-            let trouble = examined.trouble(rule);
+            let alert = examined.alert(rule);
             let recovers = examined.recovers(rule);
             for recipient in recipients(rule) {
-                wishes.entry(recipient.id()).or_default().add(rule, recovers, trouble);
+                subscriptions.entry(recipient.id()).or_default().add(rule, recovers, alert);
             }
         }
         let silence = job.silence_at(wall);
-        for (to, wish) in wishes {
+        for (to, subscription) in subscriptions {
             match silence {
-                Some(_) => examined.compare_silenced(to, wish, known.remove(&to)),
-                None => examined.compare(to, wish, known.remove(&to)),
+                Some(_) => examined.compare_silenced(to, subscription, known.remove(&to)),
+                None => examined.compare(to, subscription, known.remove(&to)),
             }
         }
         if let Some(silence) = silence {
@@ -143,8 +147,8 @@ pub(super) fn examine(
         }
         findings = examined.findings;
     }
-    for (to, told) in known {
-        match resolver.resolve(to, told) {
+    for (to, notified) in known {
+        match resolver.resolve(to, notified) {
             Some(resolved) => findings.notifications.push(resolved),
             None => findings.forgotten.push((id, to)),
         }
@@ -153,8 +157,8 @@ pub(super) fn examine(
 }
 
 impl Examined<'_> {
-    /// The trouble according to a rule. A failure counts more than the others.
-    fn trouble(&mut self, rule: &NotificationRule) -> Option<Alert> {
+    /// The alert according to a rule. A failure counts more than the others.
+    fn alert(&mut self, rule: &NotificationRule) -> Option<Alert> {
         let wants = |kind| rule.on.contains(&kind);
         let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
         let health = JobHealth::of(self.scheduler, self.job, &self.recent, after);
@@ -212,75 +216,94 @@ impl Examined<'_> {
     }
 
     /// A silence ends the alerts that a program would keep firing. Other recipients that know of an
-    /// alert are still told when it is over.
-    fn compare_silenced(&mut self, to: RecipientId, wish: Wish, told: Option<NotifiedAlert>) {
-        let Some(told) = told else { return };
-        if wish.trouble.is_none() && told.kind.is_trouble() && self.has_succeeded_since(told) {
-            if wish.recovers {
-                self.tell(to, NotificationKind::Recovery, told.since, Some(told));
+    /// alert are still notified when it is over.
+    fn compare_silenced(
+        &mut self,
+        to: RecipientId,
+        subscription: AlertSubscription,
+        notified: Option<NotifiedAlert>,
+    ) {
+        let Some(notified) = notified else { return };
+        if subscription.alert.is_none()
+            && notified.kind.is_trouble()
+            && self.has_succeeded_since(notified)
+        {
+            if subscription.recovers {
+                self.notify(to, NotificationKind::Recovery, notified.since, Some(notified));
             } else {
                 self.findings.forgotten.push((self.job.id, to));
             }
         } else {
-            self.findings.notifications.extend(self.resolver.resolve(to, told));
+            self.findings.notifications.extend(self.resolver.resolve(to, notified));
         }
     }
 
-    fn compare(&mut self, to: RecipientId, wish: Wish, told: Option<NotifiedAlert>) {
-        let Wish { trouble, recovers, remind } = wish;
+    fn compare(
+        &mut self,
+        to: RecipientId,
+        subscription: AlertSubscription,
+        notified: Option<NotifiedAlert>,
+    ) {
+        let AlertSubscription { alert, recovers, remind } = subscription;
         let day_later = |at: Wall| (at + DAY).second();
-        match (told, trouble) {
+        match (notified, alert) {
             (None, None) => {}
-            // The trouble has outlasted a silence.
-            (Some(told), Some(Alert { kind, since }))
-                if kind.is_trouble() && self.ended_silence.is_some_and(|it| told.at < it.until) =>
+            // The alert has outlasted a silence.
+            (Some(notified), Some(Alert { kind, since }))
+                if kind.is_trouble()
+                    && self.ended_silence.is_some_and(|it| notified.at < it.until) =>
             {
-                self.tell(to, kind, since, Some(told));
+                self.notify(to, kind, since, Some(notified));
             }
-            (Some(told), Some(trouble)) if told.kind == NotificationKind::Silent => {
-                if trouble.kind != told.kind {
-                    self.tell(to, trouble.kind, trouble.since, None);
+            (Some(notified), Some(alert)) if notified.kind == NotificationKind::Silent => {
+                if alert.kind != notified.kind {
+                    self.notify(to, alert.kind, alert.since, None);
                 }
             }
-            (None, Some(trouble)) => {
-                let is_stable = !trouble.kind.is_trouble() || self.changes() <= CHANGES_MAX;
-                let kind = if is_stable { trouble.kind } else { NotificationKind::Unstable };
-                self.tell(to, kind, trouble.since, None);
+            (None, Some(alert)) => {
+                let is_stable = !alert.kind.is_trouble() || self.changes() <= CHANGES_MAX;
+                let kind = if is_stable { alert.kind } else { NotificationKind::Unstable };
+                self.notify(to, kind, alert.since, None);
             }
-            (Some(told), trouble) if told.kind == NotificationKind::Unstable => {
+            (Some(notified), alert) if notified.kind == NotificationKind::Unstable => {
                 if self.changes() <= CHANGES_MAX {
-                    match trouble {
-                        Some(trouble) => self.tell(to, trouble.kind, trouble.since, Some(told)),
-                        None => self.tell(to, NotificationKind::Recovery, told.since, Some(told)),
+                    match alert {
+                        Some(alert) => self.notify(to, alert.kind, alert.since, Some(notified)),
+                        None => self.notify(
+                            to,
+                            NotificationKind::Recovery,
+                            notified.since,
+                            Some(notified),
+                        ),
                     }
-                } else if day_later(told.at) <= self.now {
-                    self.tell(to, NotificationKind::Unstable, told.since, Some(told));
+                } else if day_later(notified.at) <= self.now {
+                    self.notify(to, NotificationKind::Unstable, notified.since, Some(notified));
                 } else {
-                    self.look_again(day_later(told.at));
+                    self.look_again(day_later(notified.at));
                 }
             }
             // Whoever knows of missed due times need not hear that a success is overdue.
-            (Some(told), trouble) if told.kind == NotificationKind::Missed => match trouble {
+            (Some(notified), alert) if notified.kind == NotificationKind::Missed => match alert {
                 Some(Alert { kind, since }) if kind != NotificationKind::Late => {
-                    self.tell(to, kind, since, None);
+                    self.notify(to, kind, since, None);
                 }
-                _ if self.has_succeeded_since(told) && self.has_succeeded_everywhere() => {
+                _ if self.has_succeeded_since(notified) && self.has_succeeded_everywhere() => {
                     self.findings.forgotten.push((self.job.id, to));
                 }
                 _ => {}
             },
-            (Some(told), None) => self.end(recovers, to, told),
-            // Being late or long is news only for those who know of no trouble.
-            (Some(told), Some(trouble))
-                if trouble.kind == NotificationKind::Failure && told.kind != trouble.kind =>
+            (Some(notified), None) => self.end(recovers, to, notified),
+            // Being late or long is new only for those who know of no alert.
+            (Some(notified), Some(alert))
+                if alert.kind == NotificationKind::Failure && notified.kind != alert.kind =>
             {
-                self.tell(to, trouble.kind, trouble.since, Some(told));
+                self.notify(to, alert.kind, alert.since, Some(notified));
             }
-            (Some(told), Some(_)) => {
+            (Some(notified), Some(_)) => {
                 let Some(remind) = remind else { return };
-                match (told.at + remind).second() {
+                match (notified.at + remind).second() {
                     at if at <= self.now => {
-                        self.tell(to, NotificationKind::Reminder, told.since, Some(told));
+                        self.notify(to, NotificationKind::Reminder, notified.since, Some(notified));
                         self.look_again((self.now.wall() + remind).second());
                     }
                     at => self.look_again(at),
@@ -289,25 +312,25 @@ impl Examined<'_> {
         }
     }
 
-    /// Tells that the trouble is over if the job has succeeded since. Otherwise, somebody has
+    /// Notifies that the alert is over if the job has succeeded since. Otherwise, somebody has
     /// changed the job, cleared its history, paused the cluster or ended the long run.
-    fn end(&mut self, recovers: bool, to: RecipientId, told: NotifiedAlert) {
-        let has_succeeded = self.has_succeeded_since(told);
+    fn end(&mut self, recovers: bool, to: RecipientId, notified: NotifiedAlert) {
+        let has_succeeded = self.has_succeeded_since(notified);
         if has_succeeded && recovers {
-            let is_unstable = told.kind.is_trouble() && self.changes() > CHANGES_MAX;
+            let is_unstable = notified.kind.is_trouble() && self.changes() > CHANGES_MAX;
             let kind =
                 if is_unstable { NotificationKind::Unstable } else { NotificationKind::Recovery };
-            self.tell(to, kind, told.since, Some(told));
+            self.notify(to, kind, notified.since, Some(notified));
         } else if has_succeeded || self.state.paused().is_none() {
-            match self.resolver.resolve(to, told) {
+            match self.resolver.resolve(to, notified) {
                 Some(resolved) if recovers => self.findings.notifications.push(resolved),
                 _ => self.findings.forgotten.push((self.job.id, to)),
             }
         }
     }
 
-    fn has_succeeded_since(&self, told: NotifiedAlert) -> bool {
-        self.recent.last_success.is_some_and(|at| at >= told.since)
+    fn has_succeeded_since(&self, notified: NotifiedAlert) -> bool {
+        self.recent.last_success.is_some_and(|at| at >= notified.since)
     }
 
     /// Whether the newest fire that is over has succeeded on all its nodes. For the health of the
@@ -321,12 +344,12 @@ impl Examined<'_> {
         ends.filter_map(|one| one.run.outcome()).all(|ending| ending.end == FinalState::Succeeded)
     }
 
-    fn tell(
+    fn notify(
         &mut self,
         to: RecipientId,
         kind: NotificationKind,
         since: Wall,
-        told: Option<NotifiedAlert>,
+        notified: Option<NotifiedAlert>,
     ) {
         let is_newest = |end: FinalState| end.may_have_started();
         let mut ended = self.job.newest_executions().filter(|execution| {
@@ -346,7 +369,9 @@ impl Examined<'_> {
             count: self.recent.failures,
             run,
             report: None,
-            first: told.filter(|told| told.kind != NotificationKind::Silent).map(|told| told.first),
+            first: notified
+                .filter(|notified| notified.kind != NotificationKind::Silent)
+                .map(|notified| notified.first),
         });
     }
 
