@@ -255,7 +255,7 @@ impl World {
         let mut overview = std::mem::take(&mut self.overview);
         let is_prepared = search.prepare(&mut overview, &self.view());
         self.overview = overview;
-        is_prepared.then(|| search.resume(&self.view()))?
+        if is_prepared { search.resume(&self.view()) } else { None }
     }
 
     fn finish(&mut self, mut search: Search) -> (Response, Option<Box<ResponseStream>>) {
@@ -342,7 +342,7 @@ impl World {
             return response;
         }
         let wanted = matches!(&then, OnApplied::Stored(then) if then.run_once == RunOnce::Wanted);
-        let record = keyed(record, key.clone().filter(|_| !wanted));
+        let record = keyed(record, if wanted { None } else { key.clone() });
         // The record must survive encoding and decoding.
         let payload = record.encode(self.now.wall, "");
         let index = Index(self.state.applied().0 + 1);

@@ -264,7 +264,8 @@ mod tests {
 
     #[test]
     fn a_redirect_is_named_and_may_say_that_the_message_was_handled() {
-        let (to, named) = (Recipient::Webhook(URL.into()), "the request was redirected to ");
+        let to = Recipient::Webhook(URL.into());
+        let named = "the request was redirected to ";
         for (statuses, target, shown, error) in [
             (&[302, 200][..], "https://b:c@d/?key", "https://d/", ""),
             (&[100, 301, 204], "https://d/hook/x", "https://d********", ""),

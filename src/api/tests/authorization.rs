@@ -53,7 +53,9 @@ fn one_rule_holds_for_every_change_of_a_job() {
                 (status, protected(&world) != before)
             };
             let (status, changes) = effect(Role::Admin, &text);
-            changing.extend(changes.then(|| text.clone()));
+            if changes {
+                changing.insert(text.clone());
+            }
             let (line, body) = text.split_at(text.find('\n').unwrap_or(text.len()));
             let dry = format!("{line}{}dry-run{body}", if line.contains('?') { '&' } else { '?' });
             for role in [Role::Read, Role::Run, Role::Write] {

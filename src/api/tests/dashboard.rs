@@ -12,7 +12,8 @@ const SIZE_MAX_BYTES: usize = 256 * 1024;
 fn ask(text: &str) -> Response {
     let mut world = World::new();
     // The pages hold no data, so any node can serve them in any state.
-    (world.is_server, world.established) = (false, false);
+    world.is_server = false;
+    world.established = false;
     world.not_ready = vec![STARTING];
     match handle(world.view(), &request(text), &peer(None)) {
         ApiAction::Now(response) => response,

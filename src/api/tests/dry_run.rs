@@ -24,7 +24,8 @@ fn comparable(response: &Response) -> Value {
 fn a_dry_run_of_each_change_has_the_same_answer_and_changes_nothing() {
     let mut seen = 0;
     for (text, ..) in ROUTES.iter().filter(|(text, ..)| !text.starts_with("GET")) {
-        let (mut world, mut other) = (world(), world());
+        let mut other = world();
+        let mut world = world();
         let before = world.state.applied();
         let planned = world.ask(&dry(text));
         assert_eq!(world.state.applied(), before, "{text}");

@@ -82,7 +82,9 @@ fn the_absence_of_a_node_counts_from_its_last_message() {
 /// Claims a run of `name` on these nodes, and returns its group.
 fn claim(world: &mut World, name: &str, nodes: &[u32]) -> u64 {
     let job = world.state.job_named(name).unwrap();
-    let (job, version, targets) = (job.id, job.version, nodes.iter().copied().map(node).collect());
+    let version = job.version;
+    let job = job.id;
+    let targets = nodes.iter().copied().map(node).collect();
     let due = None;
     let clock_era = 0;
     let trigger = FireTrigger::Manual;

@@ -75,7 +75,9 @@ fn the_holder_is_named_for_a_due_time_that_was_skipped_behind_a_waiter() {
     ]);
     pass(&mut world, 60);
     let job = world.state.job_named("a").unwrap();
-    let (job, version, due) = (job.id, job.version, Some(world.now.wall.second()));
+    let version = job.version;
+    let job = job.id;
+    let due = Some(world.now.wall.second());
     let trigger = FireTrigger::Schedule;
     let targets = vec![node(1)];
     let claim = Claim { job, version, due, clock_era: 0, trigger, targets, parent: None };

@@ -24,7 +24,9 @@ fn check(document: &Value, schema: &Value, value: &Value, at: &str) {
                 bellwether_core::cron::civil::parse_rfc3339_strict(text).is_some()
             }
             ("items", Value::Array(values)) => {
-                values.iter().for_each(|value| check(document, rule, value, &format!("{at}[]")));
+                for value in values {
+                    check(document, rule, value, &format!("{at}[]"));
+                }
                 true
             }
             ("required", Value::Object(object)) => rule

@@ -75,7 +75,8 @@ fn the_leader_shows_when_each_node_last_answered() {
         let times = members.as_array().unwrap().iter().map(|node| node["last_seen"].clone());
         times.collect::<Vec<_>>()
     };
-    let [now, before] = ["2026-06-01T12:00:00Z", "2026-06-01T11:59:00Z"];
+    let now = "2026-06-01T12:00:00Z";
+    let before = "2026-06-01T11:59:00Z";
     assert_eq!(seen(&mut world), [now, before, before]);
     world.established = false;
     assert_eq!(seen(&mut world), [now.into(), Value::Null, Value::Null]);
@@ -94,7 +95,9 @@ fn the_number_of_waiting_runs_that_users_have_started_is_limited() {
     world.talk(&[(&*put("b", r#""run_on":"all""#), "201")]);
     let version = world.state.applied().0;
     let targets: Vec<NodeId> = (1..=1_024).map(node).collect();
-    targets.iter().for_each(|&node| world.dispatch.session_began(&world.state, node, world.now));
+    for &node in &targets {
+        world.dispatch.session_began(&world.state, node, world.now);
+    }
     for _ in 0..4 {
         world.talk(&[("POST /v1/jobs/a/run", "200")]);
         world.apply(Record::Claim(Claim {

@@ -9,21 +9,28 @@ use bellwether_core::store::Operation;
 /// Claims the due time so many hours after noon on as many nodes as there are `ends`.
 fn fire(world: &mut World, hour: i64, ends: &[FinalState]) {
     let job = world.state.job_named("a").unwrap();
-    let (job, version, due) = (job.id, job.version, Some(at(60 * hour).second()));
+    let version = job.version;
+    let job = job.id;
+    let due = Some(at(60 * hour).second());
     let trigger = FireTrigger::Schedule;
     let targets = (1..=ends.len() as u32).map(node).collect();
     pass(world, 60 * hour);
     let claim = Claim { job, version, due, clock_era: 0, trigger, targets, parent: None };
     world.apply(Record::Claim(claim));
     let group = world.state.applied().0;
-    (1..).zip(ends).for_each(|(on, end)| world.end(group, on, *end, b""));
+    for (on, end) in (1..).zip(ends) {
+        world.end(group, on, *end, b"");
+    }
 }
 
 /// Misses the due times from the hour `first` to the hour `last`.
 fn miss(world: &mut World, first: i64, last: i64) {
     let job = world.state.job_named("a").unwrap();
-    let (job, after, count) = (job.id, job.decided_until, (last - first + 1) as u32);
-    let [first, until] = [first, last].map(|hour| at(60 * hour).second());
+    let after = job.decided_until;
+    let job = job.id;
+    let count = (last - first + 1) as u32;
+    let first = at(60 * first).second();
+    let until = at(60 * last).second();
     let reason = SkipReason::WindowPassed;
     let more = false;
     pass(world, 60 * last + 1);
@@ -144,7 +151,9 @@ fn a_rerun_leaves_out_the_nodes_on_which_the_due_time_has_succeeded() {
 
     world.talk(&[(&hourly(r#","run_on":"any""#), "201")]);
     let job = world.state.job_named("a").unwrap();
-    let (job, version, due) = (job.id, job.version, Some(at(120).second()));
+    let version = job.version;
+    let job = job.id;
+    let due = Some(at(120).second());
     let trigger = FireTrigger::Schedule;
     let targets = vec![node(2)];
     pass(&mut world, 120);

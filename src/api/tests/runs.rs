@@ -170,7 +170,8 @@ fn all_runs_are_found_page_by_page() {
     }
     for name in ["a", "b", "a"] {
         let job = world.state.job_named(name).unwrap();
-        let (job, version) = (job.id, job.version);
+        let version = job.version;
+        let job = job.id;
         world.apply(Record::Claim(Claim {
             job,
             version,

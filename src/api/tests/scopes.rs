@@ -318,7 +318,9 @@ fn the_summary_has_no_blocked_job_and_no_notification_from_outside_the_scope() {
     let keys = r#""concurrency":"forbid","run_on":"any","notify":{"mail":"hidden"}"#;
     world.talk(&[(&put("hidden", keys), "201"), (&put("c", r#""parent_job":"hidden""#), "201")]);
     let job = world.state.job_named("hidden").unwrap();
-    let (job, version, targets) = (job.id, job.version, vec![node(2)]);
+    let version = job.version;
+    let job = job.id;
+    let targets = vec![node(2)];
     let due = None;
     let clock_era = 0;
     let trigger = FireTrigger::Manual;

@@ -153,7 +153,9 @@ fn expensive_jobs_take_more_turns() {
 #[test]
 fn long_histories_are_read_in_steps_also_from_a_cached_list() {
     let mut world = world_of(70, |_| scheduled("@manually"));
-    (0..1_000).for_each(|_| run_all(&mut world, Some(FinalState::Failed)));
+    for _ in 0..1_000 {
+        run_all(&mut world, Some(FinalState::Failed));
+    }
     for (target, items) in
         [("attention", 70), ("jobs?fields=name", 70), ("executions?before=80&fields=id", 4)]
     {

@@ -53,7 +53,9 @@ fn deleted_jobs_are_left_out_and_no_job_appears_twice() {
         let rng = &mut Rng::new(seed);
         let mut world = World::new();
         let names: Vec<String> = (0..150).map(|number| format!("job{number:03}")).collect();
-        names.iter().for_each(|name| put_quietly(&mut world, name));
+        for name in &names {
+            put_quietly(&mut world, name);
+        }
         let query = if rng.chance(1, 2) { "?pretty" } else { "?_sort=displayname" };
         let mut stream = stream(&mut world, &format!("GET /v1/jobs{query}"));
         let mut all = Vec::new();

@@ -45,7 +45,9 @@ fn one_method_and_path_take_larger_bodies() {
                 let mut whole = Peer::with(limits.clone());
                 whole.feed(&make(bytes));
                 let mut bytewise = Peer::with(limits.clone());
-                make(bytes).iter().for_each(|byte| bytewise.feed(&[*byte]));
+                for byte in make(bytes) {
+                    bytewise.feed(&[byte]);
+                }
                 assert_eq!(whole.wire, bytewise.wire);
                 whole.statuses()
             };
