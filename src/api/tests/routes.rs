@@ -117,6 +117,44 @@ fn every_route_responds_and_requires_its_role() {
     }
 }
 
+#[test]
+fn pretty_changes_only_the_white_space_of_json() {
+    let send = |text: &str, keys: &[&str]| {
+        let mut request = request(text);
+        request.query.extend(keys.iter().map(|key| ((*key).to_owned(), String::new())));
+        world().answer(&request)
+    };
+    let more = ["POST /v1/jobs/a/run?wait=1s", "GET /v1/jobs/a/next?explain", "OPTIONS /v1/jobs"];
+    for text in ROUTES.iter().map(|(text, ..)| *text).chain(more) {
+        let is_read = text.starts_with("GET");
+        for keys in [&[][..], &["dry-run"]] {
+            if is_read && !keys.is_empty() {
+                continue;
+            }
+            let compact = send(text, keys);
+            let indented = send(text, &[keys, &["pretty"]].concat());
+            let is_json = header(&compact, "Content-Type").is_none();
+            let mut wanted = body_text(&compact);
+            if is_json && !text.ends_with("/v1/leave") {
+                wanted =
+                    String::from_utf8(bellwether_core::job::pretty(wanted.as_bytes())).unwrap();
+            }
+            assert_eq!(indented.status, compact.status, "{text} {keys:?}");
+            assert_eq!(body_text(&indented), wanted, "{text} {keys:?}");
+        }
+    }
+}
+
+#[test]
+fn the_tag_of_an_indented_body_is_its_hash() {
+    for path in ["/v1/jobs/a", "/v1/summary"] {
+        let response = world().ask(&format!("GET {path}?pretty"));
+        let hash = bellwether_base::rng::stable_hash(body_text(&response).as_bytes());
+        let tag = header(&response, "ETag").unwrap();
+        assert!(tag.ends_with(&format!("{hash:016x}\"")), "{path}: {tag}");
+    }
+}
+
 /// The tests reach every handler, so none of them reads a parameter that the table does not name.
 #[test]
 #[should_panic(expected = "the route does not name")]
