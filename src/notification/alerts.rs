@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, RecipientId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
 use bellwether_core::job::fields::recipient::recipients;
-use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::{JobHealth, RecentRuns, Scheduler};
 use bellwether_core::store::{
     FinalState, Job, Notification, NotifiedAlert, RunState, Silence, State,
@@ -169,7 +168,7 @@ impl Examined<'_> {
                 return Some(Alert { kind: NotificationKind::Failure, since });
             }
             if wants_failure || !rule.on.iter().any(|kind| kind.is_trouble()) {
-                if self.recovers(rule) && self.state.schema() >= REPORTS_SCHEMA {
+                if self.recovers(rule) && self.state.supports(Feature::Reports) {
                     return Some(Alert { kind: NotificationKind::Silent, since });
                 }
                 return None;
@@ -196,7 +195,7 @@ impl Examined<'_> {
 
     /// Whether the recipients of `rule` get a report of each run, instead of alerts of failures.
     fn reports(&self, rule: &NotificationRule) -> bool {
-        rule.each_run && self.state.schema() >= REPORTS_SCHEMA
+        rule.each_run && self.state.supports(Feature::Reports)
     }
 
     /// Whether nobody got a report of the last failure.

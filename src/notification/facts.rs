@@ -10,7 +10,7 @@ use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_core::cron::{self, Zone};
 use bellwether_core::job::NotificationKind;
-use bellwether_core::job::format::canonical::peek;
+use bellwether_core::job::SpecReader;
 use bellwether_core::run::blocked::{Blockage, advice};
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
@@ -296,6 +296,11 @@ impl<'a> NotificationFacts<'a> {
         self.job.and_then(|job| job.counts().last_success)
     }
 
+    /// The note of the job; empty if it has none.
+    pub(super) fn note(&self) -> String {
+        self.job.map_or_else(String::new, |job| SpecReader::new(&job.spec).note().get())
+    }
+
     /// The end of the run in a few words.
     fn outcome(&self) -> String {
         let Some(ending) = self.ending() else { return "failed".into() };
@@ -423,12 +428,6 @@ fn failed_node(
 
 fn runs(count: u32) -> String {
     if count == 1 { "1 run".into() } else { format!("{count} runs") }
-}
-
-/// The text in the definition of a job that has the key `key`; empty if there is none.
-pub(super) fn text_of(job: &Job, key: &str) -> String {
-    let [text] = peek(&job.spec, [key]);
-    serde_json::from_slice(text).unwrap_or_default()
 }
 
 fn zone(context: &MessageContext<'_>, job: &Job) -> Zone {

@@ -4,7 +4,7 @@ use bellwether_base::ident::NotificationId;
 use bellwether_base::text::{escape_control, shortened, to_base64};
 use bellwether_core::job::fields::mailbox::{Mailbox, mailboxes};
 
-use super::facts::{NotificationFacts, text_of};
+use super::facts::NotificationFacts;
 use super::message::{MessageLimits, NotificationMessage};
 use super::output::output_text;
 use super::readable::{indented, last_lines, mail_date};
@@ -159,7 +159,7 @@ fn notification_text(
     if !url.is_empty() {
         line("Dashboard:", &url);
     }
-    let note = facts.job.map_or_else(String::new, |job| text_of(job, "note"));
+    let note = facts.note();
     if !note.trim().is_empty() {
         text += &format!("\nNote of the job:\n{}", indented(shortened(note.trim(), limits.note)));
     }

@@ -9,7 +9,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::json::rfc3339;
 
 use super::escaping::TemplateValue;
-use super::facts::{NotificationFacts, text_of};
+use super::facts::NotificationFacts;
 use super::message::{MessageLimits, NotificationMessage};
 
 /// A message as a JSON object.
@@ -84,7 +84,7 @@ impl<'a> JobEvent<'a> {
         limits: MessageLimits,
     ) -> Self {
         let notification = facts.notification;
-        let note = facts.job.map_or_else(String::new, |job| text_of(job, "note"));
+        let note = facts.note();
         let execution = facts.job.zip(facts.execution.as_ref()).map(|(job, run)| {
             // A summary does not have all outputs, which does not mean that they are gone.
             let output = Some(facts.output.unwrap_or_default());

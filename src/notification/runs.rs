@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
-use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
 use bellwether_core::job::fields::recipient::{own_rules, recipients, rules};
-use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::schedule::RecentRuns;
 use bellwether_core::store::{
     Execution, FinalState, Fire, Job, Notification, RunPosition, RunState, State, StateChange,
@@ -188,7 +187,7 @@ impl RunEvents {
         let next = self.queue.keys().next();
         let index = next.map_or(state.applied(), |(index, _)| Index(index.0 - 1));
         let position = RunPosition { index, defaults: self.defaults };
-        (is_needed && state.schema() >= REPORTS_SCHEMA).then_some(position)
+        (is_needed && state.supports(Feature::Reports)).then_some(position)
     }
 
     /// Ends the failed runs that will get no retry after all.
@@ -262,7 +261,7 @@ impl RunEvent {
     /// The notifications that `rules` request, at most one of each kind for each recipient.
     fn notifications(&self, state: &State, rules: &[NotificationRule]) -> Vec<Notification> {
         let Self { job, execution, at, .. } = *self;
-        let has_reports = state.schema() >= REPORTS_SCHEMA;
+        let has_reports = state.supports(Feature::Reports);
         let mut wanted = BTreeSet::new();
         for rule in rules {
             let is_report = rule.each_run && has_reports;

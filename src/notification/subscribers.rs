@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::shortened;
-use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
 use bellwether_core::job::fields::recipient::{Recipient, own_rules, recipients};
-use bellwether_core::job::{NotificationKind, NotificationRule};
+use bellwether_core::job::{Feature, NotificationKind, NotificationRule};
 use bellwether_core::store::{
     AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subscriber, Subscription, subject_node,
 };
@@ -21,7 +20,7 @@ pub(super) fn is_subscribed(
     (job, to): (JobId, RecipientId),
 ) -> bool {
     let kept = state.notifications().subscription((job, to));
-    state.schema() >= REPORTS_SCHEMA
+    state.supports(Feature::Reports)
         && (kept.and_then(Subscription::recipient).is_some()
             || rules.into_iter().flat_map(subscribers).any(|one| one.id() == to))
 }
@@ -41,7 +40,7 @@ pub(super) fn subscriptions(
         alerts.filter(|(_, kind)| kind.is_trouble()).map(|(to, _)| to).collect();
     let exists = job.is_some() || subject_node(subject).is_some();
     let has_room = notifications.subscriptions() < SUBSCRIPTIONS_MAX;
-    if alerted.is_empty() || !exists || !has_room || state.schema() < REPORTS_SCHEMA {
+    if alerted.is_empty() || !exists || !has_room || !state.supports(Feature::Reports) {
         return Vec::new();
     }
     let own = job.map_or_else(Vec::new, |job| own_rules(&job.spec));

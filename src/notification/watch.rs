@@ -11,8 +11,8 @@ use bellwether_base::codec::Codec;
 use bellwether_base::exec::DELIVERY;
 use bellwether_base::ident::{Index, JobId, NodeId, RecipientId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::recipient::{recipients, rules};
-use bellwether_core::job::format::canonical::peek;
 use bellwether_core::job::{NotificationKind, NotificationRule};
 use bellwether_core::schedule::Scheduler;
 use bellwether_core::store::{
@@ -135,7 +135,7 @@ impl Watch {
     /// A job has changed. Without an event, its alert may have changed.
     fn note(&mut self, state: &State, job: JobId, event: Option<MissEvent>) {
         // Most jobs concern nobody, and this is asked after each of their runs.
-        let has_rules = |job: &Job| peek(&job.spec, ["notify"]) != [b"[]"];
+        let has_rules = |job: &Job| !SpecReader::new(&job.spec).notify().is_default();
         let concerns = self.has_defaults
             || state.job(job).is_some_and(has_rules)
             || state.notifications().told(job).next().is_some();

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::{JobId, check_job_name, check_name};
 use bellwether_core::job::Spec;
+use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::process::check_user;
 use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::format::canonical::peek;
 use bellwether_core::run::blocked::{Blockage, HasFailed};
 use bellwether_core::schedule::{Budget, NODE_TAG};
 use bellwether_core::store::Job;
@@ -108,9 +108,11 @@ impl Scope {
         if self.user().is_none() && self.node().is_none() {
             return true;
         }
-        let [user, tags] = peek(spec, ["run_as_user", "tags"]);
-        let is_user = |own| serde_json::from_slice::<String>(user).is_ok_and(|user| user == own);
-        let is_pinned = || serde_json::from_slice(tags).is_ok_and(|tags| self.allows_tags(&tags));
+        let mut spec = SpecReader::new(spec);
+        let user = spec.run_as_user();
+        let tags = spec.tags();
+        let is_user = |own| user.try_get().is_some_and(|user| user == own);
+        let is_pinned = || tags.try_get().is_some_and(|tags| self.allows_tags(&tags));
         self.user().is_none_or(is_user) && (self.node().is_none() || is_pinned())
     }
 

@@ -9,10 +9,8 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use bellwether_base::ident::check_job_name;
-use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::format::canonical::peek;
 use bellwether_core::job::warnings::limited;
-use bellwether_core::job::{Draft, differences};
+use bellwether_core::job::{Draft, RunOn, SpecReader, differences};
 use bellwether_core::json::object::ToJson;
 use bellwether_core::json::quoted;
 use bellwether_core::schedule::Budget;
@@ -145,7 +143,8 @@ impl RestorePlan {
     /// Whether a job without `run_on` gets the default of the agent instead of all nodes. Outside
     /// of a set, a `stored` job that runs on all nodes continues to do so.
     pub(super) fn follows_default(&self, stored: Option<&Job>) -> bool {
-        let is_on_all = stored.is_some_and(|job| peek(&job.spec, ["run_on"]) == [b"\"all\""]);
+        let run_on = stored.and_then(|job| SpecReader::new(&job.spec).run_on().try_get());
+        let is_on_all = run_on == Some(RunOn::All);
         self.set.is_some() || self.is_apply && !is_on_all
     }
 
@@ -385,9 +384,9 @@ impl RestorePlan {
 
 /// The set to which a job belongs.
 fn set_of(job: &Job) -> Option<String> {
-    let [metadata] = peek(&job.spec, ["metadata"]);
-    if metadata == b"{}" {
+    let metadata = SpecReader::new(&job.spec).metadata();
+    if metadata.is_default() {
         return None;
     }
-    serde_json::from_slice::<Texts>(metadata).unwrap_or_default().remove(SET.key)
+    metadata.get().remove(SET.key)
 }

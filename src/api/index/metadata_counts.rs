@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::Mono;
-use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::format::canonical::peek;
+use bellwether_core::job::SpecReader;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::JobCursor;
 
@@ -105,8 +104,7 @@ impl MetadataCounter {
                 continue;
             }
             budget.scan_bytes(job.spec.len());
-            let [json] = peek(&job.spec, ["metadata"]);
-            for (key, value) in serde_json::from_slice::<Texts>(json).unwrap_or_default() {
+            for (key, value) in SpecReader::new(&job.spec).metadata().get() {
                 budget.spend(1);
                 self.count(key, value, is_failing(job));
             }

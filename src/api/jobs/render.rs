@@ -8,9 +8,11 @@ use bellwether_base::ident::RecipientId;
 use bellwether_core::cron;
 use bellwether_core::job::fields::recipient::{recipients, rules};
 use bellwether_core::job::fields::value::Texts;
-use bellwether_core::job::format::canonical::{masked, peek};
+use bellwether_core::job::format::canonical::masked;
 use bellwether_core::job::warnings::{self, TagLookup, limited};
-use bellwether_core::job::{JobSilence, NamedKeys, RunTotals, UndeliveredNotification, render};
+use bellwether_core::job::{
+    JobSilence, NamedKeys, RunTotals, SpecReader, UndeliveredNotification, render,
+};
 use bellwether_core::schedule::fits;
 use bellwether_core::store::{Job, Silence};
 
@@ -86,8 +88,7 @@ pub(crate) fn add_named(
 /// The schedule of `job` in words. A job that this node can't read, or that runs after another one,
 /// has none.
 fn schedule_words(view: &ApiView<'_>, job: &Job) -> Option<String> {
-    let [schedule] = peek(&job.spec, ["schedule"]);
-    let schedule: String = serde_json::from_slice(schedule).unwrap_or_default();
+    let schedule = SpecReader::new(&job.spec).schedule().get();
     let zone = view.zones.zone(&job.timing.timezone)?;
     let expression = cron::parse(&schedule).ok()?;
     let own = expression.zone.as_deref().and_then(|name| view.zones.zone(name));

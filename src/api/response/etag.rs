@@ -6,7 +6,7 @@
 //! as `"7"`, or as the tag from a GET response.
 
 use bellwether_base::rng::stable_hash;
-use bellwether_core::job::pretty;
+use bellwether_core::json::pretty::pretty;
 use bellwether_core::store::Job;
 use bellwether_http::{Body, Headers, Response};
 

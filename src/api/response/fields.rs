@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::text::{escape_control, nearest};
-use bellwether_core::job::format::canonical::pairs;
+use bellwether_core::json::compact::pairs;
 
 use crate::Call;
 use crate::error::ApiError;

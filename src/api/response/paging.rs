@@ -4,12 +4,10 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
 
-use serde::de::DeserializeOwned;
-
 use bellwether_base::time::Wall;
+use bellwether_core::job::SpecReader;
 use bellwether_core::job::Status;
 use bellwether_core::job::fields::value::{Texts, Word};
-use bellwether_core::job::format::canonical::peek;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::Job;
 
@@ -196,8 +194,10 @@ impl JobQuery {
             _ if !self.takes(job) => return None,
             None => (0, name()),
             Some(SortKey::Name) => (0, lower(&job.name)),
-            Some(SortKey::DisplayName) => (0, lower(&value::<String>(job, "displayname"))),
-            Some(SortKey::Schedule) => (0, lower(&value::<String>(job, "schedule"))),
+            Some(SortKey::DisplayName) => {
+                (0, lower(&SpecReader::new(&job.spec).displayname().get()))
+            }
+            Some(SortKey::Schedule) => (0, lower(&SpecReader::new(&job.spec).schedule().get())),
             Some(SortKey::Successes) => (count(counts.success_count), name()),
             Some(SortKey::Errors) => (count(counts.error_count), name()),
             Some(SortKey::LastSuccess) => (time(counts.last_success), name()),
@@ -219,20 +219,15 @@ impl JobQuery {
         if !cheap {
             return false;
         }
-        let has_all = |key: &str, wanted: &[(String, String)]| {
-            if wanted.is_empty() {
-                return true;
-            }
-            let own: Texts = value(job, key);
-            wanted.iter().all(|(key, value)| own.get(key) == Some(value))
-        };
-        let named = |text: &String| {
-            job.name.to_lowercase().contains(text)
-                || value::<String>(job, "displayname").to_lowercase().contains(text)
-        };
-        self.text.as_ref().is_none_or(named)
-            && has_all("metadata", &self.metadata)
-            && has_all("tags", &self.tags)
+        let mut spec = SpecReader::new(&job.spec);
+        if let Some(text) = &self.text
+            && !job.name.to_lowercase().contains(text)
+            && !spec.displayname().get().to_lowercase().contains(text)
+        {
+            return false;
+        }
+        (self.tags.is_empty() || has_all(&spec.tags().get(), &self.tags))
+            && (self.metadata.is_empty() || has_all(&spec.metadata().get(), &self.metadata))
     }
 }
 
@@ -242,11 +237,6 @@ pub(crate) fn is_failing(job: &Job) -> bool {
     has_failed && !job.facts.disabled
 }
 
-/// The value under `key` of the stored definition of `job`; the default if that is unreadable.
-///
-/// A list request calls this for every job. It does not parse the rest of the definition, so that a
-/// list of 100,000 jobs does not delay due jobs.
-fn value<T: DeserializeOwned + Default>(job: &Job, key: &str) -> T {
-    let [json] = peek(&job.spec, [key]);
-    serde_json::from_slice(json).unwrap_or_default()
+fn has_all(own: &Texts, wanted: &[(String, String)]) -> bool {
+    wanted.iter().all(|(key, value)| own.get(key) == Some(value))
 }

@@ -3,7 +3,7 @@
 //! Handlers write compact JSON, and [`indent_action`] is applied to what they return. A body that
 //! does not exist yet is indented when it is made.
 
-use bellwether_core::job::pretty;
+use bellwether_core::json::pretty::pretty;
 use bellwether_http::{Body, Response};
 
 use super::stream::ResponseStream;

@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_core::job::warnings::TagLookup;
-use bellwether_core::job::{Kept, Pretty, render, render_kept};
+use bellwether_core::job::{Kept, render, render_kept};
 use bellwether_core::json::object::ToJson;
+use bellwether_core::json::pretty::Pretty;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Backup, BackupStep, Job, Killed, State};
 

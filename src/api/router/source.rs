@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use bellwether_core::job::Feature;
+
 use super::route::{ReplyBody, Route, Source};
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode};
@@ -16,7 +18,7 @@ pub const STALE_FIELD: &str = "X-Stale";
 
 /// The oldest schema of records with which a leader serves all reads for other servers, and
 /// refuses a request that was meant for another epoch.
-pub const FORWARD_SCHEMA: u16 = 7;
+pub const FORWARD_SCHEMA: u16 = Feature::Forward.schema();
 
 /// How long a request waits for the next leader after a server has lost the last one.
 pub const LEADER_WAIT: Duration = Duration::from_secs(2);
@@ -73,6 +75,6 @@ fn obstacle(view: &ApiView<'_>) -> Option<ErrorCode> {
         return None;
     }
     let Some((leader, _)) = view.leader else { return Some(ErrorCode::NoLeader) };
-    let schema = view.state.member(leader).map_or(0, |leader| leader.schema);
-    (schema < FORWARD_SCHEMA).then_some(ErrorCode::NotUpgraded)
+    let serves_reads = view.state.member(leader).is_some_and(|it| it.supports(Feature::Forward));
+    if serves_reads { None } else { Some(ErrorCode::NotUpgraded) }
 }

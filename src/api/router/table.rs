@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
+use bellwether_core::job::Feature;
 use bellwether_core::json::object::ToJson;
-use bellwether_core::store::CONTROLS_SCHEMA;
 use bellwether_http::{Method, Request, Response};
 
 use super::openapi;
@@ -224,7 +224,7 @@ fn overview_routes() -> Vec<Route> {
 fn control_routes() -> Vec<Route> {
     use Method::{Delete, Post};
     let controls = |method, path, role, reply, handler| Route {
-        schema: CONTROLS_SCHEMA,
+        schema: Feature::Controls.schema(),
         ..changes(method, path, role, reply, handler)
     };
     let reruns = |path, handler| {

@@ -7,9 +7,10 @@
 use serde_json::{Map, Value};
 
 use bellwether_core::job::Draft;
+use bellwether_core::job::Feature;
 use bellwether_core::job::format::file;
 use bellwether_core::json;
-use bellwether_core::store::{CONTROLS_SCHEMA, SCHEMA};
+use bellwether_core::store::SCHEMA;
 use bellwether_http::Request;
 
 use super::params::{ENDS_AFTER, ENDS_AT};
@@ -28,7 +29,7 @@ pub(crate) fn check(view: &ApiView<'_>, route: &Route, request: &Request) -> Res
     let what = match route.body {
         _ if route.schema > schema => Some("this request"),
         BodyKind::Job | BodyKind::JobKeys => job_keys(keys()).key_beyond(schema),
-        BodyKind::Keys(known) if known.contains(&ENDS_AT) && schema < CONTROLS_SCHEMA => {
+        BodyKind::Keys(known) if known.contains(&ENDS_AT) && !Feature::Controls.is_in(schema) => {
             let keys: Map<String, Value> = keys();
             let is_given = |key: &&str| keys.get(*key).is_some_and(|value| !value.is_null());
             [ENDS_AFTER.key, ENDS_AT.key].into_iter().find(is_given)

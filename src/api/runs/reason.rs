@@ -12,8 +12,8 @@ use bellwether_base::exec::order::StartStage;
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
 use bellwether_core::cron::civil::format_utc;
+use bellwether_core::job::SpecReader;
 use bellwether_core::job::fields::http;
-use bellwether_core::job::format::canonical::peek;
 use bellwether_core::job::warnings::lasting;
 use bellwether_core::run::dispatch::{Dispatch, RunContact};
 use bellwether_core::store::{
@@ -119,7 +119,7 @@ impl Cause {
     /// the other limits a system call fails, and the program decides what follows.
     fn limit(&self) -> Option<String> {
         let Ending { exit_code, signal, cpu_ms, .. } = self.ending;
-        let [limits] = peek(&self.spec, ["limits"]);
+        let limits = SpecReader::new(&self.spec).limits().json();
         let limits: Value = serde_json::from_slice(limits).ok()?;
         // A shell exits with 128 and the number of the signal that has ended its command.
         let is_signalled = signal == Some(SIGXCPU) || exit_code == Some(128 + SIGXCPU);

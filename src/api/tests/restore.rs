@@ -314,7 +314,7 @@ fn jobs_are_restored_however_their_file_was_saved() {
     let a = job("a");
     let b = job("b");
     let array = format!("[{a},\n{b}]\n");
-    let pretty = bellwether_core::job::pretty(a.as_bytes());
+    let pretty = bellwether_core::json::pretty::pretty(a.as_bytes());
     let pretty = String::from_utf8(pretty).unwrap();
     for text in [
         format!("{a}\n{b}\n"),
