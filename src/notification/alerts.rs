@@ -299,15 +299,20 @@ impl Examined<'_> {
                 self.notify(to, alert.kind, alert.since, Some(notified));
             }
             (Some(notified), Some(_)) => {
-                let Some(remind) = remind else { return };
-                match (notified.at + remind).second() {
-                    at if at <= self.now => {
-                        self.notify(to, NotificationKind::Reminder, notified.since, Some(notified));
-                        self.look_again((self.now.wall() + remind).second());
-                    }
-                    at => self.look_again(at),
+                if let Some(interval) = remind {
+                    self.remind(to, notified, interval);
                 }
             }
+        }
+    }
+
+    fn remind(&mut self, to: RecipientId, notified: NotifiedAlert, interval: Duration) {
+        let due = (notified.at + interval).second();
+        if due <= self.now {
+            self.notify(to, NotificationKind::Reminder, notified.since, Some(notified));
+            self.look_again((self.now.wall() + interval).second());
+        } else {
+            self.look_again(due);
         }
     }
 
