@@ -1,0 +1,92 @@
+//! Checks which runs may start, must wait, or are skipped.
+
+use bellwether_base::ident::{Index, JobId, RunId};
+use bellwether_base::time::Wall;
+use bellwether_core::job::Spec;
+use bellwether_core::store::{Claim, Ending, FinalState, Job, Queue, Reason, StateChange};
+
+use super::Oracle;
+use crate::tests::turns::Admission;
+
+impl Oracle {
+    /// Whether `run` waited for its place or its lock before this record.
+    pub(super) fn was_queued(&self, run: RunId) -> bool {
+        self.turns.is_queued(run) || self.slots.was_waiting(run)
+    }
+
+    /// Whether `run` may start: it is the first attempt of its target or follows a failed one, and
+    /// it is not queued.
+    pub(crate) fn has_begun(&self, run: RunId) -> bool {
+        let is_first = run.attempt == 1 || self.retried.values().any(|&next| next == run);
+        is_first && !self.turns.is_queued(run) && !self.slots.is_waiting(run)
+    }
+
+    /// When a run that was queued could start.
+    pub(crate) fn left_queue(&self, run: RunId) -> Option<Wall> {
+        self.slots.granted(run).or(self.turns.started(run))
+    }
+
+    /// Checks which runs of a new fire may start, wait or are skipped.
+    pub(super) fn admit(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
+        let spec = &self.claimed[&index];
+        let owes = |run| self.owed.contains_key(&run);
+        let waits = |run| self.slots.was_waiting(run);
+        let admission = self.turns.claim((claim, index), spec, &owes, &waits);
+        let Admission { skipped, dropped, given_up, replaced } = admission;
+        for run in dropped {
+            let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
+            self.ended.insert(run, ending);
+        }
+        self.owed.retain(|run, _| !given_up.contains(run));
+        self.counts.replaced += replaced.len() as u64;
+        for run in replaced {
+            assert!(self.state.is_to_end(run), "{run} is to be replaced by {index}");
+            self.killed.insert(run);
+        }
+        let fire = self.state.fire(claim.job, index);
+        let open = fire.map_or(0, |fire| fire.open_runs().count());
+        let what = "overlapping runs are skipped as the job says";
+        assert_eq!(open, claim.targets.len() - skipped, "{}: {what}", spec.name);
+    }
+
+    /// Checks which runs are queued after a record.
+    pub(super) fn take_turns(&mut self, change: &StateChange, wall: Wall) {
+        let jobs: Vec<JobId> = match *change {
+            StateChange::Claimed(job, _)
+            | StateChange::Ended(job, _)
+            | StateChange::Completed(job, ..)
+            | StateChange::Retried(job, _)
+            | StateChange::Killed(job, _)
+            | StateChange::JobPut(job)
+            | StateChange::JobDeleted(job) => vec![job],
+            StateChange::Members | StateChange::Restored(_) => self.turns.jobs(),
+            _ => return,
+        };
+        for id in jobs {
+            let spec = self.state.job(id).map(|job| Spec::from_bytes(&job.spec).unwrap());
+            let newest = |mut run: RunId| {
+                while let Some(&next) = self.retried.get(&run) {
+                    run = next;
+                }
+                let is_over = self.ended.contains_key(&run) && !self.owed.contains_key(&run);
+                (!is_over).then_some(run)
+            };
+            let waits = |run| self.slots.was_waiting(run);
+            for run in self.turns.settle(id, spec.as_ref(), &newest, &waits, wall) {
+                let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
+                self.ended.insert(run, ending);
+            }
+            let job = self.state.job_or_deleted(id);
+            let open = job.into_iter().flat_map(Job::open_runs);
+            let is_queued = |&run: &RunId| self.state.queue_of(run) == Some(Queue::Job);
+            let queued: Vec<RunId> = open.filter(is_queued).collect();
+            assert_eq!(queued, self.turns.queued(id), "{id}: runs wait for earlier ones only");
+            self.counts.queued += match change {
+                StateChange::Claimed(_, group) => {
+                    queued.iter().filter(|run| run.group == *group).count() as u64
+                }
+                _ => 0,
+            };
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! Checks that each due time has exactly one claim or skip, whatever edits, pauses, restores and
+//! steps of the clock happen.
+
+use std::rc::Rc;
+
+use bellwether_base::ident::JobId;
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::cron::{self, JobTraits, Zone};
+use bellwether_core::job::{Concurrency, Spec};
+use bellwether_core::store::{Claim, FireTrigger, Job, JobPut, Restored, SetBack, Skip};
+
+use super::Oracle;
+
+/// How long a job waits at most, in seconds, after the clock was set back.
+const SET_BACK_WAIT_MAX: i64 = 3 * 3_600;
+/// The due times of a skip are counted up to this number.
+const COUNT_MAX: u32 = 10_000;
+
+impl Oracle {
+    /// The first undecided due time of `job`.
+    pub(crate) fn owes(&mut self, job: &Job) -> Option<Second> {
+        if job.facts.disabled {
+            return None;
+        }
+        let spec = Spec::from_bytes(&job.spec).unwrap();
+        let due = self.next(job, &spec, job.decided_until);
+        due.filter(|&due| self.state.owed_until(due) == due)
+    }
+
+    fn next(&mut self, job: &Job, spec: &Spec, after: Second) -> Option<Second> {
+        if !spec.parent_job.is_empty() {
+            return None;
+        }
+        let schedule = self
+            .schedules
+            .entry(spec.schedule.clone())
+            .or_insert_with(|| cron::parse(&spec.schedule).unwrap().schedule);
+        let zone = Zone::utc();
+        let place = JobTraits { zone: &zone, name: &job.name, anchor: job.anchor };
+        let after = spec.starts_at.map_or(after, |at| after.max(at.second().plus(-1)));
+        let expires = spec.expires_at.map_or(Second(i64::MAX), Wall::second);
+        schedule.next_after(after, &place).filter(|&due| due <= expires)
+    }
+
+    pub(super) fn claim(&mut self, claim: &Claim, job: &Job, wall: Wall) {
+        self.counts.claims += 1;
+        assert_eq!(claim.parent.is_some(), claim.trigger == FireTrigger::Parent);
+        let drained = claim.targets.iter().find(|&&node| self.state.is_drained(node));
+        assert_eq!(drained, None, "{}: a drained node gets nothing new", job.name);
+        if let Some(end) = claim.parent {
+            self.counts.chained += 1;
+            let owed = self.chained.remove(&(job.id, end));
+            assert!(owed.is_some(), "{}: no fire is expected after the end at {end}", job.name);
+        }
+        self.counts.reruns += u64::from(claim.trigger == FireTrigger::Rerun);
+        let Some(due) = claim.due.filter(|_| claim.trigger != FireTrigger::Rerun) else { return };
+        assert!(!job.facts.disabled, "a disabled job is not claimed");
+        let spec = Spec::from_bytes(&job.spec).unwrap();
+        let expected = self.next(job, &spec, job.decided_until);
+        assert_eq!(Some(due), expected, "{}: due times are decided in order", job.name);
+        assert!(due <= wall.second(), "{}: no fire before its time", job.name);
+        assert_eq!(self.state.owed_until(due), due, "{}: nothing is due in a pause", job.name);
+        self.decide(job, due, due);
+    }
+
+    pub(super) fn skip(&mut self, skip: &Skip, job: &Job, wall: Wall) {
+        self.counts.skips += 1;
+        assert!(!job.facts.disabled, "a disabled job has no due times");
+        if let Some(end) = skip.parent {
+            self.counts.unchained += 1;
+            let owed = self.chained.remove(&(job.id, end));
+            assert!(owed.is_some(), "{}: no fire is expected after the end at {end}", job.name);
+            return;
+        }
+        let spec = Spec::from_bytes(&job.spec).unwrap();
+        let first = self.next(job, &spec, job.decided_until);
+        assert_eq!(Some(skip.first), first, "{}: a skip begins where the mark is", job.name);
+        let mut at = skip.first;
+        let mut count = 1;
+        while at < skip.until && count < COUNT_MAX {
+            at = self.next(job, &spec, at).expect("a skip ends with a due time");
+            count += 1;
+        }
+        assert_eq!(skip.count, count, "{}: a skip counts its due times", job.name);
+        assert_eq!(skip.more, at < skip.until, "{}: or says that there are more", job.name);
+        let last = self.next(job, &spec, skip.until.plus(-1));
+        assert_eq!(last, Some(skip.until), "{}: a skip ends with a due time", job.name);
+        assert!(skip.until <= wall.second(), "{}: nothing is skipped before its time", job.name);
+        self.decide(job, skip.first, skip.until);
+    }
+
+    fn decide(&mut self, job: &Job, first: Second, last: Second) {
+        let era = self.state.clock_era();
+        let before = self.decided.insert(job.id, (era, last));
+        if let Some((_, newest)) = before.filter(|&(decided_in, _)| decided_in == era) {
+            assert!(first > newest, "{}: {first:?} is decided twice", job.name);
+        }
+    }
+
+    /// Checks that no fixed time is decided again after the clock was set back a little.
+    pub(super) fn set_back(&mut self, set_back: &SetBack) {
+        self.counts.set_back += 1;
+        let era = self.state.clock_era();
+        for (id, (decided_in, last)) in &mut self.decided {
+            let Some(job) = self.state.job(*id) else { continue };
+            // No job waits longer than that, even if its last due time is then repeated.
+            if set_back.jobs.contains(id) && *last - set_back.to > SET_BACK_WAIT_MAX {
+                continue;
+            }
+            let text = Spec::from_bytes(&job.spec).unwrap().schedule;
+            let hour = text.split_whitespace().rev().nth(3).unwrap_or_default();
+            if !text.starts_with("@every") && !hour.starts_with(['*', '?']) {
+                // An edit in the same turn may have given the job other due times.
+                let is_lowered = set_back.jobs.contains(id) && job.decided_until > set_back.to;
+                assert!(!is_lowered || *last <= set_back.to, "{}: {text} is repeated", job.name);
+                // Its due times go on to be different in the new era.
+                *decided_in = if *decided_in + 1 == era { era } else { *decided_in };
+            }
+        }
+    }
+
+    pub(super) fn put(&mut self, put: &JobPut, stored: Option<&Job>, wall: Wall) {
+        let spec = Spec::from_bytes(&put.spec).unwrap();
+        let now = wall.second();
+        let start = spec.starts_at.map_or(now, |at| at.second().plus(-1));
+        let expected = now.max(start);
+        let Some(job) = stored else {
+            assert_eq!(put.mark, Some(expected), "{}: earlier due times don't count", put.name);
+            return;
+        };
+        let old = Spec::from_bytes(&job.spec).unwrap();
+        let waits = old.starts_at.is_some_and(|at| at.second().plus(-1) == job.decided_until);
+        if waits {
+            // The mark represents the new start time. Earlier decisions are no longer known.
+            self.decided.remove(&job.id);
+        }
+        let read = |spec: &Spec| {
+            let is_child = !spec.parent_job.is_empty();
+            (!is_child).then(|| cron::parse(&spec.schedule).unwrap().schedule)
+        };
+        let moves = read(&old) != read(&spec)
+            || old.starts_at != spec.starts_at
+            || (old.disabled && !spec.disabled)
+            // There are no due times between its old end and now, whatever the new end is.
+            || (old.expires_at != spec.expires_at
+                && old.expires_at.is_some_and(|at| at.second() < now));
+        if put.facts.disabled || spec.parent_job.is_empty() {
+            // The end of a parent's run may have been recorded after the decisions for the edit.
+            let mut owed = self.chained.keys().filter(|(id, _)| *id == job.id).count() as u64;
+            if spec.concurrency == Concurrency::Forbid {
+                owed += self.turns.skippable(job.id) as u64;
+            }
+            let missed = self.state.job(job.id).expect("it is there").counts().missed_count;
+            let what = "a fire after another job is counted as missed when it is given up";
+            assert_eq!(missed, job.counts().missed_count + owed, "{}: {what}", put.name);
+        }
+        let Some(mark) = put.mark else {
+            assert!(!moves, "{}: an edit of the times or an enable moves the mark", put.name);
+            return;
+        };
+        assert!(moves, "{}: other edits leave the mark", put.name);
+        let expiry = old.disabled_until.map(|until| until.second_rounded_up().plus(-1));
+        if let Some(last) = expiry.filter(|_| mark < expected) {
+            self.counts.expiries += 1;
+            let expected = last.max(job.updated.second()).max(job.decided_until);
+            let is_start = spec.starts_at.is_some_and(|_| mark == start);
+            assert!(mark == expected || is_start, "{}: it is owed from its expiry", put.name);
+            return;
+        }
+        assert!(mark >= expected, "{}: nothing is owed from before an edit", put.name);
+        assert!(mark == expected || mark == job.decided_until);
+        let owed = self.owes(job).filter(|&due| due <= now);
+        assert_eq!(owed, None, "{}: due times are decided before an edit", put.name);
+    }
+
+    pub(super) fn restored(
+        &mut self,
+        jobs: &[(Rc<str>, JobId, Restored)],
+        before: &[Job],
+        now: Second,
+    ) {
+        self.counts.restored += 1;
+        for (name, id, result) in jobs {
+            let old = before.iter().find(|job| job.id == *id);
+            assert_eq!(old.is_some(), *result != Restored::Created, "{name}: {result:?}");
+            if *result == Restored::Removed {
+                assert_eq!(self.state.job(*id), None, "{name} is removed");
+                continue;
+            }
+            let job = self.state.job(*id).cloned().expect("it is restored");
+            assert!(
+                job.decided_until >= now,
+                "{name}: due times from before a restore don't count"
+            );
+            let Some(old) = old else { continue };
+            if old.waits_for_start() {
+                self.decided.remove(id);
+            } else {
+                assert!(job.decided_until >= old.decided_until, "{name}: a mark went back");
+            }
+            let owed = self.owes(old).filter(|&due| due <= now);
+            assert_eq!(owed, None, "{name}: due times are decided before a restore");
+        }
+    }
+
+    /// Checks that the due times up to `last` are decided.
+    pub(super) fn unpaused(&mut self, last: Second, wall: Wall) {
+        self.counts.operations += 1;
+        self.counts.expiries += u64::from(last < wall.second());
+        let is_raised = self.state.jobs().all(|job| job.decided_until >= last);
+        assert!(is_raised, "due times in a pause are not caught up");
+    }
+}

@@ -1,0 +1,110 @@
+//! Checks what follows the end of a run: its retry, and the fires of the jobs that run after it.
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::Wall;
+use bellwether_core::job::Spec;
+use bellwether_core::job::spec::RETRY_WAIT_MAX;
+use bellwether_core::store::{CHAINED_MAX, FinalState, Job, Retry};
+
+use super::Oracle;
+
+impl Oracle {
+    /// The run that has waited longest for its retry, and since when.
+    pub(crate) fn owes_retry(&self) -> Option<(RunId, Wall)> {
+        let all = self.owed.iter().map(|(&run, &(_, since))| (run, since));
+        all.min_by_key(|&(_, since)| since)
+    }
+
+    /// The fire that has waited longest after the success of another job, and since when.
+    pub(crate) fn owes_chained(&self) -> Option<(JobId, Index, Wall)> {
+        let all = self.chained.iter().map(|(&(id, end), &since)| (id, end, since));
+        all.min_by_key(|&(.., since)| since)
+    }
+
+    /// The attempt that `run` retries.
+    pub(crate) fn attempt_before(&self, run: RunId) -> Option<RunId> {
+        self.retried.iter().find(|(_, next)| **next == run).map(|(&before, _)| before)
+    }
+
+    /// Notes whether the run that has ended must be retried, according to its definition.
+    pub(super) fn owe(&mut self, (job, run): (JobId, RunId), end: FinalState, wall: Wall) {
+        let spec = &self.claimed[&run.group];
+        let failed = match end {
+            FinalState::Failed | FinalState::TimedOut => true,
+            FinalState::Lost => spec.idempotent,
+            FinalState::Succeeded
+            | FinalState::Killed
+            | FinalState::Skipped
+            | FinalState::Missed => false,
+        };
+        let may = u64::from(run.attempt) <= spec.retries && !self.killed.contains(&run);
+        if failed && may && self.state.job(job).is_some() {
+            self.owed.insert(run, (job, wall));
+        }
+    }
+
+    /// Whether the job of `run`, which is open, must be deleted when it succeeds.
+    pub(super) fn is_ephemeral(&self, run: RunId) -> bool {
+        let job = self.state.open_run(run).and_then(|id| self.state.job(id));
+        job.is_some_and(|job| Spec::from_bytes(&job.spec).unwrap().ephemeral)
+    }
+
+    /// Whether the last attempt of each target of the fire `group` has succeeded.
+    pub(super) fn has_succeeded(&self, group: Index) -> bool {
+        let Some((_, targets)) = self.fires.get(&group) else { return false };
+        let last = |&node: &NodeId| {
+            let mut run = RunId { group, node, attempt: 1 };
+            while let Some(&next) = self.retried.get(&run) {
+                run = next;
+            }
+            self.ended.get(&run).is_some_and(|ending| ending.end == FinalState::Succeeded)
+        };
+        targets.iter().all(last)
+    }
+
+    /// Handles the success of `job`. Each job that runs after it must get a fire, if it may run.
+    pub(super) fn succeeded(&mut self, job: JobId, (index, wall): (Index, Wall)) {
+        let Some(parent) = self.state.job(job) else { return };
+        let now = wall.second();
+        // With many jobs, it would take long to read each definition for each success.
+        let follows = |child: &&Job| !child.timing.parent.is_empty();
+        let may_run = |child: &&Job| {
+            let spec = Spec::from_bytes(&child.spec).unwrap();
+            let begun = spec.starts_at.is_none_or(|at| at.second() <= now);
+            let over = spec.expires_at.is_some_and(|at| at.second() < now);
+            let paused = self.state.paused().is_some();
+            *spec.parent_job == *parent.name && !child.facts.disabled && begun && !over && !paused
+        };
+        for child in self.state.jobs_by_name().filter(follows).filter(may_run) {
+            let id = child.id;
+            let owed = self.chained.range((id, Index(0))..=(id, Index(u64::MAX))).count();
+            if owed < CHAINED_MAX {
+                self.chained.insert((id, index), wall);
+            }
+        }
+    }
+
+    /// Checks that a failed attempt is retried only once, at the right time, and on a permitted
+    /// node.
+    pub(super) fn retry(&mut self, retry: Retry, wall: Wall) {
+        self.counts.retries += 1;
+        let Retry { run, node, not_before } = retry;
+        let spec = &self.claimed[&run.group];
+        let next = RunId { node, attempt: run.attempt + 1, ..run };
+        let owed = self.owed.remove(&run);
+        let (_, since) = owed.unwrap_or_else(|| panic!("{run} is tried again and was not to be"));
+        assert!(node == run.node || !spec.runs_on_each(), "{run} leaves its node");
+        assert!(!self.retried.values().any(|&other| other == next), "{next} is made twice");
+        assert_eq!(self.retried.insert(run, next), None, "{run} is tried again twice");
+        let doublings = 1_u64 << (run.attempt - 1);
+        let first = spec.retry_backoff.as_millis() as u64;
+        let whole = (first * doublings).min(RETRY_WAIT_MAX.as_millis() as u64) as i64;
+        // A leader may record a retry late because of a handover.
+        let least = whole * 9 / 10 - 2;
+        let most = (whole * 11 / 10).min(RETRY_WAIT_MAX.as_millis() as i64);
+        let wait = not_before.ms_since(wall);
+        let waited = not_before.ms_since(since);
+        let in_time = wait <= most && wait.max(waited) >= least;
+        assert!(in_time, "{run} is tried again after {wait} ms of {whole}");
+    }
+}
