@@ -8,17 +8,10 @@
 
 use std::time::Duration;
 
-use bellwether_base::ident::JobId;
 use bellwether_base::time::{Mono, Now, Second, Wall};
-use bellwether_core::cron::civil::format_utc;
-use bellwether_core::schedule::SetBackJobs;
-use bellwether_core::store::{
-    Entry, Interruption, InterruptionCause, Record, SET_BACK_MAX, SetBack, State,
-};
+use bellwether_core::store::{Entry, Record, State};
 
-use super::effect::Level;
 use super::rules::{self, CORRECTION_MS, STEP_MS};
-use super::{BY_NODE, Core, Node};
 
 /// A clock that shows an earlier time than 2026-01-01T00:00:00Z is wrong.
 pub const RELEASE: Wall = Wall(1_767_225_600_000);
@@ -68,18 +61,29 @@ impl ClockGuard {
         Self {
             last: now,
             found: newest,
-            distrust_until: wrong.then(|| now.mono + CLOCK_TIMEOUT),
+            distrust_until: if wrong { Some(now.mono + CLOCK_TIMEOUT) } else { None },
             voters: None,
             off_since: None,
         }
     }
 
+    /// The wall time of the last check, if the clock has gone so far forward since then that the
+    /// journal should say so. Call before [`ClockGuard::check`].
+    pub(super) fn jumped_from(&self, now: Now) -> Option<Wall> {
+        (self.step_ms(now) > JUMP_MS).then_some(self.last.wall)
+    }
+
+    /// How much further the wall clock has gone since the last check than the monotonic clock.
+    fn step_ms(&self, now: Now) -> i64 {
+        let went = i64::try_from(now.mono.since(self.last.mono).as_millis()).unwrap_or(i64::MAX);
+        now.wall.ms_since(self.last.wall).saturating_sub(went)
+    }
+
     /// Compares the clocks with the last call. Call at every turn; `newest` is the latest wall time
     /// among the applied records. Returns [`ClockReading::Correct`] only if `may_correct` is true.
     pub(super) fn check(&mut self, newest: Wall, now: Now, may_correct: bool) -> ClockReading {
-        let went = i64::try_from(now.mono.since(self.last.mono).as_millis()).unwrap_or(i64::MAX);
-        let last = std::mem::replace(&mut self.last, now);
-        let step = now.wall.ms_since(last.wall).saturating_sub(went);
+        let step = self.step_ms(now);
+        self.last = now;
         // Right after a start, the newest records are not applied yet.
         let newest = newest.max(self.found);
         let wrong = now.wall < RELEASE || newest.ms_since(now.wall) > CORRECTION_MS;
@@ -102,7 +106,8 @@ impl ClockGuard {
             None if rules::is_correction(step) => {
                 // This node has decided nothing by the later time, which only its own clock has
                 // shown.
-                (self.found, self.distrust_until) = (newest, Some(now.mono));
+                self.found = newest;
+                self.distrust_until = Some(now.mono);
                 ClockReading::Stepped
             }
             None if step.abs() > STEP_MS => ClockReading::Stepped,
@@ -138,7 +143,7 @@ impl ClockGuard {
     /// should lead.
     pub(super) fn off_for_long(&self, now: Now) -> Option<Wall> {
         let long = self.off_since.is_some_and(|at| now.mono.since(at) >= OFF_TIMEOUT);
-        self.voters.filter(|_| long)
+        if long { self.voters } else { None }
     }
 
     /// Whether this node may decide by its clock what is due.
@@ -151,92 +156,6 @@ impl ClockGuard {
         // After this deadline, no timeout is needed: each answer of a voter causes a turn.
         let off = self.off_since.map(|at| at + OFF_TIMEOUT).filter(|&at| at > self.last.mono);
         self.distrust_until.into_iter().chain(off).min()
-    }
-}
-
-impl Node {
-    /// Sets the time of this turn. A leader's time is never much later than the voters' clocks.
-    /// Returns whether the clock is as expected, so that nothing follows from it.
-    pub(super) fn check_clock(&mut self, now: Now) -> bool {
-        let Self { core, leader } = self;
-        let voters = core.consensus.voters_clock(now).filter(|_| leader.is_some());
-        core.clock.compare(voters, now);
-        core.now = core.clock.decision_time(now);
-        let before = core.clock.last;
-        if let Some(leader) = leader {
-            leader.hand_over_for_clock(core);
-        }
-        match core.clock.check(core.state.newest_wall(), now, leader.is_some()) {
-            ClockReading::Fine => return core.handover.is_none(),
-            ClockReading::Stepped => {
-                core.log(Level::Warn, "clock stepped", Vec::new());
-                core.scheduler.clock_jumped(&core.state, core.now);
-                let went = i64::try_from(now.mono.since(before.mono).as_millis());
-                let jump = now.wall.ms_since(before.wall).saturating_sub(went.unwrap_or(i64::MAX));
-                if leader.is_some() && jump > JUMP_MS {
-                    core.note_interruption(before.wall, InterruptionCause::ClockJump);
-                }
-            }
-            ClockReading::Correct(to) => {
-                let to_text = format_utc(to.wall());
-                core.log(Level::Warn, "clock corrected", vec![("to", to_text)]);
-                core.append(Record::ClockCorrected { to }, BY_NODE);
-            }
-        }
-        false
-    }
-}
-
-impl Node {
-    /// The latest time of the wall clock at which [`Node::handle`] must be called. If the wall
-    /// clock is set, call it at once, with [`Input::ClockSet`].
-    pub fn poll_alarm(&self) -> Option<Wall> {
-        let core = &self.core;
-        // When there is room again, this node has got an input and is asked again.
-        let leader = self.leader.as_ref().filter(|_| core.may_decide())?;
-        let has_room = leader.room(core) != Some(0);
-        let due = core.scheduler.next_alarm().filter(|_| has_room);
-        let alarms = [due, leader.notifications_alarm(), leader.expiry_alarm(core)];
-        let next = alarms.into_iter().flatten().min();
-        // If this clock is ahead of the voters' clocks, their time decides what is due.
-        let ahead = core.clock.ahead_ms();
-        next.map(|due| Wall(due.wall().0.saturating_add(ahead)))
-    }
-}
-
-impl Core {
-    /// Writes into the journal that this leader decided nothing since `from`, if all servers can
-    /// read that.
-    pub(super) fn note_interruption(&mut self, from: Wall, cause: InterruptionCause) {
-        let until = self.now.wall;
-        let record = Record::Interruption(Interruption { from: from.min(until), until, cause });
-        if record.schema() <= self.state.schema() {
-            self.append(record, BY_NODE);
-        }
-    }
-
-    /// Lets jobs go on at once that were decided by a clock that showed a later time. Logs how many
-    /// have to wait.
-    pub(super) fn continue_after_set_back(&mut self) {
-        let to = self.now.wall.second();
-        let record = |jobs: &[JobId]| Record::ClockSetBack(SetBack { to, jobs: jobs.into() });
-        let can_continue = record(&[]).schema() <= self.state.schema();
-        let found = self.scheduler.set_back(&self.state, can_continue, self.now);
-        let Some(SetBackJobs { continuing, waiting, until, is_pause_ahead }) = found else {
-            return;
-        };
-        let mut fields =
-            vec![("go_on", continuing.len().to_string()), ("wait", waiting.to_string())];
-        fields.extend(until.map(|until| ("until", format_utc(until.wall()))));
-        let message = "the clock was set back: jobs at fixed times that were decided wait, and \
-                       others continue immediately";
-        self.log(Level::Warn, message, fields);
-        for jobs in continuing.chunks(SET_BACK_MAX) {
-            self.append(record(jobs), BY_NODE);
-        }
-        if continuing.is_empty() && is_pause_ahead && can_continue {
-            self.append(record(&[]), BY_NODE);
-        }
     }
 }
 
@@ -257,7 +176,7 @@ mod tests {
 
     use super::*;
     use crate::testing::{self, ask, every_second, get, node_after, records_of};
-    use crate::{Durable, Effect, Input};
+    use crate::{Durable, Effect, Input, Node};
 
     const HOUR: i64 = 3_600_000;
 
@@ -370,7 +289,7 @@ mod tests {
             match effect {
                 Effect::Commit(batch) => {
                     let ticket = batch.ticket;
-                    let now = node.core.now;
+                    let now = node.now;
                     node.handle(Input::Durable(Durable { ticket, ..Durable::default() }), now);
                 }
                 Effect::Log(note) => {

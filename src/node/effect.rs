@@ -1,6 +1,6 @@
 //! The inputs and the effects of a node: plain data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use bellwether_api::Caller;
 use bellwether_api::host::ProblemKind;
@@ -244,10 +244,10 @@ pub enum PeerMessage {
     /// index.
     ReadAt(u64, Option<Index>),
     /// A client's request that only the leader can serve. The sender has authenticated the client.
-    Forward(u64, Caller, Box<Request>),
+    Forward(u64, Box<ForwardedRequest>),
     /// The answer to [`PeerMessage::Forward`], and the last record that the leader had applied. If
     /// a restore is answered without a body, [`PeerMessage::ResponseWanted`] asks for the body.
-    Response(u64, Index, Box<Response>),
+    Response(u64, Index, Box<ForwardedResponse>),
     /// A part of a snapshot.
     SnapshotPart(SnapshotPart),
     /// Asks for a part of the snapshot at this index, by its number.
@@ -270,6 +270,25 @@ pub enum PeerMessage {
     AuditWanted(LogName, u64),
     /// The answer to [`PeerMessage::AuditWanted`].
     AuditExcerpt(LogName, u64, Excerpt),
+}
+
+/// A client's request on its way to the leader.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ForwardedRequest {
+    /// The client.
+    pub caller: Caller,
+    /// The request, without credentials.
+    pub request: Request,
+    /// The only epoch that may handle it; `None` if the sender or the leader is too old for that.
+    pub epoch: Option<Epoch>,
+}
+
+/// The leader's response to a [`ForwardedRequest`]. Make it from a [`Response`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ForwardedResponse {
+    pub(crate) response: Response,
+    /// Whether it is the error `no_leader`, so that the next leader may handle the request.
+    pub(crate) has_no_leader: bool,
 }
 
 /// A part of a snapshot.
@@ -354,4 +373,51 @@ pub enum Produced {
     Done,
     /// The rest can't be produced. The client must see that the answer is incomplete.
     Cut,
+}
+
+/// The effects that the agent has not polled yet. All parts of a node add to the one queue, which
+/// keeps their order.
+#[derive(Debug, Default)]
+pub(crate) struct Effects(VecDeque<Effect>);
+
+impl Effects {
+    pub(crate) fn push(&mut self, effect: Effect) {
+        self.0.push_back(effect);
+    }
+
+    pub(crate) fn pop(&mut self) -> Option<Effect> {
+        self.0.pop_front()
+    }
+
+    pub(crate) fn log(
+        &mut self,
+        level: Level,
+        message: &'static str,
+        fields: Vec<(&'static str, String)>,
+    ) {
+        self.push(Effect::Log(LogRecord { level, message, fields }));
+    }
+
+    /// Sends a message to another node.
+    pub(crate) fn send(&mut self, to: NodeId, message: PeerMessage) {
+        self.push(Effect::Send(to, message));
+    }
+
+    /// Sends a message of a session; does nothing with `None`: there is no session.
+    pub(crate) fn send_session(
+        &mut self,
+        to: NodeId,
+        message: impl Into<Option<session::SessionMessage>>,
+    ) {
+        if let Some(message) = message.into() {
+            self.send(to, PeerMessage::Session(message));
+        }
+    }
+}
+
+#[cfg(test)]
+impl Effects {
+    pub(crate) fn queue(&mut self) -> &mut VecDeque<Effect> {
+        &mut self.0
+    }
 }

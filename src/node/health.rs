@@ -6,96 +6,132 @@
 //! there is space. After they are written, the node catches up on missed due times, as after any
 //! other outage.
 
+use core::net::SocketAddr;
 use std::time::Duration;
 
-use bellwether_api as api;
-use bellwether_api::host::{DEFINITION_UNREADABLE, ProblemKind};
-use bellwether_core::store::InterruptionCause;
+use bellwether_api::HostStatus;
+use bellwether_api::host::ProblemKind;
+use bellwether_base::exec::policy::PolicyStatus;
+use bellwether_base::time::{Mono, Wall};
 
-use super::effect::{DiskSpace, Level};
-use super::leader::Leader;
-use super::{Core, Leaving};
+use crate::effect::{DiskSpace, Effects, Level};
 
 /// `/ready` fails if a job has been due for longer than this without a decision. The log says so if
 /// a run has waited for longer than this.
-const OVERDUE: Duration = Duration::from_secs(5);
+pub(crate) const OVERDUE: Duration = Duration::from_secs(5);
 /// Runs start on time again when none has waited for longer than this.
 const ON_TIME: Duration = Duration::from_secs(2);
 /// How often the log repeats that runs start late.
 const LATE_AGAIN: Duration = Duration::from_secs(60);
 
-impl Core {
-    /// The reasons why this node runs no jobs, or may soon stop running them, as codes for
-    /// `/ready`. Empty if the node is healthy.
-    pub(super) fn not_ready(&self, leader: Option<&Leader>) -> Vec<&'static str> {
-        let reasons = self.readiness(leader).into_iter();
-        reasons.filter_map(|(holds, code)| holds.then_some(code)).collect()
+/// What is wrong with this node and its host.
+#[derive(Default)]
+pub(crate) struct Health {
+    host: HostStatus,
+    space: DiskSpace,
+    /// Since when the disk is full.
+    full_since: Option<Wall>,
+    /// When the log has last said that runs start late; `None` while they start on time.
+    logged_late: Option<Mono>,
+}
+
+/// A change of the free space that a leader acts on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum DiskEvent {
+    Filled,
+    /// The disk has been full since this time, and has space again.
+    Freed(Wall),
+}
+
+impl Health {
+    pub(crate) fn host(&self) -> &HostStatus {
+        &self.host
     }
 
-    /// All codes of [`Self::not_ready`], each with whether it holds.
-    pub(super) fn readiness(&self, leader: Option<&Leader>) -> [(bool, &'static str); 13] {
-        let problem = |kind: ProblemKind| (self.host.problems().contains_key(&kind), kind.code());
-        let knows_leader = self.known_leader(leader).is_some();
-        [
-            (leader.is_none() && self.is_starting(), api::STARTING),
-            (!knows_leader, "no_leader"),
-            (knows_leader && !self.is_known(), "not_registered"),
-            (!self.worker.has_launcher(), "no_launcher"),
-            problem(ProblemKind::PolicyInvalid),
-            problem(ProblemKind::DefaultUserUnavailable),
-            (!self.clock.is_trusted(), "clock"),
-            (self.scheduler.waiting_for_zone() > 0, "zone_missing"),
-            (self.scheduler.unreadable_jobs() > 0, DEFINITION_UNREADABLE),
-            (self.undecided_for(leader) > OVERDUE, "overdue"),
-            (self.space != DiskSpace::Enough, api::DISK_FULL),
-            (self.leaving != Leaving::No, "leaving"),
-            problem(ProblemKind::Superseded),
-        ]
+    pub(crate) fn space(&self) -> DiskSpace {
+        self.space
     }
 
-    /// How long a due time has been waiting for a decision. Only the leader decides, although
-    /// followers have alarms, too.
-    fn undecided_for(&self, leader: Option<&Leader>) -> Duration {
-        let due = self.scheduler.first_undecided().filter(|_| leader.is_some());
-        let late_ms = due.map_or(0, |due| self.now.wall.ms_since(due.wall()));
-        Duration::from_millis(u64::try_from(late_ms).unwrap_or(0))
+    pub(crate) fn has_problem(&self, kind: ProblemKind) -> bool {
+        self.host.problems().contains_key(&kind)
     }
 
-    /// How long the oldest of the runs has been waiting that this node is to decide on or to start.
-    pub(super) fn behind(&self, leader: Option<&Leader>) -> Duration {
-        self.undecided_for(leader).max(self.worker.longest_wait(self.now))
+    /// Replaces all problems of this kind.
+    pub(crate) fn set_problems(&mut self, kind: ProblemKind, messages: Vec<String>) {
+        self.host.set_problems(kind, messages);
     }
 
-    /// Says in the log that runs start late, and when that is over.
-    pub(super) fn tell_lateness(&mut self, leader: Option<&Leader>) {
-        let behind = self.behind(leader);
-        let now = self.now.mono;
-        if behind > OVERDUE && self.told_late.is_none_or(|told| now.since(told) >= LATE_AGAIN) {
-            self.told_late = Some(now);
-            let message = "runs start late, because more is due than can be started";
-            self.log(Level::Warn, message, vec![("behind", format!("{}s", behind.as_secs()))]);
-        } else if behind < ON_TIME && self.told_late.take().is_some() {
-            self.log(Level::Info, "runs start on time again", Vec::new());
+    pub(crate) fn set_policy(&mut self, policy: PolicyStatus) {
+        self.host.set_policy(Some(policy));
+    }
+
+    /// Notes the users for whom the launcher starts the jobs of any writer.
+    pub(crate) fn set_any_writer(&mut self, users: Vec<String>) {
+        self.host.any_writer = users;
+    }
+
+    /// Forgets what the launcher has reported.
+    pub(crate) fn launcher_gone(&mut self) {
+        self.host.any_writer.clear();
+        self.host.set_policy(None);
+    }
+
+    /// Notes why the leader rejects this node.
+    pub(crate) fn rejected(&mut self, why: String, effects: &mut Effects) {
+        const REJECTS: &str = "the leader rejects this node";
+        let message = format!("{REJECTS}: {why}");
+        // The leader repeats this for each greeting.
+        if self.host.rejection() != Some(&message) {
+            self.host.set_problems(ProblemKind::Rejected, vec![message]);
+            effects.log(Level::Warn, REJECTS, vec![("why", why)]);
         }
     }
 
-    /// Whether the leader knows this start of the node.
-    fn is_known(&self) -> bool {
-        if self.settings.server { self.is_registered() } else { self.leader_session.is_open() }
+    /// Tells clients whether there is no leader because most voters do not respond.
+    pub(crate) fn set_majority_lost(&mut self, is_lost: bool) {
+        let mut messages = Vec::new();
+        if is_lost {
+            let message = "the cluster has no leader, because no majority of its voters responds; \
+                           start them, or if they are lost for good, see: bellwether help cluster \
+                           recover";
+            messages.push(message.to_owned());
+        }
+        self.host.set_problems(ProblemKind::NoMajority, messages);
     }
 
-    /// Whether records from before the start may be committed and are not applied yet. They may
-    /// contain changes that this node has answered.
-    fn is_starting(&self) -> bool {
-        self.settings.server && (!self.has_commit || self.state.applied() < self.last_found)
+    /// Notes that the cluster of the server at `by` runs the same jobs.
+    pub(crate) fn superseded(&mut self, by: SocketAddr, effects: &mut Effects) {
+        let what = format!(
+            "its cluster was recovered without it at {by}, so it starts no runs; stop the agent, \
+             run bellwether reset --rejoin DIR, and join that cluster"
+        );
+        effects.log(Level::Error, "this node is superseded", vec![("what", what.clone())]);
+        self.host.set_problems(ProblemKind::Superseded, vec![what]);
+    }
+
+    /// Says in the log that runs start late, and when that is over. The oldest waiting run is
+    /// `behind` its time.
+    pub(crate) fn log_lateness(&mut self, behind: Duration, now: Mono, effects: &mut Effects) {
+        if behind > OVERDUE && self.logged_late.is_none_or(|at| now.since(at) >= LATE_AGAIN) {
+            self.logged_late = Some(now);
+            let message = "runs start late, because more is due than can be started";
+            effects.log(Level::Warn, message, vec![("behind", format!("{}s", behind.as_secs()))]);
+        } else if behind < ON_TIME && self.logged_late.take().is_some() {
+            effects.log(Level::Info, "runs start on time again", Vec::new());
+        }
     }
 
     /// Handles a report of the disk about its free space.
-    pub(super) fn space_changed(&mut self, leader: Option<&mut Leader>, space: DiskSpace) {
-        let before = std::mem::replace(&mut self.space, space);
-        if before == space {
-            return;
+    pub(crate) fn set_space(
+        &mut self,
+        space: DiskSpace,
+        now: Wall,
+        effects: &mut Effects,
+    ) -> Option<DiskEvent> {
+        if self.space == space {
+            return None;
         }
+        self.space = space;
         let (level, message, what) = match space {
             DiskSpace::Enough => {
                 (Level::Info, "the disk has room again", "jobs and changes resume")
@@ -111,21 +147,13 @@ impl Core {
                 "no job starts and no change is made until there is space; pending records wait",
             ),
         };
-        self.log(level, message, vec![("what", what.to_owned())]);
-        let full_since = match space {
-            DiskSpace::Full => self.full_since.replace(self.now.wall),
-            DiskSpace::Enough | DiskSpace::Low => self.full_since.take(),
-        };
-        let Some(leader) = leader else { return };
-        if space == DiskSpace::Full {
-            leader.pause_for_full_disk(self);
-        }
-        if before == DiskSpace::Full {
-            if let Some(from) = full_since {
-                self.note_interruption(from, InterruptionCause::DiskFull);
+        effects.log(level, message, vec![("what", what.to_owned())]);
+        match space {
+            DiskSpace::Full => {
+                self.full_since = Some(now);
+                Some(DiskEvent::Filled)
             }
-            let appended = self.consensus.log().last().index;
-            leader.dispatch.resume(&self.state, &self.scheduler, appended, self.now);
+            DiskSpace::Enough | DiskSpace::Low => self.full_since.take().map(DiskEvent::Freed),
         }
     }
 }
@@ -161,7 +189,7 @@ mod tests {
     }
 
     fn space(node: &mut Node, space: DiskSpace) {
-        let now = node.core.now;
+        let now = node.now;
         node.handle(Input::Space(space), now);
     }
 
@@ -215,7 +243,7 @@ mod tests {
         space(&mut node, DiskSpace::Full);
         for second in 1..=5 {
             node.handle(Input::Tick, at(second));
-            assert_eq!((node.poll_alarm(), node.core.log.len()), (None, 0), "{second}");
+            assert_eq!((node.poll_alarm(), node.replica.unapplied().len()), (None, 0), "{second}");
         }
         space(&mut node, DiskSpace::Low);
         sync(&mut node);
@@ -244,7 +272,7 @@ mod tests {
         // The change was made, and a repeated request is answered accordingly.
         keyed(&mut node, Method::Patch, "/v1/jobs/a", NOTE, "first");
         assert_eq!(answered(&mut node).len(), 1);
-        assert!(node.core.log.is_empty());
+        assert!(node.replica.unapplied().is_empty());
         ask(&mut node, Method::Patch, "/v1/jobs/a", NOTE);
         assert_eq!(sync(&mut node).len(), 1);
     }
@@ -254,8 +282,8 @@ mod tests {
         let mut spawns = 0;
         loop {
             let is_spawn = |e: &Effect| matches!(e, Effect::Launcher(LauncherCommand::Spawn(_)));
-            spawns += node.core.effects.iter().filter(|effect| is_spawn(effect)).count();
-            node.core.effects.retain(|effect| !is_spawn(effect));
+            spawns += node.effects.queue().iter().filter(|effect| is_spawn(effect)).count();
+            node.effects.queue().retain(|effect| !is_spawn(effect));
             let mut answers = Vec::new();
             if !crate::testing::sync_one(node, &mut answers) {
                 return spawns;
@@ -300,7 +328,7 @@ mod tests {
     /// nothing. Returns the messages of the log about lateness.
     fn run_jobs(node: &mut Node, ends: bool, started: &mut Vec<RunId>) -> Vec<&'static str> {
         let mut told = Vec::new();
-        let now = node.core.now;
+        let now = node.now;
         loop {
             match node.poll_effect() {
                 None if ends && !started.is_empty() => {
@@ -328,7 +356,7 @@ mod tests {
         // second 8 are still undecided at second 99.
         for (ends_at, behind, missed) in [(50, 47, 0), (100, 91, 34)] {
             let mut node = leader(&every_second());
-            node.core.settings.waiting_per_node = 3;
+            node.local.settings.waiting_per_node = 3;
             let mut started = Vec::new();
             let mut told = Vec::new();
             for second in 1..ends_at {
@@ -346,10 +374,8 @@ mod tests {
             assert!(told.iter().all(|told| *told == late), "{told:?}");
             assert_eq!(told.len() as i64, 1 + ends_at / 70);
             let mut told = Vec::new();
-            while node.poll_alarm().is_some_and(|due| due <= node.core.now.wall)
-                || !started.is_empty()
-            {
-                let now = node.core.now;
+            while node.poll_alarm().is_some_and(|due| due <= node.now.wall) || !started.is_empty() {
+                let now = node.now;
                 node.handle(Input::Tick, now);
                 told.extend(run_jobs(&mut node, true, &mut started));
             }
@@ -398,10 +424,10 @@ mod tests {
     #[test]
     fn a_follower_whose_disk_has_space_again_decides_nothing() {
         let mut node = follower_with_a_retry();
-        let appended = node.core.log.len();
+        let appended = node.replica.unapplied().len();
         space(&mut node, DiskSpace::Full);
         space(&mut node, DiskSpace::Enough);
-        assert_eq!(node.core.log.len(), appended);
+        assert_eq!(node.replica.unapplied().len(), appended);
     }
 
     /// An agent was killed after it had answered 201 to the creation of a job. After the restart,

@@ -3,44 +3,12 @@
 
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::time::Second;
-use bellwether_core::store::{MemberState, Record};
-
-use super::{Core, DiskSpace, Leaving};
+use bellwether_core::store::Record;
 
 /// A step back of the wall clock by more than this is a correction.
 pub(super) const CORRECTION_MS: i64 = 3 * 3_600 * 1_000;
 /// The wall clock and the monotonic clock may drift apart by this between two comparisons.
 pub(super) const STEP_MS: i64 = 1_000;
-
-impl Core {
-    /// Whether a leader may decide what is due.
-    pub(super) fn may_decide(&self) -> bool {
-        self.is_registered()
-            && self.clock.is_trusted()
-            && self.space != DiskSpace::Full
-            && self.leaving == Leaving::No
-            && self.handover.is_none()
-            && !self.is_superseded()
-            && !self.log.affects_all_jobs(&self.state)
-    }
-
-    /// Whether the registry contains the current start of this node. Until then, the registry may
-    /// say that the node has left, or contain its old tags. A due time would be skipped because
-    /// there is no node for it, or be assigned to the wrong nodes.
-    pub(super) fn is_registered(&self) -> bool {
-        self.state.member(self.identity.node).is_some_and(|member| {
-            member.boot == self.identity.boot && member.state == MemberState::Registered
-        })
-    }
-
-    /// Whether the registry contains the current data directory of this node. Until then, runs that
-    /// were ordered with an earlier data directory seem to be open, and this node would report that
-    /// they never started.
-    pub(super) fn is_directory_registered(&self) -> bool {
-        let member = self.state.member(self.identity.node);
-        member.is_some_and(|member| member.store == self.identity.store)
-    }
-}
 
 /// The schema in which a leader that reads schemas up to `newest` writes `record`: the oldest one
 /// that can express the record, because other servers may be unable to read newer ones.
@@ -72,7 +40,8 @@ pub(super) fn mark_after_edit(mark: Option<Second>, decided: Option<Second>) -> 
 
 /// Whether a step of the wall clock by `step_ms` milliseconds moves the marks of the jobs back.
 pub(super) fn is_correction(step_ms: i64) -> bool {
-    step_ms < if is_injected(InjectedFault::BackStepRefires) { -STEP_MS } else { -CORRECTION_MS }
+    let limit = if is_injected(InjectedFault::BackStepRefires) { STEP_MS } else { CORRECTION_MS };
+    step_ms < -limit
 }
 
 /// Whether the node accepts the clock after the waiting time, even if it still seems wrong, and

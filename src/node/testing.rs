@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bellwether_api::{Caller, HostRule, Role};
-use bellwether_base::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId, RequestId, StoreId};
+use bellwether_base::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId, StoreId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_consensus::cluster::Promise;
 use bellwether_core::cron::Zone;
@@ -17,6 +17,13 @@ use super::{
     DirectoryIdentity, Durable, Effect, FrameContent, Input, Node, NodeSettings, PeerMessage,
     RELEASE, RecoveredData,
 };
+
+impl Node {
+    /// Appends a record, as a leader does.
+    pub(crate) fn append(&mut self, record: Record, actor: &str) -> Index {
+        self.replica.append(record, actor, self.now.wall)
+    }
+}
 
 /// The definition of a job that is due every second.
 pub(super) fn every_second() -> Spec {
@@ -134,7 +141,7 @@ pub(super) fn sync_one(node: &mut Node, answers: &mut Vec<Response>) -> bool {
             Effect::Commit(batch) => {
                 let ticket = batch.ticket;
                 let durable = Durable { ticket, ..Durable::default() };
-                let now = node.core.now;
+                let now = node.now;
                 node.handle(Input::Durable(durable), now);
                 return true;
             }
@@ -198,16 +205,17 @@ fn give(node: &mut Node, method: Method, path: &str, body: &str, headers: Header
         version_10: false,
     };
     let peer = Caller::new(Some(Role::Admin), "test", bellwether_api::CallerOrigin::UnixSocket);
-    let now = node.core.now;
+    let now = node.now;
     let request = Box::new(request);
-    node.handle(Input::Request { id: RequestId(1), peer, request }, now);
+    let id = node.requests.unused_id();
+    node.handle(Input::Request { id, peer, request }, now);
 }
 
 /// Removes the waiting answers, and returns their statuses and error codes. Other effects stay in
 /// the queue.
 pub(super) fn answered(node: &mut Node) -> Vec<String> {
     let mut answers = Vec::new();
-    for effect in std::mem::take(&mut node.core.effects) {
+    for effect in std::mem::take(node.effects.queue()) {
         match effect {
             Effect::Reply(_, response) => {
                 let Body::Bytes(body) = response.body else { continue };
@@ -215,7 +223,7 @@ pub(super) fn answered(node: &mut Node) -> Vec<String> {
                 let code = json["code"].as_str().map_or_else(String::new, |c| format!(" {c}"));
                 answers.push(format!("{}{code}", response.status));
             }
-            other => node.core.effects.push_back(other),
+            other => node.effects.queue().push_back(other),
         }
     }
     answers
@@ -226,8 +234,10 @@ pub(super) fn answered(node: &mut Node) -> Vec<String> {
 pub(super) fn get(node: &mut Node, path: &str) -> (u16, String) {
     ask(node, Method::Get, path, "");
     let is_reply = |effect: &Effect| matches!(effect, Effect::Reply(..));
-    let at = node.core.effects.iter().position(is_reply).expect("it is answered at once");
-    let Some(Effect::Reply(_, response)) = node.core.effects.remove(at) else { panic!("a reply") };
+    let at = node.effects.queue().iter().position(is_reply).expect("it is answered at once");
+    let Some(Effect::Reply(_, response)) = node.effects.queue().remove(at) else {
+        panic!("a reply")
+    };
     let Body::Bytes(body) = response.body else { return (response.status, String::new()) };
     let json: serde_json::Value = serde_json::from_slice(&body).expect("an answer is JSON");
     let code = json["code"].as_str().map_or_else(|| json.to_string(), str::to_owned);
@@ -236,7 +246,7 @@ pub(super) fn get(node: &mut Node, path: &str) -> (u16, String) {
 
 /// Encodes and decodes a message of `node`, which must not change it.
 pub(super) fn wired(node: &Node, message: PeerMessage) -> PeerMessage {
-    let from = node.core.identity.node;
+    let from = node.local.identity.node;
     let config = node.config_at();
     let frame = message.frame(from, config).expect("what a node says fits a frame");
     let decoded = PeerMessage::read(&frame).expect("what a node says is understood");

@@ -20,7 +20,7 @@ use bellwether_consensus::mesh::ProvenRole;
 use bellwether_core::run::session::{SessionBody, SessionMessage};
 use bellwether_core::run::wire::KINDS as SESSION_KINDS;
 use bellwether_core::store::{Member, MemberState};
-use requests::{sent_caller, sent_request, sent_response};
+use requests::{sent_request, sent_response};
 use std::ops::RangeInclusive;
 
 /// Bytes of a snapshot in one part. The last chunk may exceed this.
@@ -40,7 +40,7 @@ variants!(PeerMessage "kind" {
     // These two messages have their own formats and kinds, see `PeerMessage::frame`.
     Consensus = 0 (envelope: elsewhere),
     Session = 1 (message: elsewhere),
-    Forward = 32 (number, caller: sent_caller, request: sent_request),
+    Forward = 32 (number, request: sent_request),
     Response = 33 (number, applied: limited, response: sent_response),
     SnapshotPart = 34 (part),
     SnapshotWanted = 35 (index: limited, number),
@@ -202,8 +202,8 @@ impl PeerMessage {
     fn check(&self) -> Result<(), &'static str> {
         match self {
             Self::Session(message) => message.check(),
-            Self::Forward(_, caller, request) => requests::check_forward(caller, request),
-            Self::Response(_, _, response) => requests::check_answer(response),
+            Self::Forward(_, forwarded) => requests::check_forward(forwarded),
+            Self::Response(_, _, forwarded) => requests::check_response(&forwarded.response),
             Self::OutputPart(_, part)
                 if part.bytes.len() > PIECE_BYTES || part.kept.len() > RANGES_MAX =>
             {

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_base::ident::{Instance, NodeId, NotificationId, RecipientId, RunId, StreamId};
+use bellwether_base::ident::{Instance, NodeId, NotificationId, RecipientId, RunId};
 use bellwether_base::time::{Mono, Wall};
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::fields::recipient::{Recipient, recipients};
@@ -130,8 +130,8 @@ enum Packing {
 pub enum DeliveryStep {
     /// The next attempt begins at this time.
     Due(Mono),
-    /// The disk reads the outputs of runs for it.
-    Reads(StreamId),
+    /// The disk reads the outputs of runs for it. The node numbers these reads.
+    Reads(u64),
     /// A process of this launcher delivers it. If nobody has heard of the process at this time, the
     /// attempt has failed.
     Runs(Instance, Mono),

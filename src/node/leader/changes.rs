@@ -4,6 +4,8 @@
 //! previous one. A request waits while a record that affects its job is not applied yet. After
 //! that, the request is handled from the beginning.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bellwether_api::{
     self as api, ChangeLock, ChangeRequest, OnApplied, RunOnce, Scope, StoredJobResponse,
 };
@@ -12,9 +14,12 @@ use bellwether_base::time::Mono;
 use bellwether_core::store::{Job, Operation, Record, RequestKey, SCHEMA, StateChange};
 use bellwether_http::Response;
 
-use super::Leader;
-use crate::unavailable::{clock_untrusted, disk_full, not_upgraded, overloaded};
-use crate::{BY_SCHEDULER, ClientRequest, Core, OUTCOME_WAIT, rules};
+use super::{Context, Leader, NO_LONGER_LEADS};
+use crate::replication::Replica;
+use crate::requests::ClientRequest;
+use crate::unavailable::{clock_untrusted, disk_full, no_leader, not_upgraded, overloaded};
+use crate::view::View;
+use crate::{BY_SCHEDULER, OUTCOME_WAIT, rules};
 
 /// Most requests that wait for another change.
 const WAITING_MAX: usize = 1_024;
@@ -24,11 +29,32 @@ const PENDING_MAX: usize = 4_096;
 const NOT_RUN: &str = "runoncreate: the job is stored and was not run: another run of it is open, \
                        no node may run it, or it was changed concurrently";
 
+/// The changes that a leader is making, and those that wait for them.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    /// The changes whose records are not applied yet, by the index of the record.
+    pending: BTreeMap<Index, PendingChange>,
+    /// The jobs and other objects that these change.
+    locked: BTreeSet<ChangeLock>,
+    /// Those that have an `Idempotency-Key`, by key.
+    keys: BTreeMap<String, Index>,
+    /// Requests that wait for the change of an object, oldest first.
+    waiting: Vec<WaitingChange>,
+}
+
+/// A request that waits for the change of an object.
+#[derive(Debug)]
+pub(crate) struct WaitingChange {
+    request: RequestId,
+    lock: ChangeLock,
+    key: Option<String>,
+}
+
 /// A change whose record is not applied yet.
 #[derive(Debug)]
-pub(super) struct PendingChange {
+struct PendingChange {
     /// `None` once it is answered.
-    pub(super) request: Option<RequestId>,
+    request: Option<RequestId>,
     /// The deadline for the answer. It is never earlier than that of the previous change.
     late_at: Mono,
     lock: ChangeLock,
@@ -38,76 +64,92 @@ pub(super) struct PendingChange {
     then: OnApplied,
 }
 
+impl Changes {
+    /// When [`Leader::respond_late`] must be called at the latest.
+    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+        let waiting = self.pending.values().find(|pending| pending.request.is_some());
+        waiting.map(|pending| pending.late_at)
+    }
+}
+
 impl Leader {
     /// Makes a change, or lets it wait.
     pub(crate) fn make_change(
         &mut self,
-        core: &mut Core,
-        asked: ClientRequest,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
         mut change: ChangeRequest,
     ) {
         // The leader may be ending the pause that the request has seen.
-        let is_stale = change.lock == ChangeLock::Pause && core.log.affects_all_jobs(&core.state);
-        if is_stale || self.is_locked(&change.lock) || core.log.delays(&change.record, &core.state)
+        let is_stale = change.lock == ChangeLock::Pause
+            && cx.replica.unapplied().affects_all_jobs(cx.replica.state());
+        if is_stale
+            || self.is_locked(&change.lock)
+            || cx.replica.unapplied().delays(&change.record, cx.replica.state())
         {
-            return self.let_wait(core, change.lock, asked);
+            return self.let_wait(cx, change.lock, client);
         }
-        if let Some(response) = self.refusal_of_change(core, &change) {
-            return core.reply(asked.id, response);
+        if let Some(response) = self.refusal_of_change(cx.view(), &change) {
+            return cx.reply(client.id, response);
         }
         if let Some(response) = change.instead {
-            return core.reply_when_certain(asked.id, response);
+            return cx
+                .responder()
+                .reply_when_certain(client.id, response)
+                .confirm(cx.replica, cx.now);
         }
-        if change.settle.is_some_and(|job| !self.decide_due_times(core, job)) {
-            return self.let_wait(core, change.lock, asked);
+        if change.settle.is_some_and(|job| !self.decide_due_times(cx, job)) {
+            return self.let_wait(cx, change.lock, client);
         }
-        core.keep_decided_due_times(&mut change.record);
+        keep_decided_due_times(cx.view(), &mut change.record);
         // The last record of a change contains the key. If a crash happens before it is written,
         // the client's next attempt makes the whole change again.
-        let last =
+        let is_last =
             !matches!(&change.then, OnApplied::Stored(then) if then.run_once == RunOnce::Wanted);
         if let Record::Finished(finished) = &change.record {
             self.dispatch.end_decided(finished.run);
         }
-        let record = api::keyed(change.record, change.key.clone().filter(|_| last));
+        let record = api::keyed(change.record, if is_last { change.key.clone() } else { None });
         let ChangeRequest { lock, actor, scope, key, then, .. } = change;
-        self.locked.insert(lock.clone());
-        let request = Some(asked.id);
-        let late_at = core.now.mono + OUTCOME_WAIT;
+        self.changes.locked.insert(lock.clone());
+        let request = Some(client.id);
+        let late_at = cx.now.mono + OUTCOME_WAIT;
         let pending = PendingChange { request, late_at, lock, actor, scope, key, then };
-        self.append_change(core, record, pending);
+        self.append_change(cx, record, pending);
     }
 
     /// Appends the record of a change, which is answered when the record is applied.
-    fn append_change(&mut self, core: &mut Core, record: Record, pending: PendingChange) {
-        let index = core.append(record, &pending.actor);
-        self.keys.extend(pending.key.as_ref().map(|key| (key.text.clone(), index)));
-        self.pending.insert(index, pending);
+    fn append_change(&mut self, cx: &mut Context<'_>, record: Record, pending: PendingChange) {
+        let index = cx.append(record, &pending.actor);
+        if let Some(key) = &pending.key {
+            self.changes.keys.insert(key.text.clone(), index);
+        }
+        self.changes.pending.insert(index, pending);
     }
 
     /// The answer to a change that can't be made at this moment.
-    fn refusal_of_change(&self, core: &Core, change: &ChangeRequest) -> Option<Response> {
+    fn refusal_of_change(&self, view: View<'_>, change: &ChangeRequest) -> Option<Response> {
         let record = &change.record;
-        if self.pending.len() >= PENDING_MAX {
+        if self.changes.pending.len() >= PENDING_MAX {
             return Some(overloaded());
         }
-        if change.settle.is_some() && !core.is_registered() {
+        if change.settle.is_some() && !view.is_registered() {
             // Due times of the job can be decided only when the registered nodes are known.
-            let sentence = "this node has only just begun to lead; try again in a moment";
-            return Some(api::unavailable(api::ErrorCode::Starting, sentence));
+            let message = "this node has only just begun to lead; try again in a moment";
+            return Some(api::unavailable(api::ErrorCode::Starting, message));
         }
-        let schema = core.state.schema();
+        let schema = view.state().schema();
         if schema < SCHEMA && record.schema() > schema {
             return Some(not_upgraded());
         }
-        if matches!(record, Record::Config(_)) && !core.consensus.may_change_voters() {
-            let sentence = "another change of the voters is not committed yet; try again";
-            return Some(api::unavailable(api::ErrorCode::NoLeader, sentence));
+        if matches!(record, Record::Config(_)) && !view.replica.consensus().may_change_voters() {
+            let message = "another change of the voters is not committed yet; try again";
+            return Some(api::unavailable(api::ErrorCode::NoLeader, message));
         }
         let unpauses = matches!(record, Record::Operation(Operation::Unpause));
-        if unpauses && !core.may_unpause() {
-            let sentence = "due times from before the pause are still being decided; try again";
-            return Some(api::unavailable(api::ErrorCode::Overloaded, sentence));
+        if unpauses && !may_unpause(view) {
+            let message = "due times from before the pause are still being decided; try again";
+            return Some(api::unavailable(api::ErrorCode::Overloaded, message));
         }
         // The change would skip due times that can't be decided.
         let moves_mark = match record {
@@ -116,23 +158,26 @@ impl Leader {
             ) => true,
             _ => record.job_put().is_some_and(|put| put.mark.is_some() || put.facts.disabled),
         };
-        (moves_mark && !core.clock.is_trusted()).then(clock_untrusted)
+        if moves_mark && !view.clock.is_trusted() {
+            return Some(clock_untrusted());
+        }
+        None
     }
 
     /// Decides all due times of a job up to now, because its schedule is about to change. False if
     /// there are more than can be decided at once.
-    fn decide_due_times(&self, core: &mut Core, job: JobId) -> bool {
-        if !core.may_decide() {
+    fn decide_due_times(&self, cx: &mut Context<'_>, job: JobId) -> bool {
+        if !cx.view().may_decide() {
             return true;
         }
         // A restored job may not have been read yet.
-        if core.scheduler.is_behind() {
-            core.scheduler.job_put(&core.state, job, &*core.zones);
+        if cx.scheduler.is_behind() {
+            cx.scheduler.job_put(cx.replica.state(), job, &*cx.local.zones);
         }
-        let near = |node| self.sessions.is_responsive(node, core.now.mono);
-        let decision = core.scheduler.settle(&core.state, job, &near, core.now);
+        let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
+        let decision = cx.scheduler.settle(cx.replica.state(), job, &is_reachable, cx.now);
         for record in decision.records {
-            core.append(record, BY_SCHEDULER);
+            cx.append(record, BY_SCHEDULER);
         }
         !decision.more
     }
@@ -141,62 +186,77 @@ impl Leader {
     /// the same answer. Returns all other requests.
     pub(crate) fn let_repeated_wait(
         &mut self,
-        core: &mut Core,
-        asked: ClientRequest,
+        cx: &mut Context<'_>,
+        client: ClientRequest,
     ) -> Option<ClientRequest> {
-        let key = asked.key();
-        let first = key.and_then(|key| self.pending.get(self.keys.get(&*key)?));
+        let key = client.key();
+        let first = key.and_then(|key| self.changes.pending.get(self.changes.keys.get(&*key)?));
         match first.map(|first| (first.request, first.lock.clone())) {
-            None => return Some(asked),
-            Some((None, _)) => core.reply(asked.id, api::outcome_unknown()),
-            Some((Some(_), lock)) => self.let_wait(core, lock, asked),
+            None => return Some(client),
+            Some((None, _)) => cx.reply(client.id, api::outcome_unknown()),
+            Some((Some(_), lock)) => self.let_wait(cx, lock, client),
         }
         None
     }
 
-    fn let_wait(&mut self, core: &mut Core, lock: ChangeLock, asked: ClientRequest) {
-        if self.waiting.len() < WAITING_MAX {
-            self.waiting.push((lock, asked));
+    fn let_wait(&mut self, cx: &mut Context<'_>, lock: ChangeLock, client: ClientRequest) {
+        if self.changes.waiting.len() < WAITING_MAX {
+            let key = client.key().map(String::from);
+            self.changes.waiting.push(WaitingChange { request: client.id, lock, key });
+            cx.requests.wait_for_change(client);
         } else {
-            core.reply(asked.id, overloaded());
+            cx.reply(client.id, overloaded());
         }
     }
 
-    /// Handles the requests that no longer have to wait for another change.
-    pub(crate) fn retry_waiting(&mut self, core: &mut Core) {
-        for (lock, asked) in std::mem::take(&mut self.waiting) {
-            let is_unsettled = |job: &Job| !core.log.is_settled(job.id, &core.state);
-            if self.is_locked(&lock) || lock.job(&core.state).is_some_and(is_unsettled) {
-                self.waiting.push((lock, asked));
-            } else {
-                core.request(Some(self), asked);
-            }
+    /// Takes the requests that wait for another change. Pass each to [`Leader::release`].
+    pub(crate) fn take_waiting(&mut self) -> Vec<WaitingChange> {
+        std::mem::take(&mut self.changes.waiting)
+    }
+
+    /// Returns the request if it can be handled now. Otherwise it goes on waiting.
+    pub(crate) fn release(
+        &mut self,
+        replica: &Replica,
+        waiting: WaitingChange,
+    ) -> Option<RequestId> {
+        let state = replica.state();
+        let is_unsettled = |job: &Job| !replica.unapplied().is_settled(job.id, state);
+        if self.is_locked(&waiting.lock) || waiting.lock.job(state).is_some_and(is_unsettled) {
+            self.changes.waiting.push(waiting);
+            return None;
         }
+        Some(waiting.request)
     }
 
     /// Whether another change of `lock` or a restore is being made.
     fn is_locked(&self, lock: &ChangeLock) -> bool {
-        self.is_restoring() || self.locked.contains(lock)
+        self.is_restoring() || self.changes.locked.contains(lock)
     }
 
     /// Answers the request that waits for the record at `index`. First runs a job that the record
     /// has just created, if the client has asked for it with `runoncreate`.
-    pub(super) fn respond_applied(&mut self, core: &mut Core, index: Index, change: &StateChange) {
-        let Some(mut pending) = self.pending.remove(&index) else { return };
+    pub(super) fn respond_applied(
+        &mut self,
+        cx: &mut Context<'_>,
+        index: Index,
+        change: &StateChange,
+    ) {
+        let Some(mut pending) = self.changes.pending.remove(&index) else { return };
         let mut is_void = matches!(change, StateChange::Void(_));
         if let OnApplied::Stored(StoredJobResponse { warnings, run_once, .. }) = &mut pending.then {
             match run_once {
                 RunOnce::Wanted if !is_void => {
-                    let claim = match pending.lock.job(&core.state) {
-                        Some(job) => api::claim_manually(&core.view(Some(self)), job),
+                    let claim = match pending.lock.job(cx.replica.state()) {
+                        Some(job) => api::claim_manually(&self.api_view(cx), job),
                         None => Err("it was deleted".into()),
                     };
                     match claim {
                         Ok(record) => {
                             *run_once = RunOnce::Done;
-                            pending.late_at = core.now.mono + OUTCOME_WAIT;
+                            pending.late_at = cx.now.mono + OUTCOME_WAIT;
                             let record = api::keyed(record, pending.key.clone());
-                            return self.append_change(core, record, pending);
+                            return self.append_change(cx, record, pending);
                         }
                         Err(why) => {
                             *run_once = RunOnce::No;
@@ -206,72 +266,89 @@ impl Leader {
                 }
                 // The job is stored, but the claim after it was void.
                 RunOnce::Done if is_void => {
-                    (*run_once, is_void) = (RunOnce::No, false);
+                    *run_once = RunOnce::No;
+                    is_void = false;
                     warnings.push(NOT_RUN.to_owned());
                 }
                 RunOnce::Wanted | RunOnce::Done | RunOnce::No => {}
             }
         }
         let PendingChange { request, lock, scope, key, then, .. } = pending;
-        self.locked.remove(&lock);
+        self.changes.locked.remove(&lock);
         if let Some(key) = key {
-            self.keys.remove(&key.text);
+            self.changes.keys.remove(&key.text);
         }
         let response = if is_void {
             api::overtaken()
         } else {
-            api::applied(&core.view(Some(self)).within(&scope), &lock, then, index)
+            api::applied(&self.api_view(cx).within(&scope), &lock, then, index)
         };
-        core.reply(request, response);
-    }
-
-    /// When [`Leader::respond_late`] must be called at the latest.
-    pub(super) fn answer_timeout(&self) -> Option<Mono> {
-        let waiting = self.pending.values().find(|pending| pending.request.is_some());
-        waiting.map(|pending| pending.late_at)
+        cx.reply(request, response);
     }
 
     /// Answers that the outcome is unknown, if a change has waited too long. Its job and its key
     /// stay locked, because it may still be applied.
-    pub(crate) fn respond_late(&mut self, core: &mut Core) {
-        let now = core.now.mono;
-        let late = self.pending.values_mut().take_while(|pending| pending.late_at <= now);
-        for pending in late.filter(|pending| pending.request.is_some()) {
-            core.reply(pending.request.take(), api::outcome_unknown());
+    pub(super) fn respond_late(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now.mono;
+        let Changes { pending, waiting, .. } = &mut self.changes;
+        for pending in pending.values_mut().take_while(|pending| pending.late_at <= now) {
+            let Some(request) = pending.request.take() else { continue };
+            cx.reply(request, api::outcome_unknown());
             if let Some(key) = &pending.key {
-                let repeats = |waiting: &ClientRequest| waiting.key().as_deref() == Some(&key.text);
-                for (_, waiting) in self.waiting.extract_if(.., |(_, waiting)| repeats(waiting)) {
-                    core.reply(waiting.id, api::outcome_unknown());
+                for repeated in
+                    waiting.extract_if(.., |waiting| waiting.key.as_ref() == Some(&key.text))
+                {
+                    cx.reply(repeated.request, api::outcome_unknown());
                 }
             }
         }
     }
 
     /// Refuses all requests that wait for another change, because the disk is full. Only repeated
-    /// requests continue to wait for the answer of the first one.
-    pub(super) fn refuse_waiting(&mut self, core: &mut Core) {
-        let repeats = |waiting: &ClientRequest| {
-            waiting.key().is_some_and(|key| self.keys.contains_key(&*key))
+    /// requests continue to wait for the response to the first one.
+    pub(super) fn refuse_waiting(&mut self, cx: &mut Context<'_>) {
+        let Changes { keys, waiting, .. } = &mut self.changes;
+        let is_new = |waiting: &mut WaitingChange| {
+            waiting.key.as_ref().is_none_or(|key| !keys.contains_key(key))
         };
-        for (_, waiting) in self.waiting.extract_if(.., |(_, waiting)| !repeats(waiting)) {
-            core.reply(waiting.id, disk_full());
+        for refused in waiting.extract_if(.., is_new) {
+            cx.reply(refused.request, disk_full());
+        }
+    }
+
+    /// Responds to all changes, because this node no longer leads.
+    pub(super) fn end_changes(&mut self, cx: &mut Context<'_>) {
+        let Changes { pending, waiting, .. } = std::mem::take(&mut self.changes);
+        for pending in pending.into_values() {
+            cx.reply(pending.request, api::outcome_unknown());
+        }
+        for waiting in waiting {
+            cx.reply(waiting.request, no_leader(NO_LONGER_LEADS));
         }
     }
 }
 
-impl Core {
-    /// Whether all due times from before the pause are decided. Its end would skip the others.
-    pub(super) fn may_unpause(&self) -> bool {
-        !self.has_undecided_due_times() && !self.log.decides_due_times(&self.state)
-    }
+/// Whether all due times from before the pause are decided. Its end would skip the others.
+pub(super) fn may_unpause(view: View<'_>) -> bool {
+    !has_undecided_due_times(view) && !view.replica.unapplied().decides_due_times(view.state())
+}
 
-    /// Prevents an edit from making decided due times due again after the clock was set back a
-    /// little.
-    pub(super) fn keep_decided_due_times(&self, record: &mut Record) {
-        let Some(put) = record.job_put_mut() else { return };
-        let Some(job) = self.state.job_named(&put.name) else { return };
-        put.mark = rules::mark_after_edit(put.mark, self.scheduler.decided_until(job));
-    }
+/// Whether there are due times or chained runs that still have to be decided.
+pub(super) fn has_undecided_due_times(view: View<'_>) -> bool {
+    let now = view.now.wall.second();
+    // Due times that wait for a node will be decided soon. The restore must not skip them.
+    view.scheduler.is_waiting()
+        || view.scheduler.next_alarm().is_some_and(|due| due <= now)
+        || view.scheduler.is_behind()
+        || view.state().chained().next().is_some()
+}
+
+/// Prevents an edit from making decided due times due again after the clock was set back a
+/// little.
+pub(super) fn keep_decided_due_times(view: View<'_>, record: &mut Record) {
+    let Some(put) = record.job_put_mut() else { return };
+    let Some(job) = view.state().job_named(&put.name) else { return };
+    put.mark = rules::mark_after_edit(put.mark, view.scheduler.decided_until(job));
 }
 
 #[cfg(test)]
@@ -445,7 +522,7 @@ mod tests {
         let mut node = node_after(records_of(&every_second()), 0);
         sync(&mut node);
         ask(&mut node, Method::Post, "/v1/members/n/drain", "");
-        node.core.now = at(5);
+        node.now = at(5);
         ask(&mut node, Method::Patch, "/v1/jobs/a", r#"{"schedule": "@manually"}"#);
         let statuses: Vec<u16> = sync(&mut node).iter().map(|answer| answer.status).collect();
         assert_eq!(statuses, [200, 201]);
@@ -479,9 +556,9 @@ mod tests {
         let mut node = node_after(records_of(&every_second()), 0);
         sync(&mut node);
         ask(&mut node, Method::Post, "/v1/members/n/drain", "");
-        let appended = node.core.log.len();
+        let appended = node.replica.unapplied().len();
         node.handle(Input::Tick, at(2));
-        assert_eq!(node.core.log.len(), appended, "it waits");
+        assert_eq!(node.replica.unapplied().len(), appended, "it waits");
         sync(&mut node);
         let job = node.state().job_named("a").unwrap();
         assert_eq!((job.executions().count(), job.counts().missed_count), (0, 2));

@@ -8,65 +8,73 @@ use bellwether_base::time::Second;
 use bellwether_core::job::Spec;
 use bellwether_core::store::{Facts, Job, JobPut, Operation, Record};
 
-use super::Leader;
+use super::changes::{keep_decided_due_times, may_unpause};
+use super::{Context, Leader};
+use crate::BY_SCHEDULER;
 use crate::effect::Level;
-use crate::{BY_SCHEDULER, Core};
+use crate::view::View;
 
 /// Most jobs that one turn looks at.
 const ENABLED_AT_ONCE: usize = 256;
 
 impl Leader {
     /// Appends the records for what has expired.
-    pub(crate) fn end_expired(&mut self, core: &mut Core) {
-        let now = core.now.wall.second();
-        if !core.may_decide() || self.is_restoring() {
+    pub(super) fn end_expired(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now.wall.second();
+        if !cx.view().may_decide() || self.is_restoring() {
             return;
         }
-        let jobs = self.disabled_jobs(core).take_while(|&(until, _)| until <= now);
+        let jobs = self.disabled_jobs(cx.view()).take_while(|&(until, _)| until <= now);
         for (until, id) in jobs.take(ENABLED_AT_ONCE).collect::<Vec<_>>() {
-            self.enable(core, id, until);
+            self.enable(cx, id, until);
         }
-        if pause_end(core).is_some_and(|until| until <= now) && core.may_unpause() {
-            core.append(Record::Operation(Operation::Unpause), BY_SCHEDULER);
-            core.log(Level::Info, "the pause has ended", Vec::new());
+        if pause_end(cx.view()).is_some_and(|until| until <= now) && may_unpause(cx.view()) {
+            cx.append(Record::Operation(Operation::Unpause), BY_SCHEDULER);
+            cx.effects.log(Level::Info, "the pause has ended", Vec::new());
         }
     }
 
     /// When [`Leader::end_expired`] must be called. What has expired already waits for records or
     /// for the scheduler, which both cause another turn.
-    pub(crate) fn expiry_alarm(&self, core: &Core) -> Option<Second> {
-        let now = core.now.wall.second();
-        let job = self.disabled_jobs(core).next().map(|(until, _)| until);
-        [job, pause_end(core)].into_iter().flatten().filter(|&until| until > now).min()
+    pub(super) fn expiry_alarm(&self, view: View<'_>) -> Option<Second> {
+        let now = view.now.wall.second();
+        let job = self.disabled_jobs(view).next().map(|(until, _)| until);
+        [job, pause_end(view)].into_iter().flatten().filter(|&until| until > now).min()
     }
 
-    fn disabled_jobs<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = (Second, JobId)> + 'a {
+    fn disabled_jobs<'a>(&'a self, view: View<'a>) -> impl Iterator<Item = (Second, JobId)> + 'a {
         let is_readable = |job: &Job| !self.unreadable.contains(&(job.id, job.version));
-        core.state
+        view.state()
             .disabled_for_a_time()
-            .filter(move |&(_, id)| core.state.job(id).is_some_and(is_readable))
+            .filter(move |&(_, id)| view.state().job(id).is_some_and(is_readable))
     }
 
-    fn enable(&mut self, core: &mut Core, id: JobId, until: Second) {
-        let job = core.state.job(id).filter(|_| core.log.is_settled(id, &core.state));
-        let Some(job) = job else { return };
+    fn enable(&mut self, cx: &mut Context<'_>, id: JobId, until: Second) {
+        let Some(job) = cx.replica.state().job(id) else { return };
+        if !cx.replica.unapplied().is_settled(id, cx.replica.state()) {
+            return;
+        }
         let fields = vec![("job", job.name.to_string())];
         let Some(mut record) = enabling(job, until) else {
             self.unreadable.insert((id, job.version));
             let message = "a job stays disabled: its stored definition cannot be read";
-            return core.log(Level::Error, message, fields);
+            return cx.effects.log(Level::Error, message, fields);
         };
         // A run that is ending may delete an ephemeral job, which the record would create again.
-        if !core.log.delays(&record, &core.state) {
-            core.keep_decided_due_times(&mut record);
-            core.append(record, BY_SCHEDULER);
-            core.log(Level::Info, "a job is enabled, because its disabled_until has come", fields);
+        if !cx.replica.unapplied().delays(&record, cx.replica.state()) {
+            keep_decided_due_times(cx.view(), &mut record);
+            cx.append(record, BY_SCHEDULER);
+            cx.effects.log(
+                Level::Info,
+                "a job is enabled, because its disabled_until has come",
+                fields,
+            );
         }
     }
 }
 
-fn pause_end(core: &Core) -> Option<Second> {
-    core.state.paused()?.until
+fn pause_end(view: View<'_>) -> Option<Second> {
+    view.state().paused()?.until
 }
 
 /// The record that enables `job` from `until` on; `None` if its definition can't be read.

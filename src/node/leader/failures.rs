@@ -14,22 +14,21 @@ use bellwether_core::store::{
     State, StateChange,
 };
 
-use super::Leader;
-use crate::Core;
+use super::{Context, Leader};
 use crate::effect::{Effect, Level, LogRecord};
-use crate::run_ends::{RunEnds, cause_fields, headline};
+use crate::runner::run_ends::{RunEndLog, cause_fields, headline};
 
 /// The notes about the runs that `entry` ends without success. Call this before the entry is
 /// applied. If it then changes nothing or adds a skip, the notes are wrong.
-pub(crate) fn of_entry(state: &State, entry: &Entry, own: &RunEnds) -> Vec<LogRecord> {
+pub(super) fn of_entry(state: &State, entry: &Entry, own: &RunEndLog) -> Vec<LogRecord> {
     let lost = |node: NodeId, reason| -> Vec<LogRecord> {
         let runs = state.open_runs().filter(|(run, _)| run.node == node);
         let note = |(run, job)| {
-            let end = match state.is_queued(run) {
-                true if reason == Reason::StoreReplaced => return None,
-                true => FinalState::Missed,
-                false => FinalState::Lost,
-            };
+            let is_queued = state.is_queued(run);
+            if is_queued && reason == Reason::StoreReplaced {
+                return None;
+            }
+            let end = if is_queued { FinalState::Missed } else { FinalState::Lost };
             let ending = Ending::decided(end, reason, entry.wall);
             note(state, state.job_or_deleted(job)?, run, &ending, b"")
         };
@@ -68,8 +67,8 @@ pub(crate) fn of_entry(state: &State, entry: &Entry, own: &RunEnds) -> Vec<LogRe
 impl Leader {
     /// Logs the due times that the last applied record has skipped, and counts those that are not
     /// in the record itself.
-    pub(super) fn log_skipped(&mut self, core: &mut Core, change: &StateChange) {
-        let state = &core.state;
+    pub(super) fn log_skipped(&mut self, cx: &mut Context<'_>, change: &StateChange) {
+        let state = cx.replica.state();
         let jobs: Vec<&Job> = match change {
             StateChange::Skipped(id) | StateChange::JobPut(id) => {
                 state.job(*id).into_iter().collect()
@@ -93,9 +92,9 @@ impl Leader {
             }
             let mut reason = api::why_skipped(skip.reason).to_owned();
             if matches!(skip.reason, SkipReason::NoNode | SkipReason::Unreachable) {
-                let near = |node| self.sessions.is_responsive(node, core.now.mono);
+                let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
                 let tags = Spec::from_bytes(&job.spec).unwrap_or_default().tags;
-                reason = format!("{reason}: {}", why_no_node(state, &tags, &near));
+                reason = format!("{reason}: {}", why_no_node(state, &tags, &is_reachable));
             }
             let fields = vec![
                 ("job", job.name.to_string()),
@@ -110,7 +109,9 @@ impl Leader {
             };
             notes.push(LogRecord { level, message, fields });
         }
-        core.effects.extend(notes.into_iter().map(Effect::Log));
+        for note in notes {
+            cx.effects.push(Effect::Log(note));
+        }
     }
 }
 
@@ -135,7 +136,7 @@ mod tests {
     use bellwether_core::store::{Claim, FireTrigger, Member, Overlap, Skip};
 
     use super::*;
-    use crate::run_ends::LAST_LINE_MAX_CHARS;
+    use crate::runner::run_ends::LAST_LINE_MAX_CHARS;
     use crate::testing::{at, every_second, node_after, node_id, records_of, sync};
     use crate::{Durable, Input, Node};
 
@@ -162,7 +163,7 @@ mod tests {
 
     /// Appends and applies a record. Returns its index and the lines about runs in the log.
     fn lines(node: &mut Node, record: Record) -> (Index, Vec<String>) {
-        let index = node.core.append(record, "test");
+        let index = node.append(record, "test");
         node.handle(Input::Tick, at(0));
         let mut lines = Vec::new();
         while let Some(effect) = node.poll_effect() {

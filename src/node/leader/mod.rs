@@ -2,241 +2,289 @@
 //! is committed until another node may lead.
 
 mod changes;
+mod clock;
+mod context;
 mod expiries;
-pub(super) mod failures;
+mod failures;
+mod handover;
 mod notifications;
 mod notify_check;
 mod restore;
 mod workers;
 
-use std::collections::{BTreeMap, BTreeSet};
+pub(crate) use context::Context;
+
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_api::{self as api, ChangeLock};
+use bellwether_api::{ApiView, LeaderView};
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
-use bellwether_base::time::Mono;
+use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::metrics::LeaderMetrics;
 use bellwether_core::run::dispatch::{Dispatch, DispatchTask};
 use bellwether_core::run::launch::execution_id;
-use bellwether_core::run::session::Sessions;
+use bellwether_core::run::session::{SessionMessage, Sessions};
 use bellwether_core::run::table::WorkerTask;
-use bellwether_core::store::StateChange;
+use bellwether_core::store::{Entry, InterruptionCause, State, StateChange};
 
-use super::effect::{DiskSpace, Level, PeerMessage};
-use super::{BY_NODE, BY_SCHEDULER, ClientRequest, Core, Leaving};
+use crate::effect::{DiskSpace, Level, LogRecord, PeerMessage};
+use crate::requests::LeaderData;
+use crate::runner::run_ends::RunEndLog;
+use crate::view::View;
+use crate::{BY_NODE, BY_SCHEDULER};
 
-use changes::PendingChange;
+use changes::Changes;
 use notifications::Notifier;
 use notify_check::NotificationTests;
 use restore::Restoring;
+use workers::servers;
 
 /// A new leader announces itself to this many nodes at once, and to the next ones after a pause. So
 /// a thousand nodes greet it within five seconds.
 const ANNOUNCED_AT_ONCE: usize = 25;
 const ANNOUNCE_EVERY: Duration = Duration::from_millis(100);
 
+/// Why the requests are refused that wait when this node stops leading.
+const NO_LONGER_LEADS: &str = "this node no longer leads; nothing was changed";
+
 /// Most jobs that [`report_unplanned`] names at once.
 const UNPLANNED_MAX: usize = 20;
 
 /// What a node has only while it leads.
-pub(super) struct Leader {
-    pub(super) epoch: Epoch,
+pub(crate) struct Leader {
+    epoch: Epoch,
     /// The runs that may be alive.
-    pub(super) dispatch: Dispatch,
+    dispatch: Dispatch,
     /// The sessions with the nodes that run jobs.
-    pub(super) sessions: Sessions,
+    sessions: Sessions,
     /// The nodes to which this leader has not announced itself yet, and the time of the next
     /// announcements.
     unaware: Vec<NodeId>,
     announce_at: Mono,
     /// The registered nodes that can store the journal.
-    pub(super) servers: Vec<NodeId>,
+    servers: Vec<NodeId>,
     /// The last checkpoint that this leader has appended.
-    pub(super) checkpoint: Index,
-    /// The changes whose records are not applied yet, by the index of the record.
-    pending: BTreeMap<Index, PendingChange>,
-    /// The jobs and other objects that these change.
-    locked: BTreeSet<ChangeLock>,
-    /// Those that have an `Idempotency-Key`, by key.
-    keys: BTreeMap<String, Index>,
-    /// Requests that wait for the change of an object, oldest first.
-    waiting: Vec<(ChangeLock, ClientRequest)>,
+    checkpoint: Index,
+    changes: Changes,
     restoring: Option<Restoring>,
     /// The disabled jobs that this leader can't enable, each with its version.
     unreadable: BTreeSet<(JobId, u64)>,
-    pub(super) metrics: LeaderMetrics,
-    pub(super) notifier: Notifier,
+    metrics: LeaderMetrics,
+    notifier: Notifier,
     notification_tests: NotificationTests,
 }
 
 impl Leader {
-    /// Begins to lead in `epoch`, because its first record is committed.
-    pub(super) fn new(core: &mut Core, epoch: Epoch) -> Self {
-        let now = core.now;
-        let index = core.state.applied();
-        let jobs = core.state.jobs().len() as u64;
+    /// Begins to lead, because the first record of the epoch is committed. `early_messages` have
+    /// arrived since the election.
+    pub(crate) fn new(cx: &mut Context<'_>, early_messages: Vec<(NodeId, SessionMessage)>) -> Self {
+        let epoch = cx.epoch;
+        let now = cx.now;
+        let index = cx.replica.state().applied();
+        let jobs = cx.replica.state().jobs().len() as u64;
         let fields = [("epoch", epoch.0), ("index", index.0), ("jobs", jobs)];
         let fields = fields.map(|(name, value)| (name, value.to_string()));
-        core.log(Level::Info, "leading", fields.into());
-        core.leader_session.leader_is(None, now.mono);
-        core.worker.leader_began(epoch);
-        core.read_schedules();
-        let config = core.consensus.config();
+        cx.effects.log(Level::Info, "leading", fields.into());
+        let config = cx.replica.consensus().config();
         let is_sent_records = |node| config.is_some_and(|config| config.contains(node));
-        let others = core.state.members().filter(|member| !is_sent_records(member.id));
+        let others = cx.replica.state().members().filter(|member| !is_sent_records(member.id));
         let mut leader = Self {
             epoch,
-            dispatch: Dispatch::new(epoch, &core.state, &core.scheduler, now),
+            dispatch: Dispatch::new(epoch, cx.replica.state(), cx.scheduler, now),
             sessions: Sessions::new(epoch, now.mono),
             unaware: others.map(|member| member.id).collect(),
             announce_at: now.mono,
-            servers: core.servers(),
+            servers: servers(cx.view()),
             checkpoint: Index(0),
-            pending: BTreeMap::new(),
-            locked: BTreeSet::new(),
-            keys: BTreeMap::new(),
-            waiting: Vec::new(),
+            changes: Changes::default(),
             restoring: None,
             unreadable: BTreeSet::new(),
             metrics: LeaderMetrics::default(),
-            notifier: Notifier::new(core),
+            notifier: Notifier::new(cx.view()),
             notification_tests: NotificationTests::default(),
         };
-        for (from, message) in std::mem::take(&mut core.early_messages) {
-            leader.receive(core, from, message);
+        for (from, message) in early_messages {
+            leader.receive(cx, from, message);
         }
-        if core.space == DiskSpace::Full {
-            leader.pause_for_full_disk(core);
+        if cx.health.space() == DiskSpace::Full {
+            leader.pause_for_full_disk(cx);
         }
-        if core.leaving != Leaving::No && core.consensus.transfer_target().is_some() {
+        if cx.lifecycle.is_leaving() {
             // The registration at the beginning of this epoch records that this node has left.
-            leader.hand_over(core, None, None);
+            leader.try_handover(cx);
         }
         leader
     }
 
     /// Stops leading. Answers all waiting requests: the next leader determines whether the appended
     /// changes are made.
-    pub(super) fn end(mut self, core: &mut Core) {
-        self.end_tests(core);
-        for pending in self.pending.into_values() {
-            core.reply(pending.request, api::outcome_unknown());
-        }
-        let sentence = "this node no longer leads; nothing was changed; try again in a moment";
-        for (_, waiting) in self.waiting {
-            core.reply(waiting.id, api::unavailable(api::ErrorCode::NoLeader, sentence));
-        }
-        if let Some(restoring) = self.restoring {
-            let response = if restoring.is_committing() {
-                api::outcome_unknown()
-            } else {
-                api::unavailable(api::ErrorCode::NoLeader, sentence)
-            };
-            core.reply(restoring.request, response);
-        }
-        if matches!(core.leaving, Leaving::Registry { .. }) {
+    pub(crate) fn end(mut self, cx: &mut Context<'_>) {
+        self.end_tests(cx);
+        self.end_changes(cx);
+        self.end_restore(cx);
+        if cx.lifecycle.awaits_registry() {
             // The greeting asks the next leader to record that this node has left.
-            core.leader_session.greet_again(core.now.mono);
+            cx.runner.greet_again(cx.now.mono);
         }
     }
 
+    pub(crate) fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    /// What responses show of this leader.
+    pub(crate) fn data(&mut self) -> LeaderData<'_> {
+        LeaderData {
+            view: LeaderView { dispatch: &self.dispatch, sessions: &self.sessions },
+            metrics: &mut self.metrics,
+            notifications: self.notifier.outbox.counts,
+        }
+    }
+
+    /// Decides what is due, apart from restores and notifications.
+    pub(crate) fn decide(&mut self, cx: &mut Context<'_>) {
+        // During a handover to another leader, this node decides nothing new.
+        self.continue_handover(cx);
+        self.change_voters(cx);
+        // The scheduler claims due times for nodes with a session.
+        self.maintain_sessions(cx);
+        self.respond_late(cx);
+        self.claim_due_times(cx);
+        self.end_expired(cx);
+    }
+
+    /// The next second of the wall clock at which this leader has something to decide.
+    pub(crate) fn poll_alarm(&self, view: View<'_>) -> Option<Second> {
+        if !view.may_decide() {
+            return None;
+        }
+        // When there is room again, this node has got an input and is asked again.
+        let due = if self.room(view) == Some(0) { None } else { view.scheduler.next_alarm() };
+        [due, self.notifications_alarm(), self.expiry_alarm(view)].into_iter().flatten().min()
+    }
+
     /// When the node must be called at the latest for the work of this leader.
-    pub(super) fn poll_timeout(&self, core: &Core) -> Option<Mono> {
+    pub(crate) fn poll_timeout(&self, view: View<'_>) -> Option<Mono> {
         let waits = [
-            Some(self.announce_at).filter(|_| !self.unaware.is_empty()),
+            (!self.unaware.is_empty()).then_some(self.announce_at),
             self.sessions.poll_timeout(),
             self.dispatch.poll_timeout(),
             // Only a leader may correct the clock.
-            core.clock.poll_timeout(),
-            self.answer_timeout(),
+            view.clock.poll_timeout(),
+            self.changes.poll_timeout(),
             self.restore_timeout(),
-            self.can_read_restore(core).then_some(core.now.mono),
-            self.is_settling_restore().then_some(core.now.mono),
-            self.notifications_timeout(core),
+            self.can_read_restore(view).then_some(view.now.mono),
+            self.is_settling_restore().then_some(view.now.mono),
+            self.notifications_timeout(view),
         ];
         waits.into_iter().flatten().min()
     }
 
     /// Announces this leader to the next nodes that don't receive the journal.
-    fn announce(&mut self, core: &mut Core) {
-        let now = core.now.mono;
+    fn announce(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now.mono;
         if self.unaware.is_empty() || self.announce_at > now {
             return;
         }
         self.announce_at = now + ANNOUNCE_EVERY;
         let from = self.unaware.len().saturating_sub(ANNOUNCED_AT_ONCE);
         for to in self.unaware.drain(from..) {
-            let message = PeerMessage::Leads(core.identity.node, self.epoch);
-            core.send(to, message);
+            let message = PeerMessage::Leads(cx.local.me(), self.epoch);
+            cx.effects.send(to, message);
         }
     }
 
     /// Lets the scheduler decide what is due, and appends its decisions.
-    pub(super) fn claim_due_times(&mut self, core: &mut Core) {
-        if core.may_decide() {
-            core.continue_after_set_back();
+    fn claim_due_times(&mut self, cx: &mut Context<'_>) {
+        if cx.view().may_decide() {
+            self.continue_after_set_back(cx);
         }
         // The records about jobs that were set back may not be applied yet.
-        if !core.may_decide() {
+        if !cx.view().may_decide() {
             return;
         }
-        let near = |node| self.sessions.is_responsive(node, core.now.mono);
-        let room = self.room(core);
-        for record in core.scheduler.poll(&core.state, &core.log, &near, room, core.now) {
-            core.append(record, BY_SCHEDULER);
+        let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
+        let room = self.room(cx.view());
+        for record in cx.scheduler.poll(
+            cx.replica.state(),
+            cx.replica.unapplied(),
+            &is_reachable,
+            room,
+            cx.now,
+        ) {
+            cx.append(record, BY_SCHEDULER);
         }
-        report_unplanned(core);
-        self.hand_over_for_zones(core);
+        report_unplanned(cx);
+        self.hand_over_for_zones(cx);
     }
 
     /// How many runs may be claimed now, because their nodes can soon start them. `None` if all due
     /// times must be decided, because a restore waits for that.
-    pub(crate) fn room(&self, core: &Core) -> Option<usize> {
-        let room = self.dispatch.room(core.settings.waiting_per_node);
-        (!self.is_restoring()).then_some(room.saturating_sub(core.log.due_runs()))
+    fn room(&self, view: View<'_>) -> Option<usize> {
+        if self.is_restoring() {
+            return None;
+        }
+        let room = self.dispatch.room(view.local.settings.waiting_per_node);
+        Some(room.saturating_sub(view.replica.unapplied().due_runs()))
+    }
+
+    /// Looks at `entry` before it is applied. Returns the lines for the log about the runs that it
+    /// ends. If the entry then changes nothing or adds a skip, the lines are wrong.
+    pub(crate) fn prepare(
+        &mut self,
+        state: &State,
+        entry: &Entry,
+        own: &RunEndLog,
+    ) -> Vec<LogRecord> {
+        let lines = failures::of_entry(state, entry, own);
+        self.metrics.prepare(state, entry);
+        lines
     }
 
     /// Acts on the change that the last applied record has made.
-    pub(super) fn applied(&mut self, core: &mut Core, change: StateChange) {
-        let index = core.state.applied();
-        self.watch_applied(core, &change);
-        self.metrics.applied(&core.state, &core.scheduler, &change);
-        self.log_skipped(core, &change);
+    pub(crate) fn applied(&mut self, cx: &mut Context<'_>, change: StateChange) {
+        let index = cx.replica.state().applied();
+        self.watch_applied(cx, &change);
+        self.metrics.applied(cx.replica.state(), cx.scheduler, &change);
+        self.log_skipped(cx, &change);
         if let StateChange::Completed(_, run, name) = &change {
-            let fields = vec![("job", name.to_string()), ("run", execution_id(&core.state, *run))];
-            core.log(Level::Info, "ephemeral job succeeded and is deleted", fields);
+            let fields =
+                vec![("job", name.to_string()), ("run", execution_id(cx.replica.state(), *run))];
+            cx.effects.log(Level::Info, "ephemeral job succeeded and is deleted", fields);
         }
-        self.dispatch.update(&core.state, &core.scheduler, &change, core.now);
-        self.respond_applied(core, index, &change);
-        self.restore_applied(core, index, change);
+        self.dispatch.update(cx.replica.state(), cx.scheduler, &change, cx.now);
+        self.respond_applied(cx, index, &change);
+        self.restore_applied(cx, index, change);
     }
 
     /// Carries out the tasks of the dispatch and of this node's worker until there are none left.
     /// The leader orders its own node to run jobs in the same way as other nodes, but without the
     /// network. The loop ends, because a run can't return to an earlier phase without the disk or
     /// the launcher.
-    pub(super) fn carry_out_tasks(&mut self, core: &mut Core) {
-        let me = core.identity.node;
-        let now = core.now;
+    pub(crate) fn carry_out_tasks(&mut self, cx: &mut Context<'_>) {
+        let me = cx.local.me();
+        let now = cx.now;
         loop {
-            let decides = core.handover.is_none();
-            match decides.then(|| self.dispatch.poll()).flatten() {
+            let task = if cx.lifecycle.is_handing_over() { None } else { self.dispatch.poll() };
+            match task {
                 Some(DispatchTask::Send(node, body)) if node == me => {
-                    core.worker.receive(body, now);
+                    cx.runner.receive(body, now);
                 }
                 // Without a session, the message is dropped. The next session begins with questions
                 // about the runs.
                 Some(DispatchTask::Send(node, body)) => {
-                    core.send_session(node, self.sessions.message(node, body));
+                    cx.effects.send_session(node, self.sessions.message(node, body));
                 }
-                Some(DispatchTask::Append(record)) => drop(core.append(*record, BY_NODE)),
-                None => match core.worker.poll() {
+                Some(DispatchTask::Append(record)) => drop(cx.append(*record, BY_NODE)),
+                None => match cx.runner.poll() {
                     Some(WorkerTask::Report(run, report)) => {
-                        if core.is_directory_registered() {
-                            self.dispatch.report(&core.state, run, report, now);
+                        if cx.view().is_directory_registered() {
+                            self.dispatch.report(cx.replica.state(), run, report, now);
                         }
                     }
-                    Some(task) => core.carry_out(task),
+                    Some(task) => {
+                        cx.runner.carry_out(task, cx.local, cx.health, cx.replica, cx.effects);
+                    }
                     None => return,
                 },
             }
@@ -245,34 +293,69 @@ impl Leader {
 
     /// Refuses the waiting changes, because the disk is full, and hands over if another voter can
     /// lead.
-    pub(super) fn pause_for_full_disk(&mut self, core: &mut Core) {
+    pub(crate) fn pause_for_full_disk(&mut self, cx: &mut Context<'_>) {
         self.dispatch.pause_for_full_disk();
-        self.refuse_waiting(core);
+        self.refuse_waiting(cx);
         // If another voter with free space leads, jobs don't have to wait for this disk.
-        if core.consensus.transfer_target().is_some() {
-            self.hand_over(core, None, None);
+        self.try_handover(cx);
+    }
+
+    /// Continues after the disk has been full `since` that time.
+    pub(crate) fn resume_after_full_disk(&mut self, cx: &mut Context<'_>, since: Wall) {
+        self.note_interruption(cx, since, InterruptionCause::DiskFull);
+        let appended = cx.replica.consensus().log().last().index;
+        self.dispatch.resume(cx.replica.state(), cx.scheduler, appended, cx.now);
+    }
+
+    /// Appends a checkpoint, unless the last one is not applied yet.
+    pub(crate) fn append_checkpoint(&mut self, cx: &mut Context<'_>) {
+        if self.checkpoint <= cx.replica.state().applied() {
+            self.checkpoint = cx.replica.append_checkpoint(cx.now.wall);
         }
+    }
+
+    fn view(&self) -> LeaderView<'_> {
+        LeaderView { dispatch: &self.dispatch, sessions: &self.sessions }
+    }
+
+    fn api_view<'a>(&'a self, cx: &'a Context<'_>) -> ApiView<'a> {
+        cx.requests.api_view(cx.view(), Some(self.view()))
     }
 }
 
 /// Names the jobs that can't run because of their time zone or their definition in the log.
-fn report_unplanned(core: &mut Core) {
-    let jobs = core.scheduler.take_unplanned();
+fn report_unplanned(cx: &mut Context<'_>) {
+    let jobs = cx.scheduler.take_unplanned();
     for &id in jobs.iter().take(UNPLANNED_MAX) {
-        let Some(job) = core.state.job(id) else { continue };
+        let Some(job) = cx.replica.state().job(id) else { continue };
         let name = job.name.to_string();
         let zone = job.timing.timezone.clone();
-        if core.zones.zone(&zone).is_none() {
+        if cx.local.zones.zone(&zone).is_none() {
             let message = "a job is never due: the system does not have its time zone";
-            core.log(Level::Error, message, vec![("job", name), ("zone", zone)]);
+            cx.effects.log(Level::Error, message, vec![("job", name), ("zone", zone)]);
         } else {
             let message = "a job that is due does not run: its stored definition cannot be read";
-            core.log(Level::Error, message, vec![("job", name)]);
+            cx.effects.log(Level::Error, message, vec![("job", name)]);
         }
     }
     if jobs.len() > UNPLANNED_MAX {
         let count = (jobs.len() - UNPLANNED_MAX).to_string();
-        core.log(Level::Error, "more jobs do not run for such a reason", vec![("jobs", count)]);
+        cx.effects.log(
+            Level::Error,
+            "more jobs do not run for such a reason",
+            vec![("jobs", count)],
+        );
+    }
+}
+
+#[cfg(test)]
+impl Leader {
+    pub(crate) fn dispatch(&self) -> &Dispatch {
+        &self.dispatch
+    }
+
+    pub(crate) fn sessions(&self) -> &Sessions {
+        &self.sessions
     }
 }
 

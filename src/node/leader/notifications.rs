@@ -4,12 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_api::{DeliveryTools, LeaderView, Quorum};
-use bellwether_base::exec::is_delivery;
-use bellwether_base::exec::order::{
-    LauncherCommand, LauncherEvent, ListedRun, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
-};
-use bellwether_base::ident::{Index, NodeId, RunId, StreamId};
+use bellwether_api::Quorum;
+use bellwether_base::exec::order::{LauncherCommand, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES};
+use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
@@ -23,9 +20,11 @@ use bellwether_notification::{
     Recipient, Watch,
 };
 
-use super::Leader;
+use super::{Context, Leader};
+use crate::BY_NODE;
 use crate::effect::{Effect, Level};
-use crate::{BY_NODE, Core, Node};
+use crate::output_reader::OutputsFor;
+use crate::view::View;
 
 /// How long a process may take to deliver a message, and then to end after SIGTERM.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -55,9 +54,9 @@ pub(super) struct ClusterHealth {
 }
 
 /// What a leader keeps for its notifications.
-pub(crate) struct Notifier {
+pub(super) struct Notifier {
     watch: Watch,
-    pub(crate) outbox: Outbox,
+    pub(super) outbox: Outbox,
     /// The record about notifications that is not applied yet, and the messages that it settles.
     /// The next one is decided after it, because it says what recipients know.
     pending: Option<(Index, Vec<SettledNotifications>)>,
@@ -70,13 +69,13 @@ pub(crate) struct Notifier {
 }
 
 impl Notifier {
-    pub(super) fn new(core: &Core) -> Self {
+    pub(super) fn new(view: View<'_>) -> Self {
         Self {
-            watch: Watch::new(&core.state, &core.settings.notifications.rules),
+            watch: Watch::new(view.state(), &view.local.settings.notifications.rules),
             outbox: Outbox::default(),
             pending: None,
-            nodes_at: core.now.mono,
-            next_beat: core.now.mono,
+            nodes_at: view.now.mono,
+            next_beat: view.now.mono,
             beats: 0,
             beat_failed: false,
         }
@@ -85,165 +84,172 @@ impl Notifier {
 
 impl Leader {
     /// Notes what the last applied record has changed.
-    pub(super) fn watch_applied(&mut self, core: &mut Core, change: &StateChange) {
+    pub(super) fn watch_applied(&mut self, cx: &mut Context<'_>, change: &StateChange) {
         let Notifier { watch, outbox, pending, .. } = &mut self.notifier;
-        let applied = core.state.applied();
+        let applied = cx.replica.state().applied();
         let settled = pending.take_if(|(index, _)| *index == applied);
         for settled in settled.into_iter().flat_map(|(_, settled)| settled) {
             if let Some(message) = outbox.forget(&settled) {
-                core.forget_delivery(message.run(core.identity.node));
+                cx.runner.deliveries_mut().forget(message.run(cx.local.me()), cx.effects);
             }
         }
-        if core.state.schema() >= NOTIFICATIONS_SCHEMA {
-            watch.applied(&core.state, change, self.metrics.ends());
+        if cx.replica.state().schema() >= NOTIFICATIONS_SCHEMA {
+            watch.applied(cx.replica.state(), change, self.metrics.ends());
         } else {
             // All jobs are examined when the last server is upgraded.
-            *watch = Watch::new(&core.state, &core.settings.notifications.rules);
+            *watch = Watch::new(cx.replica.state(), &cx.local.settings.notifications.rules);
         }
     }
 
     /// Decides notifications, and begins and ends the delivery of messages.
-    pub(crate) fn send_notifications(&mut self, core: &mut Core) {
-        if self.has_no_notifications(core) {
+    pub(crate) fn send_notifications(&mut self, cx: &mut Context<'_>) {
+        if self.has_no_notifications(cx.view()) {
             return;
         }
-        self.answer_tests(core);
-        if core.may_decide() {
-            self.take_results(core);
-            if core.state.schema() >= NOTIFICATIONS_SCHEMA {
-                self.decide_notifications(core);
+        self.respond_to_tests(cx);
+        if cx.view().may_decide() {
+            self.take_results(cx);
+            if cx.replica.state().schema() >= NOTIFICATIONS_SCHEMA {
+                self.decide_notifications(cx);
             }
         }
-        self.log_heartbeat(core);
-        core.forget_old_deliveries(&mut self.notifier.outbox);
-        if core.may_decide() {
-            self.begin_deliveries(core);
-            self.send_heartbeat(core);
+        self.log_heartbeat(cx);
+        self.forget_old_deliveries(cx);
+        if cx.view().may_decide() {
+            self.begin_deliveries(cx);
+            self.send_heartbeat(cx);
         }
     }
 
     /// Whether there is nothing to decide, to send or to answer, as in most turns of the node.
-    fn has_no_notifications(&self, core: &Core) -> bool {
+    fn has_no_notifications(&self, view: View<'_>) -> bool {
         let Notifier { watch, outbox, .. } = &self.notifier;
-        !watch.has_news(core.now.wall.second())
-            && self.nodes_timeout(core).is_none_or(|at| core.now.mono < at)
-            && outbox.is_idle(&core.state)
-            && core.deliveries.is_empty()
-            && core.settings.notifications.heartbeat.is_none()
+        !watch.has_news(view.now.wall.second())
+            && self.nodes_timeout(view).is_none_or(|at| view.now.mono < at)
+            && outbox.is_idle(view.state())
+            && view.runner.deliveries().processes().is_empty()
+            && view.local.settings.notifications.heartbeat.is_none()
             && self.tests_timeout().is_none()
     }
 
     /// When [`Leader::send_notifications`] must be called at the latest.
-    pub(super) fn notifications_timeout(&self, core: &Core) -> Option<Mono> {
-        if self.has_no_notifications(core) {
-            return self.nodes_timeout(core);
+    pub(super) fn notifications_timeout(&self, view: View<'_>) -> Option<Mono> {
+        if self.has_no_notifications(view) {
+            return self.nodes_timeout(view);
         }
         let Notifier { watch, outbox, pending, next_beat, .. } = &self.notifier;
-        if !core.may_decide() {
+        if !view.may_decide() {
             return self.tests_timeout();
         }
-        let can_append = pending.is_none() && core.state.schema() >= NOTIFICATIONS_SCHEMA;
-        let beats = core.settings.notifications.heartbeat.is_some();
-        let waits = [
-            (can_append && watch.is_busy()).then_some(core.now.mono),
-            outbox.next_opening(&core.state).filter(|_| can_append),
-            outbox.poll_timeout().filter(|_| core.worker.has_launcher()),
-            beats.then_some(*next_beat),
-            self.nodes_timeout(core),
-            self.tests_timeout(),
-        ];
-        waits.into_iter().flatten().min()
+        let can_append = pending.is_none() && view.state().schema() >= NOTIFICATIONS_SCHEMA;
+        let mut timeouts = vec![self.nodes_timeout(view), self.tests_timeout()];
+        if can_append {
+            timeouts.push(outbox.next_opening(view.state()));
+            if watch.is_busy() {
+                timeouts.push(Some(view.now.mono));
+            }
+        }
+        if view.runner.worker().has_launcher() {
+            timeouts.push(outbox.poll_timeout());
+        }
+        if view.local.settings.notifications.heartbeat.is_some() {
+            timeouts.push(Some(*next_beat));
+        }
+        timeouts.into_iter().flatten().min()
     }
 
     /// When the nodes must be examined; `None` if nobody can be told about them now.
-    fn nodes_timeout(&self, core: &Core) -> Option<Mono> {
-        let state = &core.state;
-        let me = core.identity.node;
-        let has_recipients = !core.settings.notifications.rules.is_empty();
+    fn nodes_timeout(&self, view: View<'_>) -> Option<Mono> {
+        let state = view.state();
+        let me = view.local.me();
+        let has_recipients = !view.local.settings.notifications.rules.is_empty();
         let is_wanted = has_recipients && state.members().any(|member| member.id != me)
             || state.notifications().node_alerts().next().is_some();
-        let is_possible = || {
-            self.notifier.pending.is_none()
-                && core.may_decide()
-                && state.schema() >= NODE_ALERTS_SCHEMA
-        };
-        (is_wanted && is_possible()).then_some(self.notifier.nodes_at)
+        let is_due = is_wanted
+            && self.notifier.pending.is_none()
+            && view.may_decide()
+            && state.schema() >= NODE_ALERTS_SCHEMA;
+        is_due.then_some(self.notifier.nodes_at)
     }
 
     /// Adds the notifications about nodes to `changes`, if it is time to look for them.
-    fn examine_nodes(&mut self, core: &Core, changes: &mut NotificationChanges) {
-        let now = core.now;
-        let Some(due) = self.nodes_timeout(core).filter(|&at| at <= now.mono) else { return };
+    fn examine_nodes(&mut self, view: View<'_>, changes: &mut NotificationChanges) {
+        let now = view.now;
+        let Some(due) = self.nodes_timeout(view).filter(|&at| at <= now.mono) else { return };
         self.notifier.nodes_at = now.mono + NODES_EVERY;
         // If this node has been standing still, all others seem to have been silent.
         if now.mono.since(due) > NODES_EVERY {
             return;
         }
-        let leads = LeaderView { dispatch: &self.dispatch, sessions: &self.sessions };
+        let leads = self.view();
         let silent_for = |node| {
             let (is_reachable, silent) = leads.contact(node, now);
-            (!is_reachable && node != core.identity.node).then_some(silent)
+            (!is_reachable && node != view.local.me()).then_some(silent)
         };
-        let rules = &core.settings.notifications.rules;
-        notification::examine_nodes(&core.state, rules, &silent_for, now.wall, changes);
+        let rules = &view.local.settings.notifications.rules;
+        notification::examine_nodes(view.state(), rules, &silent_for, now.wall, changes);
     }
 
-    pub(super) fn health(&self, core: &Core) -> ClusterHealth {
-        let view = core.view(Some(self));
+    pub(super) fn health(&self, cx: &Context<'_>) -> ClusterHealth {
+        let view = self.api_view(cx);
         ClusterHealth { failed: view.failed_nodes(), quorum: view.quorum() }
     }
 
     /// When a job may become late or a run take too long, so that somebody must be told.
-    pub(crate) fn notifications_alarm(&self) -> Option<Second> {
-        self.notifier.watch.next_deadline().filter(|_| self.notifier.pending.is_none())
+    pub(super) fn notifications_alarm(&self) -> Option<Second> {
+        if self.notifier.pending.is_some() {
+            return None;
+        }
+        self.notifier.watch.next_deadline()
     }
 
-    fn decide_notifications(&mut self, core: &mut Core) {
+    fn decide_notifications(&mut self, cx: &mut Context<'_>) {
         let mut changes = NotificationChanges::default();
-        self.examine_nodes(core, &mut changes);
+        self.examine_nodes(cx.view(), &mut changes);
         if self.notifier.pending.is_some() {
             return;
         }
-        let state = &core.state;
-        let rules = &core.settings.notifications.rules;
-        let now = core.now;
+        let state = cx.replica.state();
+        let rules = &cx.local.settings.notifications.rules;
+        let now = cx.now;
         if self.notifier.watch.has_news(now.wall.second()) {
-            let of_jobs = self.notifier.watch.decide(state, &core.scheduler, rules, now.wall);
+            let of_jobs = self.notifier.watch.decide(state, cx.scheduler, rules, now.wall);
             // The next records may have the same time as the last applied one.
-            let unseen = core.log.first_wall().map(|wall| Wall(wall.0 - 1));
+            let unseen = cx.replica.unapplied().first_wall().map(|wall| Wall(wall.0 - 1));
             changes.until = of_jobs.until.min(unseen.unwrap_or(of_jobs.until));
             changes.position = of_jobs.position;
             changes.forgotten.extend(of_jobs.forgotten);
             changes.decided.extend(of_jobs.decided);
             changes.addresses.extend(of_jobs.addresses);
         }
-        self.notifier.outbox.counts.dropped += log_abandoned(core, &changes);
-        self.settle_messages(core, &mut changes);
+        self.notifier.outbox.counts.dropped += log_abandoned(cx, &changes);
+        self.settle_messages(cx, &mut changes);
         let Notifier { watch, outbox, pending, .. } = &mut self.notifier;
         outbox.count_dropped(DropCause::Overload, watch.take_dropped());
-        for (cause, count) in outbox.take_dropped(&core.state, now.mono) {
-            log_dropped(core, cause, count);
+        for (cause, count) in outbox.take_dropped(cx.replica.state(), now.mono) {
+            log_dropped(cx, cause, count);
         }
         let NotificationChanges { decided, forgotten, settled, position, addresses, .. } = &changes;
-        let recorded = core.state.notifications().position().map(|position| position.defaults);
+        let recorded =
+            cx.replica.state().notifications().position().map(|position| position.defaults);
         let has_new_rules = position.is_some_and(|position| Some(position.defaults) != recorded);
         let count = decided.len() + forgotten.len() + settled.len() + addresses.len();
         if count > 0 || has_new_rules {
             let settled = changes.settled.clone();
-            let index = core.append(Record::Notifications(Box::new(changes)), BY_NODE);
+            let index = cx.append(Record::Notifications(Box::new(changes)), BY_NODE);
             *pending = Some((index, settled));
         }
     }
 
     /// Begins new messages, and adds those that have ended to `changes`.
-    fn settle_messages(&mut self, core: &Core, changes: &mut NotificationChanges) {
-        let now = core.now;
+    fn settle_messages(&mut self, cx: &Context<'_>, changes: &mut NotificationChanges) {
+        let now = cx.now;
         let mut ended = self.notifier.outbox.settled();
-        let ready = self.notifier.outbox.ready(&core.state, now.mono);
+        let ready = self.notifier.outbox.ready(cx.replica.state(), now.mono);
         if !ready.is_empty() {
-            let health = self.health(core);
-            let context = core.notification_context(&health);
-            let listed: Vec<RunId> = core.deliveries.keys().copied().collect();
+            let health = self.health(cx);
+            let context = notification_context(cx.view(), &health);
+            let listed: Vec<RunId> = cx.runner.deliveries().processes().keys().copied().collect();
             let begin = |id| self.notifier.outbox.begin(&context, id, &listed, now.mono);
             ended.extend(ready.into_iter().filter_map(begin));
         }
@@ -260,7 +266,7 @@ impl Leader {
                 break;
             }
             deferred.extend(self.notifier.outbox.deferral(&message));
-            repeated.extend(self.notifier.outbox.repeated(&core.state, &message, now.wall));
+            repeated.extend(self.notifier.outbox.repeated(cx.replica.state(), &message, now.wall));
             changes.settled.push(message);
         }
         // An alert that begins now must follow the end of the one before.
@@ -269,17 +275,20 @@ impl Leader {
     }
 
     /// Handles the processes that have ended.
-    fn take_results(&mut self, core: &mut Core) {
-        let node = core.identity.node;
-        let now = core.now.mono;
+    fn take_results(&mut self, cx: &mut Context<'_>) {
+        let node = cx.local.me();
+        let now = cx.now.mono;
         for (_, message) in self.notifier.outbox.messages() {
             let DeliveryStep::Runs(instance, late_at) = message.step() else { continue };
             let run = message.run(node);
-            let is_gone = core.worker.launcher_instance().is_some_and(|other| other != instance);
-            let result = match core.deliveries.get(&run) {
-                Some(entry) => {
-                    notification::outcome(entry, &message.recipient, &core.settings.notifications)
-                }
+            let is_gone =
+                cx.runner.worker().launcher_instance().is_some_and(|other| other != instance);
+            let result = match cx.runner.deliveries().processes().get(&run) {
+                Some(entry) => notification::outcome(
+                    entry,
+                    &message.recipient,
+                    &cx.local.settings.notifications,
+                ),
                 None if is_gone || late_at <= now => Some(Err("outcome unknown".to_owned())),
                 None => None,
             };
@@ -290,80 +299,92 @@ impl Leader {
                 }
                 continue;
             };
-            let is_rejected = core.deliveries.get(&run).is_some_and(notification::is_rejection);
+            let is_rejected = cx
+                .runner
+                .deliveries()
+                .processes()
+                .get(&run)
+                .is_some_and(notification::is_rejection);
             let is_first = message.attempt == 1;
             let goes_on = message.attempted(result.is_ok(), now);
             let Err(reason) = result else {
-                message.deferred = core.take_caveat(run, &message.recipient);
+                message.deferred = take_caveat(cx, run, &message.recipient);
                 continue;
             };
-            core.forget_delivery(run);
+            cx.runner.deliveries_mut().forget(run, cx.effects);
             let fields = vec![("to", message.recipient.label()), ("reason", reason)];
             if is_rejected && message.reject() {
-                core.log(Level::Warn, "a webhook rejected a notification", fields);
+                cx.effects.log(Level::Warn, "a webhook rejected a notification", fields);
             } else if !goes_on {
-                core.log(Level::Error, "a notification was dropped after an hour", fields);
+                cx.effects.log(Level::Error, "a notification was dropped after an hour", fields);
             } else if is_first {
                 let text = "notification failed; it is retried for an hour";
-                core.log(Level::Warn, text, fields);
+                cx.effects.log(Level::Warn, text, fields);
             }
         }
     }
 
     /// Begins the attempts that are due.
-    fn begin_deliveries(&mut self, core: &mut Core) {
-        let node = core.identity.node;
-        let now = core.now.mono;
-        let Some(launcher) = core.worker.launcher_instance() else { return };
+    fn begin_deliveries(&mut self, cx: &mut Context<'_>) {
+        let node = cx.local.me();
+        let now = cx.now.mono;
+        let Some(launcher) = cx.runner.worker().launcher_instance() else { return };
         if self.notifier.outbox.next_due(now).is_none() {
             return;
         }
-        let health = self.health(core);
+        let health = self.health(cx);
         while let Some(message) = self.notifier.outbox.next_due(now) {
-            if core.deliveries.contains_key(&message.run(node)) {
+            if cx.runner.deliveries().processes().contains_key(&message.run(node)) {
                 // This node was sending the message before it was restarted.
                 message.set_step(DeliveryStep::Runs(launcher, now + UNHEARD));
                 continue;
             }
-            let (notifications, _) = message.content(&core.state);
+            let (notifications, _) = message.content(cx.replica.state());
             let notifications: Vec<&Notification> =
                 notifications.into_iter().map(|(_, notification)| notification).collect();
-            let records = notification::output_records(&core.state, &notifications);
+            let records = notification::output_records(cx.replica.state(), &notifications);
             if records.is_empty() {
-                core.deliver(message, &[], &health);
+                deliver(cx, message, &[], &health);
             } else {
-                core.next_stream += 1;
-                let stream = StreamId(core.next_stream);
-                message.set_step(DeliveryStep::Reads(stream));
-                core.effects.push_back(Effect::ReadOutputs(stream, records));
+                let read = cx.runner.deliveries_mut().next_read();
+                message.set_step(DeliveryStep::Reads(read));
+                cx.effects
+                    .push(Effect::ReadOutputs(OutputsFor::Notification(read).into(), records));
             }
         }
     }
 
-    /// Starts the process for the message that has waited for these outputs. Returns whether there
-    /// is such a message.
+    /// Starts the process for the message that has waited for these outputs, if there still is one.
     pub(crate) fn notification_outputs(
         &mut self,
-        core: &mut Core,
-        stream: StreamId,
+        cx: &mut Context<'_>,
+        read: u64,
         outputs: &[(Index, Option<Vec<u8>>)],
-    ) -> bool {
-        let waits = |message: &OpenMessage| message.step() == DeliveryStep::Reads(stream);
-        if !self.notifier.outbox.messages().any(|(_, message)| waits(message)) {
-            return false;
+    ) {
+        let health = self.health(cx);
+        for (_, message) in self.notifier.outbox.messages() {
+            if message.step() == DeliveryStep::Reads(read) {
+                deliver(cx, message, outputs, &health);
+            }
         }
-        let health = self.health(core);
-        for (_, message) in self.notifier.outbox.messages().filter(|(_, message)| waits(message)) {
-            core.deliver(message, outputs, &health);
+    }
+
+    /// Lets the launcher forget the ended processes that no message needs.
+    fn forget_old_deliveries(&mut self, cx: &mut Context<'_>) {
+        if cx.runner.deliveries().processes().is_empty() {
+            return;
         }
-        true
+        let messages = self.notifier.outbox.messages();
+        let needed: Vec<RunId> = messages.map(|(_, message)| message.run(cx.local.me())).collect();
+        cx.runner.deliveries_mut().forget_ended(&needed, cx.effects);
     }
 
     /// Logs when heartbeats begin to fail, and when they are delivered again.
-    fn log_heartbeat(&mut self, core: &mut Core) {
-        let settings = &core.settings.notifications;
-        let run = notification::heartbeat_run(core.identity.node, self.notifier.beats);
-        let (Some(heartbeat), Some(process)) = (&settings.heartbeat, core.deliveries.get(&run))
+    fn log_heartbeat(&mut self, cx: &mut Context<'_>) {
+        let settings = &cx.local.settings.notifications;
+        let run = notification::heartbeat_run(cx.local.me(), self.notifier.beats);
+        let (Some(heartbeat), Some(process)) =
+            (&settings.heartbeat, cx.runner.deliveries().processes().get(&run))
         else {
             return;
         };
@@ -375,200 +396,147 @@ impl Leader {
         self.notifier.beat_failed = result.is_err();
         let to = ("to", recipient.label());
         match result {
-            Ok(()) => core.log(Level::Info, "the heartbeat has recovered", vec![to]),
+            Ok(()) => cx.effects.log(Level::Info, "the heartbeat has recovered", vec![to]),
             Err(reason) => {
-                core.log(Level::Warn, "the heartbeat failed", vec![to, ("reason", reason)]);
+                cx.effects.log(Level::Warn, "the heartbeat failed", vec![to, ("reason", reason)]);
             }
         }
     }
 
     /// Tells another service that the cluster works, while that is so.
-    fn send_heartbeat(&mut self, core: &mut Core) {
-        let now = core.now.mono;
-        if self.notifier.next_beat > now || core.settings.notifications.heartbeat.is_none() {
+    fn send_heartbeat(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now.mono;
+        if self.notifier.next_beat > now || cx.local.settings.notifications.heartbeat.is_none() {
             return;
         }
-        let works = core.not_ready(Some(self)).is_empty();
+        let works = cx.view().not_ready().is_empty();
         self.notifier.next_beat = now + if works { BEAT_EVERY } else { BEAT_AGAIN };
         if !works {
             return;
         }
-        if let Some(delivery) = notification::heartbeat(&core.settings.notifications) {
+        if let Some(delivery) = notification::heartbeat(&cx.local.settings.notifications) {
             self.notifier.beats = self.notifier.beats.wrapping_add(1);
-            let run = notification::heartbeat_run(core.identity.node, self.notifier.beats);
-            core.start_delivery(run, delivery);
+            let run = notification::heartbeat_run(cx.local.me(), self.notifier.beats);
+            start_delivery(cx, run, delivery);
         }
     }
 }
 
 /// Logs the alerts that nobody can end any more, and returns their number.
-fn log_abandoned(core: &mut Core, changes: &NotificationChanges) -> u64 {
-    let rules = &core.settings.notifications.rules;
+fn log_abandoned(cx: &mut Context<'_>, changes: &NotificationChanges) -> u64 {
+    let rules = &cx.local.settings.notifications.rules;
     let mut all = 0;
-    for (to, names) in notification::abandoned_alerts(&core.state, rules, &changes.forgotten) {
+    for (to, names) in notification::abandoned_alerts(cx.replica.state(), rules, &changes.forgotten)
+    {
         all += names.len() as u64;
         let count = names.len().to_string();
         let about = abridged(&names, NAMED_MAX);
         let text = "alerts stay open in a recipient that has left the settings; end them there";
-        core.log(Level::Warn, text, vec![("to", to), ("count", count), ("about", about)]);
+        cx.effects.log(Level::Warn, text, vec![("to", to), ("count", count), ("about", about)]);
     }
     all
 }
 
-fn log_dropped(core: &mut Core, cause: DropCause, count: u64) {
-    let (reason, to) = match cause {
-        DropCause::QueueFull(to) => ("too many are waiting", Some(("to", to))),
-        DropCause::NoRecipient => ("no rule names their recipient any more", None),
-        DropCause::Overload => ("too many events at once", None),
+fn log_dropped(cx: &mut Context<'_>, cause: DropCause, count: u64) {
+    let mut fields = Vec::new();
+    let reason = match cause {
+        DropCause::QueueFull(to) => {
+            fields.push(("to", to));
+            "too many are waiting"
+        }
+        DropCause::NoRecipient => "no rule names their recipient any more",
+        DropCause::Overload => "too many events at once",
     };
-    let fields = to.into_iter().chain([("count", count.to_string()), ("reason", reason.into())]);
-    core.log(Level::Warn, "notifications were dropped", fields.collect());
+    fields.push(("count", count.to_string()));
+    fields.push(("reason", reason.into()));
+    cx.effects.log(Level::Warn, "notifications were dropped", fields);
 }
 
-impl Node {
-    /// Sets how the node finds out that a program is missing on its host, and warns of recipients
-    /// in the settings that need such a program.
-    pub fn check_programs_with(&mut self, is_missing: Box<dyn Fn(&str) -> bool>) {
-        let core = &mut self.core;
-        core.is_missing = is_missing;
-        let rules = &core.settings.notifications.rules;
-        let rules: &[_] = if core.settings.server { rules } else { &[] };
-        for reason in core.delivery_tools().warnings(rules, &core.settings.name) {
-            core.log(Level::Warn, "a recipient cannot be notified", vec![("reason", reason)]);
+/// The caveat about the process `run`, which has delivered its message.
+pub(super) fn caveat(view: View<'_>, run: RunId, recipient: &Recipient) -> Option<Caveat> {
+    notification::caveat(
+        view.runner.deliveries().processes().get(&run)?,
+        recipient,
+        &view.local.settings.notifications,
+    )
+}
+
+/// Logs the caveat about the process `run`. Returns the addresses that are to be tried again.
+fn take_caveat(cx: &mut Context<'_>, run: RunId, recipient: &Recipient) -> Option<String> {
+    // The other mails that are being sent may be deferred, too.
+    let may_defer = cx.replica.state().schema() >= REPORTS_SCHEMA
+        && cx.replica.state().notifications().may_defer(cx.runner.deliveries().processes().len());
+    let mut deferred = None;
+    if may_defer && let Some(process) = cx.runner.deliveries().processes().get(&run) {
+        deferred = notification::deferred(process, recipient, &cx.local.settings.notifications);
+    }
+    let (level, text, reason) = match (caveat(cx.view(), run, recipient)?, &deferred) {
+        (Caveat::Partial(reason), Some((_, true))) => {
+            (Level::Warn, "some addresses were deferred; they are retried for an hour", reason)
         }
+        (Caveat::Partial(reason), _) => {
+            (Level::Error, "a notification has not reached all its addresses", reason)
+        }
+        (Caveat::Redirected(reason), _) => (Level::Info, "a webhook has redirected", reason),
+    };
+    cx.effects.log(level, text, vec![("to", recipient.label()), ("reason", reason)]);
+    deferred.map(|(addresses, _)| addresses)
+}
+
+/// What the texts of messages are made from.
+pub(super) fn notification_context<'a>(
+    view: View<'a>,
+    health: &'a ClusterHealth,
+) -> MessageContext<'a> {
+    MessageContext {
+        state: view.state(),
+        scheduler: view.scheduler,
+        zones: &*view.local.zones,
+        settings: &view.local.settings.notifications,
+        failed: &health.failed,
+        quorum: health.quorum,
+        now: view.now.wall,
     }
 }
 
-impl Core {
-    pub(crate) fn delivery_tools(&self) -> DeliveryTools<'_> {
-        let has_mail_server = self.settings.notifications.mail_server.is_some();
-        DeliveryTools { has_mail_server, is_missing: &*self.is_missing }
-    }
+/// Starts the process that delivers a message.
+fn deliver(
+    cx: &mut Context<'_>,
+    message: &mut OpenMessage,
+    outputs: &[(Index, Option<Vec<u8>>)],
+    health: &ClusterHealth,
+) {
+    let now = cx.now;
+    let Some(launcher) = cx.runner.worker().launcher_instance() else {
+        return message.set_step(DeliveryStep::Due(now.mono));
+    };
+    let (notifications, dropped) = message.content(cx.replica.state());
+    let delivery = notification::compose(
+        &notification_context(cx.view(), health),
+        &message.recipient,
+        &notifications,
+        dropped,
+        outputs,
+    );
+    message.set_step(DeliveryStep::Runs(launcher, now.mono + UNHEARD));
+    start_delivery(cx, message.run(cx.local.me()), delivery);
+}
 
-    /// Keeps what the launcher says about the processes that deliver messages, and returns the
-    /// rest, which concerns runs.
-    pub(crate) fn take_deliveries(&mut self, event: LauncherEvent) -> Option<LauncherEvent> {
-        match event {
-            LauncherEvent::Welcome { instance, table } => {
-                let (deliveries, table) = table.into_iter().partition(|(run, _)| is_delivery(*run));
-                let deliveries: Vec<(RunId, ListedRun)> = deliveries;
-                self.deliveries = deliveries.into_iter().collect();
-                Some(LauncherEvent::Welcome { instance, table })
-            }
-            LauncherEvent::Run(run, entry) if is_delivery(run) => {
-                self.deliveries.insert(run, entry);
-                None
-            }
-            LauncherEvent::Refused(run) if is_delivery(run) => None,
-            LauncherEvent::Gone => {
-                self.deliveries.clear();
-                Some(LauncherEvent::Gone)
-            }
-            other => Some(other),
-        }
-    }
-
-    /// Lets the launcher forget the ended processes that no message of `outbox` needs.
-    pub(crate) fn forget_old_deliveries(&mut self, outbox: &mut Outbox) {
-        if self.deliveries.is_empty() {
-            return;
-        }
-        let node = self.identity.node;
-        let used: Vec<RunId> = outbox.messages().map(|(_, message)| message.run(node)).collect();
-        let is_old = |(run, entry): &(&RunId, &ListedRun)| {
-            !matches!(entry, ListedRun::Running(..)) && !used.contains(run)
-        };
-        let old = self.deliveries.iter().filter(is_old).map(|(run, _)| *run);
-        old.collect::<Vec<_>>().into_iter().for_each(|run| self.forget_delivery(run));
-    }
-
-    /// The caveat about the process `run`, which has delivered its message.
-    pub(super) fn caveat(&self, run: RunId, recipient: &Recipient) -> Option<Caveat> {
-        notification::caveat(self.deliveries.get(&run)?, recipient, &self.settings.notifications)
-    }
-
-    /// Logs the caveat about the process `run`. Returns the addresses that are to be tried again.
-    fn take_caveat(&mut self, run: RunId, recipient: &Recipient) -> Option<String> {
-        // The other mails that are being sent may be deferred, too.
-        let may_defer = self.state.schema() >= REPORTS_SCHEMA
-            && self.state.notifications().may_defer(self.deliveries.len());
-        let process = self.deliveries.get(&run).filter(|_| may_defer);
-        let deferred = process
-            .and_then(|one| notification::deferred(one, recipient, &self.settings.notifications));
-        let (level, text, reason) = match (self.caveat(run, recipient)?, &deferred) {
-            (Caveat::Partial(reason), Some((_, true))) => {
-                (Level::Warn, "some addresses were deferred; they are retried for an hour", reason)
-            }
-            (Caveat::Partial(reason), _) => {
-                (Level::Error, "a notification has not reached all its addresses", reason)
-            }
-            (Caveat::Redirected(reason), _) => (Level::Info, "a webhook has redirected", reason),
-        };
-        self.log(level, text, vec![("to", recipient.label()), ("reason", reason)]);
-        deferred.map(|(addresses, _)| addresses)
-    }
-
-    fn forget_delivery(&mut self, run: RunId) {
-        if self.deliveries.remove(&run).is_some() {
-            self.effects.push_back(Effect::Launcher(LauncherCommand::Ack(run)));
-        }
-    }
-
-    /// What the texts of messages are made from.
-    pub(super) fn notification_context<'a>(
-        &'a self,
-        health: &'a ClusterHealth,
-    ) -> MessageContext<'a> {
-        MessageContext {
-            state: &self.state,
-            scheduler: &self.scheduler,
-            zones: &*self.zones,
-            settings: &self.settings.notifications,
-            failed: &health.failed,
-            quorum: health.quorum,
-            now: self.now.wall,
-        }
-    }
-
-    /// Starts the process that delivers a message.
-    fn deliver(
-        &mut self,
-        message: &mut OpenMessage,
-        outputs: &[(Index, Option<Vec<u8>>)],
-        health: &ClusterHealth,
-    ) {
-        let now = self.now;
-        let Some(launcher) = self.worker.launcher_instance() else {
-            return message.set_step(DeliveryStep::Due(now.mono));
-        };
-        let (notifications, dropped) = message.content(&self.state);
-        let delivery = notification::compose(
-            &self.notification_context(health),
-            &message.recipient,
-            &notifications,
-            dropped,
-            outputs,
-        );
-        message.set_step(DeliveryStep::Runs(launcher, now.mono + UNHEARD));
-        self.start_delivery(message.run(self.identity.node), delivery);
-    }
-
-    pub(super) fn start_delivery(&mut self, run: RunId, delivery: Delivery) {
-        let Some(instance) = self.worker.launcher_instance() else { return };
-        let Delivery { program, env, input } = delivery;
-        let order = SpawnOrder {
-            run,
-            instance,
-            program,
-            env,
-            cwd: None,
-            timeout_ms: TIMEOUT.as_millis() as u64,
-            kill_grace_ms: KILL_GRACE.as_millis() as u64,
-            tail_max_bytes: TAIL_MAX_BYTES as u32,
-            extras: Box::new(SpawnExtras { input, ..SpawnExtras::default() }),
-        };
-        self.effects.push_back(Effect::Launcher(LauncherCommand::Spawn(order)));
-    }
+pub(super) fn start_delivery(cx: &mut Context<'_>, run: RunId, delivery: Delivery) {
+    let Some(instance) = cx.runner.worker().launcher_instance() else { return };
+    let Delivery { program, env, input } = delivery;
+    let order = SpawnOrder {
+        run,
+        instance,
+        program,
+        env,
+        cwd: None,
+        timeout_ms: TIMEOUT.as_millis() as u64,
+        kill_grace_ms: KILL_GRACE.as_millis() as u64,
+        tail_max_bytes: TAIL_MAX_BYTES as u32,
+        extras: Box::new(SpawnExtras { input, ..SpawnExtras::default() }),
+    };
+    cx.effects.push(Effect::Launcher(LauncherCommand::Spawn(order)));
 }
 
 #[cfg(test)]

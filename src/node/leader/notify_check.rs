@@ -10,9 +10,10 @@ use bellwether_core::store::Notification;
 use bellwether_notification as notification;
 use bellwether_notification::{Caveat, Recipient};
 
-use super::Leader;
-use crate::Core;
+use super::notifications::{caveat, notification_context, start_delivery};
+use super::{Context, Leader};
 use crate::unavailable::overloaded_by;
+use crate::view::View;
 
 /// Most tests that run at the same time.
 const TESTS_MAX: usize = 16;
@@ -44,69 +45,72 @@ impl Leader {
     /// Sends the messages of a test.
     pub(crate) fn test_notifications(
         &mut self,
-        core: &mut Core,
+        cx: &mut Context<'_>,
         request: RequestId,
         test: NotificationTest,
     ) {
         if self.notification_tests.running.len() >= TESTS_MAX {
-            return core
-                .reply(request, overloaded_by("too many test notifications are in progress"));
+            return cx.reply(request, overloaded_by("too many test notifications are in progress"));
         }
-        let rules = core
-            .state
+        let rules = cx
+            .replica
+            .state()
             .job(test.job)
-            .map(|job| notification::rules(&job.spec, &core.settings.notifications.rules));
+            .map(|job| notification::rules(&job.spec, &cx.local.settings.notifications.rules));
         let rules = rules.unwrap_or_default();
         let recipients: Vec<Recipient> = rules.iter().flat_map(notification::recipients).collect();
         let mut messages = Vec::new();
         for recipient in recipients {
             self.notification_tests.sent = self.notification_tests.sent.wrapping_add(1);
-            let run = notification::test_run(core.identity.node, self.notification_tests.sent);
+            let run = notification::test_run(cx.local.me(), self.notification_tests.sent);
             let mut result = NotificationTestResult {
                 to: recipient.label(),
                 result: None,
                 remark: String::new(),
             };
-            if test.sends && !core.worker.has_launcher() {
+            if test.sends && !cx.runner.worker().has_launcher() {
                 result.result = Some(Err("the launcher of the leader does not respond".into()));
             } else if test.sends {
-                let notification = test_notification(core, test, &recipient);
-                let notifications = [(test_id(core, self.notification_tests.sent), &notification)];
+                let notification = test_notification(cx.view(), test, &recipient);
+                let notifications =
+                    [(test_id(cx.view(), self.notification_tests.sent), &notification)];
                 let delivery = notification::compose(
-                    &core.notification_context(&self.health(core)),
+                    &notification_context(cx.view(), &self.health(cx)),
                     &recipient,
                     &notifications,
                     0,
                     &[],
                 );
-                core.start_delivery(run, delivery);
+                start_delivery(cx, run, delivery);
             }
             messages.push((run, recipient, result));
         }
-        let until = core.now.mono + TIMEOUT;
+        let until = cx.now.mono + TIMEOUT;
         self.notification_tests.running.push(RunningTest { request, test, until, messages });
-        self.answer_tests(core);
+        self.respond_to_tests(cx);
     }
 
     /// Answers the tests whose messages are all delivered or given up.
-    pub(super) fn answer_tests(&mut self, core: &mut Core) {
+    pub(super) fn respond_to_tests(&mut self, cx: &mut Context<'_>) {
         for running in &mut self.notification_tests.running {
             for (run, recipient, message) in &mut running.messages {
                 if message.result.is_some() || !running.test.sends {
                     continue;
                 }
                 let outcome = |process| {
-                    notification::outcome(process, recipient, &core.settings.notifications)
+                    notification::outcome(process, recipient, &cx.local.settings.notifications)
                 };
-                message.result = core.deliveries.get(run).and_then(outcome);
-                match core.caveat(*run, recipient).filter(|_| message.result == Some(Ok(()))) {
-                    Some(Caveat::Partial(why)) => {
-                        message.result = Some(Err(format!("{why}; the others have got it")));
+                message.result = cx.runner.deliveries().processes().get(run).and_then(outcome);
+                if message.result == Some(Ok(())) {
+                    match caveat(cx.view(), *run, recipient) {
+                        Some(Caveat::Partial(why)) => {
+                            message.result = Some(Err(format!("{why}; the others have got it")));
+                        }
+                        Some(Caveat::Redirected(remark)) => message.remark = remark,
+                        None => {}
                     }
-                    Some(Caveat::Redirected(remark)) => message.remark = remark,
-                    None => {}
                 }
-                if message.result.is_none() && running.until <= core.now.mono {
+                if message.result.is_none() && running.until <= cx.now.mono {
                     message.result = Some(Err("timed out".into()));
                 }
             }
@@ -117,14 +121,16 @@ impl Leader {
         };
         for over in self.notification_tests.running.extract_if(.., is_over) {
             let results: Vec<_> = over.messages.into_iter().map(|(.., message)| message).collect();
-            core.reply(over.request, over.test.response(&results));
+            cx.reply(over.request, over.test.response(&results));
         }
     }
 
     /// Answers all tests, because this node no longer leads.
-    pub(super) fn end_tests(&mut self, core: &mut Core) {
-        self.notification_tests.running.iter_mut().for_each(|test| test.until = core.now.mono);
-        self.answer_tests(core);
+    pub(super) fn end_tests(&mut self, cx: &mut Context<'_>) {
+        for test in &mut self.notification_tests.running {
+            test.until = cx.now.mono;
+        }
+        self.respond_to_tests(cx);
     }
 
     /// When the next test must be answered.
@@ -134,18 +140,22 @@ impl Leader {
 }
 
 /// An id that no other notification or test has, because recipients may ignore one that they know.
-fn test_id(core: &Core, number: u32) -> NotificationId {
-    let moment = u64::try_from(core.now.wall.0).unwrap_or(0);
+fn test_id(view: View<'_>, number: u32) -> NotificationId {
+    let moment = u64::try_from(view.now.wall.0).unwrap_or(0);
     NotificationId(TEST_IDS + (moment << 8) + u64::from(number & 0xff))
 }
 
-fn test_notification(core: &Core, test: NotificationTest, recipient: &Recipient) -> Notification {
+fn test_notification(
+    view: View<'_>,
+    test: NotificationTest,
+    recipient: &Recipient,
+) -> Notification {
     Notification {
         job: test.job,
         recipient: recipient.id(),
         kind: NotificationKind::Test,
-        at: core.now.wall,
-        since: core.now.wall,
+        at: view.now.wall,
+        since: view.now.wall,
         count: 0,
         run: None,
         report: None,

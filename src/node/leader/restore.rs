@@ -14,10 +14,12 @@ use bellwether_base::time::Mono;
 use bellwether_core::store::{Record, RestoreCommit, Restored, StateChange};
 use bellwether_http::{BodyPiece, Response};
 
-use super::Leader;
+use super::changes::has_undecided_due_times;
+use super::{Context, Leader, NO_LONGER_LEADS};
+use crate::PIECE_WAIT;
 use crate::effect::{DiskSpace, Level};
-use crate::unavailable::{clock_untrusted, disk_full, overloaded_by, stopping};
-use crate::{Core, Leaving, PIECE_WAIT};
+use crate::unavailable::{clock_untrusted, disk_full, no_leader, overloaded_by, stopping};
+use crate::view::View;
 
 /// Bytes of jobs that are staged in one turn, not counting the last job. This takes one or two
 /// milliseconds. Each turn waits for the disk, so shorter ones cost more.
@@ -30,7 +32,7 @@ const AHEAD_MAX_BYTES: usize = 1024 * 1024;
 /// The restore that is under way. Its number is that of the request.
 #[derive(Debug)]
 pub(super) struct Restoring {
-    pub(super) request: RequestId,
+    request: RequestId,
     restore: Box<Restore>,
     phase: RestorePhase,
     /// The number of pieces of the body that have arrived.
@@ -53,25 +55,25 @@ enum RestorePhase {
 
 impl Restoring {
     /// Whether the record that puts the restore in force is on its way to the disk.
-    pub(super) fn is_committing(&self) -> bool {
+    fn is_committing(&self) -> bool {
         matches!(self.phase, RestorePhase::Committing(_))
     }
 
     /// Deletes the jobs that the restore prunes. An empty restore ends the list, and has the
     /// idempotency key: after a crash before it, the client's next attempt does the rest.
-    fn prune(&mut self, core: &mut Core) {
+    fn prune(&mut self, cx: &mut Context<'_>) {
         let actor = &self.restore.actor.clone();
         for (name, job) in self.restore.take_pruned() {
-            core.append(Record::JobDelete { job, kill: false }, actor);
+            cx.append(Record::JobDelete { job, kill: false }, actor);
             self.restored.push((name, job, Restored::Removed));
         }
         let last = RestoreCommit { restore: self.request.0, jobs: Some(0), replace: false };
         let last = api::keyed(Record::RestoreCommit(last), self.restore.key.clone());
-        self.phase = RestorePhase::Committing(core.append(last, actor));
+        self.phase = RestorePhase::Committing(cx.append(last, actor));
     }
 
     /// Logs how many jobs have changed, and how.
-    fn log(&self, core: &mut Core, restored: &[(Rc<str>, JobId, Restored)]) {
+    fn log(&self, cx: &mut Context<'_>, restored: &[(Rc<str>, JobId, Restored)]) {
         let count = |kind| restored.iter().filter(|(.., result)| *result == kind).count();
         let counts = [
             ("jobs", restored.len()),
@@ -80,23 +82,27 @@ impl Restoring {
             ("removed", count(Restored::Removed)),
         ];
         let message = if self.restore.is_backup { "restored" } else { "job definitions applied" };
-        core.log(Level::Info, message, counts.map(|(key, count)| (key, count.to_string())).into());
+        cx.effects.log(
+            Level::Info,
+            message,
+            counts.map(|(key, count)| (key, count.to_string())).into(),
+        );
     }
 
     /// Answers with what was done, or with what a dry run would do.
-    fn answer(mut self, core: &mut Core, restored: Vec<(Rc<str>, JobId, Restored)>) {
+    fn respond(mut self, cx: &mut Context<'_>, restored: Vec<(Rc<str>, JobId, Restored)>) {
         let (head, stream) = self.restore.answer(restored);
-        core.reply_stream(self.request, head, *stream);
+        cx.responder().reply_stream(self.request, head, stream);
     }
 
     /// Ends the restore without any change of the jobs.
-    fn give_up(self, core: &mut Core, response: Response) {
+    fn give_up(self, cx: &mut Context<'_>, response: Response) {
         let Self { request, restore, .. } = self;
         if restore.jobs() > 0 {
             let commit = RestoreCommit { restore: request.0, jobs: None, replace: false };
-            core.append(Record::RestoreCommit(commit), &restore.actor);
+            cx.append(Record::RestoreCommit(commit), &restore.actor);
         }
-        core.reply(request, response);
+        cx.reply(request, response);
     }
 }
 
@@ -105,14 +111,14 @@ impl Leader {
     /// pieces, and otherwise complete.
     pub(crate) fn begin_restore(
         &mut self,
-        core: &mut Core,
+        cx: &mut Context<'_>,
         request: RequestId,
         mut restore: Box<Restore>,
         body: Vec<u8>,
     ) {
         let refused = if self.restoring.is_some() {
             overloaded_by("another restore is under way; try again later")
-        } else if !core.clock.is_trusted() {
+        } else if !cx.clock.is_trusted() {
             clock_untrusted()
         } else {
             if !body.is_empty() {
@@ -123,7 +129,7 @@ impl Leader {
             self.restoring = Some(Restoring { request, restore, phase, pieces: 0, restored });
             return;
         };
-        core.reply(request, refused);
+        cx.reply(request, refused);
     }
 
     /// Whether the restore that is under way is this request.
@@ -135,22 +141,22 @@ impl Leader {
     /// that node, and its number for the restore.
     pub(crate) fn receive_forwarded_piece(
         &mut self,
-        core: &mut Core,
+        cx: &mut Context<'_>,
         sender: (NodeId, u64),
         at: u64,
         piece: Option<BodyPiece>,
     ) {
         let restoring = self.restoring.as_ref().filter(|restoring| restoring.pieces == at);
         let request = restoring.map(|restoring| restoring.request);
-        if let Some(request) = request.filter(|&id| core.forwarder(id) == Some(sender)) {
-            self.receive_restore_piece(core, request, piece);
+        if let Some(request) = request.filter(|&id| cx.requests.forwarder(id) == Some(sender)) {
+            self.receive_restore_piece(cx, request, piece);
         }
     }
 
     /// Handles the next piece of the body, or `None` if the client has disconnected.
     pub(crate) fn receive_restore_piece(
         &mut self,
-        core: &mut Core,
+        cx: &mut Context<'_>,
         request: RequestId,
         piece: Option<BodyPiece>,
     ) {
@@ -160,9 +166,9 @@ impl Leader {
         let Some(mut restoring) = self.restoring.take_if(waits) else { return };
         let Some(piece) = piece else {
             let jobs = restoring.restore.jobs().to_string();
-            core.log(Level::Info, "a restore was interrupted", vec![("jobs", jobs)]);
-            let sentence = "the restore was interrupted, and nothing was changed";
-            return restoring.give_up(core, Response::error(400, "incomplete", sentence));
+            cx.effects.log(Level::Info, "a restore was interrupted", vec![("jobs", jobs)]);
+            let message = "the restore was interrupted, and nothing was changed";
+            return restoring.give_up(cx, Response::error(400, "incomplete", message));
         };
         restoring.restore.feed(&piece);
         restoring.pieces += 1;
@@ -177,10 +183,10 @@ impl Leader {
     }
 
     /// Whether the node can read more of a restore at once.
-    pub(super) fn can_read_restore(&self, core: &Core) -> bool {
+    pub(super) fn can_read_restore(&self, view: View<'_>) -> bool {
         self.restoring.as_ref().is_some_and(|restoring| restoring.phase == RestorePhase::Reading)
-            && core.log.len() < AHEAD_MAX
-            && core.log.staged_bytes() < AHEAD_MAX_BYTES
+            && view.replica.unapplied().len() < AHEAD_MAX
+            && view.replica.unapplied().staged_bytes() < AHEAD_MAX_BYTES
     }
 
     /// Whether a restore is checked before it takes effect, over several turns.
@@ -197,25 +203,41 @@ impl Leader {
     }
 
     /// Continues the restore that is under way. It reads more only if `may_read` says that a turn
-    /// of the event loop has begun, as one turn may bring many inputs.
-    pub(crate) fn continue_restore(&mut self, core: &mut Core, may_read: bool) {
-        let may_read = may_read && core.handover.is_none() && self.can_read_restore(core);
-        let Some(mut restoring) = self.restoring.take() else { return };
-        match self.restore_step(core, &mut restoring, may_read) {
-            Ok(false) => self.restoring = Some(restoring),
-            Ok(true) => {
-                restoring.answer(core, Vec::new());
-                self.retry_waiting(core);
+    /// of the event loop has begun, as one turn may bring many inputs. Returns whether it has ended
+    /// without a commit, so that other changes need not wait any more.
+    pub(crate) fn continue_restore(&mut self, cx: &mut Context<'_>, may_read: bool) -> bool {
+        let may_read =
+            may_read && !cx.lifecycle.is_handing_over() && self.can_read_restore(cx.view());
+        let Some(mut restoring) = self.restoring.take() else { return false };
+        match self.restore_step(cx, &mut restoring, may_read) {
+            Ok(false) => {
+                self.restoring = Some(restoring);
+                return false;
             }
-            Err(response) => {
-                restoring.give_up(core, response);
-                self.retry_waiting(core);
-            }
+            Ok(true) => restoring.respond(cx, Vec::new()),
+            Err(response) => restoring.give_up(cx, response),
         }
+        true
+    }
+
+    /// Responds to the restore, because this node no longer leads.
+    pub(super) fn end_restore(&mut self, cx: &mut Context<'_>) {
+        let Some(restoring) = self.restoring.take() else { return };
+        let response = if restoring.is_committing() {
+            api::outcome_unknown()
+        } else {
+            no_leader(NO_LONGER_LEADS)
+        };
+        cx.reply(restoring.request, response);
     }
 
     /// Answers the restore if the record at `index`, which has just been applied, put it in force.
-    pub(super) fn restore_applied(&mut self, core: &mut Core, index: Index, change: StateChange) {
+    pub(super) fn restore_applied(
+        &mut self,
+        cx: &mut Context<'_>,
+        index: Index,
+        change: StateChange,
+    ) {
         let is_it = |restoring: &mut Restoring| restoring.phase == RestorePhase::Committing(index);
         let Some(mut restoring) = self.restoring.take_if(is_it) else { return };
         let request = restoring.request;
@@ -223,23 +245,23 @@ impl Leader {
             StateChange::Restored(restored) => {
                 restoring.restored.extend(restored);
                 if restoring.restore.prunes() {
-                    restoring.prune(core);
+                    restoring.prune(cx);
                     self.restoring = Some(restoring);
                     return;
                 }
                 let restored = std::mem::take(&mut restoring.restored);
-                restoring.log(core, &restored);
-                restoring.answer(core, restored);
+                restoring.log(cx, &restored);
+                restoring.respond(cx, restored);
             }
-            StateChange::Unlinked(error) => core.reply(request, api::unlinked(&error).into()),
-            _ => core.reply(request, api::overtaken()),
+            StateChange::Unlinked(error) => cx.reply(request, api::unlinked(&error).into()),
+            _ => cx.reply(request, api::overtaken()),
         }
     }
 
     /// Returns whether the restore is a dry run that has ended.
     fn restore_step(
         &self,
-        core: &mut Core,
+        cx: &mut Context<'_>,
         restoring: &mut Restoring,
         may_read: bool,
     ) -> Result<bool, Response> {
@@ -247,53 +269,55 @@ impl Leader {
             restoring.restore.free_names();
             return Ok(false);
         }
-        if core.leaving != Leaving::No {
+        if cx.lifecycle.is_leaving() {
             return Err(stopping());
         }
-        if core.space != DiskSpace::Enough {
+        if cx.health.space() != DiskSpace::Enough {
             return Err(disk_full());
         }
-        if matches!(restoring.phase, RestorePhase::Waiting(until) if until <= core.now.mono) {
-            let sentence =
+        if matches!(restoring.phase, RestorePhase::Waiting(until) if until <= cx.now.mono) {
+            let message =
                 "the rest of the restore did not arrive, and nothing was changed; try again";
-            return Err(api::unavailable(api::ErrorCode::Unreachable, sentence));
+            return Err(api::unavailable(api::ErrorCode::Unreachable, message));
         }
         if may_read {
-            self.stage_jobs(core, restoring)?;
+            self.stage_jobs(cx, restoring)?;
         }
         if restoring.phase == RestorePhase::Settling {
-            if !core.clock.is_trusted() {
+            if !cx.clock.is_trusted() {
                 return Err(clock_untrusted());
             }
-            if !core.has_undecided_due_times() && !core.log.affects_any_job(&core.state) {
+            if !has_undecided_due_times(cx.view())
+                && !cx.replica.unapplied().affects_any_job(cx.replica.state())
+            {
                 let Restoring { request, restore, phase, .. } = restoring;
-                let is_settled = restore.settle(&core.view(Some(self)))?;
+                let is_settled = restore.settle(&self.api_view(cx))?;
                 if !is_settled || restore.is_dry() {
                     return Ok(is_settled);
                 }
-                let commit = restore.commit(&core.view(Some(self)), request.0)?;
-                let key = restore.key.clone().filter(|_| !restore.prunes());
+                let commit = restore.commit(&self.api_view(cx), request.0)?;
+                let key = if restore.prunes() { None } else { restore.key.clone() };
                 let record = api::keyed(Record::RestoreCommit(commit), key);
-                *phase = RestorePhase::Committing(core.append(record, &restore.actor));
+                *phase = RestorePhase::Committing(cx.append(record, &restore.actor));
             }
         }
         Ok(false)
     }
 
-    fn stage_jobs(&self, core: &mut Core, restoring: &mut Restoring) -> Result<(), Response> {
+    fn stage_jobs(&self, cx: &mut Context<'_>, restoring: &mut Restoring) -> Result<(), Response> {
         let Restoring { request, restore, phase, pieces, .. } = restoring;
         let mut staged = 0;
         while staged < TURN_BYTES {
-            match restore.next(&core.view(Some(self)), request.0)? {
+            match restore.next(&self.api_view(cx), request.0)? {
                 ReadStep::Item(part) => {
                     staged += part.staged_bytes();
-                    if restore.needs(&core.view(Some(self)), &part)? {
-                        core.append(Record::RestorePart(part), &restore.actor);
+                    if restore.needs(&self.api_view(cx), &part)? {
+                        cx.append(Record::RestorePart(part), &restore.actor);
                     }
                 }
                 ReadStep::NeedsMore => {
-                    *phase = RestorePhase::Waiting(core.now.mono + PIECE_WAIT);
-                    core.read_body(*request, *pieces);
+                    *phase = RestorePhase::Waiting(cx.now.mono + PIECE_WAIT);
+                    cx.responder().read_body(*request, *pieces);
                     break;
                 }
                 ReadStep::Done => {
@@ -303,18 +327,6 @@ impl Leader {
             }
         }
         Ok(())
-    }
-}
-
-impl Core {
-    /// Whether there are due times or chained runs that still have to be decided.
-    pub(super) fn has_undecided_due_times(&self) -> bool {
-        let now = self.now.wall.second();
-        // Due times that wait for a node will be decided soon. The restore must not skip them.
-        self.scheduler.is_waiting()
-            || self.scheduler.next_alarm().is_some_and(|due| due <= now)
-            || self.scheduler.is_behind()
-            || self.state.chained().next().is_some()
     }
 }
 
@@ -344,7 +356,7 @@ mod tests {
     /// Sends a restore to the node, and lets it begin to read.
     fn restore(node: &mut Node, body: &str) {
         ask(node, Method::Post, "/v1/restore", body);
-        let now = node.core.now;
+        let now = node.now;
         node.handle(Input::Tick, now);
     }
 
@@ -357,14 +369,14 @@ mod tests {
     }
 
     fn can_read(node: &Node) -> bool {
-        node.leader.as_ref().is_some_and(|leader| leader.can_read_restore(&node.core))
+        node.leader.as_ref().is_some_and(|leader| leader.can_read_restore(node.view()))
     }
 
     /// Runs turns, and makes batches durable, until the restore has ended.
     fn finish(node: &mut Node) -> Vec<Response> {
         let mut answers = sync(node);
         while is_restoring(node) {
-            let now = node.core.now;
+            let now = node.now;
             node.handle(Input::Tick, now);
             answers.extend(sync(node));
         }
@@ -439,13 +451,13 @@ mod tests {
         // The claim of this run is not durable yet.
         node.handle(Input::Tick, at(1));
         restore(&mut node, &format!("[{}]", job("a")));
-        let leader = node.leader.as_ref().expect("it leads");
-        leader.hand_over(&mut node.core, NodeId::new(8), None);
+        let (leader, mut cx) = node.leading().expect("it leads");
+        leader.hand_over(&mut cx, NodeId::new(8), None);
         for second in 2..=9 {
             node.handle(Input::Tick, at(second));
             sync(&mut node);
         }
-        assert!(finish(&mut node).is_empty() && node.core.handover.is_none());
+        assert!(finish(&mut node).is_empty() && node.lifecycle.handover().is_none());
         let job = node.state().job_named("a").unwrap();
         assert!(job.spec.windows(3).any(|text| text == b"new"), "it is restored");
         let decided = job.decided_until.0 - at(0).wall.second().0;
@@ -507,12 +519,12 @@ mod tests {
         restore(&mut node, &format!("[{},{},{due}]", job("b"), job("c")));
         sync(&mut node);
         while is_restoring(&node) {
-            let now = node.core.now;
+            let now = node.now;
             node.handle(Input::Tick, now);
             sync(&mut node);
         }
-        assert!(node.core.scheduler.is_behind());
-        node.core.now = at(3);
+        assert!(node.schedule.scheduler().is_behind());
+        node.now = at(3);
         ask(&mut node, Method::Patch, "/v1/jobs/z", r#"{"schedule":"@manually"}"#);
         assert_eq!(statuses(&sync(&mut node)), [201]);
         assert_eq!(node.state().job_named("z").unwrap().executions().count(), 3);
@@ -526,13 +538,13 @@ mod tests {
             sync(&mut node);
             ask(&mut node, Method::Post, "/v1/restore", &format!("[{}]", job("b")));
             if is_committing {
-                let now = node.core.now;
+                let now = node.now;
                 node.handle(Input::Tick, now);
             }
-            let leader = node.leader.take().expect("it leads");
+            let leader = node.leader.as_ref().expect("it leads");
             assert_eq!(leader.restoring.as_ref().unwrap().is_committing(), is_committing);
             let mut answers = Vec::new();
-            leader.end(&mut node.core);
+            node.step_down();
             while let Some(effect) = node.poll_effect() {
                 if let Effect::Reply(_, response) = effect {
                     answers.push(response);
@@ -550,7 +562,7 @@ mod tests {
         let mut restore = request();
         restore.body = format!("[{}]", job("b")).into();
         let peer = Caller { who: "é".repeat(1_000), ..admin() };
-        let now = node.core.now;
+        let now = node.now;
         node.handle(Input::Request { id: UPLOAD, peer, request: Box::new(restore) }, now);
         assert_eq!(statuses(&finish(&mut node)), [200]);
     }
@@ -562,17 +574,21 @@ mod tests {
         let jobs: Vec<String> = (0..5_000).map(|number| job(&format!("job{number}"))).collect();
         restore(&mut node, &format!("[{}]", jobs.join(",")));
         let a_turn = 2 + TURN_BYTES / job("job0").len();
-        assert!(node.core.log.len() <= a_turn, "{}", node.core.log.len());
+        assert!(node.replica.unapplied().len() <= a_turn, "{}", node.replica.unapplied().len());
         ask(&mut node, Method::Post, "/v1/jobs", &job("other"));
         let mut turns = 0;
         while can_read(&node) {
-            let now = node.core.now;
-            let before = node.core.log.len();
+            let now = node.now;
+            let before = node.replica.unapplied().len();
             node.handle(Input::Tick, now);
-            assert!(node.core.log.len() - before <= a_turn);
+            assert!(node.replica.unapplied().len() - before <= a_turn);
             turns += 1;
         }
-        assert!(node.core.log.len() < AHEAD_MAX + a_turn, "{} on the way", node.core.log.len());
+        assert!(
+            node.replica.unapplied().len() < AHEAD_MAX + a_turn,
+            "{} on the way",
+            node.replica.unapplied().len()
+        );
         assert!(turns > 2, "{turns}");
         assert_eq!(statuses(&finish(&mut node)), [201, 200]);
         assert_eq!(node.state().jobs_by_name().len(), 5_002);
@@ -588,7 +604,7 @@ mod tests {
             let before = node.state().jobs_by_name().len();
             restore(&mut node, &bad);
             if what == "stop" {
-                let now = node.core.now;
+                let now = node.now;
                 node.handle(Input::Stop, now);
             }
             assert_eq!(statuses(&finish(&mut node)), [status], "{what}");
@@ -624,7 +640,7 @@ mod tests {
 
     /// Begins a restore whose body arrives in pieces.
     fn upload(node: &mut Node) {
-        let now = node.core.now;
+        let now = node.now;
         let request = Box::new(request());
         node.handle(Input::Request { id: UPLOAD, peer: admin(), request }, now);
     }
@@ -634,13 +650,13 @@ mod tests {
         let mut wants = 0;
         loop {
             let is_want = |effect: &Effect| matches!(effect, Effect::ReadBody(id) if *id == UPLOAD);
-            wants += node.core.effects.iter().filter(|effect| is_want(effect)).count();
-            node.core.effects.retain(|effect| !is_want(effect));
+            wants += node.effects.queue().iter().filter(|effect| is_want(effect)).count();
+            node.effects.queue().retain(|effect| !is_want(effect));
             if !sync_one(node, answers) {
                 if !can_read(node) {
                     break;
                 }
-                let now = node.core.now;
+                let now = node.now;
                 node.handle(Input::Tick, now);
             }
         }
@@ -649,7 +665,7 @@ mod tests {
     }
 
     fn piece(node: &mut Node, bytes: &str, is_last: bool) {
-        let now = node.core.now;
+        let now = node.now;
         let piece = BodyPiece { bytes: bytes.into(), is_last };
         node.handle(Input::Body(UPLOAD, Some(piece)), now);
     }
@@ -685,14 +701,14 @@ mod tests {
         let mut pieces = 0;
         loop {
             while can_read(&node) {
-                let now = node.core.now;
+                let now = node.now;
                 node.handle(Input::Tick, now);
             }
-            let wants = node.core.effects.iter().any(|e| matches!(e, Effect::ReadBody(_)));
+            let wants = node.effects.queue().iter().any(|e| matches!(e, Effect::ReadBody(_)));
             if !wants {
                 break;
             }
-            node.core.effects.retain(|e| !matches!(e, Effect::ReadBody(_)));
+            node.effects.queue().retain(|e| !matches!(e, Effect::ReadBody(_)));
             let begin = if pieces == 0 { "[" } else { "," };
             let long = job(&format!("job{pieces}")).replace("new", &note);
             piece(&mut node, &format!("{begin}{long}"), false);
@@ -719,7 +735,7 @@ mod tests {
             assert!(read_on(&mut node, &mut answers));
             piece(&mut node, &body[..cut], false);
             assert!(read_on(&mut node, &mut answers));
-            let now = node.core.now;
+            let now = node.now;
             node.handle(Input::Body(UPLOAD, None), now);
             answers.extend(sync(&mut node));
             assert_eq!(statuses(&answers), [400], "at {cut}: the client has gone");
@@ -738,11 +754,11 @@ mod tests {
         {
             let mut node = leading(&every_second(), 0);
             sync(&mut node);
-            let now = node.core.now;
+            let now = node.now;
             match what {
                 "follows" => node.leader = None,
                 "full" => node.handle(Input::Space(DiskSpace::Low), now),
-                _ => node.core.leaving = Leaving::Stopping,
+                _ => node.lifecycle.stop(),
             }
             upload(&mut node);
             let mut found = Vec::new();

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
 use bellwether_consensus::journal::CHUNK_MAX_BYTES;
+use bellwether_consensus::mesh::seal::NodeIdentity;
 use bellwether_core::run::session::{SESSIONS_MAX, SessionBody, SessionMessage};
 use bellwether_core::run::wire::MEMBER_MAX_BYTES;
 use bellwether_core::store::{Member, MemberState, Record};
 
-use super::Leader;
+use super::{Context, Leader};
+use crate::BY_NODE;
 use crate::effect::Level;
-use crate::{BY_NODE, Core};
+use crate::view::View;
 
 /// Most nodes in the registry, including those that have left.
 const MEMBERS_MAX: usize = 1_200;
@@ -24,118 +26,143 @@ const TAKE_OVER_AFTER: Duration = Duration::from_secs(60);
 
 impl Leader {
     /// Announces this leader, ends the sessions of silent nodes, and continues with the runs.
-    pub(crate) fn maintain_sessions(&mut self, core: &mut Core) {
-        self.announce(core);
-        if self.sessions.poll_timeout().is_some_and(|at| at <= core.now.mono) {
-            let (beats, silent) = self.sessions.tick(core.now.mono);
-            beats.into_iter().for_each(|(node, beat)| core.send_session(node, beat));
+    pub(super) fn maintain_sessions(&mut self, cx: &mut Context<'_>) {
+        self.announce(cx);
+        if self.sessions.poll_timeout().is_some_and(|at| at <= cx.now.mono) {
+            let (beats, silent) = self.sessions.tick(cx.now.mono);
+            for (node, beat) in beats {
+                cx.effects.send_session(node, beat);
+            }
             for node in silent {
-                core.log(
+                cx.effects.log(
                     Level::Warn,
                     "a node has stopped responding",
                     vec![("node", node.to_string())],
                 );
-                self.end_session(core, node, None);
+                self.end_session(cx, node, None);
             }
         }
-        self.dispatch.tick(&core.state, core.now);
+        self.dispatch.tick(cx.replica.state(), cx.now);
     }
 
     /// Ends the session of a node whose connection has closed. An order that is sent to a dead node
     /// stays open for hours, because the node may have received it.
-    pub(crate) fn disconnected(&mut self, core: &mut Core, node: NodeId) {
+    pub(crate) fn disconnected(&mut self, cx: &mut Context<'_>, node: NodeId) {
         if self.sessions.is_open(node) {
-            self.end_session(core, node, None);
+            self.end_session(cx, node, None);
         }
     }
 
     /// Acts on a change of the registry: opens the sessions of nodes that are registered now, and
     /// ends those of removed nodes.
-    pub(crate) fn members_changed(&mut self, core: &mut Core) {
-        self.servers = core.servers();
-        self.dispatch.members_changed(&core.state, core.now);
-        let is_gone = |node: &NodeId| core.state.member(*node).is_none();
+    pub(crate) fn members_changed(&mut self, cx: &mut Context<'_>) {
+        self.servers = servers(cx.view());
+        self.dispatch.members_changed(cx.replica.state(), cx.now);
+        let is_gone = |node: &NodeId| cx.replica.state().member(*node).is_none();
         let gone: Vec<NodeId> = self.sessions.open().filter(is_gone).collect();
-        gone.into_iter().for_each(|node| self.end_session(core, node, None));
-        self.sessions.forget_ended(|node| core.state.member(node).is_none());
-        let me = core.identity.node;
-        if core.is_registered() && !self.dispatch.is_reachable(me) {
-            self.sessions.own_node_registered(me);
-            self.dispatch.session_began(&core.state, me, core.now);
+        for node in gone {
+            self.end_session(cx, node, None);
         }
-        let is_so = |wants: &&Member| core.state.member(wants.id) == Some(*wants);
+        self.sessions.forget_ended(|node| cx.replica.state().member(node).is_none());
+        let me = cx.local.me();
+        if cx.view().is_registered() && !self.dispatch.is_reachable(me) {
+            self.sessions.own_node_registered(me);
+            self.dispatch.session_began(cx.replica.state(), me, cx.now);
+        }
+        let is_so = |wants: &&Member| cx.replica.state().member(wants.id) == Some(*wants);
         let waiting = self.sessions.waiting().filter(is_so).map(|wants| wants.id);
         for node in waiting.collect::<Vec<_>>() {
-            self.welcome(core, node);
+            self.welcome(cx, node);
         }
     }
 
     /// Handles a message of a session from the node `from`.
-    pub(crate) fn receive(&mut self, core: &mut Core, from: NodeId, mut message: SessionMessage) {
-        let now = core.now;
+    pub(crate) fn receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        mut message: SessionMessage,
+    ) {
+        let now = cx.now;
         if let SessionBody::Greeting(member) = &mut message.body {
             // Ignore what the node claims about itself here; only peers can report a refused start.
-            member.refused = core.refused_start(from);
+            member.refused = cx.view().refused_start(from);
         }
         if let Some(over) = self.sessions.reject(from, &message) {
-            return core.send_session(from, over);
+            return cx.effects.send_session(from, over);
         }
         let was_responsive = self.sessions.is_responsive(from, now.mono);
         let message = self.sessions.receive(from, message, now.mono);
         if !was_responsive && self.sessions.is_responsive(from, now.mono) {
-            core.scheduler.node_came(now);
+            cx.scheduler.node_came(now);
         }
         match message {
-            Some(SessionBody::Greeting(member)) => self.receive_greeting(core, *member),
+            Some(SessionBody::Greeting(member)) => self.receive_greeting(cx, *member),
             Some(SessionBody::Report(run, report)) => {
-                self.dispatch.report(&core.state, run, report, now);
+                self.dispatch.report(cx.replica.state(), run, report, now);
             }
-            Some(SessionBody::Over(_)) => self.end_session(core, from, None),
+            Some(SessionBody::Over(_)) => self.end_session(cx, from, None),
             Some(_) | None => {}
         }
     }
 
-    fn receive_greeting(&mut self, core: &mut Core, member: Member) {
+    /// Records the start of `peer` that this node has refused, because a node that restarts has
+    /// forgotten it.
+    pub(crate) fn record_refused_start(&self, cx: &mut Context<'_>, peer: &NodeIdentity) {
+        if cx.lifecycle.is_handing_over() {
+            return;
+        }
+        let refused = cx.peers.starts_of(peer.node).and_then(|met| met.refused);
+        if let Some(member) = cx.replica.registered(peer.node)
+            && member.store == peer.store
+            && member.refused < refused
+        {
+            cx.append(Record::Node(Member { refused, ..member.clone() }), BY_NODE);
+        }
+    }
+
+    fn receive_greeting(&mut self, cx: &mut Context<'_>, member: Member) {
         let node = member.id;
         // Messages for its last session must not reach it in the next one.
-        self.carry_out_tasks(core);
-        self.dispatch.session_ended(node, core.now);
-        if let Some(why) = self.refusal_of_node(core, &member) {
-            return self.end_session(core, node, Some(why));
+        self.carry_out_tasks(cx);
+        self.dispatch.session_ended(node, cx.now);
+        if let Some(why) = self.refusal_of_node(cx.view(), &member) {
+            return self.end_session(cx, node, Some(why));
         }
-        self.dispatch.greeted(node, core.now);
-        if core.state.member(node) == Some(&member) {
-            self.welcome(core, node);
-        } else if core.handover.is_none() {
-            self.take_over_name(core, &member);
-            core.append(Record::Node(member), BY_NODE);
+        self.dispatch.greeted(node, cx.now);
+        if cx.replica.state().member(node) == Some(&member) {
+            self.welcome(cx, node);
+        } else if !cx.lifecycle.is_handing_over() {
+            self.take_over_name(cx, &member);
+            cx.append(Record::Node(member), BY_NODE);
         }
     }
 
     /// Ends the registration of another node whose name `member` takes over. The data directory of
     /// that node is gone, so the results of its runs are unknown.
-    fn take_over_name(&mut self, core: &mut Core, member: &Member) {
-        let Some(old) = core.holder_of_name(member).filter(|old| old.id != member.id).cloned()
+    fn take_over_name(&mut self, cx: &mut Context<'_>, member: &Member) {
+        let Some(old) =
+            holder_of_name(cx.view(), member).filter(|old| old.id != member.id).cloned()
         else {
             return;
         };
         let node = old.id.to_string();
-        core.log(Level::Warn, "a new data directory takes over a name", vec![("of", node)]);
-        self.end_session(core, old.id, None);
+        cx.effects.log(Level::Warn, "a new data directory takes over a name", vec![("of", node)]);
+        self.end_session(cx, old.id, None);
         let store = member.store;
         let state = MemberState::Left;
-        core.append(Record::Node(Member { store, state, ..old }), BY_NODE);
+        cx.append(Record::Node(Member { store, state, ..old }), BY_NODE);
     }
 
     /// Why a node is not registered; `None` if it may be.
-    fn refusal_of_node(&self, core: &Core, member: &Member) -> Option<String> {
-        let known = core.state.member(member.id);
+    fn refusal_of_node(&self, view: View<'_>, member: &Member) -> Option<String> {
+        let known = view.state().member(member.id);
         if known.is_some_and(|known| known.store == member.store && known.boot > member.boot) {
             let why = "a later start of this node is registered: its data directory was restored \
                 from an older copy";
             return Some(why.into());
         }
-        let schema = core.state.schema();
+        let schema = view.state().schema();
         if member.server && member.schema < schema {
             let reads = member.schema;
             let version = env!("CARGO_PKG_VERSION");
@@ -144,88 +171,86 @@ impl Leader {
                  version {version}"
             ));
         }
-        if known.is_none() && core.members_soon() >= MEMBERS_MAX {
+        if known.is_none() && members_soon(view) >= MEMBERS_MAX {
             return Some(format!("the cluster already has the maximum of {MEMBERS_MAX} nodes"));
         }
-        if core.is_registering(member) {
+        if is_registering(view, member) {
             return Some(format!("another node is registering the name {:?}", member.name));
         }
-        let holder = core.holder_of_name(member)?;
+        let holder = holder_of_name(view, member)?;
         // A session stays open for a while after its node has died.
         let silent = match self.sessions.last_received(holder.id) {
-            Some(last) => core.now.mono.since(last),
-            None => self.dispatch.silent_for(holder.id, core.now),
+            Some(last) => view.now.mono.since(last),
+            None => self.dispatch.silent_for(holder.id, view.now),
         };
-        let is_gone = holder.id != core.identity.node && silent >= TAKE_OVER_AFTER;
-        (!is_gone).then(|| {
-            let Member { name, id, address, .. } = holder;
-            // Without the exact time: the node logs this text whenever it changes.
-            format!(
-                "the name {name:?} belongs to node {id} at {address:?}; this node gets it when \
-                 that one has not responded for {} s",
-                TAKE_OVER_AFTER.as_secs(),
-            )
-        })
+        let is_gone = holder.id != view.local.me() && silent >= TAKE_OVER_AFTER;
+        if is_gone {
+            return None;
+        }
+        let Member { name, id, address, .. } = holder;
+        // Without the exact time: the node logs this text whenever it changes.
+        Some(format!(
+            "the name {name:?} belongs to node {id} at {address:?}; this node gets it when that \
+             one has not responded for {} s",
+            TAKE_OVER_AFTER.as_secs(),
+        ))
     }
 
-    fn welcome(&mut self, core: &mut Core, node: NodeId) {
-        let Some(state) = core.state.member(node).map(|member| member.state) else { return };
-        let Some(message) = self.sessions.welcome(node, core.now.mono) else { return };
-        core.send_session(node, message);
+    fn welcome(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        let Some(state) = cx.replica.state().member(node).map(|member| member.state) else {
+            return;
+        };
+        let Some(message) = self.sessions.welcome(node, cx.now.mono) else { return };
+        cx.effects.send_session(node, message);
         // A node that has left waits only for this answer.
         if state == MemberState::Registered {
-            self.dispatch.session_began(&core.state, node, core.now);
-            core.scheduler.node_came(core.now);
+            self.dispatch.session_began(cx.replica.state(), node, cx.now);
+            cx.scheduler.node_came(cx.now);
         }
     }
 
-    fn end_session(&mut self, core: &mut Core, node: NodeId, why: Option<String>) {
-        core.send_session(node, self.sessions.end(node, why));
-        self.dispatch.session_ended(node, core.now);
+    fn end_session(&mut self, cx: &mut Context<'_>, node: NodeId, why: Option<String>) {
+        cx.effects.send_session(node, self.sessions.end(node, why));
+        self.dispatch.session_ended(node, cx.now);
     }
 }
 
-impl Core {
-    /// The registered nodes that can store the journal.
-    pub(super) fn servers(&self) -> Vec<NodeId> {
-        let schema = self.state.schema();
-        // A server that is too old to read the journal can't keep it.
-        let is_server = |member: &&Member| {
-            member.server && member.state == MemberState::Registered && member.schema >= schema
-        };
-        self.state.members().filter(is_server).map(|member| member.id).collect()
-    }
+/// The registered nodes that can store the journal.
+pub(super) fn servers(view: View<'_>) -> Vec<NodeId> {
+    let schema = view.state().schema();
+    // A server that is too old to read the journal can't keep it.
+    let is_server = |member: &&Member| {
+        member.server && member.state == MemberState::Registered && member.schema >= schema
+    };
+    view.state().members().filter(is_server).map(|member| member.id).collect()
+}
 
-    /// The registered node that has the same name or number as `member`, but another data
-    /// directory.
-    fn holder_of_name(&self, member: &Member) -> Option<&Member> {
-        self.state.members().find(|other| {
-            let alike = other.name == member.name || other.id == member.id;
-            alike && other.store != member.store && other.state == MemberState::Registered
-        })
-    }
+/// The registered node that has the same name or number as `member`, but another data
+/// directory.
+fn holder_of_name<'a>(view: View<'a>, member: &Member) -> Option<&'a Member> {
+    view.state().members().find(|other| {
+        let alike = other.name == member.name || other.id == member.id;
+        alike && other.store != member.store && other.state == MemberState::Registered
+    })
+}
 
-    /// Whether the journal contains a registration of another node with that name that is not
-    /// applied yet.
-    fn is_registering(&self, member: &Member) -> bool {
-        self.log.members().any(|other| {
-            other.name == member.name
-                && other.id != member.id
-                && other.state == MemberState::Registered
-        })
-    }
+/// Whether the journal contains a registration of another node with that name that is not
+/// applied yet.
+fn is_registering(view: View<'_>, member: &Member) -> bool {
+    view.replica.unapplied().members().any(|other| {
+        other.name == member.name && other.id != member.id && other.state == MemberState::Registered
+    })
+}
 
-    /// The number of nodes in the registry after all records of the journal are applied.
-    fn members_soon(&self) -> usize {
-        let is_new = |member: &&Member| self.state.member(member.id).is_none();
-        self.state.members().len() + self.log.members().filter(is_new).count()
-    }
+/// The number of nodes in the registry after all records of the journal are applied.
+fn members_soon(view: View<'_>) -> usize {
+    let is_new = |member: &&Member| view.state().member(member.id).is_none();
+    view.state().members().len() + view.replica.unapplied().members().filter(is_new).count()
 }
 
 #[cfg(test)]
 mod tests {
     use bellwether_base::ident::{Boot, ClusterId, JobId, Lineage, StoreId};
-    use bellwether_consensus::mesh::seal;
     use bellwether_core::store::{Claim, FireTrigger, SCHEMA};
 
     use super::*;
@@ -255,14 +280,14 @@ mod tests {
     }
 
     fn greet_as(leader: &mut Node, member: Member) -> Vec<SessionBody> {
-        let now = leader.core.now;
+        let now = leader.now;
         let epoch = leader.leader.as_ref().expect("it leads").epoch;
         let id = member.id;
         let body = SessionBody::Greeting(Box::new(member));
         let message = SessionMessage { epoch, session: 5, number: 0, body };
         leader.handle(Input::Peer(id, PeerMessage::Session(message)), now);
         let mut answers = Vec::new();
-        leader.core.effects.retain(|effect| match effect {
+        leader.effects.queue().retain(|effect| match effect {
             Effect::Send(_, PeerMessage::Session(message)) => {
                 answers.push(message.body.clone());
                 false
@@ -296,10 +321,10 @@ mod tests {
             parent,
         }));
         let mut leader = node_after(records, 0);
-        while leader.core.consensus.election().leads().is_none() {
+        while leader.replica.consensus().election().leads().is_none() {
             assert!(sync_one(&mut leader, &mut Vec::new()), "it is elected");
         }
-        let epoch = leader.core.consensus.election().leads().expect("it is elected");
+        let epoch = leader.replica.consensus().election().leads().expect("it is elected");
         for session in [5, 6] {
             let body = SessionBody::Greeting(Box::new(away.clone()));
             let message = SessionMessage { epoch, session, number: 0, body };
@@ -309,7 +334,7 @@ mod tests {
             assert!(sync_one(&mut leader, &mut Vec::new()), "it leads at last");
         }
         leader.handle(Input::Tick, at(0));
-        let asked = leader.core.effects.iter().filter(|effect| is_question(effect)).count();
+        let asked = leader.effects.queue().iter().filter(|effect| is_question(effect)).count();
         assert_eq!(asked, 1);
     }
 
@@ -335,7 +360,7 @@ mod tests {
             let cluster = ClusterId(1);
             let found = Lineage::of(Boot(found));
             let boot = Boot(boot);
-            let peer = seal::NodeIdentity { node: node_id, store, found, boot, cluster };
+            let peer = NodeIdentity { node: node_id, store, found, boot, cluster };
             assert_eq!(node.meet(&peer).is_ok(), is_let_in, "{peer:?}");
         }
     }
@@ -354,11 +379,14 @@ mod tests {
         for (found, boot, refused) in [(10, 30, 30), (10, 30, 30), (30, 40, 40), (10, 15, 40)] {
             let found = Lineage::of(Boot(found));
             let boot = Boot(boot);
-            let peer = seal::NodeIdentity { node: node_id, store, found, boot, cluster };
+            let peer = NodeIdentity { node: node_id, store, found, boot, cluster };
             assert!(node.meet(&peer).is_err());
-            let appended = node.core.log.len();
-            assert!(node.meet(&peer).is_err() && node.core.log.len() == appended, "it is known");
-            let now = node.core.now;
+            let appended = node.replica.unapplied().len();
+            assert!(
+                node.meet(&peer).is_err() && node.replica.unapplied().len() == appended,
+                "it is known"
+            );
+            let now = node.now;
             node.handle(Input::Tick, now);
             sync(&mut node);
             let known = node.state().member(node_id).expect("it is registered");

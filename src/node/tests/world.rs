@@ -174,7 +174,7 @@ impl World {
         // If a run waits for another one, later due times are claimed all the same.
         self.waiting_per_node = 1_000;
         if let Some(node) = &mut self.node {
-            node.core.settings.waiting_per_node = self.waiting_per_node;
+            node.local.settings.waiting_per_node = self.waiting_per_node;
         }
         self.pass(CLOCK_TIMEOUT + Duration::from_secs(20));
         let now = self.now();

@@ -3,10 +3,16 @@
 //! Methods and the names of header fields are sent as positions in fixed lists. So a peer can't add
 //! a name of its own to the header of a response.
 
-use bellwether_api::{ANSWER_FIELDS, Caller, CallerOrigin, Role, SENT_FIELDS, Scope};
+use bellwether_api::types::ErrorBody;
+use bellwether_api::{
+    ANSWER_FIELDS, Caller, CallerOrigin, EPOCH_FIELD, ErrorCode, Role, SENT_FIELDS, Scope,
+};
 use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder};
+use bellwether_base::ident::Epoch;
 use bellwether_core::store::ACTOR_MAX_BYTES;
 use bellwether_http::{Body, Headers, Method, Request, Response};
+
+use crate::effect::{ForwardedRequest, ForwardedResponse};
 
 /// Most pairs in the query of a forwarded request, and most header fields.
 const PAIRS_MAX: usize = 1_024;
@@ -30,15 +36,15 @@ const SCOPED: u8 = 0x80;
 /// Forwarded requests are decoded with the origin `Forwarded`.
 pub(super) mod sent_caller {
     use super::{
-        Caller, CallerOrigin, Decoded, Decoder, Encoder, ROLES, SCOPED, decode_role, place_of,
+        Caller, CallerOrigin, Decoded, Decoder, Encoder, ROLES, SCOPED, decode_role, position_of,
     };
 
     pub(crate) fn encode(caller: &Caller, out: &mut Encoder) {
         out.option(caller.role, |out, role| {
             if caller.scope.is_limited() {
-                out.u8(place_of(&ROLES, &role) | SCOPED).put(&caller.scope);
+                out.u8(position_of(&ROLES, &role) | SCOPED).put(&caller.scope);
             } else {
-                out.u8(place_of(&ROLES, &role));
+                out.u8(position_of(&ROLES, &role));
             }
         });
         out.put(&caller.who).bool(caller.origin != CallerOrigin::Network);
@@ -63,7 +69,8 @@ fn decode_role(input: &mut Decoder<'_>) -> Decoded<(Role, Scope)> {
 }
 
 /// What makes a request unfit for another node.
-pub(super) fn check_forward(caller: &Caller, request: &Request) -> Result<(), &'static str> {
+pub(super) fn check_forward(forwarded: &ForwardedRequest) -> Result<(), &'static str> {
+    let ForwardedRequest { caller, request, epoch } = forwarded;
     let Request { method, path, query, headers, body: _, host, version_10 } = request;
     if caller.who.len() > ACTOR_MAX_BYTES {
         return Err("name of the caller");
@@ -74,17 +81,18 @@ pub(super) fn check_forward(caller: &Caller, request: &Request) -> Result<(), &'
     if !path.starts_with('/') || !path.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err("path");
     }
-    if query.len() > PAIRS_MAX || headers.iter().count() > PAIRS_MAX {
+    let fields = headers.iter().count() + usize::from(epoch.is_some());
+    if query.len() > PAIRS_MAX || fields > PAIRS_MAX {
         return Err("number of fields");
     }
-    if !headers.iter().all(|(name, _)| SENT_FIELDS.contains(&name)) {
+    if !headers.iter().all(|(name, _)| name != EPOCH_FIELD && SENT_FIELDS.contains(&name)) {
         return Err("header field of a request");
     }
     if host.is_none() && !version_10 { Ok(()) } else { Err("host of a request") }
 }
 
 /// What makes an answer unfit for another node.
-pub(super) fn check_answer(response: &Response) -> Result<(), &'static str> {
+pub(super) fn check_response(response: &Response) -> Result<(), &'static str> {
     if !(200..=599).contains(&response.status) {
         return Err("status");
     }
@@ -100,43 +108,69 @@ pub(super) fn check_answer(response: &Response) -> Result<(), &'static str> {
     }
 }
 
-/// A request without a host, of HTTP/1.1.
+/// A request without a host, of HTTP/1.1, after its caller. The epoch is its last header field.
 pub(super) mod sent_request {
     use super::{
-        Decoded, Decoder, Encoder, Headers, METHODS, Request, SENT_FIELDS, at_place, place_of,
+        DecodeError, Decoded, Decoder, EPOCH_FIELD, Encoder, Epoch, ForwardedRequest, Headers,
+        METHODS, Request, SENT_FIELDS, decode_listed, position_of, sent_caller,
     };
 
-    pub(crate) fn encode(request: &Request, out: &mut Encoder) {
-        out.u8(place_of(&METHODS, &request.method)).put(&request.path).put(&request.query);
-        let headers = request.headers.iter();
-        let headers =
-            headers.map(|(name, value)| (place_of(&SENT_FIELDS, &name), value.to_owned()));
-        out.put(&headers.collect::<Vec<(u8, String)>>()).put(&request.body);
+    pub(crate) fn encode(forwarded: &ForwardedRequest, out: &mut Encoder) {
+        let ForwardedRequest { caller, request, epoch } = forwarded;
+        sent_caller::encode(caller, out);
+        out.u8(position_of(&METHODS, &request.method)).put(&request.path).put(&request.query);
+        let mut fields = Vec::new();
+        for (name, value) in request.headers.iter() {
+            fields.push((position_of(&SENT_FIELDS, &name), value.to_owned()));
+        }
+        if let Some(epoch) = epoch {
+            fields.push((position_of(&SENT_FIELDS, &EPOCH_FIELD), epoch.to_string()));
+        }
+        out.put(&fields).put(&request.body);
     }
 
-    pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<Request>> {
-        let method = at_place(&METHODS, input, "method")?;
+    pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<ForwardedRequest>> {
+        let caller = sent_caller::decode(input)?;
+        let method = decode_listed(&METHODS, input, "method")?;
         let (path, query) = input.get()?;
         let mut headers = Headers::default();
+        let mut epoch = None;
         input.list(|input| {
-            let name = at_place(&SENT_FIELDS, input, "header field of a request")?;
-            headers.push(name, input.str()?);
+            let name = decode_listed(&SENT_FIELDS, input, "header field of a request")?;
+            let value = input.str()?;
+            if epoch.is_some() {
+                return Err(DecodeError::Invalid("header field of a request"));
+            }
+            if name == EPOCH_FIELD {
+                epoch = Some(parse_epoch(value).ok_or(DecodeError::Invalid("epoch"))?);
+            } else {
+                headers.push(name, value);
+            }
             Ok(())
         })?;
         let body = input.get()?;
-        let host = None;
-        let version_10 = false;
-        Ok(Box::new(Request { method, path, query, headers, body, host, version_10 }))
+        let request = Request { method, path, query, headers, body, host: None, version_10: false };
+        Ok(Box::new(ForwardedRequest { caller, request, epoch }))
+    }
+
+    /// Accepts only the spelling that [`encode`] writes.
+    fn parse_epoch(text: &str) -> Option<Epoch> {
+        let epoch = Epoch(text.parse().ok()?);
+        (epoch.to_string() == text).then_some(epoch)
     }
 }
 
 /// An answer whose body is complete.
 pub(super) mod sent_response {
-    use super::{ANSWER_FIELDS, Body, Decoded, Decoder, Encoder, Response, at_place, place_of};
+    use super::{
+        ANSWER_FIELDS, Body, Decoded, Decoder, Encoder, ForwardedResponse, Response, decode_listed,
+        position_of,
+    };
 
-    pub(crate) fn encode(response: &Response, out: &mut Encoder) {
+    pub(crate) fn encode(forwarded: &ForwardedResponse, out: &mut Encoder) {
+        let response = &forwarded.response;
         out.u16(response.status).list(response.headers.iter(), |out, (name, value)| {
-            out.u8(place_of(&ANSWER_FIELDS, name)).put(value);
+            out.u8(position_of(&ANSWER_FIELDS, name)).put(value);
         });
         let body = match &response.body {
             Body::Bytes(body) => Some(body),
@@ -147,21 +181,34 @@ pub(super) mod sent_response {
         });
     }
 
-    pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<Response>> {
+    pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<ForwardedResponse>> {
         let status = input.u16()?;
         let headers = input.list(|input| {
-            Ok((at_place(&ANSWER_FIELDS, input, "header field of a response")?, input.get()?))
+            Ok((decode_listed(&ANSWER_FIELDS, input, "header field of a response")?, input.get()?))
         })?;
         let body = input.get::<Option<Vec<u8>>>()?.map_or(Body::Empty, Body::Bytes);
-        Ok(Box::new(Response { status, headers, body }))
+        Ok(Box::new(Response { status, headers, body }.into()))
     }
 }
 
+impl From<Response> for ForwardedResponse {
+    fn from(response: Response) -> Self {
+        Self { has_no_leader: has_no_leader(&response), response }
+    }
+}
+
+/// Released versions say this only in the body.
+fn has_no_leader(response: &Response) -> bool {
+    let (503, Body::Bytes(body)) = (response.status, &response.body) else { return false };
+    let error = serde_json::from_slice::<ErrorBody>(body);
+    error.is_ok_and(|error| error.code == ErrorCode::NoLeader.name())
+}
+
 /// The position of `wanted` in the list, which must contain it.
-fn place_of<T: PartialEq>(list: &[T], wanted: &T) -> u8 {
+fn position_of<T: PartialEq>(list: &[T], wanted: &T) -> u8 {
     list.iter().position(|one| one == wanted).unwrap_or(list.len()) as u8
 }
 
-fn at_place<T: Clone>(list: &[T], input: &mut Decoder<'_>, what: &'static str) -> Decoded<T> {
+fn decode_listed<T: Clone>(list: &[T], input: &mut Decoder<'_>, what: &'static str) -> Decoded<T> {
     list.get(usize::from(input.u8()?)).cloned().ok_or(DecodeError::Invalid(what))
 }

@@ -20,9 +20,10 @@ use bellwether_core::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
 use bellwether_core::store::{ACTOR_MAX_BYTES, Ending, FinalState, Member, MemberState, Reason};
 use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
 
+use super::requests::sent_caller;
 use super::*;
 use crate::testing::{every_second, node_after, records_of, sync};
-use crate::{Effect, Input, Node};
+use crate::{Effect, ForwardedRequest, Input, Node};
 
 fn node(id: u32) -> NodeId {
     NodeId::new(id).unwrap()
@@ -95,11 +96,11 @@ fn request() -> Request {
 }
 
 fn forward(peer: Caller, request: Request) -> PeerMessage {
-    PeerMessage::Forward(11, peer, Box::new(request))
+    PeerMessage::Forward(11, Box::new(ForwardedRequest { caller: peer, request, epoch: None }))
 }
 
 fn answer(response: Response) -> PeerMessage {
-    PeerMessage::Response(11, Index(12), Box::new(response))
+    PeerMessage::Response(11, Index(12), Box::new(response.into()))
 }
 
 fn part(chunks: Vec<Vec<u8>>) -> SnapshotPart {
@@ -675,7 +676,7 @@ struct Heard {
 
 fn hear(leader: &mut Node, input: Input) -> Heard {
     let mut messages = Heard::default();
-    let now = leader.core.now;
+    let now = leader.now;
     leader.handle(input, now);
     while let Some(effect) = leader.poll_effect() {
         match effect {
@@ -689,7 +690,7 @@ fn hear(leader: &mut Node, input: Input) -> Heard {
             Effect::Send(_, message) => {
                 framed(&message);
                 let PeerMessage::Response(_, _, response) = message else { continue };
-                messages.answers.push(*response);
+                messages.answers.push(response.response);
             }
             Effect::Launcher(LauncherCommand::Spawn(order)) => messages.orders.push(order),
             _ => {}

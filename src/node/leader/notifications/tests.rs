@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, Program};
+use bellwether_base::exec::is_delivery;
+use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, LauncherEvent, ListedRun, Program};
 use bellwether_base::ident::{Instance, NodeId};
 use bellwether_base::time::Wall;
 use bellwether_consensus::journal::PAYLOAD_MAX_BYTES;
@@ -181,9 +182,9 @@ impl Office {
     /// Restarts the agent with the first `records` of its journal. The launcher goes on.
     fn restart(&mut self, records: usize) {
         self.journal.truncate(records);
-        let settings = self.node.core.settings.notifications.clone();
+        let settings = self.node.local.settings.notifications.clone();
         self.node = node_after(self.journal.clone(), self.second);
-        self.node.core.settings.notifications = settings;
+        self.node.local.settings.notifications = settings;
         self.connect();
     }
 
@@ -218,7 +219,7 @@ impl Office {
             targets: vec![NodeId::new(99).expect("not 0")],
             parent: None,
         });
-        let group = self.node.core.append(claim, "test");
+        let group = self.node.append(claim, "test");
         RunId { group, node: NodeId::new(99).expect("not 0"), attempt: 1 }
     }
 
@@ -227,7 +228,7 @@ impl Office {
         let decided = Ending::decided(end, Reason::Overlap, at(self.second).wall);
         let ending = Ending { reason: None, exit_code: Some(1), ..decided };
         let finished = Record::Finished(Finished { run, ending, tail: Vec::new() });
-        self.node.core.append(finished, "test");
+        self.node.append(finished, "test");
     }
 
     /// Three due times of the job are missed.
@@ -248,7 +249,7 @@ impl Office {
     }
 
     fn append(&mut self, record: Record) {
-        self.node.core.append(record, "test");
+        self.node.append(record, "test");
         self.turn();
     }
 
@@ -431,7 +432,7 @@ fn many_notices_at_once_need_several_records() {
         ..NotificationRule::default()
     };
     office.node = node_after(office.journal.clone(), office.second);
-    office.node.core.settings.notifications.rules = (0..RULES_MAX).map(rule).collect();
+    office.node.local.settings.notifications.rules = (0..RULES_MAX).map(rule).collect();
     office.node.handle(Input::Tick, at(office.second));
     office.settle();
     let notifications = office.node.state().notifications();
@@ -446,8 +447,8 @@ fn a_leader_that_no_longer_leads_answers_the_tests_of_notices() {
     let mut office = Office::new(&[job("a")]);
     ask(&mut office.node, Method::Post, "/v1/jobs/a/notify-test", "");
     assert_eq!(answered(&mut office.node), [""; 0], "the message is on its way");
-    let leader = office.node.leader.take().expect("it leads");
-    leader.end(&mut office.node.core);
+    assert!(office.node.leads());
+    office.node.step_down();
     assert_eq!(answered(&mut office.node), ["200"]);
 }
 
@@ -489,13 +490,13 @@ impl Office {
     fn with_workers(count: u32, rule: NotificationRule, jobs: &[Spec]) -> Self {
         let mut office = Self::new(jobs);
         let rule = NotificationRule { command: "tell".into(), ..rule };
-        office.node.core.settings.notifications.rules = vec![rule];
+        office.node.local.settings.notifications.rules = vec![rule];
         let me = office.node.state().member(node_id()).expect("it is registered").clone();
         for number in 0..count {
             let id = worker(number);
             let name = format!("w{number}");
             let member = Member { id, name, server: false, ..me.clone() };
-            office.node.core.append(Record::Node(member), "test");
+            office.node.append(Record::Node(member), "test");
         }
         office.turn();
         office
@@ -610,7 +611,7 @@ fn a_job_on_all_nodes_that_misses_a_dead_one_is_told_once_with_its_blocked_child
         let trigger = FireTrigger::Manual;
         let parent = None;
         let claim = Claim { job, version, due, clock_era, trigger, targets, parent };
-        let group = office.node.core.append(Record::Claim(claim), "test");
+        let group = office.node.append(Record::Claim(claim), "test");
         office.turn();
         office.end(RunId { group, node: worker(1), attempt: 1 }, FinalState::Succeeded);
         office.end(RunId { group, node: worker(0), attempt: 1 }, FinalState::Missed);

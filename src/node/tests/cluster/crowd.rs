@@ -15,7 +15,7 @@ const WORKERS: usize = 1_000;
 fn sessions(world: &World) -> usize {
     let leader = world.leader().and_then(|at| world.machines[at].node.as_ref()?.leader.as_ref());
     let Some(leader) = leader else { return 0 };
-    world.machines.iter().skip(3).filter(|machine| leader.sessions.is_open(machine.id)).count()
+    world.machines.iter().skip(3).filter(|machine| leader.sessions().is_open(machine.id)).count()
 }
 
 /// Runs the job manually on all nodes, and returns how many have started it.

@@ -85,7 +85,7 @@ fn a_node_that_lives_on_after_a_closed_connection_soon_gets_runs_again() {
     let id = world.machines[WORKER].id;
     let has_session = |world: &World| {
         let node = world.machines[leader].node.as_ref().expect("it runs");
-        node.leader.as_ref().expect("it leads").dispatch.is_reachable(id)
+        node.leader.as_ref().expect("it leads").dispatch().is_reachable(id)
     };
     world.fault(Fault::OneWay(leader, WORKER, 100 * MS));
     world.input(leader, Input::PeerDisconnected(id));

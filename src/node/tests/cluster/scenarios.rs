@@ -442,7 +442,7 @@ fn a_lost_run_that_is_alive_can_be_killed() {
         let leader = world.leader().unwrap();
         let is_found = |world: &World| {
             let node = world.machines[leader].node.as_ref().expect("it is up");
-            node.leader.as_ref().expect("it leads").dispatch.is_found(run)
+            node.leader.as_ref().expect("it leads").dispatch().is_found(run)
         };
         assert!(is_found(&world), "the leader dies: {dies}");
         assert_eq!(ask(&mut world, leader, (Method::Post, &of_run(run, "kill")), ""), 200);
@@ -950,7 +950,7 @@ fn a_voter_with_the_time_zones_of_all_jobs_leads() {
     };
     let mut world = calm(3, 5);
     let set = |world: &mut World, at: usize, names: &[&str]| {
-        world.machines[at].node.as_mut().expect("it runs").core.zones = zones(names);
+        world.machines[at].node.as_mut().expect("it runs").local.zones = zones(names);
         world.input(at, Input::ZonesChanged);
     };
     (0..3).for_each(|at| set(&mut world, at, &["UTC", "Mars/Base"]));

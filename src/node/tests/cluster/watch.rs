@@ -170,7 +170,7 @@ impl Watch {
         };
         // A leader already uses a configuration that is not on its own disk yet.
         let in_force = |machine: &Machine| {
-            let consensus = &machine.node.as_ref()?.core.consensus;
+            let consensus = machine.node.as_ref()?.replica.consensus();
             let is_behind = consensus.config_at() > raw.index;
             consensus.config().filter(|_| is_behind).map(|config| config.voters.nodes().to_vec())
         };

@@ -787,7 +787,7 @@ impl World {
             // Due times are claimed now even if their runs have to wait for others.
             machine.running_max = 100;
             if let Some(node) = &mut machine.node {
-                node.core.settings.waiting_per_node = 1_000;
+                node.local.settings.waiting_per_node = 1_000;
             }
             self.set_clock(at, 0);
         }

@@ -18,13 +18,13 @@ impl Office {
 
     /// Restarts the agent with `rules` in its settings.
     fn use_rules(&mut self, rules: &[NotificationRule]) {
-        self.node.core.settings.notifications.rules = rules.into();
+        self.node.local.settings.notifications.rules = rules.into();
         self.restart(self.journal.len());
     }
 
     fn delete(&mut self, name: &str) {
         let job = self.node.state().job_named(name).expect("it exists").id;
-        self.node.core.append(Record::JobDelete { job, kill: false }, "test");
+        self.node.append(Record::JobDelete { job, kill: false }, "test");
     }
 
     /// The second and the envelope of each attempt to send a mail since the last call.
@@ -35,7 +35,10 @@ impl Office {
 
     /// What `GET /v1/summary` lists as undelivered.
     fn undelivered(&self) -> Vec<String> {
-        let all = bellwether_api::undelivered(&self.node.core.view(None), usize::MAX);
+        let all = bellwether_api::undelivered(
+            &self.node.requests.api_view(self.node.view(), None),
+            usize::MAX,
+        );
         all.iter().map(|one| format!("{} {}", one.job_name, one.to)).collect()
     }
 }
@@ -120,7 +123,7 @@ fn mail_server(sent: &Sent) -> Option<(i32, String)> {
 fn mailing_to(addresses: &str) -> Office {
     let notify = vec![NotificationRule { mail: addresses.into(), ..NotificationRule::default() }];
     let mut office = Office::new(&[Spec { notify, ..job("a") }]);
-    office.node.core.settings.notifications.mail_server = Some(MailServer::default());
+    office.node.local.settings.notifications.mail_server = Some(MailServer::default());
     office.dialogue = mail_server;
     office
 }

@@ -32,7 +32,7 @@ impl Office {
             each_run: true,
             ..NotificationRule::default()
         };
-        let settings = &mut self.node.core.settings.notifications;
+        let settings = &mut self.node.local.settings.notifications;
         settings.rules = vec![rule(POST, on), rule(PRE, &[Start])];
         let format = WebhookFormat { url: PRE.into(), template: None, headers: Vec::new() };
         settings.start_webhook = Some(format);
@@ -44,7 +44,7 @@ impl Office {
         let decided = Ending::decided(end, Reason::Overlap, at(self.second).wall);
         let ending = Ending { reason: None, output_bytes: 5, ..decided };
         let finished = Finished { run, ending, tail: b"hello".to_vec() };
-        self.node.core.append(Record::Finished(finished), "test");
+        self.node.append(Record::Finished(finished), "test");
     }
 
     pub(super) fn put(&mut self, spec: &Spec) {

@@ -1,0 +1,367 @@
+//! Sends the output of a run to clients.
+//!
+//! The node of the run keeps the output. A server asks it for one part after the other, and only
+//! when the client has taken the last part, so a slow client costs neither memory nor traffic.
+//! Questions are repeated, because messages may get lost. The end of the output is also in the
+//! journal: a short output comes from there, and so does what is left when the files are gone.
+
+use std::time::Duration;
+
+use bellwether_api::{self as api, OutputRequest};
+use bellwether_base::exec::output::{OutputPart, OutputQuestion, OutputText};
+use bellwether_base::ident::{NodeId, RequestId, StreamId};
+use bellwether_base::time::Mono;
+use bellwether_core::run::launch::node_name;
+use bellwether_core::store::{Execution, FinalState, RunState};
+use bellwether_http::{Body, Response};
+
+use super::{Requests, Responder, Stream};
+use crate::effect::{Effect, PeerMessage, Produced};
+use crate::output_reader::OutputsFor;
+use crate::unavailable::{not_upgraded, overloaded_by};
+
+/// Most clients that read outputs at the same time.
+const READERS_MAX: usize = 256;
+/// How long to wait for an answer before the question is repeated, and before it is given up.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a client that follows a run waits for the next look at its output.
+const FOLLOW_PAUSE: Duration = Duration::from_millis(250);
+/// Every so many looks, the node also looks for output after a missing part, which takes longer.
+const LOOKS_AROUND_EVERY: u32 = 8;
+/// The oldest schema of records that a node reads which knows [`PeerMessage::ReadOutput`].
+const OUTPUTS_SCHEMA: u16 = 2;
+
+/// A client that reads an output.
+#[derive(Debug)]
+pub(super) struct OutputReader {
+    wanted: OutputRequest,
+    /// The request, until the head of its response is sent.
+    request: Option<RequestId>,
+    text: OutputText,
+    end: Option<RunOutputEnd>,
+    step: ReaderStep,
+    /// How many answers in a row had no output.
+    misses: u32,
+}
+
+/// What the journal knows about the output of an ended run.
+#[derive(Debug)]
+struct RunOutputEnd {
+    total: u64,
+    /// The last bytes; empty if they are no longer kept.
+    tail: Vec<u8>,
+    /// Whether the run may have printed more, because nobody knows how it has ended.
+    is_unsure: bool,
+}
+
+#[derive(Debug)]
+enum ReaderStep {
+    /// The client has not taken the last part yet.
+    Idle,
+    /// The disk reads the end of the output in the journal.
+    ReadsEnd,
+    /// The node of the run is asked this question.
+    SentRequest { question: OutputQuestion, again_at: Mono, late_at: Mono },
+    /// There was no new output. The node is asked again at this time.
+    Rests(Mono),
+    /// The next part of the response; `None` if it can't be continued.
+    Here(Option<Vec<u8>>),
+}
+
+impl Requests {
+    /// When [`Responder::continue_outputs`] must be called at the latest.
+    pub(super) fn outputs_timeout(&self) -> Option<Mono> {
+        let times = self.streams.outputs().filter_map(|(_, reader)| match reader.step {
+            ReaderStep::SentRequest { again_at: at, .. } | ReaderStep::Rests(at) => Some(at),
+            ReaderStep::Idle | ReaderStep::ReadsEnd | ReaderStep::Here(_) => None,
+        });
+        times.min()
+    }
+}
+
+impl Responder<'_> {
+    /// Begins to answer a request for the output of a run.
+    pub(crate) fn begin_output(&mut self, request: RequestId, wanted: OutputRequest) {
+        if self.requests.streams.output_count() >= READERS_MAX {
+            return self.reply(request, overloaded_by("too many clients read outputs"));
+        }
+        let reader = OutputReader {
+            wanted,
+            request: Some(request),
+            text: OutputText::new(0, u64::MAX),
+            end: None,
+            step: ReaderStep::Idle,
+            misses: 0,
+        };
+        let id = self.requests.streams.open(Stream::Output(Box::new(reader)));
+        self.read_on(id);
+    }
+
+    /// Appends the next part of an output to `buf`, or requests it.
+    pub(super) fn produce_output(&mut self, id: StreamId, buf: &mut Vec<u8>) -> Produced {
+        let Some(reader) = self.requests.streams.output_mut(id) else { return Produced::Done };
+        match std::mem::replace(&mut reader.step, ReaderStep::Idle) {
+            ReaderStep::Here(None) => Produced::Cut,
+            ReaderStep::Here(Some(part)) => {
+                buf.extend_from_slice(&part);
+                if reader.text.is_complete() { Produced::Done } else { Produced::More }
+            }
+            ReaderStep::Idle => {
+                self.read_on(id);
+                Produced::Waiting
+            }
+            step @ (ReaderStep::ReadsEnd
+            | ReaderStep::SentRequest { .. }
+            | ReaderStep::Rests(_)) => {
+                reader.step = step;
+                Produced::Waiting
+            }
+        }
+    }
+
+    /// Handles the end of an output that the journal has.
+    pub(super) fn output_end_read(&mut self, id: StreamId, tail: Option<Vec<u8>>) {
+        let Some(reader) = self.requests.streams.output_mut(id) else { return };
+        if let (ReaderStep::ReadsEnd, Some(end)) = (&reader.step, &mut reader.end) {
+            end.tail = tail.unwrap_or_default();
+            self.read_on(id);
+        }
+    }
+
+    /// Passes a part of an output that this node has kept to the node that has asked for it.
+    pub(crate) fn spool_read(&mut self, to: NodeId, number: u64, part: OutputPart) {
+        if to == self.view.local.me() {
+            self.output_received(to, number, part);
+        } else {
+            self.effects.send(to, PeerMessage::OutputPart(number, part));
+        }
+    }
+
+    /// Handles the answer of the node `from` to a question.
+    pub(crate) fn output_received(&mut self, from: NodeId, number: u64, part: OutputPart) {
+        let is_waiting = |reader: &OutputReader| {
+            let ReaderStep::SentRequest { question, .. } = reader.step else { return false };
+            (question.number, question.run.node) == (number, from)
+                && (question.offset, question.looks_around) == (part.wanted, part.looked_around)
+        };
+        let reader = self.requests.streams.outputs().find(|(_, reader)| is_waiting(reader));
+        if let Some((id, _)) = reader {
+            self.take_part(id, part);
+        }
+    }
+
+    /// Asks again where an answer is missing or new output may have come.
+    pub(crate) fn continue_outputs(&mut self) {
+        let now = self.view.now.mono;
+        if self.requests.outputs_timeout().is_none_or(|at| at > now) {
+            return;
+        }
+        for id in self.requests.streams.outputs().map(|(id, _)| id).collect::<Vec<_>>() {
+            let Some(reader) = self.requests.streams.output_mut(id) else { continue };
+            match &mut reader.step {
+                ReaderStep::SentRequest { late_at, .. } if *late_at <= now => {
+                    self.give_up_output(id);
+                }
+                ReaderStep::SentRequest { question, again_at, .. } if *again_at <= now => {
+                    *again_at = now + ASK_AGAIN;
+                    let question = *question;
+                    self.send_question(question);
+                }
+                ReaderStep::Rests(at) if *at <= now => self.read_on(id),
+                _ => {}
+            }
+        }
+    }
+
+    /// Ends the responses that would continue until their run ends, because this node stops.
+    pub(crate) fn leave_followers(&mut self) {
+        let followers = self.requests.streams.outputs().filter(|(_, reader)| !reader.is_over());
+        for id in followers.map(|(id, _)| id).collect::<Vec<_>>() {
+            self.give_up_output(id);
+        }
+    }
+
+    /// Takes the next step to get output: reads the end of an ended run first, so that the end of
+    /// the output is known before the last question.
+    fn read_on(&mut self, id: StreamId) {
+        let Some(reader) = self.requests.streams.output_mut(id) else { return };
+        let job = reader.wanted.job;
+        let run = reader.wanted.run;
+        if reader.end.is_none() {
+            let execution =
+                self.view.state().job_or_deleted(job).and_then(|job| job.execution(run));
+            reader.end = match execution.map(|execution| execution.run.state) {
+                Some(RunState::Open | RunState::Queued(_)) => return self.ask(id),
+                Some(RunState::Ended(ending)) => Some(RunOutputEnd {
+                    total: ending.output_bytes,
+                    tail: Vec::new(),
+                    is_unsure: ending.end == FinalState::Lost,
+                }),
+                // The history no longer has the run.
+                None => Some(RunOutputEnd { total: 0, tail: Vec::new(), is_unsure: true }),
+            };
+            if let Some(execution) = execution.filter(Execution::may_have_output) {
+                reader.step = ReaderStep::ReadsEnd;
+                let records = vec![execution.run.record];
+                return self
+                    .effects
+                    .push(Effect::ReadOutputs(OutputsFor::Response(id).into(), records));
+            }
+        }
+        let is_whole = |end: &RunOutputEnd| end.tail.len() as u64 == end.total && !end.is_unsure;
+        if reader.request.is_some() && reader.end.as_ref().is_some_and(is_whole) {
+            return self.take_part(id, nothing_at(0));
+        }
+        self.ask(id);
+    }
+
+    fn ask(&mut self, id: StreamId) {
+        let Some(reader) = self.requests.streams.output_mut(id) else { return };
+        let run = reader.wanted.run;
+        let offset = reader.text.next();
+        let schema = self.view.state().member(run.node).map_or(0, |member| member.schema);
+        if run.node != self.view.local.me() && schema < OUTPUTS_SCHEMA {
+            // An older node keeps only the end, and a removed one nothing.
+            return match (reader.request, &reader.end) {
+                (Some(request), None) => {
+                    self.requests.streams.remove(id);
+                    self.reply(request, not_upgraded());
+                }
+                (Some(_) | None, _) => self.take_part(id, nothing_at(offset)),
+            };
+        }
+        let looks_around = reader.request.is_some()
+            || reader.misses > 0 && (reader.is_over() || reader.misses % LOOKS_AROUND_EVERY == 1);
+        self.requests.last_question += 1;
+        let number = self.requests.last_question;
+        let question = OutputQuestion { number, run, offset, looks_around };
+        let again_at = self.view.now.mono + ASK_AGAIN;
+        let late_at = self.view.now.mono + RESPONSE_TIMEOUT;
+        reader.step = ReaderStep::SentRequest { question, again_at, late_at };
+        self.send_question(question);
+    }
+
+    fn send_question(&mut self, question: OutputQuestion) {
+        match question.run.node {
+            own if own == self.view.local.me() => {
+                self.effects.push(Effect::ReadSpool(own, question));
+            }
+            other => self.effects.send(other, PeerMessage::ReadOutput(question)),
+        }
+    }
+
+    fn give_up_output(&mut self, id: StreamId) {
+        let Some(reader) = self.requests.streams.output_mut(id) else { return };
+        let Some(request) = reader.request else {
+            reader.step = ReaderStep::Here(None);
+            return self.effects.push(Effect::StreamReady(id));
+        };
+        let name = node_name(self.view.state(), reader.wanted.run);
+        self.requests.streams.remove(id);
+        let message = format!(
+            "the output is on node \"{name}\", which does not respond; try again when it is back"
+        );
+        self.reply(request, api::unavailable(api::ErrorCode::Unreachable, &message));
+    }
+
+    /// Sends the head of the response, if that is still missing, and keeps the part for the client.
+    fn take_part(&mut self, id: StreamId, part: OutputPart) {
+        let Some(reader) = self.requests.streams.output_mut(id) else { return };
+        if let Some(request) = reader.request.take() {
+            match reader.head(&part.kept) {
+                Ok(head) => self.reply(request, Response { body: Body::Stream(id), ..head }),
+                Err(refused) => {
+                    self.requests.streams.remove(id);
+                    return self.reply(request, refused);
+                }
+            }
+        }
+        let Some(reader) = self.requests.streams.output_mut(id) else { return };
+        if part.wanted != reader.text.next() {
+            // The range begins elsewhere.
+            reader.step = ReaderStep::Idle;
+            return;
+        }
+        reader.step = match reader.read(&part) {
+            Some(text) => ReaderStep::Here(text),
+            // The next output may be in another file.
+            None if !part.looked_around && (reader.is_over() || reader.misses == 1) => {
+                return self.ask(id);
+            }
+            None if reader.is_over() => ReaderStep::Here(reader.finish()),
+            None => ReaderStep::Rests(self.view.now.mono + FOLLOW_PAUSE),
+        };
+        self.effects.push(Effect::StreamReady(id));
+    }
+}
+
+impl OutputReader {
+    /// Whether the client does not wait for further output of the run.
+    fn is_over(&self) -> bool {
+        self.end.is_some() || !self.wanted.follows
+    }
+
+    /// The head of the response, when the kept ranges are known.
+    fn head(&mut self, kept: &[(u64, u64)]) -> Result<Response, Response> {
+        let mut kept = kept.to_vec();
+        let last = kept.last().map_or(0, |last| last.1);
+        let mut total = None;
+        if let Some(RunOutputEnd { total: whole, tail, .. }) = &self.end {
+            let start = whole.saturating_sub(tail.len() as u64);
+            match kept.last_mut() {
+                _ if *whole <= last => {}
+                Some(range) if start <= range.1 => range.1 = *whole,
+                _ if tail.is_empty() => {}
+                _ => kept.push((start, *whole)),
+            }
+            // The end of a run whose launcher was killed is unknown.
+            total = Some(last.max(*whole));
+        }
+        let (head, (start, end)) = api::output_head(&self.wanted, &kept, total)?;
+        self.text = OutputText::new(start, end);
+        Ok(head)
+    }
+
+    /// The text of a part; `None` if it has no output. The inner value is `None` if output is
+    /// missing within a range.
+    fn read(&mut self, part: &OutputPart) -> Option<Option<Vec<u8>>> {
+        self.misses = if part.bytes.is_empty() { self.misses + 1 } else { 0 };
+        if part.bytes.is_empty() {
+            return None;
+        }
+        let mut text = Vec::new();
+        let is_missing = part.start > self.text.next() && !self.wanted.may_explain();
+        self.text.add(part.start, &part.bytes, &mut text);
+        if is_missing { Some(None) } else { Some(Some(text)) }
+    }
+
+    /// What is left of the text when its node has no more output; `None` if a part is missing in a
+    /// range.
+    fn finish(&mut self) -> Option<Vec<u8>> {
+        let mut text = Vec::new();
+        let may_explain = self.wanted.may_explain();
+        if let Some(RunOutputEnd { total, tail, .. }) = &self.end {
+            let start = total.saturating_sub(tail.len() as u64);
+            if may_explain || start <= self.text.next() {
+                self.text.add(start, tail, &mut text);
+            }
+            if may_explain {
+                self.text.skip_to(*total, &mut text);
+            }
+        }
+        if !may_explain && !self.text.is_complete() {
+            return None;
+        }
+        self.text.end_at(self.text.next());
+        Some(text)
+    }
+}
+
+/// The answer of a node that has no output from `offset` on.
+fn nothing_at(offset: u64) -> OutputPart {
+    OutputPart { wanted: offset, start: offset, looked_around: true, ..OutputPart::default() }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,164 @@
+//! Requests for lists and timelines, for which the state must first be read. They wait, and each
+//! turn reads a part, so that a list delays no due job.
+
+use std::collections::VecDeque;
+
+use bellwether_api::{Overview, Search};
+use bellwether_base::ident::RequestId;
+
+use super::Responder;
+use super::table::Wait;
+use crate::unavailable::overloaded_by;
+
+/// Most requests that are answered in steps.
+const SEARCHES_MAX: usize = 256;
+
+/// What was read for the latest requests, and the requests that wait until more is read.
+#[derive(Debug, Default)]
+pub(super) struct Searches {
+    pub(super) overview: Overview,
+    /// By [`Search::queue`], so that a long timeline delays no list.
+    queues: [VecDeque<RequestId>; Search::QUEUES],
+}
+
+impl Searches {
+    /// Whether [`Responder::continue_searches`] has something to do.
+    pub(super) fn is_busy(&self) -> bool {
+        self.waiting() > 0 || self.overview.has_garbage()
+    }
+
+    fn waiting(&self) -> usize {
+        self.queues.iter().map(VecDeque::len).sum()
+    }
+}
+
+impl Responder<'_> {
+    /// Lets a request wait until `search` is done. If there are few jobs, that is at once.
+    pub(crate) fn search(&mut self, id: RequestId, search: Box<Search>) {
+        let waiting = self.requests.searches.waiting();
+        if waiting >= SEARCHES_MAX {
+            return self.reply(id, overloaded_by("too many list requests are in progress"));
+        }
+        self.requests.searches.queues[search.queue()].push_back(id);
+        self.requests.table.set_wait(id, Wait::Search(search));
+        if waiting == 0 {
+            self.continue_searches();
+        }
+    }
+
+    /// Takes a step for the first request of each queue, and responds after the last step.
+    pub(crate) fn continue_searches(&mut self) {
+        self.requests.searches.overview.free_garbage();
+        if self.view.state().is_half_restored() {
+            return;
+        }
+        for queue in 0..Search::QUEUES {
+            let Some(id) = self.requests.searches.queues[queue].pop_front() else { continue };
+            let Wait::Search(mut search) = self.requests.table.take_wait(id) else { continue };
+            let mut overview = std::mem::take(&mut self.requests.searches.overview);
+            let is_prepared = search.prepare(&mut overview, &self.api_view());
+            self.requests.searches.overview = overview;
+            if !is_prepared {
+                self.requests.searches.queues[queue].push_front(id);
+                self.requests.table.set_wait(id, Wait::Search(search));
+                continue;
+            }
+            let result = search.resume(&self.api_view());
+            match result {
+                Some((response, None)) => self.reply(id, response),
+                Some((head, Some(body))) => self.reply_stream(id, head, body),
+                None => {
+                    self.requests.searches.queues[search.queue()].push_back(id);
+                    self.requests.table.set_wait(id, Wait::Search(search));
+                }
+            }
+        }
+    }
+
+    /// Must be called when records were applied, before the next request.
+    pub(crate) fn update_lists(&mut self) {
+        if self.requests.searches.overview.is_outdated() {
+            let mut overview = std::mem::take(&mut self.requests.searches.overview);
+            overview.update(&self.api_view());
+            self.requests.searches.overview = overview;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bellwether_core::store::{JobPut, Record};
+    use bellwether_http::Method;
+
+    use super::*;
+    use crate::testing::{answered, ask, every_second, node_after, records_of, sync};
+    use crate::{Effect, Input, Node};
+
+    /// A cluster of one with more jobs than are read in one turn.
+    fn node() -> Node {
+        let mut records = records_of(&every_second());
+        let Some(Record::JobPut(first)) = records.last().cloned() else { panic!("a job") };
+        records.extend((0..5_000).map(|number| {
+            let mut spec = every_second();
+            (spec.name, spec.disabled) = (format!("job-{number}"), true);
+            let facts = bellwether_core::store::Facts { disabled: true, ..first.facts };
+            Record::JobPut(JobPut {
+                name: spec.name.clone(),
+                spec: spec.to_bytes(),
+                facts,
+                ..first.clone()
+            })
+        }));
+        let mut node = node_after(records, 0);
+        sync(&mut node);
+        node
+    }
+
+    /// Takes the effects, and returns whether one is an answer.
+    fn is_answered(node: &mut Node) -> bool {
+        let is_reply = |effect: &Effect| matches!(effect, Effect::Reply(..));
+        let effects: Vec<Effect> = std::iter::from_fn(|| node.poll_effect()).collect();
+        effects.iter().any(is_reply)
+    }
+
+    #[test]
+    fn a_list_is_found_in_several_turns_and_then_answered_at_once() {
+        let mut node = node();
+        ask(&mut node, Method::Get, "/v1/jobs?status=untriggered", "");
+        let mut turns = 0;
+        while !is_answered(&mut node) {
+            let now = node.now;
+            assert_eq!(node.poll_timeout(), Some(now.mono), "it must go on at once");
+            node.handle(Input::Tick, now);
+            turns += 1;
+        }
+        assert!((2..20).contains(&turns), "{turns} turns");
+        assert!(!node.requests.searches.is_busy());
+        ask(&mut node, Method::Get, "/v1/jobs?status=untriggered", "");
+        assert!(is_answered(&mut node));
+    }
+
+    #[test]
+    fn a_long_count_delays_no_list() {
+        let mut node = node();
+        for _ in 0..20 {
+            ask(&mut node, Method::Get, "/v1/timeline", "");
+        }
+        ask(&mut node, Method::Get, "/v1/jobs?q=none", "");
+        while node.requests.searches.queues.iter().filter(|queue| !queue.is_empty()).count() > 1 {
+            node.handle(Input::Tick, node.now);
+        }
+        assert!(node.requests.searches.waiting() > 1, "the list has overtaken the timelines");
+    }
+
+    #[test]
+    fn too_many_requests_for_lists_are_refused() {
+        let mut node = node();
+        for number in 0..=SEARCHES_MAX {
+            ask(&mut node, Method::Get, &format!("/v1/jobs?q={number}"), "");
+            let refused = answered(&mut node);
+            let wanted = if number < SEARCHES_MAX { vec![] } else { vec!["503 overloaded"] };
+            assert_eq!(refused, wanted, "request {number}");
+        }
+    }
+}

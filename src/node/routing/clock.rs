@@ -1,0 +1,53 @@
+//! Sets the time of a turn, and acts on steps of the wall clock.
+
+use bellwether_base::time::{Now, Wall};
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::store::{InterruptionCause, Record};
+
+use crate::clock::ClockReading;
+use crate::effect::Level;
+use crate::{BY_NODE, Node};
+
+impl Node {
+    /// The latest time of the wall clock at which [`Node::handle`] must be called. If the wall
+    /// clock is set, call it at once, with [`Input::ClockSet`](crate::Input::ClockSet).
+    pub fn poll_alarm(&self) -> Option<Wall> {
+        let due = self.leader.as_ref()?.poll_alarm(self.view())?;
+        // If this clock is ahead of the voters' clocks, their time decides what is due.
+        Some(Wall(due.wall().0.saturating_add(self.clock.ahead_ms())))
+    }
+
+    /// Sets the time of this turn. A leader's time is never much later than the voters' clocks.
+    /// Returns whether the clock is as expected, so that nothing follows from it.
+    pub(super) fn check_clock(&mut self, now: Now) -> bool {
+        let leads = self.leads();
+        let voters = if leads { self.replica.consensus().voters_clock(now) } else { None };
+        self.clock.compare(voters, now);
+        self.now = self.clock.decision_time(now);
+        if let Some((leader, mut cx)) = self.leading() {
+            leader.hand_over_for_clock(&mut cx);
+        }
+        let jumped_from = self.clock.jumped_from(now);
+        match self.clock.check(self.replica.state().newest_wall(), now, leads) {
+            ClockReading::Fine => return !self.lifecycle.is_handing_over(),
+            ClockReading::Stepped => {
+                self.effects.log(Level::Warn, "clock stepped", Vec::new());
+                self.schedule.clock_jumped(self.replica.state(), self.now);
+                if let Some(from) = jumped_from
+                    && let Some((leader, mut cx)) = self.leading()
+                {
+                    leader.note_interruption(&mut cx, from, InterruptionCause::ClockJump);
+                }
+            }
+            ClockReading::Correct(to) => {
+                self.effects.log(
+                    Level::Warn,
+                    "clock corrected",
+                    vec![("to", format_utc(to.wall()))],
+                );
+                self.replica.append(Record::ClockCorrected { to }, BY_NODE, self.now.wall);
+            }
+        }
+        false
+    }
+}

@@ -1,0 +1,320 @@
+//! Passes each input to the parts of the node, and what one part returns to the next.
+//!
+//! This module has no state. It decides the order of the work in a turn, and so that of the
+//! effects.
+
+mod clock;
+mod follower;
+mod journal;
+mod messages;
+mod requests;
+mod stop;
+
+use bellwether_api as api;
+use bellwether_api::host::ProblemKind;
+use bellwether_base::exec::order::LauncherEvent;
+use bellwether_base::ident::{Epoch, Index};
+use bellwether_base::time::{Mono, Now};
+use bellwether_core::audit::{AuditNews, Reader};
+use bellwether_core::store::Record;
+
+use crate::audit::Auditor;
+use crate::effect::{DiskSpace, Effects, Input, PeerMessage};
+use crate::health::DiskEvent;
+use crate::leader::{Context, Leader};
+use crate::requests::{ClientRequest, Requests, Responder};
+use crate::view::View;
+use crate::{BY_NODE, Node, rules};
+
+impl Node {
+    /// Handles an input. Afterwards, poll the effects with [`Node::poll_effect`], and both
+    /// deadlines with [`Node::poll_timeout`] and [`Node::poll_alarm`].
+    pub fn handle(&mut self, input: Input, now: Now) {
+        let is_calm = self.check_clock(now);
+        let is_tick = matches!(input, Input::Tick);
+        match input {
+            Input::Tick | Input::ClockSet => {}
+            Input::Request { id, peer, request } => {
+                let client = ClientRequest { id, caller: peer, request };
+                // No other work waits for an immediate response, and what is due has its tick.
+                if self.responder().open(&client) && self.handle_request(client) && is_calm {
+                    return;
+                }
+            }
+            Input::Body(id, piece) => self.receive_body(id, piece),
+            Input::Refused { peer, request, status } => {
+                self.responder().audit_refusal(&peer, &request, status);
+            }
+            Input::Audit(event) => self.audit_event(event),
+            Input::StreamClosed(id) => self.responder().close_stream(id),
+            Input::Durable(durable) => self.batch_durable(durable),
+            Input::Snapshot(index, progress) => self.snapshot_progressed(index, progress),
+            Input::Outputs(id, outputs) => self.outputs_read(id.into(), outputs),
+            Input::Measured(id, measures) => self.responder().begin_scrape(id, &measures),
+            Input::Spool(to, number, part) => self.responder().spool_read(to, number, part),
+            Input::Launcher(event) => self.launcher_event(event, now),
+            Input::Tracking(method) => self.set_tracking(method),
+            Input::Space(space) => self.space_changed(space),
+            Input::ProcessGone(run, end) => self.runner.process_gone(run, end, now),
+            Input::ZonesChanged => {
+                self.lifecycle.set_zones_tried(None);
+                self.requests.overview().forget();
+                self.schedule.zones_changed(&self.local, self.replica.state());
+            }
+            Input::MailPassword(password) => {
+                self.local.settings.notifications.set_mail_password(password);
+            }
+            Input::Policy(status) => self.health.set_policy(*status),
+            Input::Problems(kind, messages) => self.health.set_problems(kind, messages),
+            Input::Peer(from, message) => self.receive(from, message),
+            Input::Superseded(by) => {
+                self.health.superseded(by, &mut self.effects);
+                self.runner.retire();
+            }
+            Input::PeerGone(node) => self.peer_gone(node),
+            Input::PeerDisconnected(node) => {
+                self.disconnected(node);
+                self.runner.disconnected(node, now.mono);
+            }
+            Input::Servers(servers) => self.peers.set_servers(self.local.me(), servers),
+            Input::Live(live) => self.peers.set_live(live),
+            Input::SnapshotPart(to, part) => self.effects.send(to, PeerMessage::SnapshotPart(part)),
+            Input::Records(records) => {
+                self.replica.records_read(records);
+                self.poll_replica();
+            }
+            Input::Stop => self.stop(),
+        }
+        self.do_due_work(is_tick, now);
+    }
+
+    /// The latest time of the monotonic clock at which [`Node::handle`] must be called.
+    pub fn poll_timeout(&self) -> Option<Mono> {
+        let is_busy = self.state().is_applying() || self.schedule.scheduler().is_behind();
+        let of_role = match &self.leader {
+            Some(leader) => leader.poll_timeout(self.view()),
+            None => self.follow_timeout(),
+        };
+        let timeouts = [
+            is_busy.then_some(self.now.mono),
+            self.replica.consensus().poll_timeout(),
+            of_role,
+            self.runner.worker().poll_timeout(),
+            self.lifecycle.poll_timeout(),
+            self.requests.poll_timeout(self.now.mono),
+            self.auditor.poll_timeout(),
+        ];
+        timeouts.into_iter().flatten().min()
+    }
+
+    pub(crate) fn first_turn(&mut self) {
+        self.replica.expect_audit(&mut self.effects);
+        self.replica.tick(self.now);
+        self.end_turn();
+    }
+
+    /// Does everything that is due or has become possible, whatever the input was. `now` is the
+    /// time of the node's own clock. The order of the steps matters, for the reasons below.
+    fn do_due_work(&mut self, is_tick: bool, now: Now) {
+        // All later steps depend on the leader, and on the committed and applied records.
+        if self.replica.consensus().poll_timeout().is_some_and(|at| at <= now.mono) {
+            self.tick_consensus(now);
+        }
+        self.poll_replica();
+        if is_tick {
+            self.continue_applying();
+            self.schedule.step(&self.local, self.replica.state());
+            self.responder().continue_searches();
+        }
+        if self.leads() {
+            self.lead(is_tick);
+        } else {
+            self.follow();
+        }
+        self.runner.tick(now);
+        self.continue_requests();
+        self.fill_audit_holes();
+        self.responder().send_waiting_pieces();
+        if self.leads() && !rules::claims_wait_for_commit() {
+            self.apply_up_to(Index(u64::MAX));
+        }
+        self.health.log_lateness(self.view().behind(), self.now.mono, &mut self.effects);
+        self.health.set_majority_lost(self.view().is_majority_lost());
+        // All decisions of this turn go to the disk as one batch.
+        self.end_turn();
+    }
+
+    /// Does what is due on a leader.
+    fn lead(&mut self, is_tick: bool) {
+        // A change that has waited for another one is made before anything else is decided about
+        // its job.
+        self.retry_waiting_changes();
+        let Some((leader, mut cx)) = self.leading() else { return };
+        leader.decide(&mut cx);
+        // A restore replaces the jobs only when nothing is due.
+        if leader.continue_restore(&mut cx, is_tick) {
+            self.retry_waiting_changes();
+        }
+        if let Some((leader, mut cx)) = self.leading() {
+            leader.send_notifications(&mut cx);
+        }
+    }
+
+    /// Ends a turn: delivers all messages between the leader and the worker of this node, then
+    /// sends all new data to the disk as one batch.
+    pub(crate) fn end_turn(&mut self) {
+        self.carry_out_tasks();
+        self.runner.log_deferred_ends(&self.local, &self.health, &self.replica, &mut self.effects);
+        self.replica.settle();
+        self.poll_replica();
+        self.replica.flush(&mut self.effects);
+        self.continue_leaving();
+    }
+
+    /// Carries out the tasks of the worker, and on a leader also those of the dispatch of runs.
+    fn carry_out_tasks(&mut self) {
+        if let Some((leader, mut cx)) = self.leading() {
+            return leader.carry_out_tasks(&mut cx);
+        }
+        while let Some(task) = self.runner.poll() {
+            self.runner.carry_out(
+                task,
+                &self.local,
+                &self.health,
+                &mut self.replica,
+                &mut self.effects,
+            );
+        }
+    }
+
+    fn launcher_event(&mut self, event: LauncherEvent, now: Now) {
+        if let LauncherEvent::AnyWriter(users) = event {
+            return self.health.set_any_writer(users);
+        }
+        if event == LauncherEvent::Gone {
+            self.health.launcher_gone();
+        }
+        self.runner.launcher_event(event, now);
+    }
+
+    fn space_changed(&mut self, space: DiskSpace) {
+        let event = self.health.set_space(space, self.now.wall, &mut self.effects);
+        let Some((leader, mut cx)) = self.leading() else { return };
+        match event {
+            Some(DiskEvent::Filled) => leader.pause_for_full_disk(&mut cx),
+            Some(DiskEvent::Freed(since)) => leader.resume_after_full_disk(&mut cx, since),
+            None => {}
+        }
+    }
+
+    /// Handles a report of the archive of the audit log.
+    fn audit_event(&mut self, event: AuditNews) {
+        match event {
+            AuditNews::Page(id, page) => self.responder().audit_searched(id, api::audit_page(page)),
+            AuditNews::Excerpt(Reader { node, log, after }, Some(excerpt)) => {
+                self.effects.send(node, PeerMessage::AuditExcerpt(log, after, excerpt));
+            }
+            AuditNews::Excerpt(_, None) => {}
+            AuditNews::Status(status) => {
+                self.auditor.set_status(*status, self.now.mono, &mut self.effects);
+                self.report_audit_problems();
+            }
+        }
+    }
+
+    fn fill_audit_holes(&mut self) {
+        let Parts { view, auditor, effects, .. } = self.parts();
+        if auditor.fill_holes(view, effects) {
+            self.report_audit_problems();
+        }
+    }
+
+    fn report_audit_problems(&mut self) {
+        self.health.set_problems(ProblemKind::AuditLog, self.auditor.problems(self.now.mono));
+    }
+
+    /// Appends what the registry should contain about this node, which must be elected.
+    fn register(&mut self) {
+        self.replica.append(Record::Node(self.view().registration()), BY_NODE, self.now.wall);
+    }
+}
+
+/// A [`View`], and the parts that it does not show. They can change while they read it.
+struct Parts<'a> {
+    view: View<'a>,
+    auditor: &'a mut Auditor,
+    requests: &'a mut Requests,
+    leader: Option<&'a mut Leader>,
+    effects: &'a mut Effects,
+}
+
+/// The ways to borrow several parts at once.
+impl Node {
+    pub(crate) fn view(&self) -> View<'_> {
+        View {
+            local: &self.local,
+            now: self.now,
+            clock: &self.clock,
+            replica: &self.replica,
+            peers: &self.peers,
+            scheduler: self.schedule.scheduler(),
+            runner: &self.runner,
+            health: &self.health,
+            lifecycle: &self.lifecycle,
+            own_epoch: self.leader.as_ref().map(Leader::epoch),
+        }
+    }
+
+    pub(crate) fn responder(&mut self) -> Responder<'_> {
+        let Parts { view, requests, leader, effects, .. } = self.parts();
+        Responder::new(requests, view, leader.map(Leader::data), effects)
+    }
+
+    /// The leader and what it works with; `None` if this node does not lead.
+    pub(crate) fn leading(&mut self) -> Option<(&mut Leader, Context<'_>)> {
+        let epoch = self.leader.as_ref()?.epoch();
+        let (leader, cx) = self.leader_context(epoch);
+        Some((leader.as_mut()?, cx))
+    }
+
+    /// Where the leader of `epoch` is kept, and what it works with.
+    fn leader_context(&mut self, epoch: Epoch) -> (&mut Option<Leader>, Context<'_>) {
+        let cx = Context {
+            epoch,
+            local: &self.local,
+            now: self.now,
+            clock: &self.clock,
+            peers: &self.peers,
+            health: &self.health,
+            replica: &mut self.replica,
+            scheduler: self.schedule.for_leader(),
+            runner: &mut self.runner,
+            lifecycle: &mut self.lifecycle,
+            requests: &mut self.requests,
+            effects: &mut self.effects,
+        };
+        (&mut self.leader, cx)
+    }
+
+    fn parts(&mut self) -> Parts<'_> {
+        let view = View {
+            local: &self.local,
+            now: self.now,
+            clock: &self.clock,
+            replica: &self.replica,
+            peers: &self.peers,
+            scheduler: self.schedule.scheduler(),
+            runner: &self.runner,
+            health: &self.health,
+            lifecycle: &self.lifecycle,
+            own_epoch: self.leader.as_ref().map(Leader::epoch),
+        };
+        Parts {
+            view,
+            auditor: &mut self.auditor,
+            requests: &mut self.requests,
+            leader: self.leader.as_mut(),
+            effects: &mut self.effects,
+        }
+    }
+}

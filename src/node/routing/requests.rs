@@ -1,0 +1,178 @@
+//! Passes requests to the API, and then to the part that responds or lets them wait.
+
+use bellwether_api::{self as api, ApiAction};
+use bellwether_base::ident::{Index, RequestId, StreamId};
+use bellwether_http::{BodyPiece, Response};
+
+use crate::Node;
+use crate::effect::{DiskSpace, Effect, Produced};
+use crate::output_reader::OutputsFor;
+use crate::requests::ClientRequest;
+use crate::unavailable::{disk_full, handing_over, stopping};
+
+impl Node {
+    /// Appends the next piece of a large answer to `buf`. The piece may be empty. Call this when
+    /// the socket has accepted the previous piece, and after [`Effect::StreamReady`]. Poll the
+    /// effects afterwards.
+    pub fn produce(&mut self, id: StreamId, buf: &mut Vec<u8>) -> Produced {
+        self.responder().produce(id, buf)
+    }
+
+    /// Responds to an open request, or lets it wait. Returns whether the response was there at once
+    /// and nothing has changed.
+    pub(super) fn handle_request(&mut self, client: ClientRequest) -> bool {
+        let id = client.id;
+        if self.responder().refuse_misdirected(id) {
+            return false;
+        }
+        let client = match self.leading() {
+            Some((leader, mut cx)) => leader.let_repeated_wait(&mut cx, client),
+            None => Some(client),
+        };
+        let Some(client) = client else { return false };
+        let action = api::handle(self.responder().api_view(), &client.request, &client.caller);
+        let mut stale = None;
+        if !self.leads() && !matches!(action, ApiAction::Forward) {
+            stale = api::staleness(&self.responder().api_view(), &client.request);
+        }
+        self.requests.set_stale(id, stale);
+        let is_immediate = matches!(action, ApiAction::Now(_));
+        match self.refusal(&action) {
+            Some(response) => self.responder().reply(id, response),
+            None => self.carry_out(client, action),
+        }
+        is_immediate
+    }
+
+    /// The response if this node can't carry out `action` at the moment.
+    fn refusal(&self, action: &ApiAction) -> Option<Response> {
+        let is_change = match action {
+            ApiAction::Change(_) => true,
+            // A follower only passes it on.
+            ApiAction::Restore(_) => self.leads(),
+            _ => false,
+        };
+        let is_leave = matches!(action, ApiAction::Leave);
+        let is_transfer = matches!(action, ApiAction::Transfer(_));
+        if (is_change || is_leave || is_transfer) && self.lifecycle.is_leaving() {
+            Some(stopping())
+        } else if is_change && self.lifecycle.is_handing_over() {
+            Some(handing_over())
+        } else if (is_change || is_leave) && self.health.space() != DiskSpace::Enough {
+            Some(disk_full())
+        } else {
+            None
+        }
+    }
+
+    fn carry_out(&mut self, client: ClientRequest, action: ApiAction) {
+        let id = client.id;
+        match action {
+            ApiAction::Now(response) => self.responder().reply(id, response),
+            ApiAction::Stream(head, body) => self.responder().reply_stream(id, head, body),
+            ApiAction::Output(wanted) => self.responder().begin_output(id, wanted),
+            ApiAction::Audit(query) => self.responder().search_audit(id, query),
+            ApiAction::Metrics if client.caller.scope.is_limited() => {
+                self.responder().begin_scoped_scrape(id, client.caller.scope);
+            }
+            ApiAction::Metrics => self.effects.push(Effect::Measure(id)),
+            ApiAction::LeaderMetrics => self.responder().forward_streamed(client),
+            ApiAction::Consistent => {
+                self.responder().read(client).confirm(&mut self.replica, self.now);
+            }
+            ApiAction::Later => self.responder().read_after_restore(client),
+            ApiAction::Wait(wait) => {
+                if let Some(client) = self.responder().want_run_end(client, wait) {
+                    self.handle_request(client);
+                }
+            }
+            ApiAction::Search(search) => self.responder().search(id, search),
+            ApiAction::Leave => self.leave(id),
+            ApiAction::Forward => self.responder().forward(client),
+            ApiAction::ForwardOnce => self.responder().forward_once(client),
+            ApiAction::Change(change) => match self.leading() {
+                Some((leader, mut cx)) => leader.make_change(&mut cx, client, *change),
+                None => self.responder().forward(client),
+            },
+            ApiAction::Restore(restore) => match self.leading() {
+                Some((leader, mut cx)) => {
+                    leader.begin_restore(&mut cx, id, restore, client.request.body);
+                }
+                None => self.responder().forward_streamed(client),
+            },
+            ApiAction::Transfer(to) => match self.leading() {
+                Some((leader, mut cx)) => leader.hand_over(&mut cx, to, Some(id)),
+                None => self.responder().forward_once(client),
+            },
+            ApiAction::TestNotifications(test) => match self.leading() {
+                Some((leader, mut cx)) => leader.test_notifications(&mut cx, id, test),
+                None => self.responder().forward_once(client),
+            },
+        }
+    }
+
+    /// Continues the requests and responses that have waited for something other than a change.
+    pub(super) fn continue_requests(&mut self) {
+        let mut responder = self.responder();
+        responder.release_held();
+        responder.give_up_bodies();
+        responder.settle_forwarded();
+        let mut resumed = 0;
+        while let Some(client) = self.requests.next_to_resume(resumed, self.now.mono) {
+            self.handle_request(client);
+            resumed += 1;
+        }
+        for number in self.responder().due_reads() {
+            if let Some(client) = self.responder().finish_read(number) {
+                self.handle_request(client);
+            }
+        }
+        let mut responder = self.responder();
+        responder.end_run_waits();
+        responder.continue_outputs();
+        responder.flush_refusals();
+    }
+
+    /// Handles the requests that no longer have to wait for another change.
+    pub(super) fn retry_waiting_changes(&mut self) {
+        let Some(leader) = &mut self.leader else { return };
+        for waiting in leader.take_waiting() {
+            if let Some(leader) = &mut self.leader
+                && let Some(id) = leader.release(&self.replica, waiting)
+                && let Some(client) = self.requests.resume(id)
+            {
+                self.handle_request(client);
+            }
+        }
+    }
+
+    pub(super) fn receive_body(&mut self, id: RequestId, piece: Option<BodyPiece>) {
+        if piece.is_none() {
+            self.requests.client_gone(id);
+        }
+        if let Some((leader, mut cx)) = self.leading()
+            && leader.restores(id)
+        {
+            return leader.receive_restore_piece(&mut cx, id, piece);
+        }
+        let mut responder = self.responder();
+        responder.stop_waiting(id);
+        responder.pass_body(id, piece);
+    }
+
+    /// Passes the outputs that the disk has read to whatever has requested them.
+    pub(super) fn outputs_read(
+        &mut self,
+        reader: OutputsFor,
+        outputs: Vec<(Index, Option<Vec<u8>>)>,
+    ) {
+        match reader {
+            OutputsFor::Response(stream) => self.responder().outputs_read(stream, outputs),
+            OutputsFor::Notification(read) => {
+                if let Some((leader, mut cx)) = self.leading() {
+                    leader.notification_outputs(&mut cx, read, &outputs);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Read access to the parts of a node, and the facts that follow from several of them.
+
+use std::time::Duration;
+
+use bellwether_api as api;
+use bellwether_api::host::{DEFINITION_UNREADABLE, ProblemKind};
+use bellwether_base::exec::Tracking;
+use bellwether_base::ident::{Boot, Epoch, NodeId};
+use bellwether_base::time::Now;
+use bellwether_core::run::tracking;
+use bellwether_core::schedule::Scheduler;
+use bellwether_core::store::{Member, MemberState, State};
+
+use crate::clock::ClockGuard;
+use crate::effect::DiskSpace;
+use crate::health::{Health, OVERDUE};
+use crate::lifecycle::{Lifecycle, Stage};
+use crate::local::Local;
+use crate::peers::Peers;
+use crate::replication::Replica;
+use crate::runner::Runner;
+
+/// How long a node needs after its start to learn which voters are alive.
+const VOTERS_KNOWN_AFTER: Duration = Duration::from_secs(10);
+
+/// The parts of a node that all others may read.
+#[derive(Clone, Copy)]
+pub(crate) struct View<'a> {
+    pub(crate) local: &'a Local,
+    pub(crate) now: Now,
+    pub(crate) clock: &'a ClockGuard,
+    pub(crate) replica: &'a Replica,
+    pub(crate) peers: &'a Peers,
+    pub(crate) scheduler: &'a Scheduler,
+    pub(crate) runner: &'a Runner,
+    pub(crate) health: &'a Health,
+    pub(crate) lifecycle: &'a Lifecycle,
+    /// The epoch in which this node leads; `None` if it does not.
+    pub(crate) own_epoch: Option<Epoch>,
+}
+
+impl<'a> View<'a> {
+    pub(crate) fn state(&self) -> &'a State {
+        self.replica.state()
+    }
+
+    pub(crate) fn leads(&self) -> bool {
+        self.own_epoch.is_some()
+    }
+
+    /// The leader and its epoch, as far as this node knows. A new leader names itself only after it
+    /// has applied all committed records.
+    pub(crate) fn known_leader(&self) -> Option<(NodeId, Epoch)> {
+        match self.own_epoch {
+            Some(epoch) => Some((self.local.me(), epoch)),
+            None => self.other_leader(),
+        }
+    }
+
+    /// The newest leader that this node knows, apart from itself.
+    pub(crate) fn other_leader(&self) -> Option<(NodeId, Epoch)> {
+        let elected = self.replica.consensus().election().leader();
+        let elected = elected.filter(|&(node, _)| node != self.local.me());
+        let is_rejected = self.health.host().rejection().is_some();
+        let named = self.peers.named_leader(is_rejected, self.now.mono);
+        [elected, named].into_iter().flatten().max_by_key(|&(_, epoch)| epoch)
+    }
+
+    /// Whether there is no leader because most voters do not respond.
+    pub(crate) fn is_majority_lost(&self) -> bool {
+        if self.known_leader().is_some()
+            || self.now.mono.since(self.local.started) < VOTERS_KNOWN_AFTER
+            || self.health.has_problem(ProblemKind::Superseded)
+        {
+            return false;
+        }
+        let responds = |node| node == self.local.me() || self.peers.live().contains(&node);
+        self.replica.consensus().config().is_some_and(|config| !config.voters.carried(responds))
+    }
+
+    /// Whether a leader may decide what is due.
+    pub(crate) fn may_decide(&self) -> bool {
+        self.is_registered()
+            && self.clock.is_trusted()
+            && self.health.space() != DiskSpace::Full
+            && !self.lifecycle.is_leaving()
+            && !self.lifecycle.is_handing_over()
+            && !self.health.has_problem(ProblemKind::Superseded)
+            && !self.replica.unapplied().affects_all_jobs(self.state())
+    }
+
+    /// Whether the registry contains the current start of this node. Until then, the registry may
+    /// say that the node has left, or contain its old tags. A due time would be skipped because
+    /// there is no node for it, or be assigned to the wrong nodes.
+    pub(crate) fn is_registered(&self) -> bool {
+        self.state().member(self.local.me()).is_some_and(|member| {
+            member.boot == self.local.identity.boot && member.state == MemberState::Registered
+        })
+    }
+
+    /// Whether the registry contains the current data directory of this node. Until then, runs that
+    /// were ordered with an earlier data directory seem to be open, and this node would report that
+    /// they never started.
+    pub(crate) fn is_directory_registered(&self) -> bool {
+        let member = self.state().member(self.local.me());
+        member.is_some_and(|member| member.store == self.local.identity.store)
+    }
+
+    /// The latest start of `node` that is refused, because an older copy of its data directory was
+    /// put back.
+    pub(crate) fn refused_start(&self, node: NodeId) -> Option<Boot> {
+        self.replica.registered(node)?.refused
+    }
+
+    /// What the registry should contain about this node.
+    pub(crate) fn registration(&self) -> Member {
+        let Local { settings, identity, .. } = self.local;
+        let has_left = self.lifecycle.awaits_registry();
+        let mut member = Member {
+            id: identity.node,
+            store: identity.store,
+            boot: identity.boot,
+            name: settings.name.clone(),
+            address: settings.address.clone(),
+            server: settings.server,
+            work: settings.work,
+            tags: settings.tags.clone(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            schema: settings.schema,
+            refused: self.refused_start(identity.node),
+            state: if has_left { MemberState::Left } else { MemberState::Registered },
+        };
+        // Until its launcher is connected, the node keeps the jobs that choose it by its method.
+        let earlier = || self.replica.registered(identity.node).and_then(tracking::tagged);
+        let method = self.runner.tracking().or_else(earlier).unwrap_or(Tracking::Session);
+        tracking::register(&mut member, method);
+        member
+    }
+
+    /// Whether this node may greet its leader: only when the leader's epoch is on disk, so that it
+    /// never obeys a former leader after that.
+    pub(crate) fn may_greet(&self) -> bool {
+        let worker = self.runner.worker();
+        if !worker.is_epoch_durable() {
+            return false;
+        }
+        match self.lifecycle.stage() {
+            Stage::Running | Stage::Registry { .. } => true,
+            // Without a session, it gets no new runs. It greets again to report the ends.
+            Stage::Jobs(_) => !worker.has_processes(),
+            Stage::Stopping | Stage::Gone => false,
+        }
+    }
+
+    /// The reasons why this node runs no jobs, or may soon stop running them, as codes for
+    /// `/ready`. Empty if the node is healthy.
+    pub(crate) fn not_ready(&self) -> Vec<&'static str> {
+        let mut codes = Vec::new();
+        for (holds, code) in self.readiness() {
+            if holds {
+                codes.push(code);
+            }
+        }
+        codes
+    }
+
+    /// All codes of [`Self::not_ready`], each with whether it holds.
+    pub(crate) fn readiness(&self) -> [(bool, &'static str); 13] {
+        let problem = |kind: ProblemKind| (self.health.has_problem(kind), kind.code());
+        let knows_leader = self.known_leader().is_some();
+        let is_starting = self.local.settings.server && self.replica.is_starting();
+        [
+            (!self.leads() && is_starting, api::STARTING),
+            (!knows_leader, "no_leader"),
+            (knows_leader && !self.is_known(), "not_registered"),
+            (!self.runner.worker().has_launcher(), "no_launcher"),
+            problem(ProblemKind::PolicyInvalid),
+            problem(ProblemKind::DefaultUserUnavailable),
+            (!self.clock.is_trusted(), "clock"),
+            (self.scheduler.waiting_for_zone() > 0, "zone_missing"),
+            (self.scheduler.unreadable_jobs() > 0, DEFINITION_UNREADABLE),
+            (self.undecided_for() > OVERDUE, "overdue"),
+            (self.health.space() != DiskSpace::Enough, api::DISK_FULL),
+            (self.lifecycle.is_leaving(), "leaving"),
+            problem(ProblemKind::Superseded),
+        ]
+    }
+
+    /// How long the oldest of the runs has been waiting that this node is to decide on or to start.
+    pub(crate) fn behind(&self) -> Duration {
+        self.undecided_for().max(self.runner.worker().longest_wait(self.now))
+    }
+
+    /// How long a due time has been waiting for a decision. Only the leader decides, although
+    /// followers have alarms, too.
+    fn undecided_for(&self) -> Duration {
+        if !self.leads() {
+            return Duration::ZERO;
+        }
+        let Some(due) = self.scheduler.first_undecided() else { return Duration::ZERO };
+        Duration::from_millis(u64::try_from(self.now.wall.ms_since(due.wall())).unwrap_or(0))
+    }
+
+    /// Whether the leader knows this start of the node.
+    fn is_known(&self) -> bool {
+        if self.local.settings.server {
+            self.is_registered()
+        } else {
+            self.runner.session().is_open()
+        }
+    }
+}
