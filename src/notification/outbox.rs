@@ -11,7 +11,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_base::ident::{Instance, NodeId, NotificationId, RecipientId, RunId};
+use bellwether_base::exec::{DELIVERY, is_delivery};
+use bellwether_base::ident::{Index, Instance, NodeId, NotificationId, RecipientId, RunId};
 use bellwether_base::time::{Mono, Wall};
 use bellwether_core::job::NotificationKind;
 use bellwether_core::job::fields::recipient::{Recipient, recipients};
@@ -21,7 +22,6 @@ use super::batch::{capacity, compatible};
 use super::context::MessageContext;
 use super::dropped::{DropCause, DropLog};
 use super::readable::between;
-use super::watch::delivery_group;
 
 /// How long notifications are gathered after a message.
 const GATHERED: Duration = Duration::from_secs(60);
@@ -48,10 +48,6 @@ pub(super) const RETRIES_MAX: usize = 16;
 pub const MESSAGE_MAX: usize = 9_000;
 /// Most notifications that a mail is made from. It only counts the others.
 const SHOWN_MAX: usize = 1_000;
-/// The id of a process has the number of notifications in these high bits, and the attempt in the
-/// others.
-const COUNT_SHIFT: u32 = 16;
-const _: () = assert!(MESSAGE_MAX < 1 << (u32::BITS - COUNT_SHIFT));
 
 /// The messages that are being sent.
 #[derive(Debug, Default)]
@@ -142,13 +138,48 @@ pub enum DeliveryStep {
     },
 }
 
+/// Names an attempt to deliver a message.
+///
+/// The launcher knows only runs, so it gets this as a [`RunId`]. Its group is the first
+/// notification with the bit [`DELIVERY`]. Its attempt has the number of notifications in the upper
+/// half.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct DeliveryId {
+    first: NotificationId,
+    /// How many notifications the message has.
+    count: usize,
+    attempt: u32,
+}
+
+const _: () = assert!(MESSAGE_MAX < 1 << (u32::BITS - DeliveryId::COUNT_SHIFT));
+
+impl DeliveryId {
+    const COUNT_SHIFT: u32 = 16;
+
+    /// `None` if `run` is that of a job.
+    fn of_run(run: RunId) -> Option<Self> {
+        if !is_delivery(run) {
+            return None;
+        }
+        Some(Self {
+            first: NotificationId(run.group.0 & !DELIVERY),
+            count: (run.attempt >> Self::COUNT_SHIFT) as usize,
+            attempt: run.attempt & ((1 << Self::COUNT_SHIFT) - 1),
+        })
+    }
+
+    fn run_on(self, node: NodeId) -> RunId {
+        let count = u32::try_from(self.count).unwrap_or(0);
+        let attempt = count << Self::COUNT_SHIFT | self.attempt;
+        RunId { group: Index(DELIVERY | self.first.0), node, attempt }
+    }
+}
+
 impl OpenMessage {
     /// The id of the process that delivers it from `node`.
     pub fn run(&self, node: NodeId) -> RunId {
-        let first = self.notifications.first().map_or(0, |first| first.0);
-        let count = u32::try_from(self.notifications.len()).unwrap_or(0);
-        let attempt = count << COUNT_SHIFT | self.attempt;
-        RunId { group: delivery_group(first), node, attempt }
+        let first = self.notifications.first().copied().unwrap_or_default();
+        DeliveryId { first, count: self.notifications.len(), attempt: self.attempt }.run_on(node)
     }
 
     /// The notifications that it shows, and how many more it counts.
@@ -170,7 +201,8 @@ impl OpenMessage {
     pub fn reject(&mut self) -> bool {
         let is_final = self.packing == Packing::EachRun;
         if is_final {
-            (self.step, self.is_failing) = (DeliveryStep::Ended { delivered: false }, false);
+            self.step = DeliveryStep::Ended { delivered: false };
+            self.is_failing = false;
         }
         is_final
     }
@@ -219,11 +251,14 @@ impl Mailbox {
         let report = reports().next().map(|(first, _)| first);
         let is_resumed = report.is_some_and(|first| resumed(listed, first).is_some());
         let has_end = || gathered().any(|(_, one)| one.kind.ends_alert());
-        if let Some((first, _)) = gathered().next().filter(|_| !is_resumed) {
+        if !is_resumed && let Some((first, _)) = gathered().next() {
             if first > self.released && self.open_at <= now {
-                (self.open_at, self.went_early, self.released) = (now + GATHERED, false, newest);
+                self.open_at = now + GATHERED;
+                self.went_early = false;
+                self.released = newest;
             } else if first > self.released && !self.went_early && has_end() {
-                (self.went_early, self.released) = (true, newest);
+                self.went_early = true;
+                self.released = newest;
             }
             if first <= self.released {
                 return Some((Packing::Gathered, gathered().take(MESSAGE_MAX).collect()));
@@ -231,8 +266,9 @@ impl Mailbox {
         }
         if report.is_none() {
             self.seen = newest;
+            return None;
         }
-        report.map(|_| (Packing::Report, reports().take(SHOWN_MAX).collect()))
+        Some((Packing::Report, reports().take(SHOWN_MAX).collect()))
     }
 
     fn is_failing(&self) -> bool {
@@ -273,8 +309,8 @@ impl Outbox {
             context.state.recipient(&context.settings.rules, (one.job, id), one.kind.ends_alert())
         };
         let is_unmerged = packing != Packing::Gathered;
-        let recipient = if is_unmerged { &waiting[..1] } else { &waiting }.iter().find_map(address);
-        let Some(recipient) = recipient else {
+        let candidates = if is_unmerged { &waiting[..1] } else { &waiting };
+        let Some(recipient) = candidates.iter().find_map(address) else {
             let unwanted = waiting.iter().take_while(|one| !is_unmerged || address(one).is_none());
             let recipient = id;
             let notifications = unwanted.map(|(id, _)| *id).collect();
@@ -288,7 +324,8 @@ impl Outbox {
             mailbox.open_at = now + ORDER_EVERY;
             return None;
         }
-        let (count, attempt) = resumed(listed, first).unzip();
+        let resumed = resumed(listed, first);
+        let count = resumed.map(|delivery| delivery.count);
         let notifications: Vec<_> = match recipient {
             _ if is_unmerged => vec![(first, oldest)],
             Recipient::Mail(_) => waiting.into_iter().take(count.unwrap_or(usize::MAX)).collect(),
@@ -304,7 +341,7 @@ impl Outbox {
             deferred: None,
             notifications: notifications.into_iter().map(|(id, _)| id).collect(),
             dropped,
-            attempt: attempt.unwrap_or(1),
+            attempt: resumed.map_or(1, |delivery| delivery.attempt),
             packing,
             is_failing: mailbox.is_failing,
             give_up_at: now + DELIVERY_TIMEOUT.saturating_sub(age),
@@ -369,9 +406,14 @@ impl Outbox {
         let mut found = Vec::new();
         for (id, mailbox) in &self.mailboxes {
             let dropped = state.notifications().dropped(*id);
-            let Some(message) = mailbox.message.as_ref().filter(|_| dropped > 0) else { continue };
+            let Some(message) = &mailbox.message else { continue };
+            if dropped == 0 {
+                continue;
+            }
             let new = dropped.saturating_sub(self.counted.insert(*id, dropped).unwrap_or(0));
-            found.extend((new > 0).then(|| (message.recipient.label(), new)));
+            if new > 0 {
+                found.push((message.recipient.label(), new));
+            }
         }
         for (to, count) in found {
             self.count_dropped(DropCause::QueueFull(to), count.into());
@@ -436,7 +478,11 @@ impl Outbox {
         let id = settled.recipient;
         let count = settled.notifications.len() as u64;
         let left = self.counted.remove(&id).map(|counted| counted.saturating_sub(settled.dropped));
-        self.counted.extend(left.filter(|left| *left > 0).map(|left| (id, left)));
+        if let Some(left) = left
+            && left > 0
+        {
+            self.counted.insert(id, left);
+        }
         let mailbox = self.mailboxes.entry(id).or_default();
         let is_settled = |message: &mut OpenMessage| message.notifications == settled.notifications;
         let Some(message) = mailbox.message.take_if(is_settled) else {
@@ -472,9 +518,7 @@ impl Outbox {
     }
 }
 
-/// The number of notifications and the attempt of the message from `first` on, if this node was
-/// sending it before a restart.
-fn resumed(listed: &[RunId], first: NotificationId) -> Option<(usize, u32)> {
-    let run = listed.iter().rfind(|run| run.group == delivery_group(first.0))?;
-    Some(((run.attempt >> COUNT_SHIFT) as usize, run.attempt & ((1 << COUNT_SHIFT) - 1)))
+/// The last attempt for the message from `first` on, if this node was sending it before a restart.
+fn resumed(listed: &[RunId], first: NotificationId) -> Option<DeliveryId> {
+    listed.iter().filter_map(|run| DeliveryId::of_run(*run)).rfind(|id| id.first == first)
 }
