@@ -153,7 +153,7 @@ impl ClockGuard {
 
     /// When [`ClockGuard::check`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
-        // After this deadline, no timeout is needed: each answer of a voter causes a turn.
+        // After this deadline, no timeout is needed: each response of a voter causes a turn.
         let off = self.off_since.map(|at| at + OFF_TIMEOUT).filter(|&at| at > self.last.mono);
         self.distrust_until.into_iter().chain(off).min()
     }

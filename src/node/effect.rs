@@ -28,7 +28,7 @@ pub use log::Level;
 pub enum Input {
     /// Only time has passed.
     Tick,
-    /// A request, which is answered once, by [`Effect::Reply`]. It is complete, except that
+    /// A request, which gets one response, by [`Effect::Reply`]. It is complete, except that
     /// [`Effect::ReadBody`] asks for the body of a restore.
     Request {
         /// The number to use in the reply.
@@ -38,7 +38,7 @@ pub enum Input {
         /// The request.
         request: Box<Request>,
     },
-    /// A request that the shell has refused by itself, for the audit log.
+    /// A request that the agent has refused by itself, for the audit log.
     Refused {
         /// The client.
         peer: Caller,
@@ -48,7 +48,7 @@ pub enum Input {
         status: u16,
     },
     /// The piece of a body that [`Effect::ReadBody`] has requested. `None` if the client is gone:
-    /// the rest of the body will not arrive, and the request needs no answer.
+    /// the rest of the body will not arrive, and the request needs no response.
     Body(RequestId, Option<BodyPiece>),
     /// The client has closed this stream.
     StreamClosed(StreamId),
@@ -86,7 +86,7 @@ pub enum Input {
     Tracking(Tracking),
     /// These are now all problems of this kind on the host.
     Problems(ProblemKind, Vec<String>),
-    /// A message from another node. The shell has verified the identity of the sender.
+    /// A message from another node. The agent has verified the identity of the sender.
     Peer(NodeId, PeerMessage),
     /// The machine of this node has refused a connection, so its agent does not run. A firewall may
     /// do the same.
@@ -98,7 +98,7 @@ pub enum Input {
     /// The part of a snapshot that [`Effect::ReadSnapshot`] has requested for this node.
     SnapshotPart(NodeId, SnapshotPart),
     /// The servers and their names according to gossip. The node shows them, and chooses among them
-    /// whom to ask for the leader. The shell sends these questions only to nodes that have proved
+    /// whom to ask for the leader. The agent sends these questions only to nodes that have proved
     /// to be servers.
     Servers(Vec<(NodeId, String)>),
     /// The other nodes that are alive according to gossip. This is only shown to users.
@@ -168,11 +168,11 @@ pub enum DiskSpace {
     Full,
 }
 
-/// Something that the shell must do, in this order. The node holds back everything that depends on
-/// the disk until the disk has finished, so the shell may carry out an effect at once.
+/// Something that the agent must do, in this order. The node holds back everything that depends on
+/// the disk until the disk has finished, so the agent may carry out an effect at once.
 #[derive(Debug)]
 pub enum Effect {
-    /// Answer a request.
+    /// Respond to a request.
     Reply(RequestId, Response),
     /// Make this batch durable, then report it with [`Input::Durable`]. Batches keep their order.
     /// Several may share one fsync.
@@ -180,7 +180,7 @@ pub enum Effect {
     /// Take this step of the snapshot at this index, between batches, and report the result with
     /// [`Input::Snapshot`].
     Snapshot(Index, SnapshotWork),
-    /// Pass this to the archive of the audit log, and return its news with [`Input::Audit`]. A
+    /// Pass this to the archive of the audit log, and return its reports with [`Input::Audit`]. A
     /// snapshot of this node must not replace records whose entries are not durable there.
     Audit(AuditTask),
     /// Ask the launcher to end its runs and itself. The second time, it kills them.
@@ -201,7 +201,7 @@ pub enum Effect {
     /// Read a part of the output of a run that this node has kept, and return it with
     /// [`Input::Spool`]. The first value is the node that asks.
     ReadSpool(NodeId, OutputQuestion),
-    /// Measure what the answer to this request needs, and return it with [`Input::Measured`].
+    /// Measure what the response to this request needs, and return it with [`Input::Measured`].
     Measure(RequestId),
     /// Wait for the next piece of the body of a restore, and return it with [`Input::Body`]. For
     /// any other request, only report with [`Input::Body`] when the client sends nothing more.
@@ -236,17 +236,17 @@ pub enum PeerMessage {
     Session(session::SessionMessage),
     /// Asks which node leads.
     WhoLeads,
-    /// This node leads, in this epoch. The shell accepts this from servers only.
+    /// This node leads, in this epoch. The agent accepts this from servers only.
     Leads(NodeId, Epoch),
     /// Asks up to which index the journal must be applied for a consistent read.
     ReadIndex(u64),
-    /// The answer to [`PeerMessage::ReadIndex`]; `None` if the asked node can't determine the
+    /// The response to [`PeerMessage::ReadIndex`]; `None` if the receiver can't determine the
     /// index.
     ReadAt(u64, Option<Index>),
     /// A client's request that only the leader can serve. The sender has authenticated the client.
     Forward(u64, Box<ForwardedRequest>),
-    /// The answer to [`PeerMessage::Forward`], and the last record that the leader had applied. If
-    /// a restore is answered without a body, [`PeerMessage::ResponseWanted`] asks for the body.
+    /// The response to [`PeerMessage::Forward`], and the last record that the leader had applied.
+    /// If a restore's response has no body, [`PeerMessage::ResponseWanted`] asks for the body.
     Response(u64, Index, Box<ForwardedResponse>),
     /// A part of a snapshot.
     SnapshotPart(SnapshotPart),
@@ -255,20 +255,21 @@ pub enum PeerMessage {
     /// The leader asks for a piece of the body of a forwarded restore. The numbers are those of
     /// [`PeerMessage::Forward`] and of the piece, counted from 0.
     BodyWanted(u64, u64),
-    /// The answer to [`PeerMessage::BodyWanted`]; `None` if the client is gone.
+    /// The response to [`PeerMessage::BodyWanted`]; `None` if the client is gone.
     BodyPiece(u64, u64, Option<BodyPiece>),
-    /// Asks the leader for a piece of its answer to a forwarded restore. The numbers are those of
+    /// Asks the leader for a piece of its response to a forwarded restore. The numbers are those of
     /// [`PeerMessage::Forward`] and of the piece, counted from 0.
     ResponseWanted(u64, u64),
-    /// The answer to [`PeerMessage::ResponseWanted`]; `None` if the leader does not have the piece.
+    /// The response to [`PeerMessage::ResponseWanted`]; `None` if the leader does not have the
+    /// piece.
     ResponsePiece(u64, u64, Option<BodyPiece>),
     /// A server asks for the output of a run of the receiver. Version 0.1.0 does not know this.
     ReadOutput(OutputQuestion),
-    /// The answer to [`PeerMessage::ReadOutput`], with the number of the question.
+    /// The response to [`PeerMessage::ReadOutput`], with the number of the question.
     OutputPart(u64, OutputPart),
     /// A server asks for the entries of the audit log after this number.
     AuditWanted(LogName, u64),
-    /// The answer to [`PeerMessage::AuditWanted`].
+    /// The response to [`PeerMessage::AuditWanted`].
     AuditExcerpt(LogName, u64, Excerpt),
 }
 
@@ -371,7 +372,7 @@ pub enum Produced {
     Waiting,
     /// The stream is complete.
     Done,
-    /// The rest can't be produced. The client must see that the answer is incomplete.
+    /// The rest can't be produced. The client must see that the response is incomplete.
     Cut,
 }
 

@@ -63,7 +63,7 @@ use schedule::Schedule;
 /// The authors of records that no user has requested.
 const BY_NODE: &str = "node";
 const BY_SCHEDULER: &str = "scheduler";
-/// How long a request waits for its record to be applied. After that, the client gets the answer
+/// How long a request waits for its record to be applied. After that, the client gets the response
 /// that the outcome is unknown.
 const OUTCOME_WAIT: Duration = Duration::from_secs(10);
 /// How long a node waits for the next message about a restore. This is longer than a client may be

@@ -42,7 +42,7 @@ pub(crate) enum Stage {
     Running,
     /// The node waits until the registry records that it has left the cluster.
     Registry {
-        /// The request that is answered then, and the deadline for the answer.
+        /// The request that gets its response then, and the deadline for that.
         request: Option<(RequestId, Mono)>,
         /// The time at which the node stops even if the registry has not recorded this.
         until: Mono,
@@ -62,7 +62,7 @@ pub(crate) struct Handover {
     /// The next leader; `None` for the voter with the longest journal.
     pub(crate) to: Option<NodeId>,
     pub(crate) until: Mono,
-    /// The request to answer after the handover.
+    /// The request to respond to after the handover.
     pub(crate) request: Option<RequestId>,
 }
 

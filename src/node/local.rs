@@ -54,7 +54,7 @@ pub struct NodeSettings {
     pub seed: u64,
     /// The warnings that `/ready` always shows, as codes.
     pub warnings: Vec<&'static str>,
-    /// Who is told what goes wrong.
+    /// Who is notified of what goes wrong.
     pub notifications: NotificationSettings,
 }
 

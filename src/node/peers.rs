@@ -3,7 +3,7 @@
 //! Voters and learners know the leader, because it sends them the journal. A new leader announces
 //! itself to all other nodes. A node without a session asks the servers that it knows for the
 //! leader, one after another. Gossip may be wrong about which nodes are servers, so it only
-//! determines which nodes are asked. The node trusts the answers, because the shell delivers them
+//! determines which nodes are asked. The node trusts the responses, because the agent delivers them
 //! only from nodes that have proved to be servers.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ const SERVERS_MAX: usize = 16;
 /// How long a node without a session waits before it asks, and again before it asks the next.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(3);
 const ASK_EVERY: Duration = Duration::from_secs(1);
-/// How long an answer counts if it does not result in a session.
+/// How long a response counts if it does not result in a session.
 const BELIEVED: Duration = Duration::from_secs(10);
 /// How long a server counts as responding after a message of the consensus. A leader and its
 /// followers exchange several each second. Without a leader, elections pause for up to 8 seconds.

@@ -108,7 +108,9 @@ impl Recovery {
             self.add(Record::Operation(Operation::Drain(after.node, true)));
         }
         self.leave(&old, after);
-        old.iter().for_each(|old| self.add(Record::Operation(Operation::Remove(old.id))));
+        for member in &old {
+            self.add(Record::Operation(Operation::Remove(member.id)));
+        }
     }
 
     /// Makes `after` the one voter of a new cluster, and records that the nodes `old` have left.

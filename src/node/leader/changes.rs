@@ -1,4 +1,4 @@
-//! Makes the changes that clients request, and answers when they are applied.
+//! Makes the changes that clients request, and responds when they are applied.
 //!
 //! Changes of one job are made one after another, so that each change sees the result of the
 //! previous one. A request waits while a record that affects its job is not applied yet. After
@@ -25,7 +25,8 @@ use crate::{BY_SCHEDULER, OUTCOME_WAIT, rules};
 const WAITING_MAX: usize = 1_024;
 /// Most changes whose records are not applied yet.
 const PENDING_MAX: usize = 4_096;
-/// The warning in the answer when a job is stored, but not run at once as the client has asked.
+/// The warning in the response when a job is stored, but not run at once as the client has
+/// requested.
 const NOT_RUN: &str = "runoncreate: the job is stored and was not run: another run of it is open, \
                        no node may run it, or it was changed concurrently";
 
@@ -53,9 +54,9 @@ pub(crate) struct WaitingChange {
 /// A change whose record is not applied yet.
 #[derive(Debug)]
 struct PendingChange {
-    /// `None` once it is answered.
+    /// `None` once it has its response.
     request: Option<RequestId>,
-    /// The deadline for the answer. It is never earlier than that of the previous change.
+    /// The deadline for the response. It is never earlier than that of the previous change.
     late_at: Mono,
     lock: ChangeLock,
     actor: String,
@@ -118,7 +119,7 @@ impl Leader {
         self.append_change(cx, record, pending);
     }
 
-    /// Appends the record of a change, which is answered when the record is applied.
+    /// Appends the record of a change, which gets its response when the record is applied.
     fn append_change(&mut self, cx: &mut Context<'_>, record: Record, pending: PendingChange) {
         let index = cx.append(record, &pending.actor);
         if let Some(key) = &pending.key {
@@ -127,7 +128,7 @@ impl Leader {
         self.changes.pending.insert(index, pending);
     }
 
-    /// The answer to a change that can't be made at this moment.
+    /// The response to a change that can't be made at this moment.
     fn refusal_of_change(&self, view: View<'_>, change: &ChangeRequest) -> Option<Response> {
         let record = &change.record;
         if self.changes.pending.len() >= PENDING_MAX {
@@ -183,7 +184,7 @@ impl Leader {
     }
 
     /// Lets a request wait if it has the `Idempotency-Key` of a change that is being made: it gets
-    /// the same answer. Returns all other requests.
+    /// the same response. Returns all other requests.
     pub(crate) fn let_repeated_wait(
         &mut self,
         cx: &mut Context<'_>,
@@ -234,8 +235,8 @@ impl Leader {
         self.is_restoring() || self.changes.locked.contains(lock)
     }
 
-    /// Answers the request that waits for the record at `index`. First runs a job that the record
-    /// has just created, if the client has asked for it with `runoncreate`.
+    /// Responds to the request that waits for the record at `index`. First runs a job that the
+    /// record has just created, if the client has requested it with `runoncreate`.
     pub(super) fn respond_applied(
         &mut self,
         cx: &mut Context<'_>,
@@ -286,7 +287,7 @@ impl Leader {
         cx.reply(request, response);
     }
 
-    /// Answers that the outcome is unknown, if a change has waited too long. Its job and its key
+    /// Responds that the outcome is unknown, if a change has waited too long. Its job and its key
     /// stay locked, because it may still be applied.
     pub(super) fn respond_late(&mut self, cx: &mut Context<'_>) {
         let now = cx.now.mono;

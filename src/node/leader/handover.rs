@@ -21,8 +21,8 @@ use crate::view::View;
 const VOTERS_HEARD_AFTER: Duration = Duration::from_millis(500);
 
 impl Leader {
-    /// Hands over to the voter `to`, or to any; `request` is answered when this has succeeded or
-    /// failed.
+    /// Hands over to the voter `to`, or to any; `request` gets its response when this has succeeded
+    /// or failed.
     pub(crate) fn hand_over(
         &self,
         cx: &mut Context<'_>,

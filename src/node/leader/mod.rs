@@ -116,8 +116,8 @@ impl Leader {
         leader
     }
 
-    /// Stops leading. Answers all waiting requests: the next leader determines whether the appended
-    /// changes are made.
+    /// Stops leading. Responds to all waiting requests: the next leader determines whether the
+    /// appended changes are made.
     pub(crate) fn end(mut self, cx: &mut Context<'_>) {
         self.end_tests(cx);
         self.end_changes(cx);

@@ -40,7 +40,7 @@ const REPEATED_MAX: usize = 1_000;
 const DEFERRED_MAX: usize = 16;
 /// Most jobs and nodes that a line in the log names.
 const NAMED_MAX: usize = 20;
-/// How often another service is told that the cluster works.
+/// How often another service is notified that the cluster works.
 const BEAT_EVERY: Duration = Duration::from_secs(60);
 /// How long that waits if the cluster does not work. A new leader has no launcher for a moment.
 const BEAT_AGAIN: Duration = Duration::from_secs(1);
@@ -121,7 +121,7 @@ impl Leader {
         }
     }
 
-    /// Whether there is nothing to decide, to send or to answer, as in most turns of the node.
+    /// Whether there is nothing to decide, to send or to respond to, as in most turns of the node.
     fn has_no_notifications(&self, view: View<'_>) -> bool {
         let Notifier { watch, outbox, .. } = &self.notifier;
         !watch.has_news(view.now.wall.second())
@@ -158,7 +158,7 @@ impl Leader {
         timeouts.into_iter().flatten().min()
     }
 
-    /// When the nodes must be examined; `None` if nobody can be told about them now.
+    /// When the nodes must be examined; `None` if nobody can be notified about them now.
     fn nodes_timeout(&self, view: View<'_>) -> Option<Mono> {
         let state = view.state();
         let me = view.local.me();
@@ -195,7 +195,7 @@ impl Leader {
         ClusterHealth { failed: view.failed_nodes(), quorum: view.quorum() }
     }
 
-    /// When a job may become late or a run take too long, so that somebody must be told.
+    /// When a job may become late or a run take too long, so that somebody must be notified.
     pub(super) fn notifications_alarm(&self) -> Option<Second> {
         if self.notifier.pending.is_some() {
             return None;

@@ -1,4 +1,5 @@
-//! Sends test messages to everybody who is told about a job, and answers with what became of them.
+//! Sends test messages to everybody who is notified about a job, and responds with what became of
+//! them.
 
 use std::time::Duration;
 
@@ -90,7 +91,7 @@ impl Leader {
         self.respond_to_tests(cx);
     }
 
-    /// Answers the tests whose messages are all delivered or given up.
+    /// Responds to the tests whose messages are all delivered or given up.
     pub(super) fn respond_to_tests(&mut self, cx: &mut Context<'_>) {
         for running in &mut self.notification_tests.running {
             for (run, recipient, message) in &mut running.messages {
@@ -125,7 +126,7 @@ impl Leader {
         }
     }
 
-    /// Answers all tests, because this node no longer leads.
+    /// Responds to all tests, because this node no longer leads.
     pub(super) fn end_tests(&mut self, cx: &mut Context<'_>) {
         for test in &mut self.notification_tests.running {
             test.until = cx.now.mono;
@@ -133,7 +134,7 @@ impl Leader {
         self.respond_to_tests(cx);
     }
 
-    /// When the next test must be answered.
+    /// When the next test must get its response.
     pub(super) fn tests_timeout(&self) -> Option<Mono> {
         self.notification_tests.running.iter().map(|running| running.until).min()
     }

@@ -89,7 +89,7 @@ impl Restoring {
         );
     }
 
-    /// Answers with what was done, or with what a dry run would do.
+    /// Responds with what was done, or with what a dry run would do.
     fn respond(mut self, cx: &mut Context<'_>, restored: Vec<(Rc<str>, JobId, Restored)>) {
         let (head, stream) = self.restore.answer(restored);
         cx.responder().reply_stream(self.request, head, stream);
@@ -231,7 +231,8 @@ impl Leader {
         cx.reply(restoring.request, response);
     }
 
-    /// Answers the restore if the record at `index`, which has just been applied, put it in force.
+    /// Responds to the restore if the record at `index`, which has just been applied, put it in
+    /// force.
     pub(super) fn restore_applied(
         &mut self,
         cx: &mut Context<'_>,

@@ -202,7 +202,7 @@ impl Leader {
         };
         let Some(message) = self.sessions.welcome(node, cx.now.mono) else { return };
         cx.effects.send_session(node, message);
-        // A node that has left waits only for this answer.
+        // A node that has left waits only for this response.
         if state == MemberState::Registered {
             self.dispatch.session_began(cx.replica.state(), node, cx.now);
             cx.scheduler.node_came(cx.now);

@@ -19,7 +19,7 @@ use crate::effect::{
     Effect, Effects, Level, PeerMessage, SnapshotNews, SnapshotPart, SnapshotWork,
 };
 
-/// How long each of the two nodes waits for an answer before it repeats its last message.
+/// How long each of the two nodes waits for a response before it repeats its last message.
 const REPEAT_AFTER: Duration = Duration::from_secs(2);
 
 /// The snapshots that this node sends and receives.

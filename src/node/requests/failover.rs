@@ -25,7 +25,7 @@ use crate::view::View;
 
 /// Most waiting requests that are handled in one turn, because each may take a step of work.
 const RESUMED_AT_ONCE: usize = 8;
-/// How long the answer of a former leader may still arrive after its change was applied here.
+/// How long the response of a former leader may still arrive after its change was applied here.
 const RESPONSE_GRACE: Duration = Duration::from_millis(250);
 
 /// What a node needs to settle requests.

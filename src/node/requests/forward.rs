@@ -1,9 +1,9 @@
 //! Forwards requests that only the leader can serve: changes, and most reads.
 //!
 //! The node that receives such a request authenticates and authorises the client, and forwards the
-//! request to the leader. The answer contains the last record that the leader has applied. The node
-//! answers the client only after it has applied this record itself, so that the client's next read
-//! on this node sees the change.
+//! request to the leader. The response contains the last record that the leader has applied. The
+//! node responds to the client only after it has applied this record itself, so that the client's
+//! next read on this node sees the change.
 //!
 //! `pieces` carries long bodies, and `failover` settles the requests of a leader that is gone.
 
@@ -21,20 +21,21 @@ use crate::OUTCOME_WAIT;
 use crate::effect::{ForwardedRequest, ForwardedResponse, PeerMessage};
 use crate::unavailable::{no_leader, overloaded_by, stepped_down};
 
-/// The oldest schema of records with which nodes know the field `X-Unchanged` of answers.
+/// The oldest schema of records with which nodes know the field `X-Unchanged` of responses.
 const UNCHANGED_SCHEMA: u16 = 4;
-/// Most forwarded requests without an answer, and most that wait to be forwarded.
+/// Most forwarded requests without a response, and most that wait to be forwarded.
 pub(super) const FORWARDS_MAX: usize = 1_024;
-/// Most forwarded reads without an answer. With the longest bodies that are sent whole, they stay
+/// Most forwarded reads without a response. With the longest bodies that are sent whole, they stay
 /// well below what a stream between nodes may hold.
 pub(super) const READS_AT_ONCE: usize = 64;
-/// How long the answer to a read waits until this node has applied what it shows.
+/// How long the response to a read waits until this node has applied what it shows.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
-/// If an answer is too long for a message, its header fields that are longer than this are dropped.
+/// If a response is too long for a message, its header fields that are longer than this are
+/// dropped.
 const KEPT_FIELD_MAX_BYTES: usize = 1_024;
-/// Most requests of other nodes without an answer.
+/// Most requests of other nodes without a response.
 const RECEIVED_MAX: usize = 4_096;
-/// Requests from other nodes get numbers from this one on. Requests from the shell have smaller
+/// Requests from other nodes get numbers from this one on. Requests from the agent have smaller
 /// numbers.
 const FIRST_RECEIVED: u64 = 1 << 63;
 

@@ -22,7 +22,7 @@ use crate::unavailable::{not_upgraded, overloaded_by};
 
 /// Most clients that read outputs at the same time.
 const READERS_MAX: usize = 256;
-/// How long to wait for an answer before the question is repeated, and before it is given up.
+/// How long to wait for a response before the question is repeated, and before it is given up.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client that follows a run waits for the next look at its output.
@@ -41,7 +41,7 @@ pub(super) struct OutputReader {
     text: OutputText,
     end: Option<RunOutputEnd>,
     step: ReaderStep,
-    /// How many answers in a row had no output.
+    /// How many responses in a row had no output.
     misses: u32,
 }
 
@@ -81,7 +81,7 @@ impl Requests {
 }
 
 impl Responder<'_> {
-    /// Begins to answer a request for the output of a run.
+    /// Begins to respond to a request for the output of a run.
     pub(crate) fn begin_output(&mut self, request: RequestId, wanted: OutputRequest) {
         if self.requests.streams.output_count() >= READERS_MAX {
             return self.reply(request, overloaded_by("too many clients read outputs"));
@@ -129,7 +129,7 @@ impl Responder<'_> {
         }
     }
 
-    /// Passes a part of an output that this node has kept to the node that has asked for it.
+    /// Passes a part of an output that this node has kept to the node that has requested it.
     pub(crate) fn spool_read(&mut self, to: NodeId, number: u64, part: OutputPart) {
         if to == self.view.local.me() {
             self.output_received(to, number, part);
@@ -138,7 +138,7 @@ impl Responder<'_> {
         }
     }
 
-    /// Handles the answer of the node `from` to a question.
+    /// Handles the response of the node `from` to a question.
     pub(crate) fn output_received(&mut self, from: NodeId, number: u64, part: OutputPart) {
         let is_waiting = |reader: &OutputReader| {
             let ReaderStep::SentRequest { question, .. } = reader.step else { return false };
@@ -151,7 +151,7 @@ impl Responder<'_> {
         }
     }
 
-    /// Asks again where an answer is missing or new output may have come.
+    /// Asks again where a response is missing or new output may have come.
     pub(crate) fn continue_outputs(&mut self) {
         let now = self.view.now.mono;
         if self.requests.outputs_timeout().is_none_or(|at| at > now) {
@@ -358,7 +358,7 @@ impl OutputReader {
     }
 }
 
-/// The answer of a node that has no output from `offset` on.
+/// The response of a node that has no output from `offset` on.
 fn nothing_at(offset: u64) -> OutputPart {
     OutputPart { wanted: offset, start: offset, looked_around: true, ..OutputPart::default() }
 }

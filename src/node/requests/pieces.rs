@@ -1,5 +1,5 @@
 //! Bodies that are too long for one message: those of restores and of their results, and those of
-//! the answers to reads.
+//! the responses to reads.
 //!
 //! A restore is forwarded without its body. The leader asks for one piece of the body after
 //! another, and only then does the follower read that piece from its client. Results come back in
@@ -26,7 +26,7 @@ pub(super) const WHOLE_MAX_BYTES: usize = 16 * 1024;
 /// below what a stream between nodes may hold.
 const PIECE_MAX_BYTES: usize = 96 * 1024;
 pub(super) const PIECES_AT_ONCE: usize = 16;
-/// Most bytes of complete answers that a leader keeps for other nodes.
+/// Most bytes of complete responses that a leader keeps for other nodes.
 pub(super) const KEPT_MAX_BYTES: usize = 64 * 1024 * 1024;
 /// How long a node that no longer leads has for a piece. It may only have handed over.
 const FORMER_LEADER_WAIT: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ const NO_PIECE: u64 = u64::MAX;
 /// The long bodies that pass through another node than the leader.
 #[derive(Debug, Default)]
 pub(super) struct LongBodies {
-    /// The restores that this node has forwarded, and that are not answered yet.
+    /// The restores that this node has forwarded, and that have no response yet.
     sent: Vec<SentRestore>,
     /// The results that this node, the leader, keeps for other nodes.
     kept: Vec<KeptBody>,
@@ -93,7 +93,7 @@ struct KeptBody {
 }
 
 impl LongBodies {
-    /// How many restores are forwarded and not answered.
+    /// How many restores are forwarded and have no response.
     pub(super) fn sent(&self) -> usize {
         self.sent.len()
     }
@@ -167,31 +167,31 @@ impl Responder<'_> {
         self.effects.send(to, PeerMessage::BodyPiece(number, at, piece));
     }
 
-    /// Handles the leader's answer to a restore. An answer without a body has the results of all
+    /// Handles the leader's response to a restore. A response without a body has the results of all
     /// jobs, which are still with the leader.
     pub(super) fn restore_responded(
         &mut self,
         from: (NodeId, u64),
         until: Index,
-        mut answer: Response,
+        mut response: Response,
     ) {
         let bodies = &mut self.requests.bodies;
         let is_meant = |sent: &SentRestore| (sent.leader.0, sent.number) == from;
         let Some(at) = bodies.sent.iter().position(is_meant) else { return };
         let SentRestore { request, .. } = bodies.sent.remove(at);
-        if answer.body == Body::Empty {
-            answer.body = self.pass_results_of(from, false);
+        if response.body == Body::Empty {
+            response.body = self.pass_results_of(from, false);
         }
         let late_at = self.view.now.mono + OUTCOME_WAIT;
-        self.requests.hold(request, answer, until, late_at);
+        self.requests.hold(request, response, until, late_at);
     }
 
-    /// The client's response for the leader's answer to a read.
-    pub(super) fn pass_read(&mut self, from: (NodeId, u64), mut answer: Response) -> Response {
-        if answer.body == Body::Empty && answer.status != 304 {
-            answer.body = self.pass_results_of(from, true);
+    /// The client's response for the leader's response to a read.
+    pub(super) fn pass_read(&mut self, from: (NodeId, u64), mut response: Response) -> Response {
+        if response.body == Body::Empty && response.status != 304 {
+            response.body = self.pass_results_of(from, true);
         }
-        answer
+        response
     }
 
     /// The body for results that are still with the leader.
@@ -200,21 +200,21 @@ impl Responder<'_> {
         Body::Stream(self.requests.streams.open(Stream::Passed(passed)))
     }
 
-    /// Keeps the results of a restore until the other node has asked for all of them.
+    /// Keeps the results of a restore until the other node has requested all of them.
     pub(super) fn keep_results(&mut self, to: (NodeId, u64), stream: StreamId) {
         self.keep(to, false, Vec::new(), Some(stream));
     }
 
-    /// The answer to the read of another node. A long body is kept until that node asks for it.
-    pub(super) fn keep_read(&mut self, to: (NodeId, u64), mut answer: Response) -> Response {
+    /// The response to the read of another node. A long body is kept until that node asks for it.
+    pub(super) fn keep_read(&mut self, to: (NodeId, u64), mut response: Response) -> Response {
         // A list may have been found in steps, of which the last ones came too late.
         if self.view.replica.elected().is_none() {
-            if let Body::Stream(stream) = answer.body {
+            if let Body::Stream(stream) = response.body {
                 self.close_stream(stream);
             }
             return stepped_down();
         }
-        match std::mem::replace(&mut answer.body, Body::Empty) {
+        match std::mem::replace(&mut response.body, Body::Empty) {
             Body::Stream(stream) => self.keep(to, true, Vec::new(), Some(stream)),
             Body::Bytes(bytes) if bytes.len() > WHOLE_MAX_BYTES => {
                 let kept = self.requests.bodies.kept.iter().map(|kept| kept.bytes.len());
@@ -223,9 +223,9 @@ impl Responder<'_> {
                 }
                 self.keep(to, true, bytes, None);
             }
-            body @ (Body::Bytes(_) | Body::Empty) => answer.body = body,
+            body @ (Body::Bytes(_) | Body::Empty) => response.body = body,
         }
-        answer
+        response
     }
 
     fn keep(&mut self, to: (NodeId, u64), is_read: bool, bytes: Vec<u8>, stream: Option<StreamId>) {
@@ -303,7 +303,8 @@ impl Responder<'_> {
         }
     }
 
-    /// Answers the restores whose leader is gone or silent, and forgets results that nobody wants.
+    /// Responds to the restores whose leader is gone or silent, and forgets results that nobody
+    /// wants.
     pub(crate) fn give_up_bodies(&mut self) {
         let now = self.view.now.mono;
         let leader = self.view.other_leader();

@@ -1,9 +1,9 @@
-//! Consistent reads: such a read sees every change that was answered before the read arrived.
+//! Consistent reads: such a read sees every change that was confirmed before the read arrived.
 //!
-//! A leader serves the read after a majority has answered a heartbeat that was sent after the read
-//! arrived. This proves that no other leader has answered a change before. Other servers ask the
-//! leader up to which index the journal must be applied, wait until they have applied it, and
-//! answer the read themselves. There are no leases, because they would depend on clocks.
+//! A leader serves the read after a majority has responded to a heartbeat that was sent after the
+//! read arrived. This proves that no other leader has confirmed a change before. Other servers ask
+//! the leader up to which index the journal must be applied, wait until they have applied it, and
+//! serve the read themselves. There are no leases, because they would depend on clocks.
 
 use std::collections::BTreeMap;
 

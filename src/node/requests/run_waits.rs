@@ -1,7 +1,7 @@
 //! Requests that start a run and wait for its end.
 //!
 //! Any server can wait, because it sees the end in its own state. The request is first handled like
-//! one that does not wait. Its answer then is not sent, but says which runs to wait for.
+//! one that does not wait. Its response then is not sent, but says which runs to wait for.
 
 use std::collections::BTreeMap;
 
@@ -103,8 +103,8 @@ impl Responder<'_> {
         }
     }
 
-    /// Answers a request with the present state of its runs, if it waits for them. The client may
-    /// be gone, or has said that it sends nothing more.
+    /// Responds to a request with the present state of its runs, if it waits for them. The client
+    /// may be gone, or has said that it sends nothing more.
     pub(crate) fn stop_waiting(&mut self, id: RequestId) {
         let waiting = &mut self.requests.run_waits.waiting;
         let Some(runs) = waiting.get(&id).and_then(|waiter| waiter.runs) else { return };

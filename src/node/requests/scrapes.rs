@@ -1,6 +1,6 @@
-//! Answers `GET /metrics`.
+//! Responds to `GET /metrics`.
 //!
-//! First the shell measures what only the system knows. The response is then produced in short
+//! First the agent measures what only the system knows. The response is then produced in short
 //! steps, because a leader may have to read many jobs: a scrape must not delay a run.
 //!
 //! A caller with a scope gets only the metrics of its jobs, and whether this node leads.

@@ -10,7 +10,7 @@ use super::Responder;
 use super::table::Wait;
 use crate::unavailable::overloaded_by;
 
-/// Most requests that are answered in steps.
+/// Most requests that are served in steps.
 const SEARCHES_MAX: usize = 256;
 
 /// What was read for the latest requests, and the requests that wait until more is read.

@@ -11,7 +11,7 @@ use crate::requests::ClientRequest;
 use crate::unavailable::{disk_full, handing_over, stopping};
 
 impl Node {
-    /// Appends the next piece of a large answer to `buf`. The piece may be empty. Call this when
+    /// Appends the next piece of a large response to `buf`. The piece may be empty. Call this when
     /// the socket has accepted the previous piece, and after [`Effect::StreamReady`]. Poll the
     /// effects afterwards.
     pub fn produce(&mut self, id: StreamId, buf: &mut Vec<u8>) -> Produced {

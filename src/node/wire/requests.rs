@@ -1,4 +1,4 @@
-//! The bytes of a request that is forwarded to the leader, and of its answer.
+//! The bytes of a request that is forwarded to the leader, and of its response.
 //!
 //! Methods and the names of header fields are sent as positions in fixed lists. So a peer can't add
 //! a name of its own to the header of a response.
@@ -91,7 +91,7 @@ pub(super) fn check_forward(forwarded: &ForwardedRequest) -> Result<(), &'static
     if host.is_none() && !version_10 { Ok(()) } else { Err("host of a request") }
 }
 
-/// What makes an answer unfit for another node.
+/// What makes a response unfit for another node.
 pub(super) fn check_response(response: &Response) -> Result<(), &'static str> {
     if !(200..=599).contains(&response.status) {
         return Err("status");
@@ -160,7 +160,7 @@ pub(super) mod sent_request {
     }
 }
 
-/// An answer whose body is complete.
+/// A response whose body is complete.
 pub(super) mod sent_response {
     use super::{
         ANSWER_FIELDS, Body, Decoded, Decoder, Encoder, ForwardedResponse, Response, decode_listed,
