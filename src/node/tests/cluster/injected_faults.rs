@@ -1,23 +1,26 @@
 //! The simulations must detect each rule that is broken on purpose. Random faults reveal some
 //! faults too rarely; these have their own scenarios.
 
+use std::any::Any;
+use std::panic::catch_unwind;
+
 use bellwether_base::fault::{InjectedFault, Injection};
 
 use super::live;
 use super::world::World;
 
-/// The faults, and the first seed with which each one is tested.
-const FAULTS: [(InjectedFault, u64); 10] = [
-    (InjectedFault::StartBeforeCommit, 0),
-    (InjectedFault::AcceptedNotFsynced, 0),
-    (InjectedFault::ResumeFromNow, 0),
-    (InjectedFault::MarkNotResetOnEdit, 0),
-    (InjectedFault::SecondTargetRefused, 0),
-    (InjectedFault::BackStepRefires, 10),
-    (InjectedFault::LostIsRetried, 176),
-    (InjectedFault::SkipWithoutRecord, 0),
-    (InjectedFault::NoSessionMeansSkip, 18),
-    (InjectedFault::ApplyReadsClock, 0),
+/// The faults, the first seed with which each one is tested, and what its check says.
+const FAULTS: [(InjectedFault, u64, &str); 10] = [
+    (InjectedFault::StartBeforeCommit, 0, "is not on the disks of a majority"),
+    (InjectedFault::AcceptedNotFsynced, 0, "is asked for, and the runs log has"),
+    (InjectedFault::ResumeFromNow, 0, "due times are decided in order"),
+    (InjectedFault::MarkNotResetOnEdit, 0, "an edit of the times or an enable moves the mark"),
+    (InjectedFault::SecondTargetRefused, 0, "runs stay open"),
+    (InjectedFault::BackStepRefires, 10, "no clock was wrong by hours"),
+    (InjectedFault::LostIsRetried, 176, "is started a second time"),
+    (InjectedFault::SkipWithoutRecord, 0, "due times are decided in order"),
+    (InjectedFault::NoSessionMeansSkip, 18, "is recorded as missed after"),
+    (InjectedFault::ApplyReadsClock, 0, "has made another state"),
 ];
 /// The faults of locks, and what the invariant says of each.
 const OF_LOCKS: [(InjectedFault, &str); 2] = [
@@ -28,7 +31,8 @@ const OF_LOCKS: [(InjectedFault, &str); 2] = [
 const WORLDS_MAX: u64 = 100;
 
 /// The faults that the simulation of a single node detects. Its clock may be wrong by years.
-const OF_ONE: [(InjectedFault, u64); 1] = [(InjectedFault::FutureClockBlocks, 7)];
+const OF_ONE: [(InjectedFault, u64, &str); 1] =
+    [(InjectedFault::FutureClockBlocks, 7, "fires late, or never")];
 
 /// The fault of that name.
 pub(super) fn named(name: &str) -> Option<InjectedFault> {
@@ -43,16 +47,45 @@ pub(super) fn named(name: &str) -> Option<InjectedFault> {
         InjectedFault::PauseIsOwed,
         InjectedFault::SnapshotWithoutOpenRuns,
     ];
-    let all = FAULTS.iter().chain(&OF_ONE).map(|&(fault, _)| fault).chain(steered);
+    let all = FAULTS.iter().chain(&OF_ONE).map(|&(fault, ..)| fault).chain(steered);
     let all = all.chain(OF_LOCKS.map(|(fault, _)| fault));
     all.into_iter().find(|fault| format!("{fault:?}") == name)
 }
 
+/// Whether a simulation has ended with `complaint`, or with a broken invariant of the product. Any
+/// other panic may be a bug of the simulation.
+fn is_detection(panic: Option<Box<dyn Any + Send>>, complaint: &str) -> bool {
+    let Some(panic) = panic else { return false };
+    let message = match panic.downcast_ref::<String>() {
+        Some(message) => message.as_str(),
+        None => panic.downcast_ref::<&str>().copied().unwrap_or_default(),
+    };
+    // `assert_eq!` puts its own words first.
+    let is_invariant =
+        message.starts_with("invariant: ") || message.contains("failed: invariant: ");
+    is_invariant || message.contains(complaint)
+}
+
+#[test]
+fn only_the_expected_complaint_or_an_invariant_is_a_detection() {
+    let panic_of = |check: fn()| catch_unwind(check).err();
+    for (panic, is_detected) in [
+        (None, false),
+        (panic_of(|| panic!("index out of bounds")), false),
+        (panic_of(|| assert_eq!(1, 2, "another check")), false),
+        (panic_of(|| assert_eq!(1, 2, "runs stay open")), true),
+        (panic_of(|| panic!("invariant: it holds")), true),
+        (panic_of(|| assert_eq!(1, 2, "invariant: it holds")), true),
+    ] {
+        assert_eq!(is_detection(panic, "runs stay open"), is_detected);
+    }
+}
+
 #[test]
 fn each_fault_is_detected_in_a_cluster() {
-    for (fault, first) in FAULTS {
+    for (fault, first, complaint) in FAULTS {
         let _injection = Injection::new(Some(fault));
-        let fails = |seed: &u64| live(&mut World::new(*seed)).is_err();
+        let fails = |seed: &u64| is_detection(live(&mut World::new(*seed)).err(), complaint);
         let found = (first..first + WORLDS_MAX).find(fails);
         assert!(found.is_some(), "{fault:?} is not caught");
         println!("{fault:?} is caught with seed {found:?}");
@@ -71,9 +104,10 @@ fn the_invariant_of_locks_detects_each_of_their_faults() {
 
 #[test]
 fn each_fault_is_detected_on_a_single_node() {
-    for (fault, first) in OF_ONE {
+    for (fault, first, complaint) in OF_ONE {
         let _injection = Injection::new(Some(fault));
-        let fails = |seed: &u64| std::panic::catch_unwind(|| super::super::life(*seed)).is_err();
+        let fails =
+            |seed: &u64| is_detection(catch_unwind(|| super::super::life(*seed)).err(), complaint);
         let found = (first..first + WORLDS_MAX).find(fails);
         assert!(found.is_some(), "{fault:?} is not caught");
         println!("{fault:?} is caught with seed {found:?}");
