@@ -45,6 +45,7 @@ fn a_cluster_keeps_its_promises_whatever_dies() {
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
     let wrong = wrong.map(|name| injected_faults::named(&name).expect("a mistake of that name"));
     let _making = Injection::new(wrong);
+    let has_usual_seeds = seeds.start == 0 && seeds.end >= SEEDS;
     let mut seen = Seen::default();
     for seed in seeds {
         let mut world = World::new(seed);
@@ -63,6 +64,9 @@ fn a_cluster_keeps_its_promises_whatever_dies() {
         seen.add(&world);
     }
     println!("{seen:?}");
+    if has_usual_seeds {
+        seen.assert_enough();
+    }
 }
 
 #[test]
@@ -128,5 +132,41 @@ impl Seen {
             *self.answers.entry(status).or_default() += count;
         }
         self.counts.add(world.watch.oracle.counts);
+    }
+
+    /// Checks that the usual seeds have exercised each feature. The minimums are below what a third
+    /// of them gives, so that a harmless change of the random choices does not fail here.
+    fn assert_enough(&self) {
+        let counts = &self.counts;
+        for (what, count, minimum) in [
+            ("leaderships", self.leaderships, 60),
+            ("records", self.records as u64, 4_000),
+            ("spawns", self.spawns, 1_000),
+            ("delivered notifications", self.delivered as u64, 100),
+            ("handovers of locks", self.handovers as u64, 30),
+            ("crashes", counts.crashes, 80),
+            ("claims", counts.claims, 600),
+            ("skips", counts.skips, 20),
+            ("ends", counts.ends, 1_000),
+            ("lost runs", counts.lost, 30),
+            ("missed runs", counts.missed, 30),
+            ("steps back of the clock", counts.set_back, 1),
+            ("restores", counts.restored, 1),
+            ("retries", counts.retries, 300),
+            ("fires after a parent job", counts.chained, 10),
+            ("operations", counts.operations, 30),
+            ("completed ephemeral jobs", counts.completed, 5),
+            ("queued runs", counts.queued, 200),
+            ("replaced runs", counts.replaced, 150),
+            ("cleared histories", counts.cleared, 50),
+            ("reruns", counts.reruns, 5),
+            ("expiries", counts.expiries, 1),
+        ] {
+            assert!(count >= minimum, "only {count} {what}, and {minimum} are expected");
+        }
+        for (status, minimum) in [(200, 1_000), (201, 900), (409, 200), (503, 500), (504, 30)] {
+            let count = self.answers.get(&status).copied().unwrap_or(0);
+            assert!(count >= minimum, "only {count} responses have the status {status}");
+        }
     }
 }
