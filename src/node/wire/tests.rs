@@ -786,3 +786,27 @@ fn a_caller_with_a_scope_has_a_role_that_no_released_version_knows() {
     let without_limits = [1, 0x80, 0, 0, 0, 0, 0, 0, 0, 1];
     assert_eq!(decode(&without_limits), Err(DecodeError::Invalid("scope")));
 }
+
+/// Released versions read the epoch from the header field with the number 4.
+#[test]
+fn the_epoch_of_a_forwarded_request_is_its_last_header_field() {
+    let with_last_field = |value: &str| {
+        let mut request = request();
+        request.headers.push("If-None-Match", value);
+        framed(&forward(peer(), request))
+    };
+    let epoch = Some(Epoch(99));
+    let sent = ForwardedRequest { caller: peer(), request: request(), epoch };
+    let typed = framed(&PeerMessage::Forward(11, Box::new(sent)));
+    let plain = with_last_field("99");
+    let field = plain.iter().zip(&typed).position(|(plain, typed)| plain != typed).unwrap();
+    for (value, is_valid) in [("99", true), ("+9", false), ("09", false), ("no", false)] {
+        let mut frame = with_last_field(value);
+        frame[field] = 4;
+        assert_eq!(frame == typed, is_valid, "{value}");
+        match PeerMessage::read(&frame).map(|content| content.message) {
+            Ok(PeerMessage::Forward(_, read)) => assert!(is_valid && read.epoch == epoch),
+            other => assert!(!is_valid && other.is_err(), "{value}: {other:?}"),
+        }
+    }
+}
