@@ -169,12 +169,6 @@ impl Agent {
     fn end(&mut self, number: u64) -> Exit {
         match self.entry(number, |entry| !matches!(entry, ListedRun::Running(..))) {
             ListedRun::Ended(exit) => exit,
-            // On a busy machine, a killed process may take so long to end that this is reported.
-            ListedRun::Disturbed(exit, late)
-                if (late.stage, late.errno) == (StartStage::Signal, 0) =>
-            {
-                exit
-            }
             other => panic!("{other:?}"),
         }
     }

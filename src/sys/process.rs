@@ -232,8 +232,7 @@ pub fn stat(pid: Pid) -> io::Result<Option<Stat>> {
         Err(error) if error.raw_os_error() == Some(libc::ESRCH) => return Ok(None),
         Err(error) => return Err(error),
     };
-    let unreadable = || io::Error::new(io::ErrorKind::InvalidData, "not a line of /proc/PID/stat");
-    parse_stat(text).map(Some).ok_or_else(unreadable)
+    read_stat(text)
 }
 
 /// The resident set of the process `pid` with this `stat`, in bytes. When its first thread has
@@ -485,12 +484,28 @@ pub fn ask_for_short_slices() -> io::Result<()> {
     if set == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-fn parse_stat(text: &[u8]) -> Option<Stat> {
+fn read_stat(text: &[u8]) -> io::Result<Option<Stat>> {
+    // Linux shows a process that is being reaped with the parent 0, and -1 as group and session.
+    if stat_fields(text).is_some_and(|fields| fields.skip(1).take(3).eq(["0", "-1", "-1"])) {
+        return Ok(None);
+    }
+    match parse_stat(text) {
+        Some(stat) => Ok(Some(stat)),
+        None => Err(io::Error::new(io::ErrorKind::InvalidData, "not a line of /proc/PID/stat")),
+    }
+}
+
+/// The fields after the name of the program.
+fn stat_fields(text: &[u8]) -> Option<std::str::SplitAsciiWhitespace<'_>> {
     // The name is in brackets and may itself contain brackets and spaces, so the last closing
     // bracket ends it.
     let end = text.iter().rposition(|&byte| byte == b')')?;
     let rest = std::str::from_utf8(text.get(end + 1..)?).ok()?;
-    let mut fields = rest.split_ascii_whitespace();
+    Some(rest.split_ascii_whitespace())
+}
+
+fn parse_stat(text: &[u8]) -> Option<Stat> {
+    let mut fields = stat_fields(text)?;
     let state = fields.next()?; // Field 3.
     let parent = fields.next()?.parse().ok()?; // Field 4.
     let group = fields.next()?.parse().ok()?; // Field 5.
@@ -545,7 +560,36 @@ mod tests {
         let with_thread = format!("7 (sh) {}", rest.replace(" 14 1 ", " 14 2 "));
         assert!(!parse_stat(with_thread.as_bytes()).unwrap().is_zombie);
         for broken in ["", "7", "7 (sh", "7 (sh) R 1 2", "7 (sh) R 1 x 3"] {
-            assert_eq!(parse_stat(broken.as_bytes()), None, "{broken}");
+            assert!(read_stat(broken.as_bytes()).is_err(), "{broken}");
+        }
+    }
+
+    #[test]
+    fn a_process_that_is_being_reaped_is_gone() {
+        let rest = "0 -1 4228108 0 0 0 0 0 0 0 0 20 0 0 0 98765 0 0";
+        for (start, is_gone) in [
+            ("7 (sh) X 0 -1 -1", true),
+            // The state is read first, and may be older.
+            ("7 (sh) Z 0 -1 -1", true),
+            ("7 (sh) R 0 -1 -1", true),
+            // Its parent, group and session are outside of this PID namespace.
+            ("7 (sh) S 0 0 0", false),
+            ("7 () X 0 -1 -1) S 1 7 7", false),
+        ] {
+            let found = read_stat(format!("{start} {rest}\n").as_bytes()).unwrap();
+            assert_eq!(found.is_none(), is_gone, "{start}");
+        }
+    }
+
+    #[test]
+    fn a_process_can_be_looked_at_while_it_ends() {
+        for _ in 0..200 {
+            let mut child = Command::new("true").spawn().unwrap();
+            let pid = Pid::new(child.id()).unwrap();
+            std::thread::scope(|scope| {
+                scope.spawn(|| child.wait().unwrap());
+                while stat(pid).unwrap().is_some() {}
+            });
         }
     }
 
