@@ -115,7 +115,7 @@ soak:
 install: release
 	$(MAKE) --no-print-directory install-files
 
-# `program` is what is installed, and `writer` a program of the same version that runs here.
+# `program` and its launcher are installed. `writer` is a program of the same version that runs here.
 program ?= $(CARGO_TARGET_DIR)/release/bellwether
 writer  ?= $(program)
 datadir ?= $(prefix)/share
@@ -127,6 +127,7 @@ install-files:
 	$(INSTALL) -d "$(DESTDIR)$(bindir)" "$(DESTDIR)$(bashdir)" "$(DESTDIR)$(zshdir)" \
 		"$(DESTDIR)$(fishdir)"
 	$(INSTALL) -m 755 "$(program)" "$(DESTDIR)$(bindir)/bellwether"
+	$(INSTALL) -m 755 "$(program)-launcher" "$(DESTDIR)$(bindir)/bellwether-launcher"
 	for section in 1 5 8; do \
 		$(INSTALL) -d "$(DESTDIR)$(mandir)/man$$section" && \
 		$(INSTALL) -m 644 man/*.$$section "$(DESTDIR)$(mandir)/man$$section" || exit 1; \

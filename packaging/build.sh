@@ -9,7 +9,7 @@
 # SIGN_KEY           the key of gpg with which dist signs; default: no signatures
 # SBOM               yes or no: whether packages get a bill of materials; default: yes for dist,
 #                    otherwise if syft and jq are installed
-# PROGRAM            a program that is built already, for this machine
+# PROGRAM            a program that is built already, for this machine, with its launcher beside it
 # SOURCE_DATE_EPOCH  the time of every file; default: that of the last commit
 #
 # The same source and the same tools produce the same bytes in every directory and at every
@@ -95,8 +95,8 @@ program() {
 
 # licenses: prints those of all crates in the program, as they require.
 licenses() {
-    "${CARGO:-cargo}" tree --locked --edges normal --prefix none --format '{p}' |
-        awk 'NR > 1 { print $1 "-" substr($2, 2) }' | sort -u | while read -r crate; do
+    "${CARGO:-cargo}" tree --locked -p bellwether --edges normal --prefix none --format '{p}' |
+        awk '$1 !~ /^bellwether/ { print $1 "-" substr($2, 2) }' | sort -u | while read -r crate; do
         dir=$root/vendor/$crate
         [ -d "$dir" ] || dir=$(echo "$cargo_home"/registry/src/*/"$crate")
         find "$dir" -maxdepth 1 -type f \( -iname 'licen[cs]e*' -o -iname 'copy*' \) | sort |
@@ -117,7 +117,7 @@ stage() {
     writer=$(program "$native")
     make --silent install-files install-service DESTDIR="$stage" prefix=/usr sysconfdir=/etc \
         program="$program" writer="$writer"
-    "$(tool "$1" strip)" -s -R .comment "$stage/usr/bin/bellwether"
+    "$(tool "$1" strip)" -s -R .comment "$stage"/usr/bin/*
     install -d "$doc/docs" "$doc/examples"
     install -m 644 README.md SECURITY.md "$doc"
     install -m 644 docs/*.md "$doc/docs"

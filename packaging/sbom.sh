@@ -10,8 +10,8 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM HUP
 
-"${CARGO:-cargo}" tree --locked --target "$1" --edges normal,no-proc-macro --prefix none \
-    --no-dedupe --format '{p}|{l}' >"$work/tree"
+"${CARGO:-cargo}" tree --locked -p bellwether --target "$1" --edges normal,no-proc-macro \
+    --prefix none --no-dedupe --format '{p}|{l}' >"$work/tree"
 # Each line is NAME VERSION LICENSE. Older crates write a slash for OR.
 sed -e 's/^\([^ ]*\) v\([^ |]*\).*|/\1 \2 /' -e 's| */ *| OR |g' "$work/tree" |
     sort -u >"$work/crates"

@@ -63,7 +63,7 @@ echo "log-level = debug" >>$conf
 mkdir -p /var/lib/bellwether
 touch /var/lib/bellwether/test
 check "remove" dpkg -r bellwether
-check "the program is gone" test ! -e /usr/bin/bellwether
+check "the program is gone" test ! -e /usr/bin/bellwether -a ! -e /usr/bin/bellwether-launcher
 check "the data is kept" test -e /var/lib/bellwether/test
 install new "$new"
 check "the settings are kept" grep debug $conf

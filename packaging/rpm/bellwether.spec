@@ -70,6 +70,7 @@ fi
 %ghost %attr(644, root, root) %config(noreplace) /etc/bellwether/defaults.conf
 %config(noreplace) /etc/needrestart/conf.d/bellwether.conf
 /usr/bin/bellwether
+/usr/bin/bellwether-launcher
 /usr/lib/systemd/system/*
 /usr/lib/sysusers.d/*
 /usr/share/bellwether

@@ -40,7 +40,7 @@ use log::{LevelFilter, error, warn};
 use bellwether_base::exec;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::settings;
-use bellwether_launcher as launcher;
+use bellwether_launcher::{self as launcher, programs};
 use bellwether_sys::logger;
 
 use crate::config::given::GivenSetting;
@@ -208,10 +208,17 @@ pub fn run(
     })
 }
 
-/// Runs a launcher, perhaps with a policy file, and returns the exit code of the process.
+/// Runs a launcher, perhaps with a policy file, and returns the exit code of the process. What
+/// needs root is left to `bellwether-launcher`, unless an installation lacks that program.
 pub fn run_launcher(settings: &launcher::LauncherSettings, policy: Option<PathBuf>) -> ExitCode {
     logger::start(LevelFilter::Info, false);
-    launcher::run(settings, policy.map(|path| launcher::PolicyFile { path }))
+    if policy.is_some() || settings.after_stop {
+        let program = programs::program_beside(programs::LAUNCHER_PROGRAM);
+        let args = launcher::command::arguments(settings, policy.as_deref());
+        let why = programs::execute_of_root(&program, &args);
+        warn!(program:?, why:%; "cannot execute the separate launcher; this program takes its place");
+    }
+    launcher::run(settings, policy)
 }
 
 /// Prints the crontabs of `command` as a file of jobs, and says what a person should know.

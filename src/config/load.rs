@@ -112,13 +112,8 @@ pub fn launcher(
         match value::read(&given.setting.kind, &given.text) {
             Ok(Value::Text(path)) if given.setting.name == "policy" => policy = Some(path.into()),
             Ok(Value::Text(state)) if given.setting.name == "resume" => {
-                resume = Some(match &*state {
-                    "check" => launcher::Resume::Check,
-                    number => {
-                        let number = number.parse().map_err(|_| format!("{given}: no number"))?;
-                        launcher::Resume::From(number)
-                    }
-                });
+                let state = launcher::Resume::parse(&state);
+                resume = Some(state.ok_or_else(|| format!("{given}: no number"))?);
             }
             Ok(Value::Text(path)) => {
                 // An agent passes the whole path, which may contain any character.

@@ -1,4 +1,4 @@
-//! The process that starts and watches the jobs of an agent: `bellwether launcher`.
+//! The process that starts and watches the jobs of an agent.
 //!
 //! The launcher starts the processes that its agent orders, reads their output, enforces timeouts,
 //! and keeps the result of each run until the agent has stored it on disk. It makes no scheduling
@@ -6,11 +6,13 @@
 //! agent gets a list of them. The steps to start a process are those of vixie cron's `do_command`.
 //! The table of states follows s6-supervise.
 //!
-//! [`run`] is the launcher; an agent uses [`start`], [`connect`] and [`protocol`].
+//! [`run`] is the launcher; an agent uses [`start`], [`connect`] and [`protocol`]. The program
+//! `bellwether-launcher` is [`command::main`].
 #![forbid(unsafe_code)]
 
 mod cgroups;
 mod child;
+pub mod command;
 mod ends;
 mod explain;
 mod grants;
@@ -18,8 +20,9 @@ mod link;
 mod mask;
 mod policy;
 mod policy_file;
+pub mod programs;
 pub mod protocol;
-mod reload;
+pub mod reload;
 mod rights;
 mod secret_source;
 mod secrets;
@@ -93,10 +96,27 @@ pub enum Resume {
     From(u32),
 }
 
+impl Resume {
+    /// The option with which a launcher makes a new program take over, without its value.
+    const OPTION: &str = "--resume=";
+
+    /// Reads the value of the option.
+    pub fn parse(text: &str) -> Option<Self> {
+        if text == "check" { Some(Self::Check) } else { text.parse().ok().map(Self::From) }
+    }
+
+    fn option(self) -> String {
+        match self {
+            Self::Check => format!("{}check", Self::OPTION),
+            Self::From(descriptor) => format!("{}{descriptor}", Self::OPTION),
+        }
+    }
+}
+
 /// Runs the launcher. Jobs run as its user unless there is a `policy`. Returns success when the
 /// launcher has nothing left to do, or if another launcher already serves the directory. The
 /// calling process must have one thread and no children.
-pub fn run(settings: &LauncherSettings, policy: Option<PolicyFile>) -> ExitCode {
+pub fn run(settings: &LauncherSettings, policy: Option<PathBuf>) -> ExitCode {
     if settings.after_stop {
         return match cgroups::clean_up() {
             Ok(()) => ExitCode::SUCCESS,
@@ -114,6 +134,7 @@ pub fn run(settings: &LauncherSettings, policy: Option<PolicyFile>) -> ExitCode 
     // Best effort: an agent starts the launcher as /proc/self/exe, so the process would otherwise
     // be called `exe`.
     let _ = process::set_name(c"bellwether");
+    let policy = policy.map(|path| PolicyFile { path });
     let dir = settings.dir.display();
     let upgrade_state = match settings.resume {
         None => Ok(None),

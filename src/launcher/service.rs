@@ -168,7 +168,7 @@ impl Service {
             has_earlier_ends: false,
             lock,
             orphans: Vec::new(),
-            program: renew::own_program(),
+            program: crate::programs::own_program(),
             successor: None,
             heir: None,
         };

@@ -1,19 +1,20 @@
 //! The launcher may run as root. An auditor must be able to read all the code that it can import.
 
 use crate::Complaint;
-use crate::source::Source;
+use crate::source::{Source, paths};
 use crate::tree::crates_of;
 
 /// The directories below `src` with the launcher and all that it depends on.
 const DIRECTORIES: [&str; 3] = ["launcher", "sys", "base"];
 
 /// All that the launcher is built from.
-const CRATES: [&str; 12] = [
+const CRATES: [&str; 13] = [
     "bellwether-base",
     "bellwether-launcher",
     "bellwether-sys",
     "bitflags",
     "fastrand",
+    "getopts",
     "libc",
     "linux-raw-sys",
     "log",
@@ -29,6 +30,13 @@ const LINES_MAX: usize = 9_350;
 #[test]
 fn the_launcher_is_built_from_the_listed_crates() {
     assert_eq!(Vec::from_iter(crates_of("bellwether-launcher")), CRATES);
+    // The program is in the root package, where Cargo lets it name any crate.
+    let path = "src/bin/bellwether-launcher.rs";
+    let program = Source::new(path, &crate::read(path));
+    for (line, path) in paths(&program.code) {
+        let is_allowed = ["std", "bellwether_launcher"].contains(&path[0]);
+        assert!(is_allowed || path.len() == 1, "line {line} names {}", path[0]);
+    }
 }
 
 /// Privileged code stays small.

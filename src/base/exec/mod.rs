@@ -20,7 +20,8 @@ pub const OUTPUT_FILE: &str = "BELLWETHER_OUTPUT_FILE";
 pub const DELIVERY: u64 = 1 << 63;
 /// curl, with its options on the standard input. `-q` ignores the file with a user's own options.
 pub const CURL: [&str; 4] = ["curl", "-q", "-K", "-"];
-/// The launcher's own program as a wrapper of [`CURL`], with the same input.
+/// The launcher's own program as a wrapper of [`CURL`], with the same input. `bellwether-launcher`
+/// passes this on to `bellwether`.
 pub const REQUEST: [&str; 2] = ["/proc/self/exe", "job-request"];
 /// Commands that only a shell has. On some systems a few of them are also programs, but these can't
 /// change the shell that the author of the command has in mind.

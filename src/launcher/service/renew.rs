@@ -4,7 +4,7 @@
 //! first started as a child, which reads the state of this launcher and tells whether it can take
 //! over. Only then does it replace this one. Whatever fails, this launcher stays.
 
-use std::ffi::{CString, OsStr};
+use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -19,12 +19,10 @@ use bellwether_sys::{clock, limits, signal};
 
 use super::super::table::Table;
 use super::super::users::LOOKUP_TIMEOUT;
-use super::super::{RELOAD_SOCKET, ReloadReport};
+use super::super::{RELOAD_SOCKET, ReloadReport, Resume};
 use super::Service;
+use crate::programs::LAUNCHER_PROGRAM;
 use crate::upgrade_state::UpgradeState;
-
-/// The option that makes a launcher take over, with the number of the descriptor of the state.
-const OPTION: &str = "--resume=";
 
 /// How long a program may take to answer before another one may be asked.
 const ANSWER_WAIT: Duration = Duration::from_secs(10);
@@ -36,14 +34,6 @@ pub(super) struct Successor {
     asked: Mono,
     pid: Pid,
     report: SpawnReport,
-}
-
-/// The path of this program. If it was replaced while the program ran, that of the new one.
-pub(super) fn own_program() -> PathBuf {
-    let path = std::env::current_exe().unwrap_or_else(|_| "/proc/self/exe".into());
-    let path = path.into_os_string().into_vec();
-    let path = path.strip_suffix(b" (deleted)").unwrap_or(&path);
-    PathBuf::from(OsStr::from_bytes(path))
 }
 
 impl Service {
@@ -65,10 +55,12 @@ impl Service {
     }
 
     /// Becomes the program of an agent that has connected, if that is another one. If there is a
-    /// policy, the agent can't choose the program, but shows that it is time to look for a new one.
+    /// policy, or if the launcher is a program of its own, the agent can't choose the program, but
+    /// shows that it is time to look for a new one.
     pub(super) fn follow(&mut self, program: PathBuf) {
         let rights = self.surroundings.policy.rights();
-        let program = if rights.are_of_root() { self.program.clone() } else { program };
+        let stays = rights.are_of_root() || self.program.ends_with(LAUNCHER_PROGRAM);
+        let program = if stays { self.program.clone() } else { program };
         let version = |path: &Path| rights.as_root(|| FileVersion::of(path)).ok();
         let new = version(&program);
         if new.is_some() && new != version(Path::new("/proc/self/exe")) {
@@ -132,7 +124,7 @@ impl Service {
         let mut left: Vec<BorrowedFd<'_>> = self.children.descriptors();
         left.extend([state.as_fd(), self.lock.as_fd(), self.listener.as_fd()]);
         left.extend(secrets.as_ref().map(AsFd::as_fd));
-        let words = words(&number(&state).to_string())?;
+        let words = words(Resume::From(number(&state)))?;
         let path = CString::new(program.as_os_str().as_bytes())?;
         let set_all = |is_left| left.iter().try_for_each(|&fd| set_inherited(fd, is_left));
         let rights = self.surroundings.policy.rights();
@@ -146,7 +138,7 @@ impl Service {
         let state = self.upgrade_state(self.secrets.runs().next().map(|_| 0)).write()?;
         let image = Image {
             paths: vec![CString::new(program.as_os_str().as_bytes())?],
-            words: words("check")?,
+            words: words(Resume::Check)?,
             env: Vec::new(),
             directory: c".".into(),
             or_root: true,
@@ -188,9 +180,9 @@ impl Service {
 }
 
 /// The arguments of this process, with which the new program takes over.
-fn words(how: &str) -> io::Result<Vec<CString>> {
+fn words(resume: Resume) -> io::Result<Vec<CString>> {
     let mut words: Vec<Vec<u8>> = std::env::args_os().map(OsStringExt::into_vec).collect();
-    words.retain(|word| !word.starts_with(OPTION.as_bytes()));
-    words.push(format!("{OPTION}{how}").into());
+    words.retain(|word| !word.starts_with(Resume::OPTION.as_bytes()));
+    words.push(resume.option().into());
     Ok(words.into_iter().map(CString::new).collect::<Result<_, _>>()?)
 }
