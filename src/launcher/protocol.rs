@@ -23,7 +23,7 @@ use super::spool::SpoolLimits;
 /// version, because the launcher keeps running after the agent that started it has ended. The agent
 /// then speaks the version of the launcher.
 ///
-/// In version 1, a launcher says neither [`ListedRun::Explained`] nor [`ListedRun::Disturbed`] nor
+/// In version 1, a launcher says neither [`ListedRun::Explained`] nor [`ListedRun::EndedAbnormally`] nor
 /// [`LauncherReply::Resists`]. An agent gives no order with extras, and does not say
 /// [`LauncherRequest::Spool`]. In version 2, a launcher does not say [`LauncherReply::AnyWriter`],
 /// and an agent neither gives an order with a user nor says [`LauncherCommand::EndOrphan`],
@@ -157,8 +157,8 @@ impl LauncherReply {
     pub fn in_version(self, version: u32) -> Option<Self> {
         let plain = |entry| match entry {
             ListedRun::Explained(failure, _) if version == 1 => ListedRun::Failed(failure),
-            ListedRun::Disturbed(exit, failure)
-                if version == 1 || version < TRACKING_VERSION && failure.stage.is_memory() =>
+            ListedRun::EndedAbnormally(exit, how, _)
+                if version == 1 || version < TRACKING_VERSION && how.is_memory() =>
             {
                 ListedRun::Ended(exit)
             }

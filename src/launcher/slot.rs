@@ -4,14 +4,15 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bellwether_base::codec::{fields, variants};
+use bellwether_base::codec::{Codec, Decoded, Decoder, Encoder, fields, variants};
 use bellwether_base::exec::NICE_MAX;
 use bellwether_base::exec::order::{
-    EndCause, Exit, ExitStatus, INPUT_MAX_BYTES, ListedRun, OUTPUT_KEPT_BYTES, Process, Program,
-    SpawnOrder, StartFailure, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
+    AbnormalEnd, EndCause, Exit, ExitStatus, INPUT_MAX_BYTES, ListedRun, OUTPUT_KEPT_BYTES,
+    Process, Program, SpawnOrder, StartFailure, StartStage, TAIL_MAX_BYTES, VARIABLES_MAX,
+    WORDS_MAX,
 };
 use bellwether_base::exec::secret::{SECRETS_MAX, SecretRequest};
-use bellwether_base::time::{Mono, Now};
+use bellwether_base::time::{Mono, Now, Wall};
 
 /// Longest working directory, in bytes, with its final NUL: PATH_MAX of Linux.
 const PATH_MAX_BYTES: usize = 4_096;
@@ -28,7 +29,7 @@ pub(super) struct RunSlot {
     /// Whether the launcher may have reported to an agent that the run is running.
     pub(super) told: bool,
     /// Why it could not start, or not end as usual.
-    pub(super) failure: Option<StartFailure>,
+    pub(super) failure: Option<Failure>,
     /// Whether a process may still write to its output.
     pub(super) has_writer: bool,
     pub(super) timeout: Option<Duration>,
@@ -37,6 +38,31 @@ pub(super) struct RunSlot {
     pub(super) tail: TailBuffer,
     /// How many bytes of its output the spool keeps.
     pub(super) output_limit: u64,
+}
+
+/// What has gone wrong with a run.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Failure {
+    Start(StartFailure),
+    End(AbnormalEnd, Wall),
+}
+
+/// The numbers of the stages tell the two apart.
+impl Codec for Failure {
+    fn encode(&self, out: &mut Encoder) {
+        match self {
+            Self::Start(failure) => out.put(failure),
+            Self::End(how, at) => out.put(how).put(at),
+        };
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (stage, errno, at) = input.get()?;
+        if let Some(how) = AbnormalEnd::from_numbers(stage, errno) {
+            return Ok(Self::End(how, at));
+        }
+        Ok(Self::Start(StartFailure { stage: StartStage::from_bytes(&[stage])?, errno, at }))
+    }
 }
 
 /// How far a run has come.
@@ -55,8 +81,8 @@ pub(super) enum SlotState {
     Lingering(EndCause, LeaderExit),
     /// The run has ended at this time, but another process may still print what belongs to it.
     Draining(EndCause, LeaderExit, Now),
-    /// The run has ended. The failure says what has gone wrong with that.
-    Ended(Exit, Option<StartFailure>),
+    /// The run has ended. With what has gone wrong with that, and when.
+    Ended(Exit, Option<(AbnormalEnd, Wall)>),
     /// The run could not start. The bytes are a sentence about the reason, or empty.
     Failed(StartFailure, Vec<u8>),
 }
@@ -85,7 +111,7 @@ impl RunSlot {
         let state = match entry {
             ListedRun::Running(..) => return None,
             ListedRun::Ended(exit) => SlotState::Ended(exit, None),
-            ListedRun::Disturbed(exit, failure) => SlotState::Ended(exit, Some(failure)),
+            ListedRun::EndedAbnormally(exit, how, at) => SlotState::Ended(exit, Some((how, at))),
             ListedRun::Failed(failure) => SlotState::Failed(failure, Vec::new()),
             ListedRun::Explained(failure, text) => SlotState::Failed(failure, text),
         };
@@ -113,8 +139,8 @@ impl RunSlot {
     ) -> Option<ListedRun> {
         match &self.state {
             SlotState::Ended(exit, None) => Some(ListedRun::Ended(exit.clone())),
-            SlotState::Ended(exit, Some(failure)) => {
-                Some(ListedRun::Disturbed(exit.clone(), *failure))
+            SlotState::Ended(exit, Some((how, at))) => {
+                Some(ListedRun::EndedAbnormally(exit.clone(), *how, *at))
             }
             SlotState::Failed(failure, text) if text.is_empty() => {
                 Some(ListedRun::Failed(*failure))

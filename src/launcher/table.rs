@@ -13,7 +13,8 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use bellwether_base::exec::order::{
-    EndCause, Exit, LauncherCommand, ListedRun, Process, SpawnOrder, StartFailure, StartStage,
+    AbnormalEnd, EndCause, Exit, LauncherCommand, ListedRun, Process, SpawnOrder, StartFailure,
+    StartStage,
 };
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_base::time::{Mono, Now};
@@ -21,7 +22,7 @@ use bellwether_base::timer::TimerQueue;
 use bellwether_sys::signal::FatalSignal;
 
 use super::protocol::LauncherReply;
-use super::slot::{LeaderExit, RunSlot, SlotState, Usage, is_allowed};
+use super::slot::{Failure, LeaderExit, RunSlot, SlotState, Usage, is_allowed};
 
 /// Maximum number of runs in the table, including those whose end is not acknowledged.
 pub(super) const RUNS_MAX: usize = 10_000;
@@ -173,7 +174,7 @@ impl Table {
     /// caller passes a sentence about the reason to [`Table::output`].
     pub(super) fn exec_failed(&mut self, run: RunId, stage: StartStage, errno: i32, now: Now) {
         if let Some(slot) = self.slots.get_mut(&run) {
-            slot.failure = Some(StartFailure { stage, errno, at: now.wall });
+            slot.failure = Some(Failure::Start(StartFailure { stage, errno, at: now.wall }));
         }
     }
 
@@ -183,9 +184,9 @@ impl Table {
         let Some(slot) = self.slots.get_mut(&run).filter(|slot| !slot.is_over()) else {
             return false;
         };
-        let refused = StartFailure { stage: StartStage::Signal, errno, at: now.wall };
+        let refused = Failure::End(AbnormalEnd::SignalRefused(errno), now.wall);
         let before = slot.failure.replace(refused);
-        before.is_none_or(|before| before.stage != StartStage::Signal)
+        !matches!(before, Some(Failure::End(AbnormalEnd::SignalRefused(_), _)))
     }
 
     /// Tells the agent, if one is connected, that the launcher may not end the run.
@@ -204,13 +205,13 @@ impl Table {
 
     /// Notes that the run has lacked memory, unless it is being ended anyway. At its own limit, all
     /// its processes are killed.
-    pub(super) fn lacks_memory(&mut self, run: RunId, stage: StartStage, now: Now) {
+    pub(super) fn lacks_memory(&mut self, run: RunId, how: AbnormalEnd, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         if !matches!(slot.state, SlotState::Starting | SlotState::Running) {
             return;
         }
-        slot.failure = Some(StartFailure { stage, errno: 0, at: now.wall });
-        if stage == StartStage::MemoryLimit {
+        slot.failure = Some(Failure::End(how, now.wall));
+        if how == AbnormalEnd::MemoryLimit {
             (slot.state, slot.deadline) = (SlotState::Killed(EndCause::Own), None);
             self.effects.push_back(LauncherEffect::Signal(run, FatalSignal::Kill));
         }
@@ -441,9 +442,8 @@ impl Table {
     /// Ends the run, whose processes have ended at `now`.
     fn finish(&mut self, run: RunId, cause: EndCause, end: LeaderExit, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
-        let is_end = |failure: &StartFailure| failure.stage.is_end();
         slot.state = match slot.failure {
-            Some(failure) if !slot.told && !is_end(&failure) => {
+            Some(Failure::Start(failure)) if !slot.told => {
                 SlotState::Failed(failure, slot.tail.take())
             }
             failure => {
@@ -459,7 +459,10 @@ impl Table {
                     output_bytes: slot.tail.total_bytes(),
                     tail: slot.tail.take(),
                 };
-                SlotState::Ended(exit, failure.filter(is_end))
+                match failure {
+                    Some(Failure::End(how, at)) => SlotState::Ended(exit, Some((how, at))),
+                    Some(Failure::Start(_)) | None => SlotState::Ended(exit, None),
+                }
             }
         };
         self.effects.push_back(LauncherEffect::Release(run));

@@ -7,8 +7,8 @@ use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use bellwether_base::exec::order::{
-    EndCause, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, Process, Program,
-    SpawnOrder, StartStage,
+    AbnormalEnd, EndCause, Exit, ExitStatus, LauncherCommand, LauncherEvent, ListedRun, Process,
+    Program, SpawnOrder, StartStage,
 };
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_sys::process;
@@ -661,8 +661,8 @@ fn term_ends_a_launcher_and_its_runs_and_the_agent_learns_of_their_ends() {
     agent.end(2);
     rig.ended.signal(FatalSignal::Terminate).unwrap();
     match agent.entry(1, |entry| !matches!(entry, ListedRun::Running(..))) {
-        ListedRun::Disturbed(exit, failure) => {
-            assert_eq!((exit.cause, failure.stage), (EndCause::Killed, StartStage::Stop));
+        ListedRun::EndedAbnormally(exit, how, _) => {
+            assert_eq!((exit.cause, how), (EndCause::Killed, AbnormalEnd::LauncherStopped));
         }
         other => panic!("{other:?}"),
     }

@@ -41,7 +41,7 @@ pub fn outcome(
         ListedRun::Running(..) => return None,
         ListedRun::Failed(failure) => Err(why_not_started(failure.stage, failure.errno).into()),
         ListedRun::Explained(_, message) => Err(quote(&String::from_utf8_lossy(message))),
-        ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _) => match recipient {
+        ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..) => match recipient {
             Recipient::Webhook(url) => of_request(exit, url, settings),
             Recipient::Mail(_) if settings.mail_server.is_some() => of_mail(exit),
             Recipient::Mail(_) | Recipient::Command(_) => of_process(exit, &exit.tail),
@@ -51,7 +51,9 @@ pub fn outcome(
 
 /// Whether a webhook has refused this very request, and is not just unavailable at the moment.
 pub fn is_rejection(process: &ListedRun) -> bool {
-    let (ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _)) = process else { return false };
+    let (ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..)) = process else {
+        return false;
+    };
     let status = http::status(&exit.tail).map_or(0, |(_, status)| status);
     status >= 400 && !matches!(status, 408 | 429 | 502..=504)
 }
@@ -62,7 +64,9 @@ pub fn caveat(
     recipient: &Recipient,
     settings: &NotificationSettings,
 ) -> Option<Caveat> {
-    let (ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _)) = process else { return None };
+    let (ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..)) = process else {
+        return None;
+    };
     let rejected = match recipient {
         Recipient::Webhook(url) => {
             let output = String::from_utf8_lossy(&exit.tail);
@@ -87,7 +91,9 @@ pub fn deferred(
     recipient: &Recipient,
     settings: &NotificationSettings,
 ) -> Option<(String, bool)> {
-    let (ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _)) = process else { return None };
+    let (ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..)) = process else {
+        return None;
+    };
     let is_smtp = matches!(recipient, Recipient::Mail(_)) && settings.mail_server.is_some();
     if !is_smtp {
         return None;

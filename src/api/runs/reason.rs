@@ -8,7 +8,7 @@ use std::rc::Rc;
 use serde_json::Value;
 
 use bellwether_base::codec::Codec;
-use bellwether_base::exec::order::StartStage;
+use bellwether_base::exec::order::{AbnormalEnd, StartStage};
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
 use bellwether_core::cron::civil::format_utc;
@@ -149,8 +149,8 @@ pub fn of_run(job: &Job, group: Index, ending: &Ending, output: Option<&[u8]>) -
 
 /// Whether the program of the run was never executed.
 pub fn is_failed_start(ending: &Ending) -> bool {
-    let Some(Reason::StartFailed(stage, _)) = ending.reason else { return false };
-    let has_run = StartStage::from_bytes(&[stage]).is_ok_and(StartStage::is_end);
+    let Some(Reason::StartFailed(stage, errno)) = ending.reason else { return false };
+    let has_run = AbnormalEnd::from_numbers(stage, errno).is_some();
     ending.end == FinalState::Failed && !has_run
 }
 
@@ -224,8 +224,8 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
             "its node could not be asked, and somebody had it forgotten".into()
         }
         Some(Reason::Replaced) => "it was replaced by a later run of the job".into(),
-        Some(Reason::MemoryLimit) => of_start(StartStage::MemoryLimit, 0),
-        Some(Reason::OutOfMemory) => of_start(StartStage::OutOfMemory, 0),
+        Some(Reason::MemoryLimit) => of_end(AbnormalEnd::MemoryLimit),
+        Some(Reason::OutOfMemory) => of_end(AbnormalEnd::OutOfMemory),
         Some(Reason::NodeRemoved) if ending.end == FinalState::Missed => {
             "its node was removed before it could start".into()
         }
@@ -233,10 +233,15 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::StoreReplaced) => {
             "the node's data directory was replaced, so the outcome is unknown".into()
         }
-        Some(Reason::StartFailed(stage, errno)) => match StartStage::from_bytes(&[stage]) {
-            Ok(stage) => of_start(stage, errno),
-            Err(_) => "it could not be started".into(),
-        },
+        Some(Reason::StartFailed(stage, errno)) => {
+            if let Some(how) = AbnormalEnd::from_numbers(stage, errno) {
+                return of_end(how);
+            }
+            match StartStage::from_bytes(&[stage]) {
+                Ok(stage) => of_start(stage, errno),
+                Err(_) => "it could not be started".into(),
+            }
+        }
     }
 }
 
@@ -274,18 +279,26 @@ pub fn of_start(stage: StartStage, errno: i32) -> Cow<'static, str> {
         StartStage::User => "the launcher could not switch to the user",
         StartStage::Refused if errno == EAGAIN => return "the launcher has too many runs".into(),
         StartStage::Refused => return "the launcher could not take the order".into(),
-        StartStage::Signal => {
-            "the launcher may not end its processes, which belong to another user, so it was open \
-             until they had ended"
-        }
-        StartStage::Stop => return "the launcher was stopped, and ended it".into(),
-        StartStage::MemoryLimit => {
-            return "out of memory: it reached its limits.total_memory, and was killed".into();
-        }
-        StartStage::OutOfMemory => {
-            return "out of memory: the kernel killed one of its processes".into();
-        }
     };
+    with_errno(what, errno)
+}
+
+fn of_end(how: AbnormalEnd) -> Cow<'static, str> {
+    match how {
+        AbnormalEnd::SignalRefused(errno) => with_errno(
+            "the launcher may not end its processes, which belong to another user, so it was open \
+             until they had ended",
+            errno,
+        ),
+        AbnormalEnd::LauncherStopped => "the launcher was stopped, and ended it".into(),
+        AbnormalEnd::MemoryLimit => {
+            "out of memory: it reached its limits.total_memory, and was killed".into()
+        }
+        AbnormalEnd::OutOfMemory => "out of memory: the kernel killed one of its processes".into(),
+    }
+}
+
+fn with_errno(what: &'static str, errno: i32) -> Cow<'static, str> {
     if errno == 0 { what.into() } else { format!("{what}: {}", errno_text(errno)).into() }
 }
 
@@ -357,7 +370,7 @@ mod tests {
 
     #[test]
     fn a_failed_start_has_the_message_of_the_launcher_or_else_its_stage() {
-        use StartStage::{Exec, Pipe, Refused, Stop, User};
+        use StartStage::{Exec, Pipe, Refused, User};
         let long = "x".repeat(QUOTE_MAX_BYTES + 1);
         for (stage, errno, output, wanted) in [
             (User, 0, Some("no such user"), "no such user"),
@@ -368,12 +381,15 @@ mod tests {
             (Pipe, 0, Some(""), "no pipe could be created for its output"),
             (Refused, EAGAIN, None, "the launcher has too many runs"),
             (Exec, ENOENT, Some("no x"), "no x (no such file or directory)"),
-            (Stop, 0, Some("output of the job"), "the launcher was stopped, and ended it"),
         ] {
             let reason = Some(Reason::StartFailed(stage.kind(), errno));
             let cause = cause("", Ending { reason, ..failed(None) });
             assert_eq!(cause.describe(output.map(str::as_bytes)), wanted);
         }
+        let (stage, errno) = AbnormalEnd::LauncherStopped.to_numbers();
+        let stopped = Ending { reason: Some(Reason::StartFailed(stage, errno)), ..failed(None) };
+        let described = cause("", stopped).describe(Some(b"output of the job"));
+        assert_eq!(described, "the launcher was stopped, and ended it");
     }
 
     #[test]

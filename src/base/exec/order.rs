@@ -226,10 +226,15 @@ pub enum StartStage {
     Exec,
     /// The launcher's table is full, the order breaks one of its limits, or it lacks a secret.
     Refused,
-    /// The end of a run: the launcher may not send signals to its processes.
-    Signal,
+}
+
+/// What has gone wrong with the end of a run whose program was executed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AbnormalEnd {
+    /// The launcher may not send signals to its processes: the errno(3).
+    SignalRefused(i32),
     /// The launcher was stopped, and has therefore ended the run.
-    Stop,
+    LauncherStopped,
     /// The processes of the run have reached [`RunLimits::memory`], and were killed.
     MemoryLimit,
     /// The kernel has killed a process of the run, because the machine or the service had no
@@ -237,10 +242,27 @@ pub enum StartStage {
     OutOfMemory,
 }
 
-impl StartStage {
-    /// Whether this is about the end of a run whose program has been executed.
-    pub fn is_end(self) -> bool {
-        matches!(self, Self::Signal | Self::Stop) || self.is_memory()
+impl AbnormalEnd {
+    /// All formats write this like a failed start: a number that follows those of [`StartStage`],
+    /// and an errno(3).
+    pub fn to_numbers(self) -> (u8, i32) {
+        match self {
+            Self::SignalRefused(errno) => (9, errno),
+            Self::LauncherStopped => (10, 0),
+            Self::MemoryLimit => (11, 0),
+            Self::OutOfMemory => (12, 0),
+        }
+    }
+
+    /// The reverse of [`AbnormalEnd::to_numbers`]; `None` for a failed start.
+    pub fn from_numbers(stage: u8, errno: i32) -> Option<Self> {
+        let all = [
+            Self::SignalRefused(errno),
+            Self::LauncherStopped,
+            Self::MemoryLimit,
+            Self::OutOfMemory,
+        ];
+        all.into_iter().find(|end| end.to_numbers() == (stage, errno))
     }
 
     /// Whether a process was killed for lack of memory.
@@ -249,7 +271,7 @@ impl StartStage {
     }
 }
 
-/// Why a process could not be started, or not be ended as usual.
+/// Why a process could not be started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StartFailure {
     /// The step.
@@ -271,8 +293,8 @@ pub enum ListedRun {
     Failed(StartFailure),
     /// Like `Failed`, with a message that says what was wrong and what would be right.
     Explained(StartFailure, Vec<u8>),
-    /// Like `Ended`, but something has gone wrong with the end.
-    Disturbed(Exit, StartFailure),
+    /// Like `Ended`, but something has gone wrong with the end, at this time.
+    EndedAbnormally(Exit, AbnormalEnd, Wall),
 }
 
 /// A message from an agent to its launcher.
@@ -434,7 +456,7 @@ variants!(ListedRun "entry" {
     Ended = 1 (exit),
     Failed = 2 (failure),
     Explained = 3 (failure, text: OutputTail),
-    Disturbed = 4 (exit, failure),
+    EndedAbnormally = 4 (exit, how, at),
 });
 variants!(LauncherCommand "kind" {
     Spawn = 2 (order),
@@ -456,11 +478,19 @@ variants!(StartStage "stage" {
     Directory = 6,
     Exec = 7,
     Refused = 8,
-    Signal = 9,
-    Stop = 10,
-    MemoryLimit = 11,
-    OutOfMemory = 12,
 });
+
+impl Codec for AbnormalEnd {
+    fn encode(&self, out: &mut Encoder) {
+        let (stage, errno) = self.to_numbers();
+        out.u8(stage).i32(errno);
+    }
+
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let (stage, errno) = input.get()?;
+        Self::from_numbers(stage, errno).ok_or(DecodeError::Invalid("stage"))
+    }
+}
 
 #[cfg(test)]
 mod tests {

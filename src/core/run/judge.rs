@@ -4,17 +4,16 @@
 //! success. Whoever records or logs the end of a run uses these rules.
 
 use super::launch::claimed_spec;
-use super::memory;
 use crate::job::fields::http;
 use crate::job::fields::success_codes::SuccessCodes;
 use crate::job::{Executor, Spec, SpecReader};
-use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
+use crate::store::{Ending, Feature, FinalState, Finished, Fire, Reason, State};
 
 /// Changes `report` into the record of the run's end. Returns the definition that ran, if it has
 /// keys that concern the result or the output of a process.
 pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Option<Spec> {
     let Finished { ending, tail, .. } = report;
-    *ending = memory::unpack(*ending, state.schema());
+    *ending = readable_in(*ending, state.schema());
 
     // With another reason, there is no output of a process.
     let has_run = ending.reason.is_none_or(Reason::is_memory);
@@ -36,6 +35,14 @@ fn has_keys_about_result(fire: &Fire) -> bool {
     !spec.processors().is_default()
         || !spec.executor().is_default()
         || !spec.success_codes().is_default()
+}
+
+/// `ending` without a reason that `schema` lacks.
+pub(super) fn readable_in(ending: Ending, schema: u16) -> Ending {
+    if schema < Feature::Memory.schema() && ending.reason.is_some_and(Reason::is_memory) {
+        return Ending { reason: None, ..ending };
+    }
+    ending
 }
 
 /// The end of a run whose job has these `success_codes`.

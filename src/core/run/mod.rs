@@ -9,7 +9,7 @@ pub mod blocked;
 pub mod dispatch;
 pub mod judge;
 pub mod launch;
-pub mod memory;
+mod reported_end;
 mod rules;
 pub mod runs_log;
 pub mod session;

@@ -7,6 +7,7 @@ use bellwether_base::exec::order::{OutputTail, Process};
 use bellwether_base::ident::{Epoch, Instance, RunId};
 use bellwether_base::time::Wall;
 
+use super::reported_end;
 use crate::store::Ending;
 
 /// The version of the payloads. It is written next to the kind.
@@ -56,7 +57,7 @@ variants!(RunsRecord "kind" {
     Epoch = 1 "epoch" (epoch),
     Accepted = 2 "accepted" { run, instance },
     Spawned = 3 "spawned" { run, instance, process as .., started },
-    Exited = 4 "exited" { run, ending as .., tail: OutputTail as (tail.show()) },
+    Exited = 4 "exited" { run, ending: reported_end as .., tail: OutputTail as (tail.show()) },
     Forgotten = 5 "forgotten" { run },
 });
 

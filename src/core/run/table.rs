@@ -7,16 +7,16 @@
 //! event must be handled explicitly.
 
 use bellwether_base::exec::order::{
-    EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, OrphanEnd, Process, SpawnOrder,
-    StartFailure, TAIL_MAX_BYTES,
+    AbnormalEnd, EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, OrphanEnd, Process,
+    SpawnOrder, StartFailure, TAIL_MAX_BYTES,
 };
 use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_base::time::Wall;
 
+use super::rules;
 use super::runs_log::RunsRecord;
 use super::session::RunReport;
-use super::{memory, rules};
 use crate::store::{Ending, FinalState, Reason};
 
 /// The phase of a run on its node.
@@ -190,7 +190,9 @@ fn requested(run: RunId, requested: Instance, event: RunEvent, now: Wall) -> Tra
             let output_bytes = text.len() as u64;
             end(run, Ending { output_bytes, ..ending_of_failure(&failure) }, text)
         }
-        RunEvent::Listed(ListedRun::Disturbed(exit, failure)) => disturbed(run, exit, &failure),
+        RunEvent::Listed(ListedRun::EndedAbnormally(exit, how, _)) => {
+            end(run, abnormal_ending(&exit, how), exit.tail)
+        }
         RunEvent::Refused => never_started(run),
         RunEvent::Killed => (Some(RunPhase::SentRequest(requested)), vec![kill(run)]),
         RunEvent::Durable(_)
@@ -219,7 +221,9 @@ fn running(
             (Some(phase), vec![WorkerTask::Watch(run, process)])
         }
         RunEvent::Listed(ListedRun::Ended(exit)) => end(run, ending_of_exit(&exit), exit.tail),
-        RunEvent::Listed(ListedRun::Disturbed(exit, failure)) => disturbed(run, exit, &failure),
+        RunEvent::Listed(ListedRun::EndedAbnormally(exit, how, _)) => {
+            end(run, abnormal_ending(&exit, how), exit.tail)
+        }
         RunEvent::Listed(ListedRun::Failed(_) | ListedRun::Explained(..)) => {
             lost(run, Reason::Untraceable, started, now)
         }
@@ -301,21 +305,20 @@ fn end(run: RunId, ending: Ending, tail: Vec<u8>) -> Transition {
     (Some(RunPhase::Ending(ending, tail)), vec![WorkerTask::Append(record)])
 }
 
-/// Ends a run whose end was not as it should be. The journal holds either the failure or the exit
-/// status.
-fn disturbed(run: RunId, exit: Exit, failure: &StartFailure) -> Transition {
-    let ending = ending_of_exit(&exit);
-    let ending = if failure.stage.is_memory() {
-        memory::pack(ending, failure.stage)
-    } else {
-        Ending {
-            reason: ending_of_failure(failure).reason,
-            exit_code: None,
-            signal: None,
-            ..ending
+/// The end of a run that did not end as it should.
+fn abnormal_ending(exit: &Exit, how: AbnormalEnd) -> Ending {
+    let ending = ending_of_exit(exit);
+    let failed = |reason| Ending { end: FinalState::Failed, reason: Some(reason), ..ending };
+    match how {
+        AbnormalEnd::MemoryLimit => failed(Reason::MemoryLimit),
+        AbnormalEnd::OutOfMemory => failed(Reason::OutOfMemory),
+        // The journal holds either this reason or the exit status.
+        AbnormalEnd::SignalRefused(_) | AbnormalEnd::LauncherStopped => {
+            let (stage, errno) = how.to_numbers();
+            let reason = Some(Reason::StartFailed(stage, errno));
+            Ending { reason, exit_code: None, signal: None, ..ending }
         }
-    };
-    end(run, ending, exit.tail)
+    }
 }
 
 fn lost(run: RunId, reason: Reason, started: Wall, now: Wall) -> Transition {
@@ -366,8 +369,7 @@ fn ending_of_exit(exit: &Exit) -> Ending {
     }
 }
 
-/// The end that the journal records for a run whose process could not be started. Its reason also
-/// fits a failure at the end of a run.
+/// The end that the journal records for a run whose process could not be started.
 fn ending_of_failure(failure: &StartFailure) -> Ending {
     let reason = Reason::StartFailed(failure.stage.kind(), failure.errno);
     Ending::decided(FinalState::Failed, reason, failure.at)

@@ -14,6 +14,7 @@ use bellwether_base::exec::output::LABEL_MAX_BYTES;
 use bellwether_base::exec::secret::SECRETS_MAX;
 use bellwether_base::ident::{Epoch, check_name};
 
+use super::reported_end;
 use super::session::{Order, RunReport, SessionBody, SessionMessage};
 use crate::store::Member;
 
@@ -118,7 +119,7 @@ variants!(RunReport "report" {
     NeverStarted = 0,
     Starting = 1,
     Running = 2 (since),
-    Ended = 3 (ending, tail),
+    Ended = 3 (ending: reported_end, tail),
 });
 
 /// A registration is written to the journal, and is also published by gossip and the API. So it

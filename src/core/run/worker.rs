@@ -336,7 +336,7 @@ impl Worker {
             ListedRun::Ended(_)
             | ListedRun::Failed(_)
             | ListedRun::Explained(..)
-            | ListedRun::Disturbed(..) => {
+            | ListedRun::EndedAbnormally(..) => {
                 self.push(WorkerTask::Launcher(LauncherCommand::Ack(run)));
             }
             ListedRun::Running(..) => {}

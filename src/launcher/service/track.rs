@@ -2,7 +2,7 @@
 
 use std::io;
 
-use bellwether_base::exec::order::{ExitStatus, StartStage};
+use bellwether_base::exec::order::{AbnormalEnd, ExitStatus};
 use bellwether_base::ident::RunId;
 use bellwether_sys::cgroup::Cgroup;
 use bellwether_sys::clock;
@@ -44,13 +44,13 @@ impl Service {
         let is_limited = self.tracker.get(run).is_some_and(|it| it.memory_limit.is_some());
         let may_lack_memory = is_limited || end.status != ExitStatus::Code(0);
         let cgroup = self.cgroup_of(run).filter(|_| may_lack_memory);
-        let stage = match cgroup.map(|it| it.counters("memory.events", ["oom", "oom_kill"])) {
+        let lack = match cgroup.map(|it| it.counters("memory.events", ["oom", "oom_kill"])) {
             None | Some([_, 0]) => None,
-            Some([hits, _]) if is_limited && hits > 0 => Some(StartStage::MemoryLimit),
-            Some(_) => Some(StartStage::OutOfMemory),
+            Some([hits, _]) if is_limited && hits > 0 => Some(AbnormalEnd::MemoryLimit),
+            Some(_) => Some(AbnormalEnd::OutOfMemory),
         };
-        if let Some(stage) = stage {
-            self.table.lacks_memory(run, stage, clock::now());
+        if let Some(how) = lack {
+            self.table.lacks_memory(run, how, clock::now());
         }
         self.table.reaped(run, end.with(self.usage_of(run)), clock::now());
     }
@@ -141,7 +141,7 @@ impl Service {
             };
             tracked.max_rss_bytes = tracked.max_rss_bytes.max(bytes);
             if tracked.is_polled() && tracked.memory_limit < Some(bytes) {
-                self.table.lacks_memory(run, StartStage::MemoryLimit, clock::now());
+                self.table.lacks_memory(run, AbnormalEnd::MemoryLimit, clock::now());
             }
         }
     }

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_base::exec::order::{EndCause, ListedRun, StartFailure, StartStage};
+use bellwether_base::exec::order::{AbnormalEnd, EndCause, ListedRun};
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_base::time::{Mono, Now};
 
 use super::super::protocol::LauncherReply;
-use super::super::slot::{RunSlot, SlotState};
+use super::super::slot::{Failure, RunSlot, SlotState};
 use super::{RUNS_MAX, Table};
 
 /// The longest grace period of a run when the launcher is stopped.
@@ -78,7 +78,7 @@ impl Table {
             match slot.state {
                 SlotState::Starting | SlotState::Running => {
                     slot.kill_grace = slot.kill_grace.min(STOP_GRACE_MAX);
-                    let stopped = StartFailure { stage: StartStage::Stop, errno: 0, at: now.wall };
+                    let stopped = Failure::End(AbnormalEnd::LauncherStopped, now.wall);
                     slot.failure.get_or_insert(stopped);
                     self.terminate(run, EndCause::Killed, now.mono);
                 }

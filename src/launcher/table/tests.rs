@@ -106,8 +106,8 @@ fn show(answer: &LauncherReply) -> String {
         ListedRun::Explained(failure, text) => {
             format!("failed {:?} {:?}", failure.stage, String::from_utf8_lossy(text))
         }
-        ListedRun::Disturbed(exit, failure) => {
-            format!("ended {:?} {:?}, {:?}", exit.status, exit.cause, failure.stage)
+        ListedRun::EndedAbnormally(exit, how, _) => {
+            format!("ended {:?} {:?}, {how:?}", exit.status, exit.cause)
         }
     };
     match answer {
@@ -245,7 +245,7 @@ fn a_stop_shortens_the_grace_of_processes_that_have_outlived_their_leader() {
 
 #[test]
 fn a_run_at_its_memory_limit_is_killed_whole_and_one_that_is_being_ended_keeps_its_cause() {
-    use StartStage::{MemoryLimit, OutOfMemory};
+    use AbnormalEnd::{MemoryLimit, OutOfMemory};
     for (stage, is_killed, effects, wanted) in [
         (MemoryLimit, false, &["Kill 1", "release 1"][..], "Own, MemoryLimit"),
         (OutOfMemory, false, &["release 1"], "Own, OutOfMemory"),
@@ -328,7 +328,7 @@ fn a_run_that_resists_stays_open_until_its_processes_have_ended() {
             assert_eq!(bench.effects(), ["Kill 1"], "as others may have joined the group");
             bench.table.all_gone(run(1), Usage::default(), at(60_000));
         }
-        assert_eq!(bench.answers(), ["run 1 ended Code(0) TimedOut, Signal"]);
+        assert_eq!(bench.answers(), ["run 1 ended Code(0) TimedOut, SignalRefused(1)"]);
         bench.table.agent_came();
         bench.answer();
         let Some(entry) = bench.answer() else { panic!("it is in the table") };
@@ -357,7 +357,7 @@ fn a_launcher_that_is_to_stop_ends_all_runs_and_starts_none() {
     assert_eq!(bench.effects(), ["Kill 1", "Kill 3"]);
     (1..=3).for_each(|number| bench.reap(number, false));
     bench.table.refuse_unwanted();
-    let stopped = |number: u64| format!("run {number} ended Code(0) Killed, Stop");
+    let stopped = |number: u64| format!("run {number} ended Code(0) Killed, LauncherStopped");
     let third = "run 3 ended Code(0) Killed".to_owned();
     assert_eq!(bench.answers(), ["refused 4".to_owned(), stopped(1), stopped(2), third]);
 }

@@ -16,10 +16,9 @@ use bellwether_core::job::fields::http;
 use bellwether_core::job::fields::success_codes::SuccessCodes;
 use bellwether_core::run::judge::judge_exit;
 use bellwether_core::run::launch::{SUCCESS_CODES, claimed_spec, execution_id};
-use bellwether_core::run::memory;
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::run::table::WorkerTask;
-use bellwether_core::store::{Ending, FinalState, SCHEMA};
+use bellwether_core::store::{Ending, FinalState};
 
 use crate::effect::{Effect, Effects, Level, LogRecord};
 use crate::health::Health;
@@ -169,7 +168,6 @@ impl RunEndLog {
         effects: &mut Effects,
     ) {
         let labels = self.runs.remove(&run);
-        let ending = &memory::unpack(*ending, SCHEMA);
         let mut labels = labels.unwrap_or_else(|| background.stored_labels(run, tail));
         let state = background.replica.state();
         let job = state.open_run(run).and_then(|job| state.job_or_deleted(job));

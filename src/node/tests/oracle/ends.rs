@@ -102,7 +102,7 @@ impl Oracle {
                 }
                 Some(Known::Failed(_)) => assert_eq!(ending.end, FinalState::Failed, "{run}"),
                 Some(Known::Running(..)) => unreachable!("is no end"),
-                Some(Known::Explained(..) | Known::Disturbed(..)) => {
+                Some(Known::Explained(..) | Known::EndedAbnormally(..)) => {
                     unreachable!("the simulated launcher does not say that")
                 }
                 None => {

@@ -123,7 +123,7 @@ fn drain<T, E>(mut next: impl FnMut() -> Result<Option<T>, E>, items: &mut Vec<T
 fn check_reply(reply: &LauncherReply) {
     if let LauncherReply::Listed(_, run) | LauncherReply::Run(_, run) = reply {
         let tail_bytes = match run {
-            ListedRun::Ended(exit) | ListedRun::Disturbed(exit, _) => exit.tail.len(),
+            ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..) => exit.tail.len(),
             ListedRun::Explained(_, message) => message.len(),
             ListedRun::Running(..) | ListedRun::Failed(_) => 0,
         };

@@ -1,0 +1,81 @@
+//! The bytes of the end of a run in the runs log, and in a report to the leader.
+//!
+//! A worker does not know which reasons its leader can read. So it writes a lack of memory as a
+//! failed start, which all versions accept, with the exit status in place of the errno(3).
+
+use bellwether_base::codec::{Decoded, Decoder, Encoder};
+use bellwether_base::exec::order::AbnormalEnd;
+
+use crate::store::{Ending, Reason};
+
+pub(super) fn encode(ending: &Ending, out: &mut Encoder) {
+    out.put(&packed(*ending));
+}
+
+pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<Ending> {
+    input.get().map(unpacked)
+}
+
+fn packed(ending: Ending) -> Ending {
+    let (stage, _) = match ending.reason {
+        Some(Reason::MemoryLimit) => AbnormalEnd::MemoryLimit.to_numbers(),
+        Some(Reason::OutOfMemory) => AbnormalEnd::OutOfMemory.to_numbers(),
+        _ => return ending,
+    };
+    let status = ending.exit_code.or(ending.signal.map(i32::saturating_neg)).unwrap_or(0);
+    let reason = Some(Reason::StartFailed(stage, status));
+    Ending { reason, exit_code: None, signal: None, ..ending }
+}
+
+fn unpacked(ending: Ending) -> Ending {
+    let Some(Reason::StartFailed(stage, status)) = ending.reason else { return ending };
+    let reason = match AbnormalEnd::from_numbers(stage, 0) {
+        Some(AbnormalEnd::MemoryLimit) => Some(Reason::MemoryLimit),
+        Some(AbnormalEnd::OutOfMemory) => Some(Reason::OutOfMemory),
+        Some(AbnormalEnd::SignalRefused(_) | AbnormalEnd::LauncherStopped) | None => return ending,
+    };
+    if status >= 0 {
+        Ending { reason, exit_code: Some(status), ..ending }
+    } else {
+        Ending { reason, signal: Some(status.saturating_neg()), ..ending }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bellwether_base::codec::Codec;
+    use bellwether_base::ident::{Index, NodeId, RunId};
+    use bellwether_base::time::Wall;
+
+    use super::*;
+    use crate::run::judge::readable_in;
+    use crate::store::{Feature, FinalState, Finished, Record};
+
+    #[test]
+    fn the_status_is_kept_and_the_reason_is_recorded_only_if_all_servers_read_it() {
+        let failed = Ending::decided(FinalState::Failed, Reason::Killed, Wall(0));
+        let run = RunId { group: Index(1), node: NodeId::new(1).unwrap(), attempt: 1 };
+        let schema = Feature::Memory.schema();
+        let schema_of = |ending| Record::Finished(Finished { run, ending, tail: vec![] }).schema();
+        for (stage, reason) in [(11, Reason::MemoryLimit), (12, Reason::OutOfMemory)] {
+            for (exit_code, signal, status) in
+                [(Some(137), None, 137), (Some(0), None, 0), (None, Some(9), -9)]
+            {
+                let ending = Ending { reason: Some(reason), exit_code, signal, ..failed };
+                let mut out = Encoder::new();
+                encode(&ending, &mut out);
+                let bytes = out.into_bytes();
+                let sent = Ending::from_bytes(&bytes).unwrap();
+                assert_eq!(sent.reason, Some(Reason::StartFailed(stage, status)));
+                assert_eq!(schema_of(sent), 1);
+                assert_eq!(decode(&mut Decoder::new(&bytes)), Ok(ending));
+                let for_old = readable_in(ending, schema - 1);
+                assert_eq!(for_old, Ending { reason: None, ..ending });
+                assert_eq!(readable_in(ending, schema), ending);
+                assert_eq!(schema_of(ending), schema);
+            }
+        }
+        let other = Ending { reason: Some(Reason::StartFailed(7, 2)), ..failed };
+        assert_eq!(unpacked(packed(other)), other);
+    }
+}
