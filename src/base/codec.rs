@@ -343,7 +343,9 @@ pub trait Codec: Sized {
 
     /// Encodes `values` without their number.
     fn encode_all(values: &[Self], out: &mut Encoder) {
-        values.iter().for_each(|value| value.encode(out));
+        for value in values.iter() {
+            value.encode(out);
+        }
     }
 
     /// Decodes `count` values. `count` must not exceed the number of remaining bytes.

@@ -170,7 +170,9 @@ impl Lineage {
             age >>= 7;
         }
         let bytes = next.into_iter().chain(self.before);
-        before.iter_mut().zip(bytes).for_each(|(to, byte)| *to = byte);
+        for (to, byte) in before.iter_mut().zip(bytes) {
+            *to = byte;
+        }
         Self { newest: boot, before }
     }
 

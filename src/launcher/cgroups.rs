@@ -248,8 +248,10 @@ fn processes_in(cgroup: &Cgroup) -> Vec<Pid> {
 
 /// A job may have passed the controllers on further, and the kernel disables them from below.
 fn disable_controllers(cgroup: &Cgroup, depth: usize) -> io::Result<()> {
-    for name in cgroup.children()?.iter().filter(|_| depth > 0) {
-        let _ = disable_controllers(&cgroup.child(name), depth - 1);
+    if depth > 0 {
+        for name in &cgroup.children()? {
+            let _ = disable_controllers(&cgroup.child(name), depth - 1);
+        }
     }
     switch_controllers(cgroup, '-')
 }

@@ -83,7 +83,9 @@ impl OutputMask {
         let done = at.max(limit);
         out.extend_from_slice(&self.held[at as usize..done as usize]);
         self.held = self.held.split_off(done as usize);
-        self.copies.iter_mut().for_each(|copy| *copy = (copy.0 - done, copy.1 - done));
+        for copy in self.copies.iter_mut() {
+            *copy = (copy.0 - done, copy.1 - done);
+        }
         out
     }
 }
@@ -112,7 +114,9 @@ mod tests {
 
     fn mask_of(values: &[&str]) -> OutputMask {
         let mut mask = OutputMask::default();
-        values.iter().for_each(|value| mask.add(value.as_bytes()));
+        for value in values.iter() {
+            mask.add(value.as_bytes());
+        }
         mask
     }
 

@@ -296,7 +296,7 @@ impl WatchedPolicy {
     fn allowed(&self, name: &str) -> Option<&Lookup> {
         let is_usable = matches!(self.state(name), UserState::Found | UserState::Unconfirmed);
         let is_granted = self.current.grants.has(name) && !self.has_other_agent();
-        self.users.get(name).filter(|_| is_usable && is_granted)
+        if is_usable && is_granted { self.users.get(name) } else { None }
     }
 
     fn state(&self, name: &str) -> UserState {

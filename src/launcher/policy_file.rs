@@ -158,7 +158,9 @@ pub fn parse_policy(name: &str, bytes: &[u8]) -> ParsedPolicy {
     };
     let agent_user = users("agent-user").pop();
     let default_user = users("default-user").pop();
-    let (users, any_writer) = (users("users"), users("any-writer"));
+    let listed = users("users");
+    let any_writer = users("any-writer");
+    let users = listed;
     let spool_dir = entries.iter().find(|entry| entry.key.name == "spool-dir");
     let mut spool_dir = spool_dir.map(|entry| entry.value.to_owned());
     if spool_dir.take_if(|path| !path.starts_with('/')).is_some() {

@@ -161,7 +161,11 @@ impl RunSecrets {
             !process::is_alive(it.pid, it.start_ticks, it.boot).unwrap_or(true)
         };
         let ended = self.leftovers.extract_if(.., has_ended);
-        self.rights.as_root(|| ended.for_each(|directory| remove(&directory)));
+        self.rights.as_root(|| {
+            for directory in ended {
+                remove(&directory);
+            }
+        });
     }
 
     /// Gives `run` one secret. Returns the variable that leads to it, as `NAME=value`.

@@ -183,7 +183,9 @@ impl Service {
     fn take_earlier_ends(&mut self) {
         let earlier = ends::read(&self.dir);
         self.has_earlier_ends = !earlier.is_empty();
-        earlier.into_iter().for_each(|(run, entry)| self.table.restore(run, entry, clock::now()));
+        for (run, entry) in earlier {
+            self.table.restore(run, entry, clock::now());
+        }
     }
 
     /// Runs the loop until nothing is left to do.
@@ -207,7 +209,9 @@ impl Service {
             ends::write(&self.dir, &mut self.table);
         }
         self.cgroups.close();
-        self.table.open_runs().into_iter().for_each(|run| self.secrets.release(run));
+        for run in self.table.open_runs() {
+            self.secrets.release(run);
+        }
         // This process still holds the lock, so these files belong to this launcher.
         self.dir.unlink(SOCKET)?;
         self.dir.unlink(PID)?;
@@ -216,7 +220,7 @@ impl Service {
 
     fn turn(&mut self, events: &Events) -> io::Result<()> {
         let has_news = events.iter().any(|event| event.token() == LINK);
-        if let Some(link) = self.link.as_mut().filter(|_| has_news) {
+        if has_news && let Some(link) = self.link.as_mut() {
             link.set_readable();
         }
         // Handle orders before ended processes: a delayed start makes a job late, but a delayed end
@@ -261,7 +265,9 @@ impl Service {
 
     fn handle_timeouts(&mut self, now: Now) {
         let ending = self.secrets.runs().filter(|run| self.table.stops_reading(*run, now.mono));
-        ending.collect::<Vec<_>>().into_iter().for_each(|run| self.finish_output(run));
+        for run in ending.collect::<Vec<_>>() {
+            self.finish_output(run);
+        }
         self.table.handle_timeout(now);
         self.secrets.sweep(now.mono);
     }

@@ -317,7 +317,9 @@ mod tests {
             (4, 100, &[][..], ""),
         ] {
             let mut tail = TailBuffer::new(limit);
-            pushes.iter().for_each(|bytes| tail.push(bytes.as_bytes(), room));
+            for bytes in pushes.iter() {
+                tail.push(bytes.as_bytes(), room);
+            }
             let total: usize = pushes.iter().map(|bytes| bytes.len()).sum();
             assert_eq!(tail.total_bytes(), total as u64);
             assert_eq!(tail.take(), kept.as_bytes(), "{limit} {room} {pushes:?}");

@@ -130,7 +130,9 @@ impl Spool {
     /// Continues with the output of `runs`, which the program before this one has started.
     pub(super) fn resume(&mut self, limits: Option<SpoolLimits>, runs: &BTreeSet<RunId>) {
         self.layout.reopen(runs);
-        limits.into_iter().for_each(|limits| self.limit(limits));
+        if let Some(limits) = limits {
+            self.limit(limits);
+        }
     }
 
     /// Writes output of a run that begins at the offset `at`. The run may keep `limit` bytes.

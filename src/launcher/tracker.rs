@@ -173,9 +173,14 @@ impl TrackedRun {
 
     /// A run of an earlier launcher, whose first process had the id `leader`.
     pub(super) fn orphan(run: Option<RunId>, leader: u32, has_cgroup: bool) -> Self {
-        let mark = run.map(|run| Tie::Mark(ProcessMark::new(label_of(run), leader)));
-        let cgroup = run.filter(|_| has_cgroup).map(|run| Tie::Cgroup(name_of(run)));
-        let tree = ProcessTree::new(mark.into_iter().chain(cgroup).collect());
+        let mut roots = Vec::new();
+        if let Some(run) = run {
+            roots.push(Tie::Mark(ProcessMark::new(label_of(run), leader)));
+            if has_cgroup {
+                roots.push(Tie::Cgroup(name_of(run)));
+            }
+        }
+        let tree = ProcessTree::new(roots);
         let phase = Phase::Running;
         Self { leader: 0, tree, phase, has_cgroup, memory_limit: None, max_rss_bytes: 0 }
     }
@@ -184,10 +189,15 @@ impl TrackedRun {
     /// output of `child`, and the id of the execution in the environment of `order`.
     pub(super) fn add_traces(&mut self, order: &SpawnOrder, child: &Child) {
         // The process that copies the output must outlive those of the run.
-        let pipe = child.output.as_ref().filter(|_| child.copier.is_none());
-        let output = pipe.and_then(|pipe| pipe.metadata().ok()).map(|it| Tie::Output(it.ino()));
-        let execution = order.variable(EXECUTION_ID).map(|id| Tie::Execution(id.to_owned()));
-        output.into_iter().chain(execution).for_each(|tie| self.tree.add_root(tie));
+        if child.copier.is_none()
+            && let Some(pipe) = &child.output
+            && let Ok(found) = pipe.metadata()
+        {
+            self.tree.add_root(Tie::Output(found.ino()));
+        }
+        if let Some(id) = order.variable(EXECUTION_ID) {
+            self.tree.add_root(Tie::Execution(id.to_owned()));
+        }
     }
 
     /// Notes that the session and the group of `leader` belong to the run. Its start time is needed
@@ -195,7 +205,9 @@ impl TrackedRun {
     pub(super) fn confirm_leader(&mut self, leader: Pid, start_ticks: Option<u64>) {
         self.leader = leader.get();
         self.tree.add(Tie::Session(self.leader));
-        start_ticks.into_iter().for_each(|ticks| self.tree.add(Tie::Process(leader.get(), ticks)));
+        if let Some(ticks) = start_ticks {
+            self.tree.add(Tie::Process(leader.get(), ticks));
+        }
     }
 
     /// Has the next sweep send the signal, unless an earlier one has sent it or a stronger one.
@@ -231,7 +243,7 @@ impl TrackedRun {
         list: &'l ProcessList,
         has_child: bool,
     ) -> Vec<&'l ListedProcess> {
-        if let Some(leader) = list.get(self.leader).filter(|_| has_child) {
+        if has_child && let Some(leader) = list.get(self.leader) {
             self.tree.add(leader.identity());
         }
         self.tree.find(list)
@@ -252,17 +264,19 @@ impl TrackedRun {
         // process ids was read.
         members.retain(|member| !member.stat.is_zombie || member.stat.parent == own);
         let group = self.group(list, &members, has_child);
-        let run = run.filter(|_| self.has_cgroup);
+        let run = if self.has_cgroup { run } else { None };
         let sent = match self.phase {
             Phase::Running | Phase::Grace => Ok(()),
             Phase::Terminating => {
                 self.phase = Phase::Grace;
                 // SIGKILL through the cgroup needs no permission for each process.
-                terminate(group, &members).or_else(|error| run.map(drop).ok_or(error))
+                let sent = terminate(group, &members);
+                if run.is_some() { Ok(()) } else { sent }
             }
             Phase::Killing => {
                 let has_killed = run.is_some_and(|run| cgroups.kill(run));
-                kill(group, &members).or_else(|error| has_killed.then_some(()).ok_or(error))
+                let sent = kill(group, &members);
+                if has_killed { Ok(()) } else { sent }
             }
         };
         let is_populated =
@@ -328,13 +342,14 @@ pub(super) fn list_processes(
             Err(error) => return Err(error),
         };
         let cgroup = procfs::cgroup(pid).and_then(|it| cgroups.tie_of(&it).or_else(|| login(it)));
-        let mark = (stat.parent == own.get() || trusts(pid)).then(|| procfs::mark(pid)).flatten();
+        let mark = if stat.parent == own.get() || trusts(pid) { procfs::mark(pid) } else { None };
         let mut ties: Vec<Tie> = cgroup.into_iter().chain(mark.map(Tie::Mark)).collect();
         if stat.parent == own.get() && mark.is_none() {
             ties.extend(procfs::output_pipe(pid).map(Tie::Output));
             // A job must not be able to block the launcher of other users.
-            let id = (!has_policy).then(|| procfs::variable(pid, EXECUTION_ID)).flatten();
-            ties.extend(id.map(Tie::Execution));
+            if !has_policy && let Some(id) = procfs::variable(pid, EXECUTION_ID) {
+                ties.push(Tie::Execution(id));
+            }
         }
         processes.push(ListedProcess { pid, stat, ties });
     }
@@ -358,14 +373,28 @@ fn kill(group: Option<Pid>, members: &[&ListedProcess]) -> io::Result<()> {
     // group cannot be reused while it has a child of this process.
     let own = Pid::own().get();
     let own_session = process::own_session();
-    let children =
-        members.iter().filter(|it| it.stat.parent == own && it.stat.session != own_session);
-    let groups = children.filter_map(|child| Pid::new(child.stat.group)).filter(|it| it.get() > 1);
-    let groups = groups.chain(group).map(|group| process::signal_group(group, FatalSignal::Kill));
-    let each = members.iter().filter(|member| !member.stat.is_zombie).map(|member| {
-        process::signal_process(member.pid, member.stat.start_ticks, FatalSignal::Kill)
-    });
-    groups.chain(each).map(|sent| sent.map(drop)).fold(Ok(()), Result::and)
+    let mut results = Vec::new();
+    for member in members {
+        if member.stat.parent == own
+            && member.stat.session != own_session
+            && let Some(group) = Pid::new(member.stat.group)
+            && group.get() > 1
+        {
+            results.push(process::signal_group(group, FatalSignal::Kill).map(drop));
+        }
+    }
+    if let Some(group) = group {
+        results.push(process::signal_group(group, FatalSignal::Kill).map(drop));
+    }
+    for member in members {
+        if !member.stat.is_zombie {
+            let start_ticks = member.stat.start_ticks;
+            results.push(
+                process::signal_process(member.pid, start_ticks, FatalSignal::Kill).map(drop),
+            );
+        }
+    }
+    results.into_iter().collect()
 }
 
 // The next program after an upgrade reads these.

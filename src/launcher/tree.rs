@@ -114,7 +114,10 @@ impl ProcessTree {
             // it brings this tie again.
             let is_foreign = matches!(tie, Tie::Session(id)
                 if id == list.own_session || list.get(id).is_some() && !pids.contains(&id));
-            let Some(tied) = list.by_tie.get(&tie).filter(|_| !is_foreign) else { continue };
+            if is_foreign {
+                continue;
+            }
+            let Some(tied) = list.by_tie.get(&tie) else { continue };
             if !followed.insert(tie.clone()) {
                 continue;
             }

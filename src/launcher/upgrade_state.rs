@@ -84,7 +84,9 @@ enum IfSome {}
 
 impl IfSome {
     fn encode(number: &Option<u32>, out: &mut Encoder) {
-        number.iter().for_each(|number| number.encode(out));
+        if let Some(number) = number {
+            number.encode(out);
+        }
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Option<u32>> {

@@ -79,7 +79,9 @@ impl Users {
     /// Ends all lookups, and makes runs wait for new results.
     pub(super) fn invalidate(&mut self) {
         self.running.clear();
-        self.entries.values_mut().for_each(|entry| entry.expires = None);
+        for entry in self.entries.values_mut() {
+            entry.expires = None;
+        }
     }
 
     /// The latest result for `name`.

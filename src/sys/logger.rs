@@ -96,7 +96,9 @@ const NEVER: Mono = Mono(u64::MAX);
 /// Logs how many lines were left out because their messages had repeated too often, when the time
 /// for that has come. Returns when to call it again; `None` if nothing was left out.
 pub fn tell_left_out(now: Mono) -> Option<Mono> {
-    if let Some(log) = LOG.get().filter(|_| TELL_AT.load(Ordering::Relaxed) <= now.0) {
+    if TELL_AT.load(Ordering::Relaxed) <= now.0
+        && let Some(log) = LOG.get()
+    {
         log.flush_until(now);
     }
     Some(Mono(TELL_AT.load(Ordering::Relaxed))).filter(|at| *at != NEVER)
@@ -387,9 +389,9 @@ mod tests {
     fn what_was_left_out_is_told_when_its_window_ends() {
         let mut lines = LineCounts::default();
         for (message, count, at) in [("again", 100, 0), ("few", REPEATS_MAX, 0), ("later", 25, 1)] {
-            (0..count).for_each(|_| {
+            for _ in 0..count {
                 lines.admit(message, REPEATS_MAX, None, Mono(at));
-            });
+            }
         }
         let end = Mono(0) + WINDOW;
         assert_eq!(lines.tell_at(), end);

@@ -123,7 +123,9 @@ fn request(family: u8, id: &SocketId) -> Vec<u8> {
     out.extend(id.source);
     out.extend(id.target);
     out.extend(id.interface.to_ne_bytes());
-    id.cookie.iter().for_each(|word| out.extend(word.to_ne_bytes()));
+    for word in id.cookie.iter() {
+        out.extend(word.to_ne_bytes());
+    }
     assert_eq!(out.len(), HEADER_BYTES + REQUEST_BYTES, "the kernel's struct is of fixed size");
     out
 }

@@ -131,9 +131,10 @@ macro_rules! codec_variants {
                         $($($crate::codec::field!(show $field $(: $with)? $(as $shown)?)),*)?
                     ],
                 )*};
-                match all.is_empty() {
-                    true => $crate::codec::Printed::Text(self.name().to_owned()),
-                    false => $crate::codec::Printed::Fields(all.concat()),
+                if all.is_empty() {
+                    $crate::codec::Printed::Text(self.name().to_owned())
+                } else {
+                    $crate::codec::Printed::Fields(all.concat())
                 }
             }
         }

@@ -167,7 +167,9 @@ mod tests {
         ] {
             let mut text = OutputText::new(0, end);
             let mut out = Vec::new();
-            parts.iter().for_each(|(at, bytes)| text.add(*at, bytes.as_bytes(), &mut out));
+            for (at, bytes) in parts.iter() {
+                text.add(*at, bytes.as_bytes(), &mut out);
+            }
             assert_eq!(String::from_utf8(out).unwrap(), wanted, "{parts:?}");
             assert_eq!(text.is_complete(), end == 3, "{parts:?}");
         }

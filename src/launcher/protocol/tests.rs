@@ -71,7 +71,9 @@ fn entries() -> Vec<(RunId, ListedRun)> {
 fn requests() -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_hello(VERSION, &mut bytes);
-    commands().iter().for_each(|command| encode_command(command, VERSION, &mut bytes).unwrap());
+    for command in commands().iter() {
+        encode_command(command, VERSION, &mut bytes).unwrap();
+    }
     bytes
 }
 
@@ -99,7 +101,9 @@ fn read_events(bytes: &[u8]) -> Result<Vec<LauncherEvent>, ProtocolError> {
 
 fn answers(list: &[LauncherReply]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    list.iter().for_each(|answer| encode_answer(answer, &mut bytes));
+    for answer in list.iter() {
+        encode_answer(answer, &mut bytes);
+    }
     bytes
 }
 

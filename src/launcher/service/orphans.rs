@@ -39,7 +39,10 @@ impl Service {
     /// Terminates the processes of the run that `leader` has begun, and later kills them.
     pub(super) fn end_orphan(&mut self, run: Option<RunId>, leader: Process) {
         if leader.boot != self.boot && ![leader.boot, self.boot].contains(&UNKNOWN_BOOT) {
-            return run.into_iter().for_each(|run| self.table.orphan_ended(run));
+            if let Some(run) = run {
+                self.table.orphan_ended(run);
+            }
+            return;
         }
         let is_known = self.orphans.iter().any(|known| (known.run, known.leader) == (run, leader));
         if is_known || self.orphans.len() >= ORPHANS_MAX {
@@ -79,7 +82,7 @@ impl Service {
             (true, true) => tracked.signal(FatalSignal::Kill),
         }
         let swept = tracked.sweep(*run, list, false, &self.cgroups);
-        if let Some(errno) = swept.refusal.filter(|_| !*has_resisted) {
+        if !*has_resisted && let Some(errno) = swept.refusal {
             *has_resisted = true;
             let why = io::Error::from_raw_os_error(errno);
             log::error!(pid = leader.pid, why:%; "cannot end a process of an earlier launcher");
@@ -87,8 +90,8 @@ impl Service {
         // The leader may be one that this launcher does not end.
         let is_alive = swept.is_alive
             || process::is_alive(leader.pid, leader.start_ticks, leader.boot).unwrap_or(true);
-        if let Some(run) = run.filter(|_| !is_alive) {
-            self.table.orphan_ended(run);
+        if !is_alive && let Some(run) = run {
+            self.table.orphan_ended(*run);
         }
         is_alive
     }

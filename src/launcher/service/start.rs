@@ -35,7 +35,9 @@ impl Service {
         let limits = order.extras.run_limits;
         let cgroup =
             self.cgroups.create(run, limits).map_err(|why| (StartStage::Limits, 0, why))?;
-        if let Some(nice) = order.extras.limits.nice.filter(|_| cgroup.is_some()) {
+        if cgroup.is_some()
+            && let Some(nice) = order.extras.limits.nice
+        {
             self.cgroups.set_nice(run, nice);
         }
         let containment =

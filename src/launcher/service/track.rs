@@ -43,7 +43,7 @@ impl Service {
     pub(super) fn leader_reaped(&mut self, run: RunId, end: LeaderExit) {
         let is_limited = self.tracker.get(run).is_some_and(|it| it.memory_limit.is_some());
         let may_lack_memory = is_limited || end.status != ExitStatus::Code(0);
-        let cgroup = self.cgroup_of(run).filter(|_| may_lack_memory);
+        let cgroup = if may_lack_memory { self.cgroup_of(run) } else { None };
         let lack = match cgroup.map(|it| it.counters("memory.events", ["oom", "oom_kill"])) {
             None | Some([_, 0]) => None,
             Some([hits, _]) if is_limited && hits > 0 => Some(AbnormalEnd::MemoryLimit),
@@ -65,7 +65,9 @@ impl Service {
     /// Tracks the open runs after an upgrade. The program before may have known only their leaders.
     pub(super) fn resume_tracking(&mut self, known: Vec<(RunId, TrackedRun)>) {
         let now = clock::mono();
-        known.into_iter().for_each(|(run, tracked)| self.tracker.insert(run, tracked, now));
+        for (run, tracked) in known {
+            self.tracker.insert(run, tracked, now);
+        }
         let ending = self.table.ending();
         for run in self.table.open_runs() {
             let (None, Some((leader, _))) = (self.tracker.get(run), self.children.pid_of(run))
@@ -127,7 +129,8 @@ impl Service {
         let list = is_polled.then(|| self.list_processes().ok().flatten()).flatten();
         for (run, tracked) in self.tracker.iter_mut() {
             let has_child = self.children.pid_of(run).is_some_and(|(_, is_child)| is_child);
-            let bytes = match (&list, self.cgroups.of(run).filter(|_| tracked.has_cgroup)) {
+            let cgroup = if tracked.has_cgroup { self.cgroups.of(run) } else { None };
+            let bytes = match (&list, cgroup) {
                 // `memory.peak` would include every file that the run has read or written.
                 (_, Some(cgroup)) => {
                     cgroup.counters("memory.stat", ["anon", "file_mapped"]).iter().sum()
@@ -154,6 +157,6 @@ impl Service {
     }
 
     fn cgroup_of(&self, run: RunId) -> Option<Cgroup> {
-        self.cgroups.of(run).filter(|_| self.tracker.get(run).is_some_and(|it| it.has_cgroup))
+        if self.tracker.get(run)?.has_cgroup { self.cgroups.of(run) } else { None }
     }
 }

@@ -95,7 +95,9 @@ impl SpoolLayout {
         for (file, _) in open {
             self.open.entry(file.run).or_default().push(file);
         }
-        self.open.values_mut().for_each(|files| files.sort_unstable_by_key(|file| file.offset));
+        for files in self.open.values_mut() {
+            files.sort_unstable_by_key(|file| file.offset);
+        }
     }
 
     /// Sets how much space all files may take.
@@ -175,12 +177,16 @@ impl SpoolLayout {
     pub(super) fn forget(&mut self, run: RunId) {
         let mut old = Vec::new();
         let mut is_other = |file: &SpoolFile| {
-            old.extend((file.run == run).then_some(*file));
+            if file.run == run {
+                old.push(*file);
+            }
             file.run != run
         };
         self.ended.retain(|(file, _)| is_other(file));
         self.copies.retain(&mut is_other);
-        old.into_iter().for_each(|file| self.remove(Some(file)));
+        for file in old {
+            self.remove(Some(file));
+        }
     }
 
     /// The files to remove from the disk. Call this after every other method.
@@ -199,7 +205,9 @@ impl SpoolLayout {
             kept -= file.length;
             removed.push(file);
         }
-        removed.into_iter().for_each(|file| self.remove(Some(file)));
+        for file in removed {
+            self.remove(Some(file));
+        }
     }
 
     /// Removes the file that is needed least. Returns false if none can go.
@@ -369,7 +377,8 @@ mod tests {
         for seed in 0..300 {
             let mut rng = Rng::new(seed);
             let mut layout = with_room(rng.below(20) * MIB / 2);
-            let (mut on_disk, mut printed) = (BTreeMap::new(), BTreeMap::<u64, u64>::new());
+            let mut on_disk = BTreeMap::new();
+            let mut printed = BTreeMap::<u64, u64>::new();
             for _ in 0..300 {
                 let number = rng.below(5);
                 if rng.chance(1, 12) {

@@ -57,7 +57,9 @@ impl Table {
     /// Adds a run that has ended under an earlier launcher, and no agent has acknowledged. Ignores
     /// a run that had not ended.
     pub(crate) fn restore(&mut self, run: RunId, entry: ListedRun, now: Now) {
-        if let Some(slot) = RunSlot::restored(entry, now).filter(|_| self.slots.len() < RUNS_MAX) {
+        if self.slots.len() < RUNS_MAX
+            && let Some(slot) = RunSlot::restored(entry, now)
+        {
             self.tails_bytes += slot.kept_bytes();
             self.slots.insert(run, slot);
         }

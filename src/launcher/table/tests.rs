@@ -355,7 +355,9 @@ fn a_launcher_that_is_to_stop_ends_all_runs_and_starts_none() {
     assert_eq!(bench.effects(), ["Kill 2"]);
     bench.advance(longest);
     assert_eq!(bench.effects(), ["Kill 1", "Kill 3"]);
-    (1..=3).for_each(|number| bench.reap(number, false));
+    for number in 1..=3 {
+        bench.reap(number, false);
+    }
     bench.table.refuse_unwanted();
     let stopped = |number: u64| format!("run {number} ended Code(0) Killed, LauncherStopped");
     let third = "run 3 ended Code(0) Killed".to_owned();
@@ -378,7 +380,9 @@ fn a_launcher_that_is_asked_twice_to_stop_waits_for_no_grace_period() {
 #[test]
 fn the_ends_that_nobody_has_acknowledged_pass_to_the_next_launcher() {
     let mut bench = Bench::new();
-    (1..=3).for_each(|number| bench.running(number, 0, 0));
+    for number in 1..=3 {
+        bench.running(number, 0, 0);
+    }
     bench.table.output(run(1), b"hello");
     bench.reap(1, false);
     bench.order(4, 0, 0);
