@@ -49,7 +49,7 @@ pub(super) struct Surroundings {
     pub(super) policy: Policy,
 }
 
-/// Why a process can't be started: the step, its errno, and a sentence, or an empty text.
+/// Why a process can't be started: the step, its errno, and a message, or an empty text.
 pub(super) type SpawnError = (StartStage, i32, String);
 
 impl Surroundings {

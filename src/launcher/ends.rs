@@ -48,7 +48,7 @@ pub(super) fn write(dir: &Dir, table: &mut Table) {
     let (runs, alive) = table.counts();
     let mut bytes = Vec::new();
     table.agent_came();
-    while let Some(reply) = table.poll_answer(&|_| None) {
+    while let Some(reply) = table.poll_reply(&|_| None) {
         protocol::encode_answer(&reply, &mut bytes);
     }
     let written =

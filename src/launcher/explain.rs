@@ -15,7 +15,7 @@ use bellwether_sys::limits::Resource;
 use bellwether_sys::spawn::{Image, SHELL, SpawnStep, StartError};
 use bellwether_sys::{EAGAIN, user};
 
-/// Most characters of a name that a sentence quotes. With two names, a sentence has less than 512
+/// Most characters of a name that a message quotes. With two names, a message has less than 512
 /// bytes, which each run may keep.
 const QUOTED_MAX: usize = 100;
 /// How much of a script the kernel reads to find its interpreter.

@@ -42,7 +42,7 @@ pub use policy_file::{POLICY_KEYS, ParsedPolicy, PolicyFile, PolicyKey, parse_po
 pub use reload::ReloadReport;
 pub use secret_source::SecretGrant;
 pub use spool::SpoolLimits;
-pub use spool::folders::choose_spool;
+pub use spool::directories::choose_spool;
 pub use spool::reading::{read_output, read_output_end, spool_bytes};
 pub use upgrade_state::UpgradeState;
 
@@ -237,7 +237,7 @@ pub fn start(exe: &Path, dir: &Path) -> Result<Pid, StartError> {
 /// listens there.
 pub fn connect(dir: &Dir) -> io::Result<UnixStream> {
     let stream = unix_socket::connect(dir, SOCKET)?;
-    if is_trusted(unix_socket::peer_uid(&stream)?) { Ok(stream) } else { Err(stranger()) }
+    if is_trusted(unix_socket::peer_uid(&stream)?) { Ok(stream) } else { Err(other_user()) }
 }
 
 /// Whether a process of the user `uid` may be at the other end of a connection. Only the current
@@ -246,7 +246,7 @@ fn is_trusted(uid: u32) -> bool {
     uid == 0 || uid == user::uid()
 }
 
-fn stranger() -> io::Error {
+fn other_user() -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, "the other end belongs to another user")
 }
 

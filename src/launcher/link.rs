@@ -1,7 +1,7 @@
 //! The launcher's side of the connection to its agent.
 //!
 //! Both buffers have a limit. Each turn reads only a limited number of commands, and the others
-//! stay in the socket. The launcher creates answers only while the output buffer has space for
+//! stay in the socket. The launcher creates replies only while the output buffer has space for
 //! them.
 
 use std::io::{self, Read, Write};
@@ -14,7 +14,7 @@ use bellwether_base::time::Mono;
 
 use super::protocol::{self, LauncherReply, LauncherRequest, RequestReader};
 
-/// While at least this many bytes wait to be written, the launcher creates no further answers.
+/// While at least this many bytes wait to be written, the launcher creates no further replies.
 pub(super) const BACKLOG_MAX_BYTES: usize = 256 * 1024;
 /// Maximum number of bytes of one read(2).
 const READ_BYTES: usize = 64 * 1024;
@@ -89,15 +89,15 @@ impl AgentLink {
         }
     }
 
-    /// Whether the output buffer has space for another answer.
+    /// Whether the output buffer has space for another reply.
     pub(super) fn has_room(&self) -> bool {
         self.out.len() < BACKLOG_MAX_BYTES
     }
 
-    /// Queues an answer.
-    pub(super) fn push(&mut self, answer: LauncherReply) {
-        if let Some(answer) = answer.in_version(self.version) {
-            protocol::encode_answer(&answer, self.out.end());
+    /// Queues a reply.
+    pub(super) fn push(&mut self, reply: LauncherReply) {
+        if let Some(reply) = reply.in_version(self.version) {
+            protocol::encode_answer(&reply, self.out.end());
         }
     }
 

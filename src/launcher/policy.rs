@@ -18,7 +18,7 @@ use bellwether_sys::user::{self, Identity};
 use super::grants::Grants;
 use super::policy_file::{ParsedPolicy, PolicyFile, invalid};
 use super::rights::FileRights;
-use super::spool::folders::prepare_of_root;
+use super::spool::directories::prepare_of_root;
 use super::users::{JobUser, Lookup, Users};
 
 /// After a change of these files, all users are looked up before their next run.

@@ -23,14 +23,15 @@ use super::spool::SpoolLimits;
 /// version, because the launcher keeps running after the agent that started it has ended. The agent
 /// then speaks the version of the launcher.
 ///
-/// In version 1, a launcher says neither [`ListedRun::Explained`] nor [`ListedRun::EndedAbnormally`] nor
-/// [`LauncherReply::Resists`]. An agent gives no order with extras, and does not say
-/// [`LauncherRequest::Spool`]. In version 2, a launcher does not say [`LauncherReply::AnyWriter`],
-/// and an agent neither gives an order with a user nor says [`LauncherCommand::EndOrphan`],
-/// [`LauncherRequest::Stop`] or [`LauncherRequest::Program`]. In version 3, a launcher does not say
-/// [`LauncherReply::Policy`]. In version 4, a launcher says neither [`LauncherReply::Tracking`] nor
-/// [`LauncherReply::OrphanEnded`], and does not report a lack of memory. An agent neither gives an
-/// order with secrets or limits of the whole run nor says [`LauncherCommand::KillOrphan`].
+/// In version 1, a launcher says neither [`ListedRun::Explained`] nor
+/// [`ListedRun::EndedAbnormally`] nor [`LauncherReply::Resists`]. An agent gives no order with
+/// extras, and does not say [`LauncherRequest::Spool`]. In version 2, a launcher does not say
+/// [`LauncherReply::AnyWriter`], and an agent neither gives an order with a user nor says
+/// [`LauncherCommand::EndOrphan`], [`LauncherRequest::Stop`] or [`LauncherRequest::Program`]. In
+/// version 3, a launcher does not say [`LauncherReply::Policy`]. In version 4, a launcher says
+/// neither [`LauncherReply::Tracking`] nor [`LauncherReply::OrphanEnded`], and does not report a
+/// lack of memory. An agent neither gives an order with secrets or limits of the whole run nor says
+/// [`LauncherCommand::KillOrphan`].
 pub const VERSION: u32 = 5;
 /// The first version whose launchers find all processes of a run.
 pub const TRACKING_VERSION: u32 = 5;
@@ -265,9 +266,9 @@ pub fn encode_command(
     }
 }
 
-/// Appends an answer.
-pub fn encode_answer(answer: &LauncherReply, out: &mut Vec<u8>) {
-    append(&answer.to_bytes(), out);
+/// Appends a reply.
+pub fn encode_answer(reply: &LauncherReply, out: &mut Vec<u8>) {
+    append(&reply.to_bytes(), out);
 }
 
 /// Appends the frame of a message, whose first byte is the kind.

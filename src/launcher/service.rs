@@ -108,7 +108,7 @@ pub(super) struct Service {
     program: PathBuf,
     successor: Option<Successor>,
     /// The program that takes over after this turn.
-    heir: Option<PathBuf>,
+    next_program: Option<PathBuf>,
 }
 
 impl Service {
@@ -170,7 +170,7 @@ impl Service {
             orphans: Vec::new(),
             program: crate::programs::own_program(),
             successor: None,
-            heir: None,
+            next_program: None,
         };
         match upgrade_state {
             Some(upgrade_state) => service.resume(upgrade_state)?,
@@ -199,12 +199,12 @@ impl Service {
                 Err(error) => return Err(error),
             }
             self.turn(&events)?;
-            if let Some(program) = self.heir.take() {
+            if let Some(program) = self.next_program.take() {
                 self.hand_over(&program);
             }
         }
         self.table.refuse_unwanted();
-        self.answer();
+        self.reply();
         if !ends::is_deleted(&self.lock) {
             ends::write(&self.dir, &mut self.table);
         }
@@ -253,7 +253,7 @@ impl Service {
         self.handle_timeouts(clock::now());
         self.carry_out();
         self.track();
-        self.answer();
+        self.reply();
         self.accept();
         if self.has_earlier_ends && !self.table.has_ended() {
             self.has_earlier_ends = false;
@@ -324,7 +324,7 @@ impl Service {
             let run = serial.and_then(|serial| self.children.get_mut(serial)).map(|it| it.run);
             let Some(run) = run else {
                 self.surroundings.policy.child_ended(pid, clock::mono());
-                self.stranger_ended(pid, found.ended);
+                self.other_child_ended(pid, found.ended);
                 continue;
             };
             self.children.reaped(pid);
@@ -453,22 +453,22 @@ impl Service {
 
     fn admit(&self, stream: &mut UnixStream) -> io::Result<()> {
         if !self.surroundings.policy.trusts(unix_socket::peer_uid(stream)?) {
-            return Err(super::stranger());
+            return Err(super::other_user());
         }
         let interest = Interest::READABLE | Interest::WRITABLE;
         self.poll.registry().register(stream, LINK, interest)
     }
 
-    fn answer(&mut self) {
+    fn reply(&mut self) {
         let Some(link) = &mut self.link else { return };
         let identify = |run| self.children.process_of(run, self.boot);
         loop {
             while link.has_room() {
-                let Some(answer) = self.table.poll_answer(&identify) else { break };
-                link.push(answer);
+                let Some(reply) = self.table.poll_reply(&identify) else { break };
+                link.push(reply);
             }
             match link.flush() {
-                Ok(true) if link.has_room() && self.table.has_answers() => {}
+                Ok(true) if link.has_room() && self.table.has_replies() => {}
                 Ok(_) => return,
                 Err(_) => return self.drop_link("the agent has disconnected"),
             }

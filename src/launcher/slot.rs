@@ -24,10 +24,10 @@ const STRING_MAX_BYTES: usize = 128 * 1024;
 pub(super) struct RunSlot {
     pub(super) state: SlotState,
     pub(super) started: Now,
-    /// The process of the run. It is looked up for the first answer that needs it.
+    /// The process of the run. It is looked up for the first reply that needs it.
     pub(super) process: Option<Process>,
     /// Whether the launcher may have reported to an agent that the run is running.
-    pub(super) told: bool,
+    pub(super) is_reported: bool,
     /// Why it could not start, or not end as usual.
     pub(super) failure: Option<Failure>,
     /// Whether a process may still write to its output.
@@ -83,7 +83,7 @@ pub(super) enum SlotState {
     Draining(EndCause, LeaderExit, Now),
     /// The run has ended. With what has gone wrong with that, and when.
     Ended(Exit, Option<(AbnormalEnd, Wall)>),
-    /// The run could not start. The bytes are a sentence about the reason, or empty.
+    /// The run could not start. The bytes are a message about the reason, or empty.
     Failed(StartFailure, Vec<u8>),
 }
 
@@ -94,7 +94,7 @@ impl RunSlot {
             state: SlotState::Starting,
             started: now,
             process: None,
-            told: false,
+            is_reported: false,
             failure: None,
             has_writer: true,
             timeout: order.timeout(),
@@ -119,7 +119,7 @@ impl RunSlot {
             state,
             started: now,
             process: None,
-            told: true,
+            is_reported: true,
             failure: None,
             has_writer: false,
             timeout: None,
@@ -153,7 +153,7 @@ impl RunSlot {
             | SlotState::Lingering(..)
             | SlotState::Draining(..) => {
                 self.process = self.process.or_else(identify);
-                self.told |= self.process.is_some();
+                self.is_reported |= self.process.is_some();
                 self.process.map(|process| ListedRun::Running(process, self.started.wall))
             }
         }
@@ -251,7 +251,7 @@ fields!(RunSlot {
     state,
     started,
     process,
-    told,
+    is_reported,
     failure,
     has_writer,
     timeout,

@@ -1,12 +1,12 @@
 //! The spool: the output of runs in files, which the agent reads.
 //!
-//! Its folder has files named `RUN.OFFSET`. A file contains what the run has printed after its
+//! Its directory has files named `RUN.OFFSET`. A file contains what the run has printed after its
 //! first OFFSET bytes, so that names and lengths tell which parts are missing. The table in
 //! [`layout`] decides which files there are; this module only writes them. Nothing waits for the
 //! disk to store them, because no decision depends on output. If a write fails, the output is
 //! dropped, and the run continues.
 
-pub(super) mod folders;
+pub(super) mod directories;
 mod layout;
 pub(super) mod reading;
 
@@ -25,7 +25,7 @@ use bellwether_sys::file::{Access, Dir};
 
 use super::rights::FileRights;
 
-use folders::{DIRECTORY, SpoolFolders, file_name};
+use directories::{DIRECTORY, SpoolDirectories, file_name};
 use layout::{SpoolFile, SpoolLayout, SpoolPlace};
 
 /// How long output is dropped after a failed write, before the next attempt.
@@ -50,8 +50,8 @@ const USUAL_LIMITS: SpoolLimits = SpoolLimits { bytes: None, reserve_bytes: 48 <
 pub(super) struct Spool {
     /// The data directory.
     data: Dir,
-    folders: SpoolFolders,
-    /// The folder that a policy names for new files.
+    directories: SpoolDirectories,
+    /// The directory that a policy names for new files.
     chosen: Option<PathBuf>,
     /// The spool of a launcher with a policy belongs to root, and its agent can only read it.
     rights: FileRights,
@@ -66,10 +66,10 @@ pub(super) struct Spool {
 
 impl Spool {
     /// The spool of the data directory `data`, with what an earlier launcher has left there. If
-    /// there is a policy, it may name a folder as `chosen`.
+    /// there is a policy, it may name a directory as `chosen`.
     pub(super) fn open(data: Dir, rights: FileRights, chosen: Option<PathBuf>) -> Self {
         let mut spool = Self {
-            folders: SpoolFolders::default(),
+            directories: SpoolDirectories::default(),
             chosen,
             data,
             rights,
@@ -80,7 +80,7 @@ impl Spool {
             written_for: Duration::ZERO,
         };
         let found = rights.as_root(|| {
-            spool.folders = spool.open_folders()?;
+            spool.directories = spool.open_directories()?;
             spool.find_files()
         });
         if let Err(error) = found {
@@ -92,24 +92,24 @@ impl Spool {
     /// Sets how much space the spool may use.
     pub(super) fn limit(&mut self, limits: SpoolLimits) {
         let linked = if self.rights.are_of_root() {
-            folders::link(&self.data, self.chosen.as_ref())
+            directories::link(&self.data, self.chosen.as_ref())
         } else {
             Ok(())
         };
-        if let Err(error) = linked.and_then(|()| self.rights.as_root(|| self.change_folder())) {
+        if let Err(error) = linked.and_then(|()| self.rights.as_root(|| self.change_directory())) {
             log::warn!(why:% = error; "the spool directory cannot be used");
         }
         self.rights.as_root(|| self.set_limits(limits));
     }
 
-    /// Uses the folder that the agent has chosen since the last connection.
-    fn change_folder(&mut self) -> io::Result<()> {
-        let folders = self.open_folders()?;
-        if folders.begins_like(&self.folders) {
+    /// Uses the directory that the agent has chosen since the last connection.
+    fn change_directory(&mut self) -> io::Result<()> {
+        let directories = self.open_directories()?;
+        if directories.begins_like(&self.directories) {
             return Ok(());
         }
         let open = self.layout.open_runs();
-        (self.folders, self.layout) = (folders, SpoolLayout::default());
+        (self.directories, self.layout) = (directories, SpoolLayout::default());
         self.find_files()?;
         self.layout.reopen(&open);
         Ok(())
@@ -163,7 +163,7 @@ impl Spool {
                         log::warn!(run:%, why:% = error; "output is dropped: it cannot be written");
                     }
                     // Somebody may have deleted the directory.
-                    self.folders = SpoolFolders::default();
+                    self.directories = SpoolDirectories::default();
                     self.rests_until = Some(begun + RETRY_PAUSE);
                     break;
                 }
@@ -199,7 +199,8 @@ impl Spool {
         let name = file_name(run, place.file);
         if !place.is_new {
             self.directory()?;
-            let file = self.folders.file(&name, Access::Write)?.ok_or(io::ErrorKind::NotFound)?;
+            let file =
+                self.directories.file(&name, Access::Write)?.ok_or(io::ErrorKind::NotFound)?;
             return write_some(&file, bytes, at - place.file);
         }
         let file = match self.directory()?.file(&name, Access::CreateNew) {
@@ -237,37 +238,38 @@ impl Spool {
         Ok(())
     }
 
-    /// The folder for new files.
+    /// The directory for new files.
     fn directory(&mut self) -> io::Result<&Dir> {
-        if self.folders.first().is_none() {
-            self.folders = self.open_folders()?;
+        if self.directories.first().is_none() {
+            self.directories = self.open_directories()?;
         }
-        if self.folders.first().is_none() {
+        if self.directories.first().is_none() {
             self.data.make_dir(DIRECTORY)?;
-            self.folders = self.open_folders()?;
+            self.directories = self.open_directories()?;
         }
-        self.folders.first().ok_or_else(|| io::ErrorKind::NotFound.into())
+        self.directories.first().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    /// Opens the folders that exist. Takes the usual one from an agent that had its own launcher.
-    fn open_folders(&self) -> io::Result<SpoolFolders> {
-        let folders = if self.rights.are_of_root() {
-            SpoolFolders::of_root(&self.data, self.chosen.as_deref())?
+    /// Opens the directories that exist. Takes the usual one from an agent that had its own
+    /// launcher.
+    fn open_directories(&self) -> io::Result<SpoolDirectories> {
+        let directories = if self.rights.are_of_root() {
+            SpoolDirectories::of_root(&self.data, self.chosen.as_deref())?
         } else {
-            SpoolFolders::find(&self.data)?
+            SpoolDirectories::find(&self.data)?
         };
-        folders.usual().map_or(Ok(()), |dir| self.rights.keep_from_agent(dir))?;
-        Ok(folders)
+        directories.usual().map_or(Ok(()), |dir| self.rights.keep_from_agent(dir))?;
+        Ok(directories)
     }
 
     /// A directory on the disk with the files.
     fn disk(&self) -> &Dir {
-        self.folders.first().unwrap_or(&self.data)
+        self.directories.first().unwrap_or(&self.data)
     }
 
     fn remove_files(&mut self) {
         for SpoolFile { run, offset, .. } in self.layout.take_removed() {
-            if let Err(error) = self.folders.unlink(&file_name(run, offset)) {
+            if let Err(error) = self.directories.unlink(&file_name(run, offset)) {
                 log::warn!(run:%, why:% = error; "cannot remove old output");
             }
         }
@@ -276,7 +278,7 @@ impl Spool {
     /// Adds the files of earlier launchers, oldest first. Their ages count from the newest one, so
     /// that a wrong clock removes nothing.
     fn find_files(&mut self) -> io::Result<()> {
-        let mut found = self.folders.list(&|_| true)?;
+        let mut found = self.directories.list(&|_| true)?;
         found.sort_unstable_by_key(|(modified_s, file)| (*modified_s, file.run, file.offset));
         let newest = found.last().map_or(0, |(modified_s, _)| *modified_s);
         let now = seconds(clock::now().mono);

@@ -26,9 +26,9 @@ use super::slot::{Failure, LeaderExit, RunSlot, SlotState, Usage, is_allowed};
 
 /// Maximum number of runs in the table, including those whose end is not acknowledged.
 pub(super) const RUNS_MAX: usize = 10_000;
-/// Maximum number of waiting answers about runs that are not in the table. At this limit, the
+/// Maximum number of waiting replies about runs that are not in the table. At this limit, the
 /// launcher reads no further commands.
-pub(super) const ANSWERS_MAX: usize = 1_024;
+pub(super) const REPLIES_MAX: usize = 1_024;
 /// When the table keeps this many bytes of output, each further run keeps only
 /// [`TAIL_FLOOR_BYTES`].
 pub(super) const TAILS_MAX_BYTES: usize = 2 * 1024 * 1024;
@@ -65,7 +65,7 @@ pub(super) struct Table {
     slots: BTreeMap<RunId, RunSlot>,
     timers: TimerQueue<Mono, RunId>,
     effects: VecDeque<LauncherEffect>,
-    answers: VecDeque<LauncherReply>,
+    replies: VecDeque<LauncherReply>,
     news: BTreeSet<RunId>,
     listing: ListingState,
     alive: usize,
@@ -97,7 +97,7 @@ impl Table {
             slots: BTreeMap::new(),
             timers: TimerQueue::new(),
             effects: VecDeque::new(),
-            answers: VecDeque::new(),
+            replies: VecDeque::new(),
             news: BTreeSet::new(),
             listing: ListingState::NoAgent,
             alive: 0,
@@ -110,14 +110,14 @@ impl Table {
     pub(super) fn agent_came(&mut self) {
         self.listing = ListingState::Welcome;
         self.news.clear();
-        self.answers.clear();
+        self.replies.clear();
     }
 
     /// Notes that the agent has disconnected. Its runs continue.
     pub(super) fn agent_went(&mut self) {
         self.listing = ListingState::NoAgent;
         self.news.clear();
-        self.answers.clear();
+        self.replies.clear();
     }
 
     /// Carries out a command. Call it only while [`Table::takes_commands`] is true.
@@ -143,11 +143,11 @@ impl Table {
 
     /// Tells the agent that the order for `run`, which is not in the table, was not carried out.
     pub(super) fn refuse(&mut self, run: RunId) {
-        self.answers.push_back(LauncherReply::Refused(run));
+        self.replies.push_back(LauncherReply::Refused(run));
     }
 
     /// Notes that the process for [`LauncherEffect::Spawn`] could not be created. The caller
-    /// passes a sentence about the reason to [`Table::output`] before.
+    /// passes a message about the reason to [`Table::output`] before.
     pub(super) fn fork_failed(&mut self, run: RunId, stage: StartStage, errno: i32, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         // The agent may have ordered and killed this run in the same turn.
@@ -171,7 +171,7 @@ impl Table {
     }
 
     /// Notes that the child could not execute its program. The child still has to be reaped. The
-    /// caller passes a sentence about the reason to [`Table::output`].
+    /// caller passes a message about the reason to [`Table::output`].
     pub(super) fn exec_failed(&mut self, run: RunId, stage: StartStage, errno: i32, now: Now) {
         if let Some(slot) = self.slots.get_mut(&run) {
             slot.failure = Some(Failure::Start(StartFailure { stage, errno, at: now.wall }));
@@ -192,14 +192,14 @@ impl Table {
     /// Tells the agent, if one is connected, that the launcher may not end the run.
     pub(super) fn resists(&mut self, run: RunId, errno: i32) {
         if matches!(self.listing, ListingState::Done) {
-            self.answers.push_back(LauncherReply::Resists(run, errno));
+            self.replies.push_back(LauncherReply::Resists(run, errno));
         }
     }
 
     /// Tells the agent, if one is connected, that no process of an orphaned run is left.
     pub(super) fn orphan_ended(&mut self, run: RunId) {
         if !matches!(self.listing, ListingState::NoAgent | ListingState::Welcome) {
-            self.answers.push_back(LauncherReply::OrphanEnded(run));
+            self.replies.push_back(LauncherReply::OrphanEnded(run));
         }
     }
 
@@ -302,10 +302,10 @@ impl Table {
         self.effects.pop_front()
     }
 
-    /// The next answer to the agent. Call this while the output buffer has space for an answer.
+    /// The next reply to the agent. Call this while the output buffer has space for a reply.
     /// `identify` is called only once for each run, and only when the run is reported as running:
     /// the call takes half as long as a fork, and many runs end before they are reported.
-    pub(super) fn poll_answer(&mut self, identify: &Identify<'_>) -> Option<LauncherReply> {
+    pub(super) fn poll_reply(&mut self, identify: &Identify<'_>) -> Option<LauncherReply> {
         match self.listing {
             ListingState::NoAgent => None,
             ListingState::Welcome => {
@@ -313,26 +313,26 @@ impl Table {
                 Some(LauncherReply::Welcome(self.instance))
             }
             ListingState::After(last) => Some(self.list_after(last, identify)),
-            ListingState::Done => self.answers.pop_front().or_else(|| {
+            ListingState::Done => self.replies.pop_front().or_else(|| {
                 let run = self.news.pop_first()?;
                 self.tell(run, identify).map(|entry| LauncherReply::Run(run, entry))
             }),
         }
     }
 
-    /// Whether [`Table::poll_answer`] may return another answer.
-    pub(super) fn has_answers(&self) -> bool {
+    /// Whether [`Table::poll_reply`] may return another reply.
+    pub(super) fn has_replies(&self) -> bool {
         match self.listing {
             ListingState::NoAgent => false,
             ListingState::Welcome | ListingState::After(_) => true,
-            ListingState::Done => !self.answers.is_empty() || !self.news.is_empty(),
+            ListingState::Done => !self.replies.is_empty() || !self.news.is_empty(),
         }
     }
 
-    /// Whether another command may be carried out, because few answers are waiting.
+    /// Whether another command may be carried out, because few replies are waiting.
     pub(super) fn takes_commands(&self) -> bool {
         let unwanted = self.unwanted.as_ref().map_or(0, Vec::len);
-        self.answers.len() + unwanted < ANSWERS_MAX
+        self.replies.len() + unwanted < REPLIES_MAX
     }
 
     /// Whether there are no runs: all have ended, and the agent has acknowledged that.
@@ -359,9 +359,9 @@ impl Table {
             unwanted.push(run);
         } else if !is_allowed(&order) {
             // A refused run is not kept. If it is ordered again, it is refused again.
-            self.answers.push_back(refused(0));
+            self.replies.push_back(refused(0));
         } else if self.slots.len() >= RUNS_MAX {
-            self.answers.push_back(refused(bellwether_sys::EAGAIN));
+            self.replies.push_back(refused(bellwether_sys::EAGAIN));
         } else {
             self.slots.insert(run, RunSlot::new(&order, now));
             self.alive += 1;
@@ -410,7 +410,7 @@ impl Table {
     fn becomes_running(&mut self, run: RunId) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         slot.state = SlotState::Running;
-        slot.told = true;
+        slot.is_reported = true;
         slot.deadline = None;
         if let Some(timeout) = slot.timeout {
             let at = slot.started.mono + timeout;
@@ -443,7 +443,7 @@ impl Table {
     fn finish(&mut self, run: RunId, cause: EndCause, end: LeaderExit, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         slot.state = match slot.failure {
-            Some(Failure::Start(failure)) if !slot.told => {
+            Some(Failure::Start(failure)) if !slot.is_reported => {
                 SlotState::Failed(failure, slot.tail.take())
             }
             failure => {

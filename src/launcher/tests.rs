@@ -327,7 +327,7 @@ fn a_start_that_fails_says_what_was_wrong_and_what_would_be_right() {
     };
     put("windows", "#!/bin/sh\r\necho\r\n", 0o755);
     put("python", "#! /no/such/python -u\n", 0o755);
-    put("folder-runs-it", "#!/tmp\n", 0o755);
+    put("directory-runs-it", "#!/tmp\n", 0o755);
     put("text", "#!/bin/sh\n", 0o644);
     put("foreign", "\x7fELF\x02\x01\x01", 0o755);
     std::os::unix::fs::symlink("/no/such/target", rig.path("link")).unwrap();
@@ -354,8 +354,8 @@ fn a_start_that_fails_says_what_was_wrong_and_what_would_be_right() {
             "\"@/python\" needs the interpreter \"/no/such/python\", which does not exist",
         ),
         (
-            "@/folder-runs-it",
-            "the interpreter \"/tmp\" of \"@/folder-runs-it\" is not an executable",
+            "@/directory-runs-it",
+            "the interpreter \"/tmp\" of \"@/directory-runs-it\" is not an executable",
         ),
         ("@/text", "\"@/text\" is not executable: allow it with chmod +x"),
         ("@/foreign", "\"@/foreign\" does not run on this processor, or is damaged"),
@@ -748,11 +748,11 @@ fn the_whole_output_is_in_the_spool_and_a_silent_run_touches_no_disk() {
     assert_eq!(exit.output_bytes, found.len() as u64);
     assert!(found.starts_with(b"a\xffb\n1\n2\n") && found.ends_with(b"\n400000\nend"));
     assert_eq!(found.iter().filter(|byte| **byte == b'\n').count(), 400_001);
-    let folder = rig.dir.metadata("spool").unwrap().unwrap();
+    let directory = rig.dir.metadata("spool").unwrap().unwrap();
     let spool = rig.dir.open_dir("spool").unwrap();
     for name in spool.list().unwrap() {
         let file = spool.metadata(name.to_str().unwrap()).unwrap().unwrap();
-        assert_eq!((folder.mode, file.mode), (0o700, 0o600));
+        assert_eq!((directory.mode, file.mode), (0o700, 0o600));
     }
     // An open run can be read, too.
     agent.shell(3, "echo begun; exec sleep 600");

@@ -19,22 +19,22 @@ pub(super) const LEAVES_ERRNO: bool =
 /// All memory that the call reads or writes through its arguments must be valid.
 pub(super) unsafe fn call(number: c_long, args: [usize; 5]) -> Result<usize, i32> {
     // SAFETY: the caller's promise is the same.
-    let answer = unsafe { enter(number, args) };
+    let result = unsafe { enter(number, args) };
     // No system call returns an address in the last page, so these values are always errors.
-    if (-4_095..0).contains(&answer) {
-        return Err(i32::try_from(-answer).unwrap_or(libc::EIO));
+    if (-4_095..0).contains(&result) {
+        return Err(i32::try_from(-result).unwrap_or(libc::EIO));
     }
-    Ok(answer.cast_unsigned())
+    Ok(result.cast_unsigned())
 }
 
 #[cfg(target_arch = "x86_64")]
 unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
-    let answer;
+    let result;
     // SAFETY: the kernel keeps all registers but these three; the rest is the caller's promise.
     unsafe {
         std::arch::asm!(
             "syscall",
-            inlateout("rax") number as isize => answer,
+            inlateout("rax") number as isize => result,
             in("rdi") args[0],
             in("rsi") args[1],
             in("rdx") args[2],
@@ -45,18 +45,18 @@ unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
             options(nostack),
         );
     }
-    answer
+    result
 }
 
 #[cfg(target_arch = "aarch64")]
 unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
-    let answer;
+    let result;
     // SAFETY: the kernel keeps all registers but the first; the rest is the caller's promise.
     unsafe {
         std::arch::asm!(
             "svc 0",
             in("x8") number,
-            inlateout("x0") args[0] => answer,
+            inlateout("x0") args[0] => result,
             in("x1") args[1],
             in("x2") args[2],
             in("x3") args[3],
@@ -64,18 +64,18 @@ unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
             options(nostack),
         );
     }
-    answer
+    result
 }
 
 #[cfg(target_arch = "riscv64")]
 unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
-    let answer;
+    let result;
     // SAFETY: the kernel keeps all registers but the first; the rest is the caller's promise.
     unsafe {
         std::arch::asm!(
             "ecall",
             in("a7") number,
-            inlateout("a0") args[0] => answer,
+            inlateout("a0") args[0] => result,
             in("a1") args[1],
             in("a2") args[2],
             in("a3") args[3],
@@ -83,15 +83,15 @@ unsafe fn enter(number: c_long, args: [usize; 5]) -> isize {
             options(nostack),
         );
     }
-    answer
+    result
 }
 
 #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64", target_arch = "riscv64")))]
 unsafe fn enter(number: c_long, [a, b, c, d, e]: [usize; 5]) -> isize {
     // SAFETY: the caller's promise is the same.
-    let answer = unsafe { libc::syscall(number, a, b, c, d, e) };
+    let result = unsafe { libc::syscall(number, a, b, c, d, e) };
     let error = || std::io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO);
-    if answer == -1 { -(error() as isize) } else { answer as isize }
+    if result == -1 { -(error() as isize) } else { result as isize }
 }
 
 #[cfg(test)]

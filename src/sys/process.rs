@@ -101,11 +101,11 @@ pub fn next_ended() -> io::Result<Option<Pid>> {
     // SAFETY: a siginfo_t contains only numbers, so all-zero bytes are a valid value.
     let mut info: libc::siginfo_t = unsafe { std::mem::zeroed() };
     let flags = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
-    let answer = retry(|| {
+    let result = retry(|| {
         // SAFETY: the kernel writes one siginfo_t into `info`.
         check(unsafe { libc::waitid(libc::P_ALL, 0, &raw mut info, flags) })
     });
-    match answer {
+    match result {
         Ok(_) => {
             // SAFETY: waitid(2) has either filled in the fields for SIGCHLD or left them zero.
             let pid = unsafe { info.si_pid() };

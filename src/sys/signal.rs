@@ -77,12 +77,12 @@ impl SignalPipe {
         let mut info: libc::signalfd_siginfo = unsafe { std::mem::zeroed() };
         let fd = self.fd.as_raw_fd();
         let size = size_of::<libc::signalfd_siginfo>();
-        let answer = retry(|| {
+        let result = retry(|| {
             // SAFETY: the kernel writes at most `size` bytes, which is the size of `info`.
             let count = unsafe { libc::read(fd, (&raw mut info).cast(), size) };
             check(count as libc::c_int)
         });
-        match answer {
+        match result {
             Ok(_) => Ok(Signal::ALL
                 .into_iter()
                 .find(|signal| i64::from(signal.number()) == i64::from(info.ssi_signo))),

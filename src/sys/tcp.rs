@@ -2,7 +2,7 @@
 //! long a connection waits for a silent peer, and how many may wait until they are accepted.
 //!
 //! Each query names exactly one socket, so its cost does not grow with the number of sockets. The
-//! kernel's answer is used only if it describes that socket and a process still has the socket
+//! kernel's response is used only if it describes that socket and a process still has the socket
 //! open: for a closed socket, the kernel may report user 0, and if the connection does not exist,
 //! it may report a listener.
 
@@ -54,7 +54,7 @@ pub enum SocketOwner {
     NotFound,
 }
 
-/// How long to wait for the kernel's answer, which usually arrives immediately.
+/// How long to wait for the kernel's response, which usually arrives immediately.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
 
 /// The user that owns the socket at `peer`. `local` and `peer` are the addresses of the accepted
@@ -62,8 +62,8 @@ const ANSWER_WAIT: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// When `peer` is on another machine, when the addresses belong to different families, or when the
-/// kernel does not answer because `tcp_diag` is missing or filtered. The caller must then treat the
-/// peer as an unknown user.
+/// kernel does not respond because `tcp_diag` is missing or filtered. The caller must then treat
+/// the peer as an unknown user.
 pub fn owner_of_peer(local: SocketAddr, peer: SocketAddr) -> io::Result<SocketOwner> {
     let local_ip = local.ip().to_canonical();
     let peer_ip = peer.ip().to_canonical();
@@ -83,8 +83,8 @@ pub fn owner_of_peer(local: SocketAddr, peer: SocketAddr) -> io::Result<SocketOw
         cookie: [u32::MAX; 2],
     };
     let family = if peer_ip.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-    let answer = ask(&request(family as u8, &id))?;
-    read_answer(&answer, local, peer)
+    let response = ask(&request(family as u8, &id))?;
+    read_answer(&response, local, peer)
 }
 
 /// `inet_diag_sockid` of linux/inet_diag.h.
@@ -139,15 +139,15 @@ fn ask(request: &[u8]) -> io::Result<Vec<u8>> {
     if !wait_readable(socket.as_fd(), ANSWER_WAIT)? {
         return Err(io::ErrorKind::TimedOut.into());
     }
-    let mut answer = vec![0u8; 4_096];
-    let (count, _) = retry_on_intr(|| net::recv(&socket, &mut answer, RecvFlags::empty()))?;
-    answer.truncate(count);
-    Ok(answer)
+    let mut response = vec![0u8; 4_096];
+    let (count, _) = retry_on_intr(|| net::recv(&socket, &mut response, RecvFlags::empty()))?;
+    response.truncate(count);
+    Ok(response)
 }
 
-fn read_answer(answer: &[u8], local: SocketAddr, peer: SocketAddr) -> io::Result<SocketOwner> {
+fn read_answer(response: &[u8], local: SocketAddr, peer: SocketAddr) -> io::Result<SocketOwner> {
     let short = || io::Error::new(io::ErrorKind::InvalidData, "the kernel's response is too short");
-    let (header, body) = answer.split_at_checked(HEADER_BYTES).ok_or_else(short)?;
+    let (header, body) = response.split_at_checked(HEADER_BYTES).ok_or_else(short)?;
     let kind = u16::from_ne_bytes([header[4], header[5]]);
     if kind == libc::NLMSG_ERROR as u16 {
         let code = body.first_chunk::<4>().map(|bytes| i32::from_ne_bytes(*bytes));
@@ -253,8 +253,8 @@ mod tests {
     #[test]
     fn addresses_that_cannot_be_local_are_refused() {
         for (local, peer) in [("127.0.0.1:80", "192.0.2.1:9"), ("127.0.0.1:80", "[::1]:9")] {
-            let answer = owner_of_peer(local.parse().unwrap(), peer.parse().unwrap());
-            assert_eq!(answer.unwrap_err().kind(), io::ErrorKind::InvalidInput, "{peer}");
+            let response = owner_of_peer(local.parse().unwrap(), peer.parse().unwrap());
+            assert_eq!(response.unwrap_err().kind(), io::ErrorKind::InvalidInput, "{peer}");
         }
     }
 

@@ -211,7 +211,7 @@ fn with_room<T>(look_up: &dyn Fn(&mut [u8]) -> io::Result<T>) -> io::Result<T> {
                 buffer.resize(buffer.len() * 4, 0);
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            answer => return answer,
+            result => return result,
         }
     }
 }
@@ -223,13 +223,13 @@ fn look_up_into(
     // SAFETY: a passwd contains only numbers and raw pointers, so all-zero bytes are a valid value.
     let mut entry: libc::passwd = unsafe { std::mem::zeroed() };
     let mut found = std::ptr::null_mut();
-    let answer = call(&PasswdPlace {
+    let result = call(&PasswdPlace {
         entry: &raw mut entry,
         start: buffer.as_mut_ptr().cast(),
         length: buffer.len(),
         found: &raw mut found,
     });
-    match answer {
+    match result {
         // Some C libraries return ENOENT or ESRCH for an unknown user: see NOTES in getpwuid_r(3).
         0 | libc::ENOENT | libc::ESRCH if found.is_null() => Ok(None),
         0 => Ok(Some(User {

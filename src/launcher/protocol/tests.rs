@@ -99,10 +99,10 @@ fn read_events(bytes: &[u8]) -> Result<Vec<LauncherEvent>, ProtocolError> {
     Ok(found)
 }
 
-fn answers(list: &[LauncherReply]) -> Vec<u8> {
+fn replies(list: &[LauncherReply]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    for answer in list.iter() {
-        encode_answer(answer, &mut bytes);
+    for reply in list.iter() {
+        encode_answer(reply, &mut bytes);
     }
     bytes
 }
@@ -133,7 +133,7 @@ fn a_welcome_is_put_together_and_news_follow() {
     let mut wanted = vec![LauncherEvent::Welcome { instance: Instance(9), table: entries() }];
     wanted.extend(entries().into_iter().map(|(run, entry)| LauncherEvent::Run(run, entry)));
     wanted.push(LauncherEvent::Refused(run(4)));
-    assert_eq!(read_events(&answers(&list)), Ok(wanted));
+    assert_eq!(read_events(&replies(&list)), Ok(wanted));
 }
 
 #[test]
@@ -156,17 +156,17 @@ fn answers_out_of_order_or_of_another_version_end_the_connection() {
         ),
         (vec![LauncherReply::Mismatch { agent: 1, launcher: 2 }], version(1, 2)),
     ] {
-        assert_eq!(read_events(&answers(&list)), Err(wanted), "{list:?}");
+        assert_eq!(read_events(&replies(&list)), Err(wanted), "{list:?}");
     }
-    let mut newer = answers(&[welcome]);
+    let mut newer = replies(&[welcome]);
     newer[5] = 77;
     let invalid = ProtocolError::Payload(WELCOME, DecodeError::Invalid("version"));
     assert_eq!(read_events(&newer), Err(invalid));
     let failed = ListedRun::Failed(StartFailure { stage: StartStage::Exec, errno: 0, at: Wall(0) });
     let mut many = vec![LauncherReply::Welcome(Instance(1))];
     many.resize(LISTED_MAX + 2, LauncherReply::Listed(run_7, failed));
-    assert!(read_events(&answers(&many[..=LISTED_MAX])).is_ok());
-    assert_eq!(read_events(&answers(&many)), Err(ProtocolError::TooMany));
+    assert!(read_events(&replies(&many[..=LISTED_MAX])).is_ok());
+    assert_eq!(read_events(&replies(&many)), Err(ProtocolError::TooMany));
 }
 
 #[test]
@@ -207,8 +207,8 @@ fn an_order_that_fits_no_frame_is_not_written() {
     encode_command(&LauncherCommand::Spawn(fits), VERSION, &mut bytes).unwrap();
     let before = bytes.len();
     let large = order(1, Program::Shell("x".repeat(PAYLOAD_MAX_BYTES)));
-    let answer = encode_command(&LauncherCommand::Spawn(large), VERSION, &mut bytes);
-    assert!(matches!(answer, Err(ProtocolError::TooLong(_))), "{answer:?}");
+    let reply = encode_command(&LauncherCommand::Spawn(large), VERSION, &mut bytes);
+    assert!(matches!(reply, Err(ProtocolError::TooLong(_))), "{reply:?}");
     assert_eq!(bytes.len(), before);
 }
 

@@ -33,7 +33,7 @@ impl Service {
                 log::info!("all runs have ended, and the launcher waits for the next agent");
                 self.stop_by = None;
                 self.table.refuse_unwanted();
-                self.answer();
+                self.reply();
             } else {
                 self.is_done = is_over;
             }

@@ -25,7 +25,7 @@ use crate::programs::LAUNCHER_PROGRAM;
 use crate::upgrade_state::UpgradeState;
 
 /// How long a program may take to answer before another one may be asked.
-const ANSWER_WAIT: Duration = Duration::from_secs(10);
+const CHECK_WAIT: Duration = Duration::from_secs(10);
 
 /// A program that was asked whether it can take over.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ impl Service {
     /// Asks `program` whether it can take over.
     pub(super) fn renew(&mut self, program: PathBuf) {
         let asked = clock::now().mono;
-        let is_asked = |other: &Successor| asked.since(other.asked) < ANSWER_WAIT;
+        let is_asked = |other: &Successor| asked.since(other.asked) < CHECK_WAIT;
         if self.stop_by.is_some() || self.successor.as_ref().is_some_and(is_asked) {
             return;
         }
@@ -83,14 +83,14 @@ impl Service {
 
     /// Notes the end of a child that belongs to no run. If it can take over, it does so after this
     /// turn.
-    pub(super) fn stranger_ended(&mut self, pid: Pid, end: ProcessEnd) {
+    pub(super) fn other_child_ended(&mut self, pid: Pid, end: ProcessEnd) {
         let Some(mut successor) = self.successor.take_if(|successor| successor.pid == pid) else {
             return;
         };
         // This frees the memory for the start of the child.
         successor.report.read();
         match end {
-            ProcessEnd::Code(0) => self.heir = Some(successor.program),
+            ProcessEnd::Code(0) => self.next_program = Some(successor.program),
             ProcessEnd::Code(_) | ProcessEnd::Signal(_) => {
                 let why = format!("the new program cannot take over: it has ended with {end:?}");
                 self.report_failure(&successor.program, &why);

@@ -10,7 +10,7 @@ use bellwether_base::exec::output::{OutputPart, PIECE_BYTES, RANGES_MAX};
 use bellwether_base::ident::RunId;
 use bellwether_sys::file::{Access, Dir};
 
-use super::folders::{SpoolFolders, file_name};
+use super::directories::{SpoolDirectories, file_name};
 use super::layout::FILE_BYTES;
 
 /// Reads the output of `run` from `offset` on, at most [`PIECE_BYTES`]. If there is nothing at this
@@ -28,17 +28,17 @@ pub fn read_output(
     let wanted = offset;
     let looked_around = looks_around;
     let mut part = OutputPart { wanted, start: offset, looked_around, ..OutputPart::default() };
-    let folders = SpoolFolders::find(data)?;
+    let directories = SpoolDirectories::find(data)?;
     let mut file = offset - offset % FILE_BYTES;
     if looks_around {
-        let files = files_of(&folders, run)?;
+        let files = files_of(&directories, run)?;
         let next = files.iter().find(|(start, length)| start + length > offset);
         if let Some(&(start, _)) = next {
             (file, part.start) = (start, start.max(offset));
         }
         part.kept = merged(&files);
     }
-    if let Some(open) = folders.file(&file_name(run, file), Access::Read)? {
+    if let Some(open) = directories.file(&file_name(run, file), Access::Read)? {
         part.bytes = read_some(&open, part.start - file, PIECE_BYTES)?;
     }
     Ok(part)
@@ -50,8 +50,8 @@ pub fn read_output(
 /// # Errors
 /// Those of [`read_output`].
 pub fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
-    let folders = SpoolFolders::find(data)?;
-    let Some(first) = folders.file(&file_name(run, 0), Access::Read)? else {
+    let directories = SpoolDirectories::find(data)?;
+    let Some(first) = directories.file(&file_name(run, 0), Access::Read)? else {
         return Ok((0, Vec::new()));
     };
     let mut start = 0;
@@ -59,8 +59,8 @@ pub fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
     let mut last = first;
     if length >= FILE_BYTES {
         // Only now list the directory, which takes long.
-        let offset = files_of(&folders, run)?.last().map_or(0, |(offset, _)| *offset);
-        if let Some(file) = folders.file(&file_name(run, offset), Access::Read)? {
+        let offset = files_of(&directories, run)?.last().map_or(0, |(offset, _)| *offset);
+        if let Some(file) = directories.file(&file_name(run, offset), Access::Read)? {
             (start, length, last) = (offset, file.metadata()?.len(), file);
         }
     }
@@ -73,13 +73,13 @@ pub fn read_output_end(data: &Dir, run: RunId) -> io::Result<(u64, Vec<u8>)> {
 /// # Errors
 /// Those of [`read_output`].
 pub fn spool_bytes(data: &Dir) -> io::Result<u64> {
-    let files = SpoolFolders::find(data)?.list(&|_| true)?;
+    let files = SpoolDirectories::find(data)?.list(&|_| true)?;
     Ok(files.iter().map(|(_, file)| file.length).sum())
 }
 
 /// The offsets and lengths of the run's files, in order.
-fn files_of(folders: &SpoolFolders, run: RunId) -> io::Result<Vec<(u64, u64)>> {
-    let all = folders.list(&|of| of == run)?;
+fn files_of(directories: &SpoolDirectories, run: RunId) -> io::Result<Vec<(u64, u64)>> {
+    let all = directories.list(&|of| of == run)?;
     let mut files: Vec<_> = all.into_iter().map(|(_, file)| (file.offset, file.length)).collect();
     files.sort_unstable();
     Ok(files)
@@ -118,7 +118,7 @@ fn read_some(file: &File, at: u64, max: usize) -> io::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::folders::DIRECTORY;
+    use super::super::directories::DIRECTORY;
     use super::*;
     use crate::testing::run;
 

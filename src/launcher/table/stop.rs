@@ -111,6 +111,6 @@ impl Table {
     /// the agent repeats the orders at once.
     pub(crate) fn refuse_unwanted(&mut self) {
         let unwanted = self.unwanted.take().unwrap_or_default().into_iter();
-        self.answers.extend(unwanted.map(LauncherReply::Refused));
+        self.replies.extend(unwanted.map(LauncherReply::Refused));
     }
 }

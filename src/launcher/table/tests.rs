@@ -35,7 +35,7 @@ impl Bench {
         let mut bench =
             Self { table: Table::new(INSTANCE), now: 0, identified: RefCell::default() };
         bench.table.agent_came();
-        assert_eq!(bench.answers(), ["welcome", "listed"]);
+        assert_eq!(bench.replies(), ["welcome", "listed"]);
         bench
     }
 
@@ -50,7 +50,7 @@ impl Bench {
         self.order(number, timeout_ms, kill_grace_ms);
         assert_eq!(self.effects(), [format!("spawn {number}")]);
         self.table.executed(run(number));
-        assert_eq!(self.answers(), [format!("run {number} running")]);
+        assert_eq!(self.replies(), [format!("run {number} running")]);
     }
 
     fn kill(&mut self, number: u64) {
@@ -86,19 +86,19 @@ impl Bench {
             .collect()
     }
 
-    fn answers(&mut self) -> Vec<String> {
-        std::iter::from_fn(|| self.answer()).map(|answer| show(&answer)).collect()
+    fn replies(&mut self) -> Vec<String> {
+        std::iter::from_fn(|| self.reply()).map(|reply| show(&reply)).collect()
     }
 
-    fn answer(&mut self) -> Option<LauncherReply> {
-        self.table.poll_answer(&|run| {
+    fn reply(&mut self) -> Option<LauncherReply> {
+        self.table.poll_reply(&|run| {
             self.identified.borrow_mut().push(run.group.0);
             Some(process(run.group.0 as u32))
         })
     }
 }
 
-fn show(answer: &LauncherReply) -> String {
+fn show(reply: &LauncherReply) -> String {
     let entry = |entry: &ListedRun| match entry {
         ListedRun::Running(..) => "running".to_string(),
         ListedRun::Ended(exit) => format!("ended {:?} {:?}", exit.status, exit.cause),
@@ -110,7 +110,7 @@ fn show(answer: &LauncherReply) -> String {
             format!("ended {:?} {:?}, {how:?}", exit.status, exit.cause)
         }
     };
-    match answer {
+    match reply {
         LauncherReply::Welcome(_) => "welcome".into(),
         LauncherReply::Listed(run, it) => format!("list {} {}", run.group, entry(it)),
         LauncherReply::ListedAll => "listed".into(),
@@ -137,7 +137,7 @@ fn a_run_that_ends_by_itself_is_kept_until_it_is_acknowledged() {
     bench.now = 250;
     bench.reap(1, false);
     assert_eq!(bench.effects(), ["release 1"]);
-    match bench.answer() {
+    match bench.reply() {
         Some(LauncherReply::Run(_, ListedRun::Ended(exit))) => {
             let wanted = Exit {
                 status: ExitStatus::Code(0),
@@ -156,14 +156,14 @@ fn a_run_that_ends_by_itself_is_kept_until_it_is_acknowledged() {
     }
     bench.order(1, 0, 0);
     assert_eq!(bench.effects(), NONE, "a repeated order starts nothing");
-    assert_eq!(bench.answers(), ["run 1 ended Code(0) Own"]);
+    assert_eq!(bench.replies(), ["run 1 ended Code(0) Own"]);
     bench.ack(1);
     assert!(bench.table.is_empty());
     assert_eq!(bench.table.tails_bytes, 0);
     bench.ack(1);
     bench.kill(1);
     assert_eq!(bench.effects(), NONE);
-    assert_eq!(bench.answers(), NONE);
+    assert_eq!(bench.replies(), NONE);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_timeout_terminates_then_kills() {
     bench.advance(1_500);
     assert_eq!(bench.effects(), ["Kill 1"]);
     bench.reap(1, false);
-    assert_eq!(bench.answers(), ["run 1 ended Code(0) TimedOut"]);
+    assert_eq!(bench.replies(), ["run 1 ended Code(0) TimedOut"]);
     bench.advance(1_000_000);
     assert_eq!(bench.effects(), ["release 1"]);
     assert_eq!(bench.table.poll_timeout(), None);
@@ -196,7 +196,7 @@ fn a_kill_names_its_cause_and_comes_before_a_timeout() {
     bench.advance(1_000);
     assert_eq!(bench.effects(), NONE, "the timeout has been overtaken");
     bench.reap(1, false);
-    assert_eq!(bench.answers(), ["run 1 ended Code(0) Killed"]);
+    assert_eq!(bench.replies(), ["run 1 ended Code(0) Killed"]);
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn a_terminated_group_lingers_in_its_grace_and_no_longer() {
         assert_eq!(bench.table.ending(), [(run(1), false)]);
         bench.reap(1, true);
         assert_eq!(bench.effects(), ["Terminate 1"]);
-        assert_eq!(bench.answers(), NONE, "not over while others live");
+        assert_eq!(bench.replies(), NONE, "not over while others live");
         bench.table.output(run(1), b"late");
         bench.now = 300;
         if goes_by_itself {
@@ -218,11 +218,11 @@ fn a_terminated_group_lingers_in_its_grace_and_no_longer() {
         } else {
             bench.advance(500);
             assert_eq!(bench.effects(), ["Kill 1"]);
-            assert_eq!(bench.answers(), NONE, "a process may resist");
+            assert_eq!(bench.replies(), NONE, "a process may resist");
             bench.table.all_gone(run(1), Usage::default(), at(500));
             assert_eq!(bench.effects(), ["release 1"]);
         }
-        assert_eq!(bench.answers(), ["run 1 ended Code(0) Killed"]);
+        assert_eq!(bench.replies(), ["run 1 ended Code(0) Killed"]);
     }
 }
 
@@ -259,9 +259,9 @@ fn a_run_at_its_memory_limit_is_killed_whole_and_one_that_is_being_ended_keeps_i
         bench.table.lacks_memory(run(1), stage, at(0));
         bench.reap(1, false);
         assert_eq!(bench.effects(), effects);
-        let answer = bench.answer().unwrap();
-        assert_eq!(show(&answer), format!("run 1 ended Code(0) {wanted}"));
-        assert!(!show(&answer.in_version(4).unwrap()).contains("Memory"));
+        let reply = bench.reply().unwrap();
+        assert_eq!(show(&reply), format!("run 1 ended Code(0) {wanted}"));
+        assert!(!show(&reply.in_version(4).unwrap()).contains("Memory"));
     }
 }
 
@@ -279,7 +279,7 @@ fn a_run_ends_with_its_leader_and_its_output_is_read_a_little_longer() {
         bench.kill(1);
         bench.table.output(run(1), b"helper");
         bench.advance(200);
-        assert_eq!(bench.answers(), NONE, "its timeout and its kill come too late");
+        assert_eq!(bench.replies(), NONE, "its timeout and its kill come too late");
         match closed_at {
             Some(closed_at) => {
                 bench.advance(closed_at);
@@ -292,7 +292,7 @@ fn a_run_ends_with_its_leader_and_its_output_is_read_a_little_longer() {
             }
         }
         assert_eq!(bench.effects(), ["release 1"]);
-        let Some(LauncherReply::Run(_, ListedRun::Ended(exit))) = bench.answer() else {
+        let Some(LauncherReply::Run(_, ListedRun::Ended(exit))) = bench.reply() else {
             panic!("no end at {reported_at}")
         };
         assert_eq!((exit.cause, exit.duration_ms), (EndCause::Own, 50));
@@ -320,7 +320,7 @@ fn a_run_that_resists_stays_open_until_its_processes_have_ended() {
         assert_eq!(bench.effects(), ["Kill 1"]);
         assert_eq!(bench.table.signal_refused(run(1), EPERM, at(1_500)), !leader_resists, "once");
         bench.advance(60_000);
-        assert_eq!(bench.answers(), NONE, "it is alive");
+        assert_eq!(bench.replies(), NONE, "it is alive");
         if leader_resists {
             assert_eq!(bench.effects(), NONE);
             bench.reap(1, false);
@@ -328,10 +328,10 @@ fn a_run_that_resists_stays_open_until_its_processes_have_ended() {
             assert_eq!(bench.effects(), ["Kill 1"], "as others may have joined the group");
             bench.table.all_gone(run(1), Usage::default(), at(60_000));
         }
-        assert_eq!(bench.answers(), ["run 1 ended Code(0) TimedOut, SignalRefused(1)"]);
+        assert_eq!(bench.replies(), ["run 1 ended Code(0) TimedOut, SignalRefused(1)"]);
         bench.table.agent_came();
-        bench.answer();
-        let Some(entry) = bench.answer() else { panic!("it is in the table") };
+        bench.reply();
+        let Some(entry) = bench.reply() else { panic!("it is in the table") };
         let old = entry.clone().in_version(1).map(|reply| show(&reply));
         assert_eq!(old.as_deref(), Some("list 1 ended Code(0) TimedOut"));
         assert_eq!(entry.clone().in_version(2), Some(entry));
@@ -350,7 +350,7 @@ fn a_launcher_that_is_to_stop_ends_all_runs_and_starts_none() {
     bench.table.stop(at(0));
     assert_eq!(bench.effects(), ["Terminate 1", "Terminate 2"]);
     bench.order(4, 0, 0);
-    assert_eq!((bench.effects(), bench.answers()), (vec![], vec![]), "its answer waits");
+    assert_eq!((bench.effects(), bench.replies()), (vec![], vec![]), "its reply waits");
     bench.advance(500);
     assert_eq!(bench.effects(), ["Kill 2"]);
     bench.advance(longest);
@@ -361,7 +361,7 @@ fn a_launcher_that_is_to_stop_ends_all_runs_and_starts_none() {
     bench.table.refuse_unwanted();
     let stopped = |number: u64| format!("run {number} ended Code(0) Killed, LauncherStopped");
     let third = "run 3 ended Code(0) Killed".to_owned();
-    assert_eq!(bench.answers(), ["refused 4".to_owned(), stopped(1), stopped(2), third]);
+    assert_eq!(bench.replies(), ["refused 4".to_owned(), stopped(1), stopped(2), third]);
 }
 
 #[test]
@@ -392,7 +392,7 @@ fn the_ends_that_nobody_has_acknowledged_pass_to_the_next_launcher() {
     bench.table.signal_refused(run(2), 1, at(0));
     bench.reap(2, false);
     bench.table.agent_came();
-    let list: Vec<LauncherReply> = std::iter::from_fn(|| bench.answer()).collect();
+    let list: Vec<LauncherReply> = std::iter::from_fn(|| bench.reply()).collect();
     let mut next = Table::new(Instance(10));
     for reply in list.clone() {
         if let LauncherReply::Listed(run, entry) = reply {
@@ -402,7 +402,7 @@ fn the_ends_that_nobody_has_acknowledged_pass_to_the_next_launcher() {
     assert_eq!(next.counts(), (3, 0), "a run that has not ended does not pass");
     assert_eq!(next.tails_bytes, bench.table.tails_bytes);
     next.agent_came();
-    let again: Vec<LauncherReply> = std::iter::from_fn(|| next.poll_answer(&|_| None)).collect();
+    let again: Vec<LauncherReply> = std::iter::from_fn(|| next.poll_reply(&|_| None)).collect();
     let is_running =
         |reply: &&LauncherReply| matches!(reply, LauncherReply::Listed(_, ListedRun::Running(..)));
     let ended: Vec<_> = list.iter().filter(|reply| !is_running(reply)).skip(1).collect();
@@ -425,7 +425,7 @@ fn a_start_may_fail_after_its_run_was_killed() {
         bench.advance(0);
         assert_eq!(bench.effects(), effects);
         bench.table.fork_failed(run(1), StartStage::Fork, 11, at(0));
-        assert_eq!(bench.answers(), ["run 1 failed Fork 11"], "a grace of {grace} ms");
+        assert_eq!(bench.replies(), ["run 1 failed Fork 11"], "a grace of {grace} ms");
         bench.advance(10);
         bench.ack(1);
         assert!(bench.table.is_empty());
@@ -438,14 +438,14 @@ fn a_start_that_fails_leaves_an_entry_with_its_step() {
     bench.order(1, 0, 0);
     bench.effects();
     bench.table.fork_failed(run(1), StartStage::Pipe, 24, at(0));
-    assert_eq!(bench.answers(), ["run 1 failed Pipe 24"]);
+    assert_eq!(bench.replies(), ["run 1 failed Pipe 24"]);
     bench.order(2, 0, 0);
     bench.table.exec_failed(run(2), StartStage::Directory, 2, at(0));
-    assert_eq!(bench.answers(), NONE, "its process is still to be reaped");
+    assert_eq!(bench.replies(), NONE, "its process is still to be reaped");
     bench.reap(2, false);
-    assert_eq!(bench.answers(), ["run 2 failed Directory 2"]);
+    assert_eq!(bench.replies(), ["run 2 failed Directory 2"]);
     bench.order(2, 0, 0);
-    assert_eq!(bench.answers(), ["run 2 failed Directory 2"]);
+    assert_eq!(bench.replies(), ["run 2 failed Directory 2"]);
     bench.ack(1);
     bench.ack(2);
     assert_eq!(bench.table.counts(), (0, 0));
@@ -459,21 +459,21 @@ fn a_start_that_hangs_counts_as_running_and_can_then_only_end() {
         bench.order(1, 300, 500);
         bench.effects();
         bench.order(1, 300, 500);
-        assert_eq!(bench.answers(), NONE, "the answer comes with the start");
+        assert_eq!(bench.replies(), NONE, "the reply comes with the start");
         if by_time {
             bench.advance(1_000);
-            assert_eq!(bench.answers(), ["run 1 running"]);
+            assert_eq!(bench.replies(), ["run 1 running"]);
             assert_eq!(bench.effects(), ["Terminate 1"], "its timeout has passed as well");
         } else {
             bench.table.agent_came();
-            assert_eq!(bench.answers(), ["welcome", "list 1 running", "listed"]);
+            assert_eq!(bench.replies(), ["welcome", "list 1 running", "listed"]);
         }
         bench.table.exec_failed(run(1), StartStage::Exec, 2, at(bench.now));
         bench.table.output_ended(run(1));
         bench.table.reaped(run(1), end(127), at(bench.now));
         bench.table.all_gone(run(1), Usage::default(), at(bench.now));
         let cause = if by_time { "TimedOut" } else { "Own" };
-        assert_eq!(bench.answers(), [format!("run 1 ended Code(127) {cause}")]);
+        assert_eq!(bench.replies(), [format!("run 1 ended Code(127) {cause}")]);
     }
 }
 
@@ -486,11 +486,11 @@ fn a_process_is_looked_up_once_and_only_for_a_run_that_is_told_as_running() {
     bench.table.executed(run(1));
     bench.table.executed(run(2));
     bench.reap(1, false);
-    assert_eq!(bench.answers(), ["run 1 ended Code(0) Own", "run 2 running"]);
+    assert_eq!(bench.replies(), ["run 1 ended Code(0) Own", "run 2 running"]);
     bench.table.agent_came();
-    bench.answers();
+    bench.replies();
     bench.reap(2, false);
-    bench.answers();
+    bench.replies();
     assert_eq!(*bench.identified.borrow(), [2]);
 }
 
@@ -502,11 +502,11 @@ fn a_kill_reaches_a_run_that_has_not_started_yet() {
     assert_eq!(bench.effects(), ["spawn 1", "Terminate 1"]);
     bench.table.executed(run(1));
     bench.reap(1, false);
-    assert_eq!(bench.answers(), ["run 1 ended Code(0) Killed"]);
+    assert_eq!(bench.replies(), ["run 1 ended Code(0) Killed"]);
     bench.order(2, 0, 100);
     bench.kill(2);
     bench.table.fork_failed(run(2), StartStage::Fork, 11, at(0));
-    assert_eq!(bench.answers(), ["run 2 failed Fork 11"]);
+    assert_eq!(bench.replies(), ["run 2 failed Fork 11"]);
     bench.advance(100);
     assert_eq!(bench.table.poll_effect().map(|_| ()), Some(()));
 }
@@ -519,25 +519,25 @@ fn orders_that_cannot_be_carried_out_leave_no_entry() {
     let broken = SpawnOrder { program: Program::Shell("\0".into()), ..good };
     bench.table.command(LauncherCommand::Spawn(strange), at(0));
     bench.table.command(LauncherCommand::Spawn(broken), at(0));
-    assert_eq!(bench.answers(), ["refused 1", "run 1 failed Refused 0"]);
+    assert_eq!(bench.replies(), ["refused 1", "run 1 failed Refused 0"]);
     assert!(bench.table.is_empty());
     for number in 1..=RUNS_MAX as u64 + 1 {
         bench.order(number, 0, 0);
     }
     assert_eq!(bench.table.counts(), (RUNS_MAX, RUNS_MAX));
-    assert_eq!(bench.answers(), [format!("run {} failed Refused 11", RUNS_MAX + 1)]);
+    assert_eq!(bench.replies(), [format!("run {} failed Refused 11", RUNS_MAX + 1)]);
 }
 
 #[test]
 fn answers_without_an_entry_hold_up_commands_until_they_are_taken() {
     let mut bench = Bench::new();
     let strange = SpawnOrder { instance: Instance(8), ..order(1, Program::Shell("x".into())) };
-    for _ in 0..ANSWERS_MAX {
+    for _ in 0..REPLIES_MAX {
         assert!(bench.table.takes_commands());
         bench.table.command(LauncherCommand::Spawn(strange.clone()), at(0));
     }
     assert!(!bench.table.takes_commands());
-    assert_eq!(bench.answers().len(), ANSWERS_MAX);
+    assert_eq!(bench.replies().len(), REPLIES_MAX);
     assert!(bench.table.takes_commands());
 }
 
@@ -550,17 +550,17 @@ fn an_agent_hears_the_whole_table_and_then_only_news() {
     bench.table.agent_went();
     bench.reap(2, false);
     bench.effects();
-    assert_eq!(bench.answers(), NONE);
-    assert!(!bench.table.has_answers());
+    assert_eq!(bench.replies(), NONE);
+    assert!(!bench.table.has_replies());
     bench.table.agent_came();
-    let mut next = || bench.answer().map(|answer| show(&answer)).unwrap();
+    let mut next = || bench.reply().map(|reply| show(&reply)).unwrap();
     assert_eq!([next(), next(), next()], ["welcome", "list 1 running", "list 2 ended Code(0) Own"]);
     // Of what has been listed there are news; what has not is listed as it is by then.
     bench.reap(1, false);
     bench.reap(3, false);
     let ended = |start: &str| format!("{start} ended Code(0) Own");
     let wanted = [ended("list 3"), "list 4 running".into(), "listed".into(), ended("run 1")];
-    assert_eq!(bench.answers(), wanted);
+    assert_eq!(bench.replies(), wanted);
 }
 
 #[test]
@@ -569,7 +569,7 @@ fn news_that_nobody_reads_become_one() {
     bench.order(1, 0, 0);
     bench.table.executed(run(1));
     bench.reap(1, false);
-    assert_eq!(bench.answers(), ["run 1 ended Code(0) Own"]);
+    assert_eq!(bench.replies(), ["run 1 ended Code(0) Own"]);
 }
 
 #[test]
@@ -645,7 +645,7 @@ fn shuffle(seed: u64) {
             9 if lingering.remove(&number) => {
                 bench.table.all_gone(run(number), Usage::default(), at(bench.now));
             }
-            10 => drop(bench.answer()),
+            10 => drop(bench.reply()),
             _ => bench.advance(bench.now + rng.below(400)),
         }
         while let Some(effect) = bench.table.poll_effect() {

@@ -1,8 +1,8 @@
-//! The folders with the files of the spool.
+//! The directories with the files of the spool.
 //!
-//! New files belong in the folder `spool` of the data directory, unless the setting `spool-dir`
-//! names another one. The data directory then has a link to that folder, so that an agent finds
-//! what its launcher writes, whoever has chosen the folder. Files from before such a change stay
+//! New files belong in the directory `spool` of the data directory, unless the setting `spool-dir`
+//! names another one. The data directory then has a link to that directory, so that an agent finds
+//! what its launcher writes, whoever has chosen the directory. Files from before such a change stay
 //! where they are, and are still read and removed.
 
 use std::fs::{DirBuilder, File};
@@ -15,9 +15,9 @@ use bellwether_sys::file::{Access, Dir};
 
 use super::layout::SpoolFile;
 
-/// The name of the usual folder in the data directory.
+/// The name of the usual directory in the data directory.
 pub(super) const DIRECTORY: &str = "spool";
-/// The name of the link to another folder.
+/// The name of the link to another directory.
 const LINK: &str = "spool-dir";
 /// The same while the link is made.
 const NEW_LINK: &str = "spool-dir.tmp";
@@ -38,15 +38,15 @@ pub(super) fn read_name(name: &str) -> Option<(RunId, u64)> {
     (file_name(found.0, found.1) == name).then_some(found)
 }
 
-/// The folders that exist.
+/// The directories that exist.
 #[derive(Debug, Default)]
-pub(super) struct SpoolFolders {
+pub(super) struct SpoolDirectories {
     chosen: Option<Dir>,
     usual: Option<Dir>,
 }
 
-impl SpoolFolders {
-    /// The folders of the data directory `data`, as its links say.
+impl SpoolDirectories {
+    /// The directories of the data directory `data`, as its links say.
     pub(super) fn find(data: &Dir) -> io::Result<Self> {
         Self::new(data, existing(Dir::open(&data.magic_path().join(LINK)))?)
     }
@@ -62,12 +62,12 @@ impl SpoolFolders {
         Ok(Self { chosen: chosen.filter(is_other), usual })
     }
 
-    /// The folder for new files.
+    /// The directory for new files.
     pub(super) fn first(&self) -> Option<&Dir> {
         self.all().next()
     }
 
-    /// The usual folder.
+    /// The usual directory.
     pub(super) fn usual(&self) -> Option<&Dir> {
         self.usual.as_ref()
     }
@@ -109,7 +109,7 @@ impl SpoolFolders {
         Ok(found)
     }
 
-    /// Whether new files belong in the same folder.
+    /// Whether new files belong in the same directory.
     pub(super) fn begins_like(&self, other: &Self) -> bool {
         place_of(self.first()) == place_of(other.first())
     }
@@ -125,46 +125,47 @@ fn place_of(dir: Option<&Dir>) -> Option<(u64, u64)> {
     Some((metadata.dev(), metadata.ino()))
 }
 
-/// Lets the spool of the data directory `data` be in `folder`, which is created if it is missing;
-/// in the usual one if `None`. An agent does this before it starts or meets its own launcher.
+/// Lets the spool of the data directory `data` be in `directory`, which is created if it is
+/// missing; in the usual one if `None`. An agent does this before it starts or meets its own
+/// launcher.
 ///
 /// # Errors
-/// If this process can't write files in the folder.
-pub fn choose_spool(data: &Dir, folder: Option<&Path>) -> io::Result<()> {
-    let Some(folder) = folder else { return link(data, None) };
-    Dir::create(folder)?;
+/// If this process can't write files in the directory.
+pub fn choose_spool(data: &Dir, directory: Option<&Path>) -> io::Result<()> {
+    let Some(directory) = directory else { return link(data, None) };
+    Dir::create(directory)?;
     // The file has no name, and is gone when it is closed.
-    tempfile::tempfile_in(folder)?;
-    let folder = folder.canonicalize()?;
+    tempfile::tempfile_in(directory)?;
+    let directory = directory.canonicalize()?;
     let usual = std::fs::canonicalize(data.magic_path())?.join(DIRECTORY);
-    link(data, Some(&folder).filter(|folder| **folder != usual))
+    link(data, Some(&directory).filter(|directory| **directory != usual))
 }
 
 /// Replaces the link in the data directory, if it is not right.
-pub(super) fn link(data: &Dir, folder: Option<&PathBuf>) -> io::Result<()> {
+pub(super) fn link(data: &Dir, directory: Option<&PathBuf>) -> io::Result<()> {
     let at = |name| data.magic_path().join(name);
     let found = std::fs::read_link(at(LINK)).ok();
-    if found.as_ref() == folder {
+    if found.as_ref() == directory {
         return Ok(());
     }
-    let Some(folder) = folder else { return data.unlink(LINK).map(drop) };
+    let Some(directory) = directory else { return data.unlink(LINK).map(drop) };
     data.unlink(NEW_LINK)?;
-    symlink(folder, at(NEW_LINK))?;
+    symlink(directory, at(NEW_LINK))?;
     data.rename(NEW_LINK, LINK)
 }
 
-/// Makes sure that the folder that a policy names belongs to root, and that the group `gid` can
-/// read it. Creates it if it is missing. An existing folder is changed only if it is empty, because
-/// it may serve others, as /tmp does.
+/// Makes sure that the directory that a policy names belongs to root, and that the group `gid` can
+/// read it. Creates it if it is missing. An existing directory is changed only if it is empty,
+/// because it may serve others, as /tmp does.
 ///
 /// # Errors
 /// If it is not as it should be.
-pub(crate) fn prepare_of_root(folder: &Path, gid: u32) -> io::Result<()> {
-    match DirBuilder::new().mode(0o700).create(folder) {
+pub(crate) fn prepare_of_root(directory: &Path, gid: u32) -> io::Result<()> {
+    match DirBuilder::new().mode(0o700).create(directory) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         Ok(()) | Err(_) => {}
     }
-    let dir = Dir::open(folder)?;
+    let dir = Dir::open(directory)?;
     let found = std::fs::metadata(dir.magic_path())?;
     if (found.uid(), found.gid(), found.mode() & 0o777) == (0, gid, 0o750) {
         return Ok(());
@@ -208,45 +209,45 @@ mod tests {
     }
 
     #[test]
-    fn files_are_found_in_both_folders_and_new_ones_belong_in_the_chosen_one() {
+    fn files_are_found_in_both_directories_and_new_ones_belong_in_the_chosen_one() {
         let temp = tempfile::tempdir().unwrap();
         let place = temp.path().join("data");
         let other = temp.path().join("a/b");
         let data = Dir::create(&place).unwrap();
         data.make_dir(DIRECTORY).unwrap();
-        let write = |folder: &Path, number, text: &str| {
-            std::fs::write(folder.join(file_name(run(number), 0)), text).unwrap();
+        let write = |directory: &Path, number, text: &str| {
+            std::fs::write(directory.join(file_name(run(number), 0)), text).unwrap();
         };
         write(&place.join(DIRECTORY), 1, "old");
         choose_spool(&data, Some(&other)).unwrap();
         write(&other, 2, "newer");
-        let folders = SpoolFolders::find(&data).unwrap();
-        folders.first().unwrap().file("here", Access::CreateNew).unwrap();
+        let directories = SpoolDirectories::find(&data).unwrap();
+        directories.first().unwrap().file("here", Access::CreateNew).unwrap();
         assert!(other.join("here").exists());
         let mut lengths: Vec<u64> =
-            folders.list(&|_| true).unwrap().iter().map(|(_, file)| file.length).collect();
+            directories.list(&|_| true).unwrap().iter().map(|(_, file)| file.length).collect();
         lengths.sort_unstable();
         assert_eq!(lengths, [3, 5]);
         for number in [1, 2] {
             let name = file_name(run(number), 0);
-            assert!(folders.file(&name, Access::Read).unwrap().is_some());
-            folders.unlink(&name).unwrap();
-            assert!(folders.file(&name, Access::Read).unwrap().is_none());
+            assert!(directories.file(&name, Access::Read).unwrap().is_some());
+            directories.unlink(&name).unwrap();
+            assert!(directories.file(&name, Access::Read).unwrap().is_none());
         }
         for usual in [None, Some(place.join(DIRECTORY))] {
             choose_spool(&data, usual.as_deref()).unwrap();
-            assert!(!SpoolFolders::find(&data).unwrap().begins_like(&folders), "{usual:?}");
+            assert!(!SpoolDirectories::find(&data).unwrap().begins_like(&directories), "{usual:?}");
             assert_eq!(data.metadata(LINK).unwrap(), None, "{usual:?}");
         }
     }
 
     #[test]
-    fn a_folder_that_cannot_be_used_is_refused_and_changes_nothing() {
+    fn a_directory_that_cannot_be_used_is_refused_and_changes_nothing() {
         let temp = tempfile::tempdir().unwrap();
         let data = Dir::create(&temp.path().join("data")).unwrap();
         std::fs::write(temp.path().join("file"), "").unwrap();
-        for folder in [temp.path().join("file"), "/proc/self".into(), "/proc/none/x".into()] {
-            assert!(choose_spool(&data, Some(&folder)).is_err(), "{}", folder.display());
+        for directory in [temp.path().join("file"), "/proc/self".into(), "/proc/none/x".into()] {
+            assert!(choose_spool(&data, Some(&directory)).is_err(), "{}", directory.display());
             assert_eq!(data.metadata(LINK).unwrap(), None);
         }
     }
