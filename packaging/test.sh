@@ -64,6 +64,13 @@ lint() {
     rpmlint --config packaging/rpm/rpmlint.toml "$work"/*.rpm >&2 || fail rpmlint
 }
 
+launcher() {
+    step "the launcher is small, and has no code for JSON or TLS"
+    program=$work/old/usr/bin/bellwether-launcher
+    [ "$(stat -c %s "$program")" -lt 1500000 ] || fail "it has 1.5 MB or more"
+    ! grep -aoE '/(serde|rustls|ring)[a-z_-]*-[0-9]+\.[0-9]+' "$program" || fail "it has these crates"
+}
+
 bill_of_materials() {
     step "each package has the SBOM, with the crates of the program and no others"
     sbom=share/bellwether/sbom.cdx.json
@@ -171,6 +178,7 @@ packages
 same_files
 libraries
 lint
+launcher
 bill_of_materials
 signatures
 [ "${BARE_DEBIAN-}" = no ] || bare_debian

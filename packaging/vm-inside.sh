@@ -164,7 +164,7 @@ first_boot() {
     check "the launcher is the same process" \
         test "$(property bellwether-launcher MainPID)" = "$launcher"
     until_true 10 "the launcher is the new program" \
-        test /usr/bin/bellwether -ef "/proc/$launcher/exe"
+        test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
     until_true 30 "the job ends" has long '"state":"succeeded"'
     check "its output" has long 'bellwether-job.nthe end'
     sleep 3

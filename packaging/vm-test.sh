@@ -16,10 +16,11 @@ sed -i 's/^Version: .*/Version: 0.0.1-1/' "$work/old/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$work/old" "$work/test/old.deb" >/dev/null
 cp packaging/vm-*.sh tests/testdata/witness.sh docs/clusters.md docs/cron.md "$work/test"
 
-# The package of the last release. RELEASED_PROGRAM may name its program.
+# build_released COMMIT: its package. RELEASED_PROGRAM may name its program, for a single script.
 build_released() {
+    rm -rf "$work/released"
     mkdir "$work/released"
-    git archive 035225a | tar -x -C "$work/released"
+    git archive "$1" | tar -x -C "$work/released"
     (cd "$work/released" && SOURCE_DATE_EPOCH=$(date +%s) CARGO_TARGET_DIR=target \
         PROGRAM=${RELEASED_PROGRAM:-} sh packaging/build.sh deb >/dev/null)
     cp "$work"/released/target/packages/*.deb "$work/test/released.deb"
@@ -37,11 +38,14 @@ run_cluster() {
         MACHINE_NUMBER=1 MACHINE_WORK=$1 bash packaging/vm-machine.sh "$1/test" "$2"' sh "$work" "$1"
 }
 
-[ $# -gt 0 ] || set -- vm-inside.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh
+[ $# -gt 0 ] || set -- vm-inside.sh vm-upgrade.sh vm-cgroups.sh vm-cluster.sh vm-cron.sh vm-mail.sh
 for script; do
     if [ "$script" = vm-cluster.sh ]; then
-        build_released
+        build_released 035225a
         run_cluster "$script"
+    elif [ "$script" = vm-upgrade.sh ]; then
+        build_released 24e6d28
+        bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-cron.sh ]; then
         MACHINE_PACKAGES=cron bash packaging/vm-machine.sh "$work/test" "$script"
     elif [ "$script" = vm-mail.sh ]; then

@@ -11,9 +11,10 @@ use std::process::{Command, Stdio};
 
 /// Copies a program to `path`, for everyone to execute.
 #[track_caller]
-pub(crate) fn copy_program(program: &str, path: &Path) {
+pub(crate) fn copy_program(program: impl AsRef<Path>, path: &Path) {
+    let program = program.as_ref();
     let status = Command::new("cp").arg(program).arg(path).status().expect("cp starts");
-    assert!(status.success(), "cannot copy {program} to {}", path.display());
+    assert!(status.success(), "cannot copy {} to {}", program.display(), path.display());
     fs::set_permissions(path, Permissions::from_mode(0o755)).expect("it is ours");
 }
 

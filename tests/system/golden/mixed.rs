@@ -7,6 +7,7 @@
 use super::baselines::{Baseline, selected};
 use super::program;
 use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
+use crate::processes::programs::check_upgrade_from;
 use crate::survival::audit::{Job, Losses, audit};
 use crate::survival::jobs::{by_hand, every_second, is_busy};
 use crate::survival::observer::{JobVersions, Observer};
@@ -346,4 +347,12 @@ fn a_run_of_the_released_launcher_outlives_an_upgrade() {
     run(&agent, "second", &cat);
     assert_eq!(end(&agent, "second")["output"], "x");
     assert!(upgrades || agent.launcher_pid() != launcher);
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn the_released_launcher_with_a_policy_becomes_the_separate_one() {
+    if baseline().upgrades_launcher {
+        check_upgrade_from(&Version::Released.program());
+    }
 }

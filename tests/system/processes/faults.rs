@@ -135,11 +135,11 @@ fn a_reload_fails_and_the_launcher_stays_if_its_spool_or_its_program_is_unusable
     for (spool, mode, error) in [
         ("/proc", 0o755, "spool-dir: /proc: it must belong"),
         ("/proc/x/y", 0o755, "spool-dir: /proc/x/y: No such"),
-        ("/proc/x/y", 0o777, "bellwether: it must be a file that is owned by root"),
+        ("/proc/x/y", 0o777, "bellwether-launcher: it must be a file that is owned by root"),
     ] {
         let policy = format!("{POLICY}spool-dir = {spool}\n");
         fs::write(home.path().join("policy"), policy).expect("written");
-        let program = home.path().join("bellwether");
+        let program = home.path().join("bellwether-launcher");
         fs::set_permissions(program, Permissions::from_mode(mode)).expect("it is ours");
         let (exit_code, said) = reload_launcher(&agent);
         assert!(exit_code == Some(1) && said.contains(error), "{said}");

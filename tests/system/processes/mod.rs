@@ -7,6 +7,7 @@ mod descendants;
 mod faults;
 mod leftovers;
 mod own;
+pub(crate) mod programs;
 mod requests;
 mod secrets;
 mod success_codes;

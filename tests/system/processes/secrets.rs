@@ -211,7 +211,7 @@ fn an_upgraded_launcher_masks_the_rest_of_a_copy_and_removes_the_files() {
         text(&run_as(&agent, "bob", &read, &json!({})), "output").contains("Permission denied")
     );
     fs::write(home.path().join("db"), "rotated").expect("written");
-    let program = home.path().join("bellwether");
+    let program = home.path().join("bellwether-launcher");
     let launcher = agent.launcher_pid();
     install(&program);
     send(launcher, libc::SIGHUP).expect("it runs");

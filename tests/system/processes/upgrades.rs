@@ -30,7 +30,11 @@ fn start() -> (TempDir, Agent) {
 /// Puts a new file in the place of the program, as a package manager does.
 pub(crate) fn install(program: &Path) {
     let new = program.with_extension("new");
-    copy_program(env!("CARGO_BIN_EXE_bellwether"), &new);
+    if program.ends_with("bellwether-launcher") {
+        copy_program(env!("CARGO_BIN_EXE_bellwether-launcher"), &new);
+    } else {
+        copy_program(env!("CARGO_BIN_EXE_bellwether"), &new);
+    }
     fs::rename(new, program).expect("it is replaced");
 }
 

@@ -4,9 +4,7 @@
 use super::demands::run_with;
 use super::upgrades::{install, wait_for_program};
 use super::{run_to_end, text};
-use crate::common::{
-    Agent, DEADLINE, NOBODY, alive, as_user, copy_program, has_root_for, send, wait_until,
-};
+use crate::common::{Agent, DEADLINE, NOBODY, alive, as_user, has_root_for, send, wait_until};
 use serde_json::{Value, json};
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
@@ -37,7 +35,8 @@ pub(crate) fn start_with(args: &[&str], prepare: &dyn Fn(&Path)) -> Option<(Temp
     let home = tempfile::tempdir().expect("a directory");
     let at = |name: &str| home.path().join(name);
     fs::set_permissions(home.path(), Permissions::from_mode(0o755)).expect("it is ours");
-    copy_program(env!("CARGO_BIN_EXE_bellwether"), &at("bellwether"));
+    install(&at("bellwether"));
+    install(&at("bellwether-launcher"));
     for (name, text) in [("policy", POLICY), ("passwd", PASSWD), ("group", GROUP)] {
         fs::write(at(name), text).expect("written");
     }
@@ -262,7 +261,7 @@ fn a_change_of_the_policy_or_of_a_user_counts_from_the_next_start_on() {
 #[test]
 fn an_upgraded_launcher_keeps_to_the_policy() {
     let Some((home, agent)) = start(&[]) else { return };
-    let program = home.path().join("bellwether");
+    let program = home.path().join("bellwether-launcher");
     let policy = home.path().join("policy");
     let launcher = agent.launcher_pid();
     fs::write(&policy, "users = alice").expect("written");

@@ -1,0 +1,61 @@
+#!/bin/bash
+# An upgrade from the last release while jobs run, in the machine of vm-machine.sh. The directory has
+# released.deb and new.deb.
+set -euo pipefail
+# shellcheck source=packaging/vm-common.sh
+. ./vm-common.sh
+
+# pss UNIT: the proportional set size of its main process, in KiB.
+pss() { awk '/^Pss:/ { print $2 }' "/proc/$(property "$1" MainPID)/smaps_rollup"; }
+
+start() {
+    check "run" bellwether api POST "/v1/jobs/$1/run"
+    until_true 10 "$1 runs" has "$1" '"state":"running"'
+}
+
+step "the released version runs jobs"
+check "install" dpkg -i released.deb
+echo 'http-addr = 127.0.0.1:4445' >>/etc/bellwether/bellwether.conf
+check "restart" systemctl restart bellwether
+until_true 10 "the agent is ready" bellwether status --quiet
+step "idle: agent $(pss bellwether) KiB, launcher $(pss bellwether-launcher) KiB"
+job long '"schedule": "@manually", "command": "id -un; until [ -e /tmp/go ]; do sleep 1; done; echo end"'
+job endless '"schedule": "@manually", "command": "sleep 1005 & wait"'
+# shellcheck disable=SC2016 # the job expands it
+job tick '"schedule": "* * * * * *", "catchup": "all", "command": "echo $BELLWETHER_SCHEDULED_FOR >>/tmp/due"'
+start long
+start endless
+launcher=$(property bellwether-launcher MainPID)
+
+step "upgrade: the launcher becomes a program of its own, and keeps its jobs"
+check "upgrade" dpkg -i --force-confold new.deb
+until_true 20 "the agent is ready" bellwether status --quiet
+until_true 10 "the new program" test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
+check "reload" systemctl reload bellwether-launcher
+check "the same process" test "$(property bellwether-launcher MainPID)" = "$launcher"
+check "it is small" test "$(stat -c %s /usr/bin/bellwether-launcher)" -lt 1500000
+touch /tmp/go
+until_true 30 "the job ends" has long '"state":"succeeded"'
+check "its output" has long 'bellwether-job.nend'
+check "kill" bellwether kill endless
+until_true 30 "it is killed" has endless '"state":"killed"'
+check "with all its processes" fails grep -qsazx 1005 /proc/[0-9]*/cmdline
+check "disable" bellwether job disable tick
+sleep 3
+sort /tmp/due | date -f - +%s >/tmp/seconds
+awk 'NR > 1 && $1 != last + 1 { exit 1 } { last = $1 } END { if (NR < 5) exit 1 }' /tmp/seconds ||
+    fail "each due time runs once: $(tr '\n' ' ' </tmp/seconds)"
+
+step "a job that searches a response"
+check "create" bellwether api /v1/jobs -d '{"name": "request", "schedule": "@manually",
+    "executor": "http", "executor_config": {"method": "GET", "expectBody": "^.",
+    "url": "http://127.0.0.1:4445/health"}}'
+check "it succeeds" timeout 30 bellwether run -f request
+
+step "the unit starts the new program"
+check "delete" bellwether api DELETE /v1/jobs/tick
+check "restart" systemctl restart bellwether-launcher bellwether
+until_true 20 "the agent is ready" bellwether status --quiet
+step "idle: agent $(pss bellwether) KiB, launcher $(pss bellwether-launcher) KiB"
+check "a job" timeout 30 bellwether run -f long
+step "passed"
