@@ -40,7 +40,9 @@
 #![forbid(unsafe_code)]
 
 // Pure decisions: no clock, file, socket, thread, environment or random source.
-pub use bellwether_base::{buffer, codec, exec, fault, ident, key_value, rng, text, time, timer};
+pub use bellwether_base::{
+    buffer, codec, english, exec, fault, ident, key_value, rng, text, time, timer,
+};
 pub use bellwether_consensus::{cluster, journal, mesh};
 pub use bellwether_core::{audit, cron, job, json, metrics, run, schedule, settings, store};
 pub use {bellwether_api as api, bellwether_http as http};

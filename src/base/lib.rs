@@ -4,6 +4,7 @@
 
 pub mod buffer;
 pub mod codec;
+pub mod english;
 pub mod exec;
 pub mod fault;
 pub mod ident;

@@ -86,10 +86,15 @@ pub fn abridged<S: Borrow<str>>(names: &[S], max: usize) -> String {
 
 /// Returns `text` in quotes, with control characters escaped, and shortened if it is long.
 pub fn quoted(text: &str) -> String {
+    format!("\"{}\"", shown_name(text))
+}
+
+/// Like [`quoted`], but without the quotes.
+pub fn shown_name(text: &str) -> String {
     const SHOWN_MAX: usize = 64;
     match text.char_indices().nth(SHOWN_MAX) {
-        Some((end, _)) => format!("\"{}…\"", escape_control(&text[..end])),
-        None => format!("\"{}\"", escape_control(text)),
+        Some((end, _)) => format!("{}…", escape_control(&text[..end])),
+        None => escape_control(text),
     }
 }
 

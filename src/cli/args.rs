@@ -2,6 +2,7 @@
 
 use getopts::{Fail, HasArg, Occur, Options};
 
+use bellwether_base::english::did_you_mean;
 use bellwether_base::text::quoted;
 use bellwether_core::settings;
 use bellwether_core::settings::types::{Setting, ValueKind};
@@ -66,9 +67,8 @@ fn error(
             short_option(&name, table, words)
         }
         Fail::UnrecognizedOption(name) => {
-            let hint = settings::suggest(&name, table)
-                .map(|similar| format!("; did you mean --{similar}?"));
-            format!("{} is not an option{}", quoted(&format!("--{name}")), hint.unwrap_or_default())
+            let similar = settings::suggest(&name, table).map(|name| format!("--{name}"));
+            format!("{} is not an option{}", quoted(&format!("--{name}")), did_you_mean(similar))
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
+use bellwether_base::english::counted;
 use bellwether_base::text::{abridged, percent_encoded};
 use bellwether_base::time::Wall;
 use bellwether_core::cron::{Zone, Zones};
@@ -131,11 +132,6 @@ pub(super) fn ask(question: &str) -> Option<bool> {
 /// `1 job` or `2 jobs`.
 pub(super) fn count_of_jobs(count: usize) -> String {
     counted(count, "job")
-}
-
-/// `count` and `noun`, in the plural with `s` unless `count` is 1.
-pub(super) fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// The number of jobs and the first of their names, as in `2 jobs (a, b)`.

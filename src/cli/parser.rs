@@ -3,6 +3,7 @@
 //! Options may stand anywhere after the first word, also before the action of a family. `--` ends
 //! them. Long options are never abbreviated, so that a new option cannot change an old script.
 
+use bellwether_base::english::did_you_mean;
 use bellwether_base::text::{escape_control, nearest, quoted};
 
 use super::command::{Command, CommandLine, FORMATS, HELP, Kind, Opt, VERBOSE};
@@ -189,7 +190,7 @@ fn unknown_option(command: &Command, option: &str) -> String {
     let similar = names.clone().find(|known| *known == name).or_else(|| nearest(name, names));
     let program = command.args.last().filter(|arg| arg.kind == Kind::Program);
     let hint = match (similar, program) {
-        (Some(similar), _) => format!("; did you mean --{similar}?"),
+        (Some(similar), _) => did_you_mean([format!("--{similar}")]),
         (None, Some(arg)) => format!("; if it is a part of {}, write -- before that", arg.name),
         (None, None) => String::new(),
     };
@@ -200,7 +201,7 @@ fn unexpected_arg(command: &Command, word: &str) -> String {
     let singular = command.name.strip_suffix('s');
     let action = singular.and_then(|family| table::find(&format!("{family} {word}")));
     let hint = match (action, command.for_one_job) {
-        (Some(row), _) => did_you_mean(&[row.command.name]),
+        (Some(row), _) => did_you_mean([row.command.name]),
         (None, Some(other)) => {
             format!("; for one job: bellwether {other} {}", escape_control(word))
         }
@@ -219,7 +220,7 @@ fn unknown_action(family: &str, word: &str) -> String {
             quoted(word),
             action_list(family)
         ),
-        names => format!("{} is not an action of {family}{}", quoted(word), did_you_mean(names)),
+        names => format!("{} is not an action of {family}{}", quoted(word), did_you_mean(names.iter().copied())),
     }
 }
 
@@ -230,7 +231,7 @@ fn unknown_command(word: &str) -> String {
     }
     let hint = match word {
         "leave" => "; to let a node leave: bellwether api POST /v1/leave".into(),
-        _ => did_you_mean(&meant(word)),
+        _ => did_you_mean(meant(word)),
     };
     format!("{shown} is not a command{hint}")
 }
@@ -253,12 +254,4 @@ fn meant(name: &str) -> Vec<&'static str> {
         commands().find(is_similar).map(|command| command.name)
     };
     nearest(name, names).or_else(by_alias).into_iter().collect()
-}
-
-fn did_you_mean(names: &[&str]) -> String {
-    match names {
-        [] => String::new(),
-        [only] => format!("; did you mean {only}?"),
-        [others @ .., last] => format!("; did you mean {} or {last}?", others.join(", ")),
-    }
 }

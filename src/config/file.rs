@@ -1,5 +1,6 @@
 //! The configuration file: `key = value` lines, where keys are the names of the flags.
 
+use bellwether_base::english::did_you_mean;
 use bellwether_base::text::quoted;
 use bellwether_base::{key_value, text};
 use bellwether_core::settings;
@@ -44,7 +45,7 @@ fn setting(key: &str) -> Result<&'static Setting, String> {
     settings::find(key).ok_or_else(|| {
         let hint =
             settings::suggest(key, settings::all().filter(|setting| setting.name != "config"));
-        let hint = hint.map(|similar| format!("; did you mean {similar}?")).unwrap_or_default();
+        let hint = did_you_mean(hint);
         let unseen = key.chars().find_map(text::deceptive);
         let unseen = unseen.map(|name| format!("; it has {name}")).unwrap_or_default();
         format!("{} is not a setting{unseen}{hint}", quoted(key))

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bellwether_api::{HostRule, Role};
+use bellwether_base::english::did_you_mean;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_base::{ident, key_value};
 use bellwether_core::settings;
@@ -208,10 +209,8 @@ impl Sum {
                 (None, _) => {
                     let similar =
                         settings::suggest(short, settings::all()).and_then(settings::find);
-                    let hint =
-                        similar.map(|similar| format!("; did you mean {}?", similar.variable()));
+                    let hint = did_you_mean(similar.map(|setting| setting.variable()));
                     let name = escape_control(&name);
-                    let hint = hint.unwrap_or_default();
                     self.found.warn(format!("{name}: is not a setting{hint}"));
                 }
             }

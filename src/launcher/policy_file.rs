@@ -5,6 +5,7 @@ use std::ffi::CString;
 use std::io;
 use std::path::PathBuf;
 
+use bellwether_base::english::did_you_mean;
 use bellwether_base::key_value::{self, Entry, Key};
 use bellwether_base::text::{escape_control, nearest, quoted};
 use bellwether_sys::file::read_of_root;
@@ -201,9 +202,9 @@ fn find(name: &str) -> Result<&'static PolicyKey, String> {
     POLICY_KEYS.iter().find(|key| key.name == name).ok_or_else(|| {
         let spelled = name.to_lowercase().replace('_', "-");
         let names = POLICY_KEYS.iter().map(|key| key.name);
-        let near = names.clone().find(|name| *name == spelled).or_else(|| nearest(&spelled, names));
-        let near = near.map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-        format!("{} is not a key of a policy file{near}", quoted(name))
+        let similar =
+            names.clone().find(|name| *name == spelled).or_else(|| nearest(&spelled, names));
+        format!("{} is not a key of a policy file{}", quoted(name), did_you_mean(similar))
     })
 }
 

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bellwether_api::{Cause, why_skipped};
+use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_core::cron::{self, Zone};
@@ -427,7 +428,7 @@ fn failed_node(
 }
 
 fn runs(count: u32) -> String {
-    if count == 1 { "1 run".into() } else { format!("{count} runs") }
+    counted(count, "run")
 }
 
 fn zone(context: &MessageContext<'_>, job: &Job) -> Zone {

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_api::listed;
+use bellwether_base::english;
 use bellwether_base::ident::{Index, JobId, NotificationId};
 use bellwether_base::text::percent_encoded;
 use bellwether_core::job::NotificationKind;
@@ -230,10 +231,7 @@ fn names<'f>(facts: &[&'f NotificationFacts<'_>]) -> Vec<&'f str> {
 /// How many jobs or nodes a group has.
 fn counted(facts: &[&NotificationFacts<'_>]) -> String {
     let kind = if facts.iter().any(|facts| facts.about_node.is_some()) { "node" } else { "job" };
-    match names(facts).len() {
-        1 => format!("1 {kind}"),
-        count => format!("{count} {kind}s"),
-    }
+    english::counted(names(facts).len(), kind)
 }
 
 /// Since when the first of the jobs has had its alert.

@@ -9,10 +9,10 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 use bellwether_base::ident::check_job_name;
+use bellwether_base::text::quoted;
 use bellwether_core::job::warnings::limited;
 use bellwether_core::job::{Draft, RunOn, SpecReader, differences};
 use bellwether_core::json::object::ToJson;
-use bellwether_core::json::quoted;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, RestorePart};
 

@@ -3,6 +3,7 @@
 use serde_json::{Map, Value};
 
 use bellwether_base::exec::Tracking;
+use bellwether_base::text::quoted;
 use bellwether_core::cron::{Zone, Zones};
 use bellwether_core::job::NamedKeys;
 use bellwether_core::job::format::file;
@@ -104,11 +105,9 @@ pub(super) fn known_body(call: &Call<'_>, known: &[Param]) -> Result<Map<String,
     let known: Vec<&str> = known.iter().map(|param| param.key).collect();
     match keys.keys().find(|key| !known.contains(&key.as_str())) {
         None => Ok(keys),
-        Some(key) => Err(malformed(format!(
-            "the body takes {}, not {}",
-            known.join(", "),
-            json::quoted(key)
-        ))),
+        Some(key) => {
+            Err(malformed(format!("the body takes {}, not {}", known.join(", "), quoted(key))))
+        }
     }
 }
 

@@ -1,10 +1,10 @@
 //! Rules that can never deliver a notification, and notifications that were not delivered.
 
 use bellwether_base::ident::{JobId, RecipientId};
+use bellwether_base::text::quoted;
 use bellwether_core::job::fields::recipient::{OWNER, Recipient, names_owner, recipients};
 use bellwether_core::job::shell_words::command_words;
 use bellwether_core::job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
-use bellwether_core::json::quoted;
 
 use crate::ApiView;
 

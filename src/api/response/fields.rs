@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_base::english::did_you_mean;
 use bellwether_base::text::{escape_control, nearest};
 use bellwether_core::json::compact::pairs;
 
@@ -83,10 +84,7 @@ impl Fields {
 }
 
 fn unknown_key(word: &str, known: impl Iterator<Item = &'static str> + Clone) -> ApiError {
-    let hint = match nearest(word, known) {
-        Some(similar) => format!("; did you mean {similar}?"),
-        None => String::new(),
-    };
+    let hint = did_you_mean(nearest(word, known));
     let shown: String = escape_control(word).chars().take(SHOWN_MAX).collect();
     let message = format!("fields: these objects have no key \"{shown}\"{hint}");
     FIELDS.blame(bad_query(&message))

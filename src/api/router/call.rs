@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use bellwether_base::english::any_of;
 use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::moment::{self, Direction, Form, Moment};
@@ -125,8 +126,7 @@ impl<'a> Call<'a> {
         if let Some(word) = one_of(words, text) {
             return Ok(Some(word));
         }
-        let (last, others) = words.split_last().unwrap_or((&"", &[]));
-        Err(param.invalid(format!("must be {} or {last}", others.join(", "))))
+        Err(param.invalid(format!("must be {}", any_of(words.iter().copied()))))
     }
 
     /// The words of `param`; empty if it is missing or empty.

@@ -21,6 +21,7 @@ use serde_json::{Map, Value};
 
 use bellwether_api::types::{Explanation, Job, Member};
 use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
+use bellwether_base::english::did_you_mean;
 use bellwether_core::job::Draft;
 use bellwether_core::store::CONTROLS_SCHEMA;
 
@@ -311,8 +312,7 @@ impl<'a> ApiClient<'a> {
             format!("; it was deleted, see: bellwether why {}", escape_control(name))
         } else {
             let names = self.names("").unwrap_or_default();
-            let similar = nearest(name, names.iter().map(String::as_str));
-            similar.map_or(String::new(), |similar| format!("; did you mean {similar}?"))
+            did_you_mean(nearest(name, names.iter().map(String::as_str)))
         };
         Failure::refused(format!("there is no job {}{hint}", quoted(name)))
     }

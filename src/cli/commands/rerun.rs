@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use bellwether_api::types::{FailedDueTime, RerunPlan};
+use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_core::cron::civil;
@@ -12,7 +13,7 @@ use super::lists::with_times;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::{ClientResponse, REFUSED};
 use crate::cli::client::{Request, in_path, job_path};
-use crate::cli::context::{Context, counted};
+use crate::cli::context::Context;
 
 pub(in crate::cli) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let word = cx.line.arg(0);
@@ -53,7 +54,7 @@ fn since(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
         log::warn!("failed runs before {complete} are no longer kept, so they are not rerun");
     }
     if lost > 0 {
-        let lost = counted(usize::try_from(lost).unwrap_or(usize::MAX), "lost due time");
+        let lost = counted(lost, "lost due time");
         log::warn!("{lost} may have succeeded; rerun repeats such a one only with --at or as RUN");
     }
     if due_times.is_empty() && !more {

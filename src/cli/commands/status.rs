@@ -11,6 +11,7 @@ use bellwether_api::types::{
     UpcomingJob, VoterList,
 };
 use bellwether_api::{ErrorCode, NODE_FAILED, REDUNDANCY_LOST, listed};
+use bellwether_base::english::{counted, plural};
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_core::job::UndeliveredNotification;
@@ -341,7 +342,7 @@ fn next(cx: &Context<'_>) -> Result<String, Failure> {
     let Some(job) = jobs.first() else {
         return Ok("Next:    nothing in the next 24 hours\n".into());
     };
-    let more = if count == 1 { "1 job".into() } else { format!("{count} jobs") };
+    let more = counted(count, "job");
     let name = &job.job_name;
     let at = cx.time(job.next);
     let at = if cx.is_terminal { at } else { format!("at {at}") };
@@ -369,11 +370,11 @@ fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
             }
         }
         let kind = if is_worker { "worker" } else { "server" };
-        let plural = if all == 1 { "" } else { "s" };
+        let kind = plural(all, kind);
         if all == alive {
-            (all, format!("{all} {kind}{plural}"))
+            (all, format!("{all} {kind}"))
         } else {
-            (all, format!("{alive} of {all} {kind}{plural}"))
+            (all, format!("{alive} of {all} {kind}"))
         }
     };
     let (servers, server_text) = count(false);

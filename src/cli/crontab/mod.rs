@@ -26,12 +26,12 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_sys::user;
 
 use crate::cli::command::CommandLine;
 use crate::cli::commands::check_config::POLICY_FILE;
-use crate::cli::context::counted;
 use crate::config::World;
 pub(in crate::cli) use files::{ignored_by_cron, package_of, spool_dir};
 pub(in crate::cli) use host::check_on_host;

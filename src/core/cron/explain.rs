@@ -11,8 +11,8 @@ mod words;
 
 use super::calendar::Calendar;
 use super::{Expression, ExpressionKind, Zone, civil};
+use bellwether_base::english::{all_of, counted};
 use bellwether_base::time::Second;
-use words::{count, join};
 
 /// The explanation of a schedule.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -86,6 +86,6 @@ fn interval(seconds: u64) -> String {
     let parts: Vec<_> = parts.into_iter().filter(|(number, _)| *number > 0).collect();
     match parts.as_slice() {
         [(1, unit)] => (*unit).to_owned(),
-        parts => join(parts.iter().map(|(number, unit)| count(*number, unit))),
+        parts => all_of(parts.iter().map(|(number, unit)| counted(*number, unit))),
     }
 }

@@ -1,6 +1,7 @@
 //! Parses the fields of a schedule. A field is a list of items. An item is a value, a range, a
 //! step, a spread or a special day.
 
+use bellwether_base::english::counted;
 use bellwether_base::text::{Diagnostic, escape_control, nearest};
 
 use super::calendar::{Calendar, Field, SPREAD_LAST_DAY, Spread};
@@ -70,8 +71,7 @@ pub(super) fn parse_fields(
         found => {
             let start = words.get(6).or(words.first()).map_or(0, |word| word.start);
             let end = words.last().map_or(0, Token::end);
-            let plural = if found == 1 { "" } else { "s" };
-            let message = format!("found {found} field{plural}; {EXPECTED}");
+            let message = format!("found {}; {EXPECTED}", counted(found, "field"));
             return Err(Diagnostic::new(start, end, message));
         }
     };

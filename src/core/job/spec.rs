@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use bellwether_base::ident::{JOB_NAME_MAX_CHARS, check_job_name};
-use bellwether_base::text::Diagnostic;
+use bellwether_base::text::{Diagnostic, quoted, shown_name};
 use bellwether_base::time::Wall;
 
 use super::dkron::as_sent::SentValues;
@@ -29,7 +29,6 @@ use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
 use super::shell_words::command_words;
 use crate::job::Feature;
-use crate::json::{quoted, shown_name};
 use reader::{SpecReader, StoredValue};
 
 /// Largest stored form of a definition without `note` and the keys that disable it, in bytes.

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use bellwether_base::exec::RunLimits;
 use bellwether_base::exec::SHELL_COMMANDS;
 use bellwether_base::exec::secret::DIRECTORY_VARIABLE;
-use bellwether_base::text::{character, nearest};
+use bellwether_base::text::{character, nearest, quoted, shown_name};
 
 use super::fields::http;
 use super::fields::mailbox::mailboxes;
@@ -18,7 +18,6 @@ use super::fields::value::Texts;
 use super::shell_words::command_words;
 use super::spec::reader::SpecReader;
 use super::spec::{FIELDS, NEW_JOB, Spec};
-use crate::json::{quoted, shown_name};
 
 /// Most warnings about one job. The last one then gives the number of the others.
 pub const WARNINGS_MAX: usize = 32;

@@ -24,7 +24,7 @@ use serde::de::{
 use serde_json::map::Entry;
 use serde_json::{Map, Value};
 
-use bellwether_base::text::{self, escape_control};
+use bellwether_base::text::{self, quoted};
 
 /// Longest JSON text, in bytes.
 pub const MAX_BYTES: usize = 1 << 20;
@@ -33,8 +33,6 @@ pub const MAX_DEPTH: usize = 127;
 /// Most values in a text, not counting keys. Without this limit, a text of brackets and commas
 /// could need many times its own size in memory.
 pub const MAX_VALUES: usize = 65_536;
-/// Most characters that an error message quotes from a client's text.
-const QUOTED_MAX_CHARS: usize = 64;
 
 /// An error in a JSON text.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -133,20 +131,6 @@ pub(crate) fn shown(value: &Value) -> String {
         Value::Number(number) => number.to_string(),
         Value::String(text) => quoted(text),
         Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => kind(value).into(),
-    }
-}
-
-/// Quotes a client's text for error messages: it escapes control characters and truncates the text
-/// after 64 characters.
-pub fn quoted(text: &str) -> String {
-    format!("\"{}\"", shown_name(text))
-}
-
-/// Like [`quoted`], but without the quotes.
-pub(crate) fn shown_name(name: &str) -> String {
-    match name.char_indices().nth(QUOTED_MAX_CHARS) {
-        Some((end, _)) => escape_control(&format!("{}…", &name[..end])),
-        None => escape_control(name),
     }
 }
 

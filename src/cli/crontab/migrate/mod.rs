@@ -20,10 +20,11 @@ use super::{Dialect, ImportRules, ImportedJob, check_on_host, read_crontab, sess
 use crate::agent::FileZones;
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, job_path};
-use crate::cli::context::{Context, confirm, counted, named_jobs};
+use crate::cli::context::{Context, confirm, named_jobs};
 use crate::cli::datadir::shown;
 use crate::cli::format::table::each;
 use bellwether_api::ErrorCode;
+use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Second;
 use bellwether_core::cron::civil::format_in;

@@ -1,6 +1,8 @@
 //! Explains the time of day: the second, minute and hour fields.
 
-use super::words::{join, list, name, ordinal, progression, runs, unit, values};
+use bellwether_base::english::{all_of, plural};
+
+use super::words::{list, name, ordinal, progression, runs, unit, values};
 use crate::cron::calendar::{Calendar, Field, Spread};
 
 /// Most times of day that are listed individually.
@@ -30,7 +32,7 @@ pub(super) fn clock(calendar: &Calendar) -> ClockPhrase {
     }
     if [seconds, minutes, hours].iter().map(|bits| bits.count_ones()).product::<u32>() <= TIMES_MAX
     {
-        let text = format!("at {}", join(times(seconds, minutes, hours)));
+        let text = format!("at {}", all_of(times(seconds, minutes, hours)));
         return ClockPhrase { text, names_times: true, is_everywhere: false };
     }
     let single = seconds == ZERO && minutes.count_ones() == 1;
@@ -102,7 +104,7 @@ fn spread_text(calendar: &Calendar) -> String {
         let spreads = calendar.spreads().iter().filter(|spread| spread.field == field);
         let plain = calendar.plain(field);
         let plain = if plain == 0 { None } else { Some(noun(field, plain)) };
-        join(plain.into_iter().chain(spreads.map(spread_noun)))
+        all_of(plain.into_iter().chain(spreads.map(spread_noun)))
     };
     let has_second = calendar.spreads().iter().any(|spread| spread.field == Field::Second);
     let mut parts = Vec::new();
@@ -181,8 +183,8 @@ fn noun(field: Field, bits: u64) -> String {
             format!("every {ordinal} {unit} from {first} to {last}")
         }
         Some(_) | None => {
-            let plural = if bits.count_ones() == 1 { "" } else { "s" };
-            format!("{unit}{plural} {}", join(list(bits, |value| name(field, value))))
+            let units = plural(bits.count_ones(), unit);
+            format!("{units} {}", all_of(list(bits, |value| name(field, value))))
         }
     }
 }

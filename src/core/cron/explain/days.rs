@@ -1,7 +1,9 @@
 //! Explains the day-of-month, month and day-of-week fields.
 
+use bellwether_base::english::all_of;
+
 use super::clock::spread_noun;
-use super::words::{join, list, name, ordinal, progression, values};
+use super::words::{list, name, ordinal, progression, values};
 use crate::cron::calendar::{Calendar, Field};
 
 const NTH: [&str; 5] = ["first", "second", "third", "fourth", "fifth"];
@@ -39,7 +41,7 @@ fn months(calendar: &Calendar) -> Option<String> {
     }
     let mut items = list(calendar.plain(Field::Month), |value| name(Field::Month, value));
     items.extend(spreads(calendar, Field::Month));
-    Some(join(items))
+    Some(all_of(items))
 }
 
 /// `on the 1st and the last day of every month`.
@@ -63,7 +65,7 @@ fn dates(calendar: &Calendar, months: Option<&str>) -> String {
     let nearest = values(u64::from(calendar.nearest));
     items.extend(nearest.map(|day| format!("the weekday nearest to {}", date(day))));
     items.extend(spreads(calendar, Field::DayOfMonth));
-    format!("on {} of {}", join(items), months.unwrap_or("every month"))
+    format!("on {} of {}", all_of(items), months.unwrap_or("every month"))
 }
 
 /// ` every Monday to Friday`, ` on Fridays`, ` on the third Friday of every month`.
@@ -80,10 +82,10 @@ fn weekdays(
     let day = |day: u8| name(Field::DayOfWeek, day);
     if week != 0 {
         parts.push(if after_times {
-            format!(" every {}{in_months}", join(list(week, day)))
+            format!(" every {}{in_months}", all_of(list(week, day)))
         } else {
             let plurals = list(week, |value| format!("{}s", day(value)));
-            format!(" on {}{in_months}", join(plurals))
+            format!(" on {}{in_months}", all_of(plurals))
         });
     }
     let mut special = Vec::new();
@@ -94,11 +96,11 @@ fn weekdays(
     special.extend(last.map(|value| format!("the last {}", day(value))));
     if !special.is_empty() {
         let months = months.unwrap_or("every month");
-        parts.push(format!(" on {} of {months}", join(special)));
+        parts.push(format!(" on {} of {months}", all_of(special)));
     }
     let spread: Vec<String> = spreads(calendar, Field::DayOfWeek).collect();
     if !spread.is_empty() {
-        parts.push(format!(" every week on {}{in_months}", join(spread)));
+        parts.push(format!(" every week on {}{in_months}", all_of(spread)));
     }
     parts.join(" and")
 }

@@ -1,19 +1,6 @@
-//! Helpers for English lists, numbers and names.
+//! The words for the values of a field.
 
 use crate::cron::calendar::Field;
-
-/// `a`, `a and b`, `a, b and c`.
-pub(super) fn join(items: impl IntoIterator<Item = String>) -> String {
-    let mut items: Vec<String> = items.into_iter().collect();
-    let last = items.pop().unwrap_or_default();
-    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
-}
-
-/// `1 hour`, `2 hours`.
-pub(super) fn count(number: u64, unit: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {unit}{plural}")
-}
 
 /// `1st`, `2nd`, `11th`.
 pub(super) fn ordinal(number: u8) -> String {

@@ -9,13 +9,13 @@ pub(super) mod spelling;
 
 use serde_json::{Map, Value};
 
-use bellwether_base::text::from_base64;
+use bellwether_base::text::{from_base64, quoted};
 
 use super::error::DefinitionError;
 use super::fields::limits::TOTAL_MEMORY;
 use super::fields::value::Texts;
 use super::spec::SPEC_MAX_BYTES;
-use crate::json::{kind, quoted};
+use crate::json::kind;
 
 /// The key of `env` in Dkron 0.9.8 to 0.11: an array of texts such as `"A=1"`.
 const OLD_ENV: &str = "environment_variables";

@@ -7,13 +7,14 @@
 
 use std::ops::Range;
 
+use bellwether_base::text::quoted;
+
 use super::expression;
 use super::process::{Executor, HEADERS};
 use super::value;
 use crate::job::error::DefinitionError;
 use crate::job::spec::Spec;
 use crate::job::spec::reader::SpecReader;
-use crate::json::quoted;
 
 /// The keys in `executor_config` that have a meaning only here.
 pub(in crate::job) const KEYS: [&str; 11] = [

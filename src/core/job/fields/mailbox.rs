@@ -1,6 +1,6 @@
 //! Lists of mail addresses, as people write them in a header (RFC 5322, section 3.4).
 
-use crate::json::quoted;
+use bellwether_base::text::quoted;
 
 /// A mail address or the name of a local user, perhaps with the name of a person.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

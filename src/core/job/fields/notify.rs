@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+use bellwether_base::text::quoted;
+
 use super::mailbox::mailboxes;
 use super::value::{
     FieldType, Invalid, MASK, OptionalDuration, Word, check_text, requests_nothing,
@@ -14,7 +16,7 @@ use super::value::{
 use crate::job::Feature;
 use crate::job::shell_words::command_words;
 use crate::json::write::Object;
-use crate::json::{kind, quoted, shown};
+use crate::json::{kind, shown};
 
 /// Most rules of one job.
 pub const RULES_MAX: usize = 8;

@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
+use bellwether_base::text::quoted;
+
 use super::value::{FieldType, Invalid, Texts, Word, check_text};
 use crate::job::error::DefinitionError;
-use crate::json::quoted;
 use crate::json::write::push_text;
 
 /// The key of the headers of an HTTP request.

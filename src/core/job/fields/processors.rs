@@ -9,10 +9,12 @@
 
 use serde_json::{Map, Value, json};
 
+use bellwether_base::text::quoted;
+
 use super::process::PATH_MAX_BYTES;
 use super::value::{FieldType, Invalid, requests_nothing};
+use crate::json::kind;
 use crate::json::write::Object;
-use crate::json::{kind, quoted};
 
 /// Where the output of a run goes besides the history.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

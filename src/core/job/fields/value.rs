@@ -10,12 +10,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use bellwether_base::english::any_of;
+use bellwether_base::text::{quoted, shown_name};
 use bellwether_base::time::Wall;
 
 use crate::cron::{civil, duration};
 use crate::job::error::DefinitionError;
 use crate::json::write::{push_number, push_text, push_texts, push_time};
-use crate::json::{kind, quoted, shown, shown_name};
+use crate::json::{kind, shown};
 
 /// Replaces a secret text for clients that may not see it.
 pub const MASK: &str = "********";
@@ -391,11 +393,7 @@ impl<T: Word> FieldType for T {
     }
 
     fn describe((): &()) -> String {
-        let words: Vec<String> = Self::WORDS.iter().map(|(_, word)| quoted(word)).collect();
-        match words.split_last() {
-            Some((last, rest)) if !rest.is_empty() => format!("{} or {last}", rest.join(", ")),
-            _ => words.concat(),
-        }
+        any_of(Self::WORDS.iter().map(|(_, word)| quoted(word)))
     }
 
     fn json_schema((): &()) -> Value {

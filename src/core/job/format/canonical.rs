@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 
 use serde_json::{Map, Value};
 
-use bellwether_base::text::to_base64;
+use bellwether_base::text::{quoted, to_base64};
 use bellwether_base::time::{Second, Wall};
 
 use crate::job::dkron::as_sent::{CONFIG, SentValues};
@@ -22,7 +22,6 @@ use crate::job::spec::{FIELDS, FIELDS_COUNT, STORED_DEFAULTS, Spec};
 use crate::json;
 pub use crate::json::compact::pairs;
 use crate::json::compact::{CompactObject, any_value_len, text_end};
-use crate::json::quoted;
 use crate::json::write::push_text;
 
 /// The key of the values as the client sent them. It follows the fields.

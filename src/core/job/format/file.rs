@@ -10,13 +10,13 @@ use std::fmt::Write as _;
 
 use serde_json::{Map, Value};
 
+use bellwether_base::english::did_you_mean;
 use bellwether_base::text;
-use bellwether_base::text::nearest;
+use bellwether_base::text::{nearest, quoted, shown_name};
 
 use super::request::ZONE;
 use crate::job::dkron::is_default_zone;
 use crate::job::{Context, Draft, FIELDS, JobField, Mode, RunOn, RunTotals, Spec, render};
-use crate::json::{quoted, shown_name};
 use crate::{cron, json};
 
 /// Largest file, in bytes.
@@ -200,9 +200,7 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
     }
     let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
     let Some(field) = FIELDS.iter().find(|field| field.key == own) else {
-        let suggestion = nearest(own, FIELDS.iter().map(|field| field.key));
-        let suggestion =
-            suggestion.map_or(String::new(), |suggestion| format!("; did you mean {suggestion}?"));
+        let suggestion = did_you_mean(nearest(own, FIELDS.iter().map(|field| field.key)));
         return Err(format!("{} is not a key of a job{suggestion}", quoted(own)));
     };
     let is_twice = match part {

@@ -10,6 +10,7 @@ use std::borrow::Cow;
 use serde_json::{Map, Value};
 
 use bellwether_base::ident::check_job_name;
+use bellwether_base::text::quoted;
 use bellwether_base::time::Second;
 
 use super::canonical::repair_note;
@@ -29,7 +30,7 @@ use crate::job::spec::{FIELDS, FIELDS_COUNT, JobField, NEW_JOB, Spec};
 use crate::job::valid::ValidJob;
 use crate::job::warnings::limited;
 use crate::job::{dkron, warnings};
-use crate::json::{kind, quoted};
+use crate::json::kind;
 use crate::{cron, json};
 
 /// Most unknown keys that a response lists.

@@ -3,13 +3,13 @@
 
 use serde_json::{Map, Value};
 
+use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
 
 use crate::cron::moment::{self, Direction};
 use crate::cron::{Zone, civil};
 use crate::job::error::DefinitionError;
 use crate::job::spec::{FIELDS, JobField, Spec};
-use crate::json::quoted;
 
 const KEYS: [&str; 3] = ["starts_at", "expires_at", "disabled_until"];
 
