@@ -89,8 +89,8 @@ program() {
     done
     env "CARGO_TARGET_$(echo "$triple" | tr a-z- A-Z_)_RUSTFLAGS=$rustflags" \
         "CFLAGS_$(echo "$triple" | tr - _)=$cflags" \
-        "${CARGO:-cargo}" build --release --locked --target "$triple" >&2
-    echo "$target/$triple/release/bellwether"
+        "${CARGO:-cargo}" build --profile dist --locked --target "$triple" >&2
+    echo "$target/$triple/dist/bellwether"
 }
 
 # licenses: prints those of all crates in the program, as they require.
