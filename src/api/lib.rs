@@ -31,6 +31,7 @@ pub use auth::authorize::{
     forwarded,
 };
 pub use auth::caller::{Caller, CallerOrigin, TokenError};
+pub use auth::name::{CallerName, Principal};
 pub use auth::role::{Role, SocketRole};
 pub use auth::scope::Scope;
 pub use auth::tokens::{

@@ -65,7 +65,7 @@ pub(super) fn spoken(duration: Duration) -> String {
         0 if minutes == 0 => format!("{seconds}s"),
         0 if minutes < 10 && !seconds.is_multiple_of(60) => format!("{minutes}m {}s", seconds % 60),
         0 => format!("{minutes}m"),
-        1..48 if minutes % 60 > 0 => format!("{hours}h {}m", minutes % 60),
+        1..48 if !minutes.is_multiple_of(60) => format!("{hours}h {}m", minutes % 60),
         1..48 => format!("{hours}h"),
         _ => format!("{} days", hours / 24),
     }

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use mio::net::{TcpListener, TcpStream, UnixListener};
 
-use bellwether_api::{Caller, CallerOrigin, HostRule, Role, SocketRole, TokenCheck, TokenError};
+use bellwether_api::{
+    Caller, CallerName, CallerOrigin, HostRule, Principal, Role, SocketRole, TokenCheck, TokenError,
+};
 use bellwether_base::time::{Mono, Now};
 use bellwether_http::Request;
 use bellwether_sys::tcp::{self, SocketOwner};
@@ -51,8 +53,11 @@ impl Guests {
     /// owns its socket, if the kernel knows.
     fn network_caller(&self, address: IpAddr, owner: Option<u32>) -> Caller {
         let admin = owner.filter(|&uid| is_admin(uid)).map(|_| Role::Admin);
-        let who =
-            owner.map_or_else(|| address.to_string(), |uid| format!("uid {uid} from {address}"));
+        let principal = match owner {
+            Some(uid) => Principal::User { uid, name: None },
+            None => Principal::Anonymous,
+        };
+        let who = CallerName { principal, address: Some(address) };
         Caller::new(admin.or(self.anonymous), who, CallerOrigin::Network)
     }
 
@@ -131,7 +136,7 @@ impl Listener {
                 let local = uid.map(|uid| LocalUser::Tcp(uid, address));
                 let caller = if needs_token {
                     let origin = CallerOrigin::WithoutToken(TokenError::Missing);
-                    Caller::new(None, address.to_string(), origin)
+                    Caller::new(None, CallerName::anonymous(Some(address)), origin)
                 } else {
                     guests.network_caller(address, uid)
                 };
@@ -156,7 +161,8 @@ impl Listener {
                     };
                     LocalUser::Unix(uid, roles)
                 });
-                let caller = Caller::new(None, "unknown", CallerOrigin::UnixSocket);
+                let caller =
+                    Caller::new(None, CallerName::anonymous(None), CallerOrigin::UnixSocket);
                 Ok(AcceptedSocket {
                     socket: ClientSocket::Unix(stream),
                     caller,

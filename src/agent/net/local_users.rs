@@ -14,7 +14,7 @@ use std::{io, thread};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use mio::Waker;
 
-use bellwether_api::{Caller, Scope, SocketRole};
+use bellwether_api::{Caller, CallerName, Principal, Scope, SocketRole};
 use bellwether_base::time::Mono;
 use bellwether_sys::user::{self, LOOKUP_INTERVAL};
 
@@ -84,16 +84,16 @@ impl LocalUsers {
         };
         // Only a name that a job can have is shown, so no name can be taken for an address.
         let own = name.and_then(|name| Scope::default().with_user(&name).ok());
-        let who = match own.as_ref().and_then(Scope::user) {
-            Some(name) => format!("uid {uid} ({name})"),
-            None => format!("uid {uid}"),
-        };
+        let name = own.as_ref().and_then(Scope::user).map(str::to_owned);
+        let principal = Principal::User { uid, name };
         match local.take() {
             Some(LocalUser::Unix(_, roles)) => {
                 let own = own.and_then(|own| own.with_node(&self.node).ok());
-                *caller = Caller::at_socket(who, &roles, own);
+                *caller = Caller::at_socket(CallerName { principal, address: None }, &roles, own);
             }
-            Some(LocalUser::Tcp(_, address)) => caller.who = format!("{who} from {address}"),
+            Some(LocalUser::Tcp(_, address)) => {
+                caller.who = CallerName { principal, address: Some(address) };
+            }
             None => {}
         }
         true

@@ -2,6 +2,7 @@
 
 use bellwether_base::time::Wall;
 
+use super::name::CallerName;
 use super::role::{Role, SocketRole};
 use super::scope::Scope;
 
@@ -15,10 +16,8 @@ pub struct Caller {
     /// The other roles of a local user who has several. They count only when
     /// [`caller_for`](crate::caller_for) chooses one.
     pub others: Vec<(Role, Scope)>,
-    /// The caller's name in the journal: `uid 1000 (ann)` over the Unix socket, else `uid 1000
-    /// (ann) from ADDRESS`, `TOKEN-NAME from ADDRESS`, or the address alone. An address has no
-    /// port. The name of a user is left out if it is not known.
-    pub who: String,
+    /// Who it is.
+    pub who: CallerName,
     /// How the request reached this node.
     pub origin: CallerOrigin,
     /// When the caller's token expires. Only the node that has checked the token knows this.
@@ -57,7 +56,7 @@ pub enum TokenError {
 
 impl Caller {
     /// A caller that has `role` for all jobs.
-    pub fn new(role: Option<Role>, who: impl Into<String>, origin: CallerOrigin) -> Self {
+    pub fn new(role: Option<Role>, who: impl Into<CallerName>, origin: CallerOrigin) -> Self {
         Self {
             role,
             scope: Scope::default(),
@@ -70,7 +69,7 @@ impl Caller {
 
     /// The client of a Unix socket to whom `roles` apply. `own` is the scope of the user's own
     /// jobs; `None` if the name of the user is not known.
-    pub fn at_socket(who: String, roles: &[SocketRole], own: Option<Scope>) -> Self {
+    pub fn at_socket(who: CallerName, roles: &[SocketRole], own: Option<Scope>) -> Self {
         let mut all: Vec<(Role, Scope)> = Vec::new();
         for role in Role::ALL.into_iter().rev() {
             let is_new = !all.iter().any(|(other, _)| other.includes(role));

@@ -4,6 +4,7 @@
 
 pub(super) mod authorize;
 pub(super) mod caller;
+pub(crate) mod name;
 pub(super) mod role;
 pub(super) mod scope;
 pub(super) mod tokens;

@@ -19,6 +19,7 @@ use bellwether_core::cron::civil::{format_utc, parse_rfc3339_strict};
 use bellwether_http::Request;
 
 use super::caller::{Caller, CallerOrigin, TokenError};
+use super::name::{CallerName, Principal};
 use super::role::Role;
 use super::scope::Scope;
 
@@ -317,7 +318,9 @@ impl TokenCheck {
     /// the others behind the same proxy.
     pub fn caller(&mut self, request: &Request, from: IpAddr, now: Now) -> Caller {
         let from = from.to_canonical();
-        let refused = |why| Caller::new(None, from.to_string(), CallerOrigin::WithoutToken(why));
+        let refused = |why| {
+            Caller::new(None, CallerName::anonymous(Some(from)), CallerOrigin::WithoutToken(why))
+        };
         let mut sent = request.headers.all("Authorization");
         let credentials = match (sent.next(), sent.next()) {
             (None, _) => return refused(TokenError::Missing),
@@ -329,7 +332,10 @@ impl TokenCheck {
         match found {
             Some(token) if !is_limited || token.seen_at == Some(from) => {
                 token.seen_at = Some(from);
-                let who = format!("{} from {from}", token.name);
+                let who = CallerName {
+                    principal: Principal::Token(token.name.clone()),
+                    address: Some(from),
+                };
                 let TokenRights { role, scope, expires } = token.rights.clone();
                 match expires.filter(|at| *at <= now.wall) {
                     Some(at) => Caller { who, ..refused(TokenError::Expired(at)) },

@@ -1,6 +1,7 @@
 //! Tells a caller who it is, and what it may do.
 
 use bellwether_core::json::object::ToJson;
+use bellwether_http::Response;
 
 use crate::types::{CallerRole, Identity, JsonStr};
 use crate::{ApiAction, Call, Caller, Handled, Role, Scope};
@@ -10,9 +11,9 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let Caller { role, scope, others, who, expires, .. } = call.peer;
     let others = others.iter().map(|(role, scope)| (*role, scope));
     let roles = role.map(|role| (role, scope)).into_iter().chain(others).map(shown).collect();
-    let name = who.split_once(" from ").map_or(who.as_str(), |(name, _)| name).into();
+    let name = who.short().into();
     let identity = Identity { name, roles, expires_at: *expires };
-    Ok(ApiAction::Now(call.json(200, identity.to_json())))
+    Ok(ApiAction::Now(Response::json(200, identity.to_json())))
 }
 
 fn shown((role, scope): (Role, &Scope)) -> CallerRole<'_> {

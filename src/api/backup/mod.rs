@@ -145,7 +145,7 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
         replace,
         plan,
         is_pretty: false,
-        actor: call.peer.who.clone(),
+        actor: call.peer.who.to_string(),
         key: None,
         body: StableHash::default(),
     })))

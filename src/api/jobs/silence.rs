@@ -27,7 +27,7 @@ pub(crate) fn begin(call: &Call<'_>) -> Handled {
     let silence = Silence {
         since: current.map_or(now, |current| current.since),
         until: until.wall(),
-        author: call.peer.who.clone(),
+        author: call.peer.who.to_string(),
         note: note.clone(),
     };
     Ok(change(call, job, Operation::Silence(id, until, note), Some(&silence)))

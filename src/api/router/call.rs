@@ -11,7 +11,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::cron::moment::{self, Direction, Form, Moment};
 use bellwether_core::cron::{Zone, duration};
 use bellwether_core::store::{Claim, Job};
-use bellwether_http::{Headers, Request, Response};
+use bellwether_http::{Headers, Request};
 
 use super::idempotency::has_own_key;
 use super::params::{CONSISTENT, LOCAL_ZONE, PRETTY, Param, ParamKind};
@@ -262,7 +262,7 @@ impl<'a> Call<'a> {
             settle: None,
             record: change.into(),
             instead: None,
-            actor: self.peer.who.clone(),
+            actor: self.peer.who.to_string(),
             scope: self.peer.scope.clone(),
             key: None,
             then,
@@ -273,10 +273,6 @@ impl<'a> Call<'a> {
     pub(crate) fn claim(&self, job: &Job, claim: Claim) -> ApiAction {
         let then = OnApplied::Claimed { style: self.job_style(), is_pretty: false };
         self.change(ChangeLock::Job(job.name.to_string()), Change::Claim(claim), then)
-    }
-
-    pub(crate) fn json(&self, status: u16, body: Vec<u8>) -> Response {
-        Response::json(status, body)
     }
 }
 

@@ -30,7 +30,10 @@ fn ask(check: &mut TokenCheck, Sent(ms, from, field): Sent<'_>) -> String {
             format!("Expired {}", caller.who)
         }
         (None, CallerOrigin::WithoutToken(why)) => {
-            assert_eq!(caller.who, from.parse::<IpAddr>().unwrap().to_canonical().to_string());
+            assert_eq!(
+                caller.who.to_string(),
+                from.parse::<IpAddr>().unwrap().to_canonical().to_string()
+            );
             format!("{why:?}")
         }
         other => panic!("{other:?}"),

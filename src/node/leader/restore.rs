@@ -562,7 +562,7 @@ mod tests {
         sync(&mut node);
         let mut restore = request();
         restore.body = format!("[{}]", job("b")).into();
-        let peer = Caller { who: "é".repeat(1_000), ..admin() };
+        let peer = Caller { who: "é".repeat(1_000).into(), ..admin() };
         let now = node.now;
         node.handle(Input::Request { id: UPLOAD, peer, request: Box::new(restore) }, now);
         assert_eq!(statuses(&finish(&mut node)), [200]);

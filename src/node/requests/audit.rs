@@ -66,7 +66,9 @@ impl Responder<'_> {
 
     fn add_refusal(&mut self, attempt: &Attempt, status: u16) {
         let Attempt { actor, line } = attempt;
-        if let Some(entry) = self.requests.refusals.add(actor, line, status, self.view.now) {
+        if let Some(entry) =
+            self.requests.refusals.add(&actor.to_string(), line, status, self.view.now)
+        {
             self.effects.push(Effect::Audit(AuditTask::Refuse(entry)));
         }
     }

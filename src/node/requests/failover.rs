@@ -198,6 +198,6 @@ impl Responder<'_> {
 fn may_have_caused(client: &ClientRequest, entry: &Entry) -> bool {
     match &entry.record {
         Record::Keyed(keyed) => client.key().as_deref() == Some(&keyed.key.text),
-        _ => entry.actor == client.caller.who,
+        _ => entry.actor == client.caller.who.to_string(),
     }
 }

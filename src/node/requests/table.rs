@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use bellwether_api::{self as api, Caller, ErrorCode, RunWait, Search};
+use bellwether_api::{self as api, Caller, CallerName, ErrorCode, RunWait, Search};
 use bellwether_base::ident::{Epoch, NodeId, RequestId};
 use bellwether_base::text::shortened;
 use bellwether_http::{Request, Response};
@@ -48,7 +48,7 @@ pub(super) enum Origin {
 /// What the audit log says of a request if it is refused.
 #[derive(Debug)]
 pub(super) struct Attempt {
-    pub(super) actor: String,
+    pub(super) actor: CallerName,
     /// The method and the path. The query is left out, because it may contain a secret.
     pub(super) line: String,
 }

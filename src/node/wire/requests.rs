@@ -47,7 +47,7 @@ pub(super) mod sent_caller {
                 out.u8(position_of(&ROLES, &role));
             }
         });
-        out.put(&caller.who).bool(caller.origin != CallerOrigin::Network);
+        out.put(&caller.who.to_string()).bool(caller.origin != CallerOrigin::Network);
     }
 
     pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Caller> {
@@ -72,7 +72,7 @@ fn decode_role(input: &mut Decoder<'_>) -> Decoded<(Role, Scope)> {
 pub(super) fn check_forward(forwarded: &ForwardedRequest) -> Result<(), &'static str> {
     let ForwardedRequest { caller, request, epoch } = forwarded;
     let Request { method, path, query, headers, body: _, host, version_10 } = request;
-    if caller.who.len() > ACTOR_MAX_BYTES {
+    if caller.who.to_string().len() > ACTOR_MAX_BYTES {
         return Err("name of the caller");
     }
     if !METHODS.contains(method) {

@@ -537,7 +537,7 @@ fn both_sides_check_the_limits_of_session_messages() {
 
 #[test]
 fn both_sides_check_the_limits_of_requests_and_answers() {
-    let who = |bytes: usize| forward(Caller { who: "x".repeat(bytes), ..peer() }, request());
+    let who = |bytes: usize| forward(Caller { who: "x".repeat(bytes).into(), ..peer() }, request());
     let path = |path: &str| forward(peer(), Request { path: path.into(), ..request() });
     let pairs = |count| {
         let query = vec![("a".into(), String::new()); count];

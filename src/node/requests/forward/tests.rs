@@ -73,7 +73,11 @@ fn replicate(node: &mut Node, epoch: u64, records: Vec<Record>) {
     let epoch = Epoch(epoch);
     let now = node.now;
     let raw = |(index, record): (u64, Record)| {
-        let actor = if matches!(record, Record::Operation(_)) { peer().who } else { "node".into() };
+        let actor = if matches!(record, Record::Operation(_)) {
+            peer().who.to_string()
+        } else {
+            "node".into()
+        };
         let kind = record.kind();
         let payload = record.encode(now.wall, &actor);
         RawRecord { index: Index(index), epoch, kind, schema: record.schema(), payload }
@@ -193,7 +197,7 @@ fn a_request_is_forwarded_without_credentials_and_accepted_with_any_host() {
     let fields: Vec<_> = sent.headers.iter().map(|(name, _)| name).collect();
     assert_eq!(fields, ["Content-Type", "If-None-Match", "Idempotency-Key"]);
     assert_eq!((sent.host.as_deref(), sent.version_10), (None, false));
-    assert_eq!((peer.role, peer.who.as_str()), (Some(Role::Admin), "10.0.0.9:5"));
+    assert_eq!((peer.role, peer.who.to_string().as_str()), (Some(Role::Admin), "10.0.0.9:5"));
     let message = wired(&leader, forward(1, peer, sent));
     let done = answered(&mut leader, message.clone());
     assert_eq!(done.status, 201);
