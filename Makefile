@@ -98,7 +98,7 @@ FAILOVERS    ?= 10000
 GOSSIPS      ?= 300
 sim:
 	SIM_SEEDS=$(SEEDS) SIM_FAILOVERS=$(FAILOVERS) SIM_HOURS=1 SIM_GATE=15 \
-		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --nocapture
+		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --include-ignored --nocapture
 	CLUSTER_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::cluster
 	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::a_node_keeps
 	GOSSIP_SEEDS=$(GOSSIPS) $(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::worlds

@@ -57,7 +57,7 @@ pub use response::group::group_of;
 pub use response::search::Search;
 pub use response::stream::{ResponseStream, StreamProgress};
 pub use router::idempotency::{add_key, key_text};
-pub use router::source::{FORWARD_SCHEMA, LEADER_WAIT, STALE_FIELD};
+pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::output::{OutputRequest, output_head};
 pub use runs::reason::{
     Cause, NODE_UNREACHABLE, is_failed_start, of_run as why_ended, of_skip as why_skipped,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
 use bellwether_core::audit::{ArchiveStatus, AuditTask, Excerpt, Gap, LogName};
-use bellwether_core::store::AUDIT_LOG_SCHEMA;
+use bellwether_core::store::Feature;
 
 use crate::effect::{Effect, Effects, Level, PeerMessage};
 use crate::view::View;
@@ -192,7 +192,8 @@ fn servers_with(log: LogName, view: View<'_>) -> BTreeSet<NodeId> {
     let servers = view.state().servers();
     for &node in servers.voters.iter().chain(&servers.learners) {
         let member = view.state().member(node);
-        if node != view.local.me() && member.is_some_and(|member| member.schema >= AUDIT_LOG_SCHEMA)
+        if node != view.local.me()
+            && member.is_some_and(|member| member.supports(Feature::AuditLog))
         {
             others.insert(node);
         }

@@ -16,10 +16,6 @@ use crate::error::{ApiError, ErrorCode};
 /// an [`ErrorCode`].
 pub const STALE_FIELD: &str = "X-Stale";
 
-/// The oldest schema of records with which a leader serves all reads for other servers, and
-/// refuses a request that was meant for another epoch.
-pub const FORWARD_SCHEMA: u16 = Feature::Forward.schema();
-
 /// How long a request waits for the next leader after a server has lost the last one.
 pub const LEADER_WAIT: Duration = Duration::from_secs(2);
 

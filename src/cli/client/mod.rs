@@ -23,7 +23,7 @@ use bellwether_api::types::{Explanation, Job, Member};
 use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
 use bellwether_base::english::did_you_mean;
 use bellwether_core::job::Draft;
-use bellwether_core::store::CONTROLS_SCHEMA;
+use bellwether_core::store::Feature;
 
 use crate::cli::command::{CommandLine, Effect};
 use crate::config::World;
@@ -207,7 +207,7 @@ impl<'a> ApiClient<'a> {
     }
 
     /// Refuses a cluster with a server that does not know `what`, which came with
-    /// [`CONTROLS_SCHEMA`]. Such a server ignores the keys that it does not know.
+    /// [`Feature::Controls`]. Such a server ignores the keys that it does not know.
     pub(super) fn require_upgrade(&self, what: &str) -> Result<(), Failure> {
         let schema = match self.schema.get() {
             Some(known) => *known,
@@ -216,7 +216,7 @@ impl<'a> ApiClient<'a> {
                 *self.schema.get_or_init(|| members.first().map_or(0, |it| it.protocol_current))
             }
         };
-        if schema >= CONTROLS_SCHEMA {
+        if Feature::Controls.is_in(schema) {
             return Ok(());
         }
         Err(Failure::refused(format!(
@@ -226,7 +226,7 @@ impl<'a> ApiClient<'a> {
 
     /// The same for the `keys` of a job, if it has any that such a server must not ignore.
     pub(super) fn require_keys(&self, keys: &Map<String, Value>) -> Result<(), Failure> {
-        let key = Draft::of(keys.clone()).key_beyond(CONTROLS_SCHEMA - 1);
+        let key = Draft::of(keys.clone()).key_beyond(Feature::Controls.schema() - 1);
         key.map_or(Ok(()), |key| self.require_upgrade(key))
     }
 

@@ -26,7 +26,6 @@ pub mod warnings;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-pub use crate::json::pretty::{Pretty, pretty};
 pub use dkron::spelling::Mode;
 pub use error::DefinitionError;
 pub use feature::Feature;

@@ -25,7 +25,7 @@ mod unapplied;
 
 pub use crate::job::{Counts, Feature, Status};
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent};
-pub use audit::{AUDIT_LOG_SCHEMA, AUDIT_MAX, AuditCounts};
+pub use audit::{AUDIT_MAX, AuditCounts};
 pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
@@ -40,14 +40,12 @@ pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
 pub use jobs::{Job, REVISIONS_MAX, Revision, SKIPS_MAX};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
-    AddressChange, NODE_ALERTS_SCHEMA, NOTIFIED_MAX, Notification, NotificationChanges,
-    Notifications, NotifiedAlert, RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX,
-    SettledNotifications, Subscriber, Subscription, WAITING_MAX, node_subject, subject_node,
+    AddressChange, NOTIFIED_MAX, Notification, NotificationChanges, Notifications, NotifiedAlert,
+    RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications, Subscriber,
+    Subscription, WAITING_MAX, node_subject, subject_node,
 };
 pub use record::change::{ChainError, Restored, StateChange};
-pub use record::codec::{
-    ACTOR_MAX_BYTES, CONTROLS_SCHEMA, MEMORY_SCHEMA, NOTIFICATIONS_SCHEMA, SCHEMA, output_in,
-};
+pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, output_in};
 pub use record::report::RunReport;
 pub use record::{
     Claim, Ending, Entry, FinalState, Finished, FireTrigger, JobPut, KeyedRecord, LockMiss, Member,

@@ -33,8 +33,6 @@ pub const NOTIFIED_MAX: usize = 100_000;
 /// There is room for the end of each alert.
 const ENDS_WAITING_MAX: usize = WAITING_MAX + NOTIFIED_MAX;
 
-/// The oldest schema with which servers know that a notification may be about a node.
-pub const NODE_ALERTS_SCHEMA: u16 = Feature::NodeAlerts.schema();
 /// Marks the subjects that are nodes. The id of a job is the index of a record, which is lower.
 const NODE_SUBJECT: u64 = 1 << 62;
 

@@ -9,10 +9,8 @@ use bellwether_base::exec::order::{LauncherCommand, SpawnExtras, SpawnOrder, TAI
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_base::time::{Mono, Second, Wall};
-use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
 use bellwether_core::store::{
-    NODE_ALERTS_SCHEMA, NOTIFICATIONS_SCHEMA, Notification, NotificationChanges, Record,
-    SettledNotifications, StateChange,
+    Feature, Notification, NotificationChanges, Record, SettledNotifications, StateChange,
 };
 use bellwether_notification as notification;
 use bellwether_notification::{
@@ -93,7 +91,7 @@ impl Leader {
                 cx.runner.deliveries_mut().forget(message.run(cx.local.me()), cx.effects);
             }
         }
-        if cx.replica.state().schema() >= NOTIFICATIONS_SCHEMA {
+        if cx.replica.state().supports(Feature::Notifications) {
             watch.applied(cx.replica.state(), change, self.metrics.ends());
         } else {
             // All jobs are examined when the last server is upgraded.
@@ -109,7 +107,7 @@ impl Leader {
         self.respond_to_tests(cx);
         if cx.view().may_decide() {
             self.take_results(cx);
-            if cx.replica.state().schema() >= NOTIFICATIONS_SCHEMA {
+            if cx.replica.state().supports(Feature::Notifications) {
                 self.decide_notifications(cx);
             }
         }
@@ -141,7 +139,7 @@ impl Leader {
         if !view.may_decide() {
             return self.tests_timeout();
         }
-        let can_append = pending.is_none() && view.state().schema() >= NOTIFICATIONS_SCHEMA;
+        let can_append = pending.is_none() && view.state().supports(Feature::Notifications);
         let mut timeouts = vec![self.nodes_timeout(view), self.tests_timeout()];
         if can_append {
             timeouts.push(outbox.next_opening(view.state()));
@@ -168,7 +166,7 @@ impl Leader {
         let is_due = is_wanted
             && self.notifier.pending.is_none()
             && view.may_decide()
-            && state.schema() >= NODE_ALERTS_SCHEMA;
+            && state.supports(Feature::NodeAlerts);
         is_due.then_some(self.notifier.nodes_at)
     }
 
@@ -464,7 +462,7 @@ pub(super) fn caveat(view: View<'_>, run: RunId, recipient: &Recipient) -> Optio
 /// Logs the caveat about the process `run`. Returns the addresses that are to be tried again.
 fn take_caveat(cx: &mut Context<'_>, run: RunId, recipient: &Recipient) -> Option<String> {
     // The other mails that are being sent may be deferred, too.
-    let may_defer = cx.replica.state().schema() >= REPORTS_SCHEMA
+    let may_defer = cx.replica.state().supports(Feature::Reports)
         && cx.replica.state().notifications().may_defer(cx.runner.deliveries().processes().len());
     let mut deferred = None;
     if may_defer && let Some(process) = cx.runner.deliveries().processes().get(&run) {

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bellwether_api::{self as api, ErrorCode};
 use bellwether_base::ident::{Epoch, Index, NodeId, RequestId};
 use bellwether_base::time::Mono;
+use bellwether_core::store::Feature;
 use bellwether_http::{Body, Method, Request, Response};
 
 use super::table::{ClientRequest, Forwarder, Origin, Wait};
@@ -21,8 +22,6 @@ use crate::OUTCOME_WAIT;
 use crate::effect::{ForwardedRequest, ForwardedResponse, PeerMessage};
 use crate::unavailable::{no_leader, overloaded_by, stepped_down};
 
-/// The oldest schema of records with which nodes know the field `X-Unchanged` of responses.
-const UNCHANGED_SCHEMA: u16 = 4;
 /// Most forwarded requests without a response, and most that wait to be forwarded.
 pub(super) const FORWARDS_MAX: usize = 1_024;
 /// Most forwarded reads without a response. With the longest bodies that are sent whole, they stay
@@ -209,7 +208,7 @@ impl Responder<'_> {
     /// Whether `node`, as a leader, refuses the requests that were meant for another epoch. Such a
     /// node also knows scopes and all roles.
     pub(super) fn checks_epoch(&self, node: NodeId) -> bool {
-        self.view.state().member(node).is_some_and(|member| member.schema >= api::FORWARD_SCHEMA)
+        self.view.state().member(node).is_some_and(|member| member.supports(Feature::Forward))
     }
 
     /// Adds a request that the node `from` has forwarded to the table, and returns it to be
@@ -256,7 +255,7 @@ impl Responder<'_> {
         }
         // An older node refuses the whole message if it does not know the name of a field.
         let schema = self.view.state().member(node).map_or(0, |member| member.schema);
-        if schema < UNCHANGED_SCHEMA {
+        if !Feature::Unchanged.is_in(schema) {
             response.headers.retain(|(name, _)| *name != "X-Unchanged");
         }
         if let Body::Stream(stream) = response.body {

@@ -12,7 +12,7 @@ use bellwether_base::exec::output::{OutputPart, OutputQuestion, OutputText};
 use bellwether_base::ident::{NodeId, RequestId, StreamId};
 use bellwether_base::time::Mono;
 use bellwether_core::run::launch::node_name;
-use bellwether_core::store::{Execution, FinalState, RunState};
+use bellwether_core::store::{Execution, Feature, FinalState, RunState};
 use bellwether_http::{Body, Response};
 
 use super::{Requests, Responder, Stream};
@@ -29,8 +29,6 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const FOLLOW_PAUSE: Duration = Duration::from_millis(250);
 /// Every so many looks, the node also looks for output after a missing part, which takes longer.
 const LOOKS_AROUND_EVERY: u32 = 8;
-/// The oldest schema of records that a node reads which knows [`PeerMessage::ReadOutput`].
-const OUTPUTS_SCHEMA: u16 = 2;
 
 /// A client that reads an output.
 #[derive(Debug)]
@@ -221,7 +219,7 @@ impl Responder<'_> {
         let run = reader.wanted.run;
         let offset = reader.text.next();
         let schema = self.view.state().member(run.node).map_or(0, |member| member.schema);
-        if run.node != self.view.local.me() && schema < OUTPUTS_SCHEMA {
+        if run.node != self.view.local.me() && !Feature::Outputs.is_in(schema) {
             // An older node keeps only the end, and a removed one nothing.
             return match (reader.request, &reader.end) {
                 (Some(request), None) => {

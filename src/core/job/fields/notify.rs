@@ -31,8 +31,6 @@ const REMIND: OptionalDuration = OptionalDuration {
 };
 /// The value that stands for no notifications at all.
 const NONE: &str = "none";
-/// The oldest schema of records with `output`, `resolved`, silent alerts and reports of runs.
-pub const REPORTS_SCHEMA: u16 = Feature::Reports.schema();
 
 /// What a notification is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

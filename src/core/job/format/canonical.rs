@@ -20,7 +20,6 @@ use crate::job::fields::limits::{MEMORY, TOTAL_MEMORY};
 use crate::job::spec::reader::SpecReader;
 use crate::job::spec::{FIELDS, FIELDS_COUNT, STORED_DEFAULTS, Spec};
 use crate::json;
-pub use crate::json::compact::pairs;
 use crate::json::compact::{CompactObject, any_value_len, text_end};
 use crate::json::write::push_text;
 
@@ -240,26 +239,6 @@ fn values(stored: &[u8]) -> ([Option<&[u8]>; FIELDS_COUNT], &[u8]) {
         *value = field.take_value(&mut rest);
     }
     (values, rest)
-}
-
-/// Returns the JSON values of `keys`, stored or default. The keys must be in the order of the table
-/// of fields. Values after the last of them are not read. Values are empty if `stored` is no
-/// canonical form.
-pub fn peek<'s, const N: usize>(stored: &'s [u8], keys: [&str; N]) -> [&'s [u8]; N] {
-    let mut rest = stored.strip_prefix(b"{").unwrap_or_default();
-    let mut found = [&b""[..]; N];
-    let mut at = 0;
-    for field in &FIELDS {
-        let value = field.take_value(&mut rest);
-        if Some(&field.key) == keys.get(at) {
-            found[at] = value.unwrap_or(field.stored_default.as_bytes());
-            at += 1;
-        }
-        if at == N {
-            break;
-        }
-    }
-    found
 }
 
 /// Appends `executor_config`: some fields under Dkron's keys, followed by `rest`. All its values

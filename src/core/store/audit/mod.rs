@@ -22,8 +22,6 @@ use entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Audited};
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
 /// Before [`Feature::AuditLog`], this limits their sum.
 pub const AUDIT_MAX: usize = 10_000;
-/// The oldest schema with which servers number the entries, and add one for each job of a restore.
-pub const AUDIT_LOG_SCHEMA: u16 = Feature::AuditLog.schema();
 /// Maximum length of the note of a pause in an entry, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
 

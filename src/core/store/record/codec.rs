@@ -43,13 +43,6 @@ use crate::store::runs::lost::Lost;
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
 /// Schema 8 is [`Feature::Controls`].
 pub const SCHEMA: u16 = 8;
-/// The oldest schema with locks, reruns, former versions and rollbacks, silences, and pauses and
-/// disabled jobs that end by themselves.
-pub const CONTROLS_SCHEMA: u16 = Feature::Controls.schema();
-/// The oldest schema with [`Reason::MemoryLimit`] and [`Reason::OutOfMemory`].
-pub const MEMORY_SCHEMA: u16 = Feature::Memory.schema();
-/// The oldest schema with which servers can read notifications.
-pub const NOTIFICATIONS_SCHEMA: u16 = Feature::Notifications.schema();
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 

@@ -404,9 +404,9 @@ fn notices_wait_while_a_server_cannot_read_them() {
     office.finish(run, FinalState::Failed);
     office.node.handle(Input::Tick, at(office.second));
     // The record about notifications follows this one, which is in a batch of its own.
-    office.append(server(NOTIFICATIONS_SCHEMA - 1));
+    office.append(server(Feature::Notifications.schema() - 1));
     office.wait(100);
-    assert_eq!(office.node.state().schema(), NOTIFICATIONS_SCHEMA - 1);
+    assert_eq!(office.node.state().schema(), Feature::Notifications.schema() - 1);
     assert_eq!(office.events(), [""; 0]);
     office.append(server(SCHEMA));
     office.wait(100);

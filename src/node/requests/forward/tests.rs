@@ -51,7 +51,7 @@ fn messages(node: &mut Node) -> Vec<PeerMessage> {
 
 /// A former leader that now follows another node, of an older version.
 fn follower() -> Node {
-    follower_of(api::FORWARD_SCHEMA - 1)
+    follower_of(Feature::Forward.schema() - 1)
 }
 
 /// A former leader that now follows a node with this schema.
@@ -418,8 +418,8 @@ fn a_leader_refuses_a_request_that_was_meant_for_another_epoch() {
 
 #[test]
 fn a_change_is_repeated_only_if_it_has_certainly_had_no_effect() {
-    let new = api::FORWARD_SCHEMA;
-    let old = api::FORWARD_SCHEMA - 1;
+    let new = Feature::Forward.schema();
+    let old = Feature::Forward.schema() - 1;
     let unpause = || vec![Record::Operation(bellwether_core::store::Operation::Unpause)];
     // The schema of the leader, the request, and the records of the same client after it.
     for (schema, path, records, is_repeated) in [
@@ -449,7 +449,7 @@ fn a_change_is_repeated_only_if_it_has_certainly_had_no_effect() {
 
 #[test]
 fn the_key_that_a_node_adds_makes_no_new_version_of_an_unchanged_job() {
-    let mut node = follower_of(api::FORWARD_SCHEMA);
+    let mut node = follower_of(Feature::Forward.schema());
     ask(&mut node, Method::Post, "/v1/jobs/a/enable", "");
     let sent = forwards(&mut node).remove(0).1.request;
     assert!(api::key_text(&sent, &api::Scope::default()).is_some(), "{sent:?}");
@@ -476,8 +476,8 @@ fn forwarded_for(peer: Caller, schema: u16, request: Request) -> Result<PeerMess
 
 #[test]
 fn a_scope_reaches_the_leader_or_the_request_does_not() {
-    let old = api::FORWARD_SCHEMA - 1;
-    let new = api::FORWARD_SCHEMA;
+    let old = Feature::Forward.schema() - 1;
+    let new = Feature::Forward.schema();
     let scope = api::Scope::default().with_jobs("b*").unwrap();
     let scoped =
         Caller { scope, ..Caller::new(Some(Role::Write), "ci", api::CallerOrigin::WithToken) };

@@ -17,7 +17,7 @@ use bellwether_consensus::transcript::{self, Transcript};
 use bellwether_core::run::session::SessionBody;
 use bellwether_core::schedule::RecentRuns;
 use bellwether_core::settings::Settings;
-use bellwether_core::store::{NOTIFICATIONS_SCHEMA, Record, Servers};
+use bellwether_core::store::{Feature, Record, Servers};
 use bellwether_http::Method;
 use bellwether_notification::NotificationSettings;
 
@@ -824,7 +824,7 @@ impl World {
     /// Checks that somebody knows, or is about to be told, of each job that has failed.
     fn check_notifications(&self) {
         let state = &self.watch.oracle.state;
-        if self.notifications.rules.is_empty() || state.schema() < NOTIFICATIONS_SCHEMA {
+        if self.notifications.rules.is_empty() || state.schema() < Feature::Notifications.schema() {
             return;
         }
         let before = Wall(self.now(0).wall.0 - 5_000);

@@ -5,7 +5,6 @@ use serde_json::Value;
 use super::*;
 use FinalState::{Failed, Succeeded};
 use bellwether_core::job::NotificationKind::{Failure, Output, Recovery, Start, Success};
-use bellwether_core::job::fields::notify::REPORTS_SCHEMA;
 use bellwether_core::store::{RUNS_WAITING_MAX, Retry};
 use bellwether_notification::WebhookFormat;
 
@@ -56,12 +55,12 @@ impl Office {
     /// Registers a server that is older than reports.
     pub(super) fn add_old_server(&mut self) {
         let me = self.node.state().member(node_id()).expect("it is registered").clone();
-        for schema in [SCHEMA, REPORTS_SCHEMA - 1] {
+        for schema in [SCHEMA, Feature::Reports.schema() - 1] {
             let id = NodeId::new(2).expect("not 0");
             let name = "other".into();
             self.append(Record::Node(Member { id, name, schema, ..me.clone() }));
         }
-        assert_eq!(self.node.state().schema(), REPORTS_SCHEMA - 1);
+        assert_eq!(self.node.state().schema(), Feature::Reports.schema() - 1);
     }
 
     /// The event and the job of each notification that programs have got since the last call.
@@ -264,7 +263,7 @@ fn an_older_server_gets_no_record_that_it_cannot_read() {
     office.wait(100);
     let told = sorted(office.told()).join(", ");
     assert_eq!(told, "failure a, failure b, failure b, failure c, start a, start b, start c");
-    assert!(office.journal.iter().all(|record| record.schema() < REPORTS_SCHEMA));
+    assert!(office.journal.iter().all(|record| record.schema() < Feature::Reports.schema()));
     let body = r#"{"name":"d","command":"x","schedule":"@manually",
                    "notify":{"mail":"root","on":["output"]}}"#;
     ask(&mut office.node, Method::Post, "/v1/jobs", body);
