@@ -27,8 +27,8 @@ mod status;
 pub mod types;
 
 pub use auth::authorize::{
-    ANSWER_FIELDS, EPOCH_FIELD, ForeignPage, HostRule, SENT_FIELDS, check_origin, for_older_leader,
-    forwarded,
+    EPOCH_FIELD, ForeignPage, HostRule, RESPONSE_FIELDS, SENT_FIELDS, check_origin,
+    for_older_leader, forwarded,
 };
 pub use auth::caller::{Caller, CallerOrigin, TokenError};
 pub use auth::name::{CallerName, Principal};
@@ -54,7 +54,7 @@ pub use jobs::render::JobStyle;
 pub use jobs::render::undelivered;
 pub use jobs::trigger::{RunWait, runs_of_group};
 pub use response::group::group_of;
-pub use response::search::Search;
+pub use response::incremental::IncrementalRead;
 pub use response::stream::{ResponseStream, StreamProgress};
 pub use router::idempotency::{add_key, key_text};
 pub use router::source::{LEADER_WAIT, STALE_FIELD};
@@ -210,8 +210,9 @@ pub enum ApiAction {
     /// A restore is only partly applied, and no client may see the jobs in that state. The caller
     /// passes the request to [`handle`] again when the restore is complete.
     Later,
-    /// The response takes more than one turn. The caller continues the [`Search`] until it ends.
-    Search(Box<Search>),
+    /// The response takes more than one turn. The caller continues the [`IncrementalRead`] until it
+    /// ends.
+    IncrementalRead(Box<IncrementalRead>),
     /// The client waits for the end of the run that it starts. The caller passes the request to
     /// [`handle`] again, without [`WAIT`], and responds with [`runs_of_group`].
     Wait(Box<RunWait>),
@@ -225,7 +226,7 @@ pub enum ApiAction {
 /// The object of a change. Changes of the same object are made one after another, so that each sees
 /// the result of the previous one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum ChangeLock {
+pub enum ChangeKey {
     /// The job of this name, or one of its runs.
     Job(String),
     /// The members of the cluster, including the voters.
@@ -234,7 +235,7 @@ pub enum ChangeLock {
     Pause,
 }
 
-impl ChangeLock {
+impl ChangeKey {
     /// The job that is changed; `None` if it does not exist or the change is not about one job.
     pub fn job<'s>(&self, state: &'s State) -> Option<&'s Job> {
         match self {
@@ -256,7 +257,7 @@ impl ChangeLock {
 #[derive(Debug)]
 pub struct ChangeRequest {
     /// The object that is changed.
-    pub lock: ChangeLock,
+    pub lock: ChangeKey,
     /// The job whose undecided due times must be decided before this change.
     pub settle: Option<JobId>,
     /// The record to commit. The claim for [`RunOnce::Wanted`] is a separate record.
@@ -351,7 +352,7 @@ pub fn keyed(record: Record, key: Option<RequestKey>) -> Record {
 }
 
 /// The response to a change of `lock` that is applied. `group` is the journal index of its record.
-pub fn applied(view: &ApiView<'_>, lock: &ChangeLock, then: OnApplied, group: Index) -> Response {
+pub fn applied(view: &ApiView<'_>, lock: &ChangeKey, then: OnApplied, group: Index) -> Response {
     if let OnApplied::Fixed(response) = then {
         return response;
     }
@@ -523,7 +524,7 @@ fn attach_key(action: &mut ApiAction, key: Option<RequestKey>) {
         | ApiAction::TestNotifications(_)
         | ApiAction::Consistent
         | ApiAction::Later
-        | ApiAction::Search(_)
+        | ApiAction::IncrementalRead(_)
         | ApiAction::Wait(_)
         | ApiAction::Forward
         | ApiAction::ForwardOnce => {}

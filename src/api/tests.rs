@@ -210,8 +210,8 @@ impl World {
                 head.body = Body::Bytes(self.read(&mut stream));
                 head
             }
-            ApiAction::Search(search) => {
-                let (mut head, stream) = self.finish(*search);
+            ApiAction::IncrementalRead(incremental) => {
+                let (mut head, stream) = self.finish(*incremental);
                 if let Some(mut stream) = stream {
                     head.body = Body::Bytes(self.read(&mut stream));
                 }
@@ -245,21 +245,27 @@ impl World {
             },
         };
         for (name, _) in &answer.headers {
-            assert!(ANSWER_FIELDS.contains(name), "{name} is missing in ANSWER_FIELDS");
+            assert!(RESPONSE_FIELDS.contains(name), "{name} is missing in RESPONSE_FIELDS");
         }
         answer
     }
 
     /// Gives a search one turn.
-    fn step(&mut self, search: &mut Search) -> Option<(Response, Option<Box<ResponseStream>>)> {
+    fn step(
+        &mut self,
+        incremental: &mut IncrementalRead,
+    ) -> Option<(Response, Option<Box<ResponseStream>>)> {
         let mut overview = std::mem::take(&mut self.overview);
-        let is_prepared = search.prepare(&mut overview, &self.view());
+        let is_prepared = incremental.prepare(&mut overview, &self.view());
         self.overview = overview;
-        if is_prepared { search.resume(&self.view()) } else { None }
+        if is_prepared { incremental.resume(&self.view()) } else { None }
     }
 
-    fn finish(&mut self, mut search: Search) -> (Response, Option<Box<ResponseStream>>) {
-        (0..100_000).find_map(|_| self.step(&mut search)).expect("the search ends")
+    fn finish(
+        &mut self,
+        mut incremental: IncrementalRead,
+    ) -> (Response, Option<Box<ResponseStream>>) {
+        (0..100_000).find_map(|_| self.step(&mut incremental)).expect("the search ends")
     }
 
     /// The response with an output of which only the journal has a part.

@@ -220,7 +220,11 @@ fn unknown_action(family: &str, word: &str) -> String {
             quoted(word),
             action_list(family)
         ),
-        names => format!("{} is not an action of {family}{}", quoted(word), did_you_mean(names.iter().copied())),
+        names => format!(
+            "{} is not an action of {family}{}",
+            quoted(word),
+            did_you_mean(names.iter().copied())
+        ),
     }
 }
 

@@ -131,7 +131,9 @@ pub fn launcher(
         }
     }
     let dir = dir.ok_or("--data-dir: must be given")?;
-    let idle_exit = idle_exit.filter(|_| policy.is_none());
+    if policy.is_some() {
+        idle_exit = None;
+    }
     Ok((launcher::LauncherSettings { dir, idle_exit, resume, after_stop }, policy))
 }
 

@@ -184,7 +184,7 @@ impl Connection {
     /// The next piece of a streamed body, if one has arrived. The connection reads only a limited
     /// amount until the caller takes the piece.
     pub fn poll_body(&mut self, now: Now) -> Option<BodyPiece> {
-        if !self.is_answering() {
+        if !self.is_responding() {
             return None;
         }
         let piece = self.body.as_mut()?.take(now.mono)?;
@@ -196,7 +196,7 @@ impl Connection {
 
     /// Whether the request that was polled last must still be answered. If its body is malformed,
     /// late or truncated, the connection responds to it.
-    pub fn is_answering(&self) -> bool {
+    pub fn is_responding(&self) -> bool {
         matches!(self.phase, ConnectionPhase::Responding)
     }
 
@@ -211,7 +211,7 @@ impl Connection {
         if self.is_done() {
             return;
         }
-        assert!(self.is_answering(), "each request is answered once");
+        assert!(self.is_responding(), "each request is answered once");
         let framing = match &response.body {
             _ if !response.may_have_body() => Framing::Bodiless,
             Body::Empty => Framing::Length(0),
@@ -297,7 +297,7 @@ impl Connection {
 
     /// How many responses have begun since the last call, with status codes from 200, 300, 400 and
     /// 500 on.
-    pub fn take_answers(&mut self) -> [u64; 4] {
+    pub fn take_response_counts(&mut self) -> [u64; 4] {
         std::mem::take(&mut self.responses)
     }
 

@@ -219,8 +219,8 @@ impl Service {
     }
 
     fn turn(&mut self, events: &Events) -> io::Result<()> {
-        let has_news = events.iter().any(|event| event.token() == LINK);
-        if has_news && let Some(link) = self.link.as_mut() {
+        let has_events = events.iter().any(|event| event.token() == LINK);
+        if has_events && let Some(link) = self.link.as_mut() {
             link.set_readable();
         }
         // Handle orders before ended processes: a delayed start makes a job late, but a delayed end

@@ -14,7 +14,7 @@ use bellwether_base::ident::{
 use bellwether_consensus::cluster::{Envelope, Promise};
 use bellwether_consensus::journal::LogPosition;
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::audit::{AuditNews, AuditTask, Excerpt, LogName};
+use bellwether_core::audit::{ArchiveEvent, AuditTask, Excerpt, LogName};
 use bellwether_core::metrics::SystemMeasures;
 use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::run::session;
@@ -55,7 +55,7 @@ pub enum Input {
     /// This batch and all batches before it are durable.
     Durable(Durable),
     /// The progress in writing the snapshot at this index.
-    Snapshot(Index, SnapshotNews),
+    Snapshot(Index, SnapshotEvent),
     /// The outputs that [`Effect::ReadOutputs`] has requested, by record; `None` if a record has
     /// none.
     Outputs(StreamId, Vec<(Index, Option<Vec<u8>>)>),
@@ -65,7 +65,7 @@ pub enum Input {
     /// What [`Effect::Measure`] has requested for this request.
     Measured(RequestId, Box<SystemMeasures>),
     /// A report of the audit log.
-    Audit(AuditNews),
+    Audit(ArchiveEvent),
     /// A message from the launcher, or the end of the connection to it.
     Launcher(LauncherEvent),
     /// The watched process of this run has ended, or can't be watched. `None` if nobody knows how
@@ -130,7 +130,7 @@ pub struct Durable {
 
 /// The progress of a snapshot that is being written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SnapshotNews {
+pub enum SnapshotEvent {
     /// The part is written, and the next one may come.
     PartWritten,
     /// The whole snapshot is durable and in use; this is its SHA-256.

@@ -33,7 +33,7 @@ mod wire;
 pub use clock::{CLOCK_TIMEOUT, RELEASE};
 pub use effect::{
     Batch, DirectoryIdentity, DiskSpace, Durable, Effect, ForwardedRequest, ForwardedResponse,
-    Input, Level, LogRecord, PeerMessage, Produced, RecoveredData, SnapshotNews, SnapshotPart,
+    Input, Level, LogRecord, PeerMessage, Produced, RecoveredData, SnapshotEvent, SnapshotPart,
     SnapshotWork,
 };
 pub use local::NodeSettings;

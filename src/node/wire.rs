@@ -89,7 +89,7 @@ impl FrameContent {
         let name = match role {
             ProvenRole::Server => return true,
             ProvenRole::Worker(name) => name,
-            ProvenRole::Stranger => return false,
+            ProvenRole::UnknownPeer => return false,
         };
         let is_own = |known: &Member| known.name == *name && !known.server;
         if known.is_some_and(|known| known.state == MemberState::Registered && !is_own(known)) {

@@ -41,7 +41,7 @@ struct Resolver<'a> {
 
 impl Resolver<'_> {
     fn resolve(self, to: RecipientId, notified: NotifiedAlert) -> Option<Notification> {
-        if !notified.kind.is_trouble() || !is_subscribed(self.state, self.rules, (self.job, to)) {
+        if !notified.kind.is_alert() || !is_subscribed(self.state, self.rules, (self.job, to)) {
             return None;
         }
         Some(Notification {
@@ -108,7 +108,7 @@ pub(super) fn examine(
     let now = wall.second();
     let mut known: BTreeMap<RecipientId, NotifiedAlert> = state
         .notifications()
-        .told(id)
+        .notified(id)
         .map(|(recipient, notified)| (recipient, *notified))
         .collect();
     let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
@@ -167,7 +167,7 @@ impl Examined<'_> {
             if wants_failure && (!self.reports(rule) || self.last_failure_was_silenced()) {
                 return Some(Alert { kind: NotificationKind::Failure, since });
             }
-            if wants_failure || !rule.on.iter().any(|kind| kind.is_trouble()) {
+            if wants_failure || !rule.on.iter().any(|kind| kind.is_alert()) {
                 if self.recovers(rule) && self.state.supports(Feature::Reports) {
                     return Some(Alert { kind: NotificationKind::Silent, since });
                 }
@@ -224,7 +224,7 @@ impl Examined<'_> {
     ) {
         let Some(notified) = notified else { return };
         if subscription.alert.is_none()
-            && notified.kind.is_trouble()
+            && notified.kind.is_alert()
             && self.has_succeeded_since(notified)
         {
             if subscription.recovers {
@@ -249,7 +249,7 @@ impl Examined<'_> {
             (None, None) => {}
             // The alert has outlasted a silence.
             (Some(notified), Some(Alert { kind, since }))
-                if kind.is_trouble()
+                if kind.is_alert()
                     && self.ended_silence.is_some_and(|it| notified.at < it.until) =>
             {
                 self.notify(to, kind, since, Some(notified));
@@ -260,7 +260,7 @@ impl Examined<'_> {
                 }
             }
             (None, Some(alert)) => {
-                let is_stable = !alert.kind.is_trouble() || self.changes() <= CHANGES_MAX;
+                let is_stable = !alert.kind.is_alert() || self.changes() <= CHANGES_MAX;
                 let kind = if is_stable { alert.kind } else { NotificationKind::Unstable };
                 self.notify(to, kind, alert.since, None);
             }
@@ -321,7 +321,7 @@ impl Examined<'_> {
     fn end(&mut self, recovers: bool, to: RecipientId, notified: NotifiedAlert) {
         let has_succeeded = self.has_succeeded_since(notified);
         if has_succeeded && recovers {
-            let is_unstable = notified.kind.is_trouble() && self.changes() > CHANGES_MAX;
+            let is_unstable = notified.kind.is_alert() && self.changes() > CHANGES_MAX;
             let kind =
                 if is_unstable { NotificationKind::Unstable } else { NotificationKind::Recovery };
             self.notify(to, kind, notified.since, Some(notified));

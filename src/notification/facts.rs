@@ -62,7 +62,7 @@ impl<'a> NotificationFacts<'a> {
         let execution = execution_of(state, notification);
         let notified = state
             .notifications()
-            .told(notification.job)
+            .notified(notification.job)
             .find(|(to, _)| *to == notification.recipient);
         let alert = match (notification.kind, notified) {
             (NotificationKind::Reminder, Some((_, notified))) => notified.kind,

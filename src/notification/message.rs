@@ -45,7 +45,7 @@ pub(super) fn output_record(execution: &Execution) -> Option<Index> {
 
 /// Whether a notification of this kind replaces the earlier ones about the alert of its job.
 pub(super) fn changes_alert(kind: NotificationKind) -> bool {
-    kind.is_trouble() || kind.ends_alert() || kind == NotificationKind::Reminder
+    kind.is_alert() || kind.ends_alert() || kind == NotificationKind::Reminder
 }
 
 /// The notifications that still matter, worst first: not the alert of a job that is over when the
@@ -236,7 +236,7 @@ fn counted(facts: &[&NotificationFacts<'_>]) -> String {
 
 /// Since when the first of the jobs has had its alert.
 fn since(facts: &[&NotificationFacts<'_>]) -> String {
-    let alerting = facts.iter().filter(|facts| facts.notification.kind.is_trouble());
+    let alerting = facts.iter().filter(|facts| facts.notification.kind.is_alert());
     let first = alerting.min_by_key(|facts| facts.notification.since);
     first.map_or_else(String::new, |first| {
         format!(" since {}", first.clock.show(first.notification.since))

@@ -108,7 +108,8 @@ pub fn examine_nodes(
         for (&to, kind) in
             subscribed.iter().filter_map(|(to, subscription)| Some((to, subscription.alert()?)))
         {
-            let knows = state.notifications().told(node_subject(*id)).any(|(other, _)| other == to);
+            let knows =
+                state.notifications().notified(node_subject(*id)).any(|(other, _)| other == to);
             let count = known.entry(to).or_default();
             if !knows && (is_voter || *count < NODE_ALERTS_MAX) {
                 *count += 1;

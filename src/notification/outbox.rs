@@ -286,8 +286,8 @@ impl Outbox {
         let is_ready = |id: &RecipientId| {
             let mailbox = self.mailboxes.entry(*id).or_default();
             let newest = notifications.waiting(*id).next_back();
-            let has_news = newest.is_some_and(|(newest, _)| newest > mailbox.seen);
-            mailbox.message.is_none() && (has_news || mailbox.open_at <= now)
+            let has_events = newest.is_some_and(|(newest, _)| newest > mailbox.seen);
+            mailbox.message.is_none() && (has_events || mailbox.open_at <= now)
         };
         notifications.recipients().filter(is_ready).collect()
     }
@@ -380,7 +380,8 @@ impl Outbox {
             !settled.delivered && !is_mail && message.packing == Packing::Gathered
         });
         let is_current = |one: &&Notification| {
-            let is_raised = state.notifications().told(one.job).any(|(to, _)| to == one.recipient);
+            let is_raised =
+                state.notifications().notified(one.job).any(|(to, _)| to == one.recipient);
             one.kind.ends_alert() && !is_raised && between(one.at, now) < END_TIMEOUT
         };
         let all = message.into_iter().flat_map(|message| message.content(state).0);

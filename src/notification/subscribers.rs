@@ -34,10 +34,10 @@ pub(super) fn subscriptions(
 ) -> Vec<AddressChange> {
     let notifications = state.notifications();
     let job = state.job(subject);
-    let known = notifications.told(subject).map(|(to, notified)| (to, notified.kind));
+    let known = notifications.notified(subject).map(|(to, notified)| (to, notified.kind));
     let alerts = known.chain(new.iter().map(|one| (one.recipient, one.kind)));
     let alerted: Vec<RecipientId> =
-        alerts.filter(|(_, kind)| kind.is_trouble()).map(|(to, _)| to).collect();
+        alerts.filter(|(_, kind)| kind.is_alert()).map(|(to, _)| to).collect();
     let exists = job.is_some() || subject_node(subject).is_some();
     let has_room = notifications.subscriptions() < SUBSCRIPTIONS_MAX;
     if alerted.is_empty() || !exists || !has_room || !state.supports(Feature::Reports) {

@@ -138,7 +138,7 @@ impl Watch {
         let has_rules = |job: &Job| !SpecReader::new(&job.spec).notify().is_default();
         let concerns = self.has_defaults
             || state.job(job).is_some_and(has_rules)
-            || state.notifications().told(job).next().is_some();
+            || state.notifications().notified(job).next().is_some();
         if !concerns {
             return;
         }
@@ -172,7 +172,7 @@ impl Watch {
     }
 
     /// Whether jobs must be examined at `now`.
-    pub fn has_news(&self, now: Second) -> bool {
+    pub fn has_events(&self, now: Second) -> bool {
         self.is_busy() || self.next_deadline().is_some_and(|at| at <= now)
     }
 
@@ -296,7 +296,7 @@ impl Watch {
         if self.cursor.is_done() {
             self.has_caught_up = true;
             // Recipients may know of alerts of jobs that no longer exist.
-            let gone = state.notifications().troubled_jobs().filter(|id| state.job(*id).is_none());
+            let gone = state.notifications().alerted_jobs().filter(|id| state.job(*id).is_none());
             jobs.extend(gone.map(|id| (id, Vec::new())));
         }
     }
@@ -359,7 +359,7 @@ fn is_new_to_recipient(
     if has_changed || is_lost(state, job, run) {
         return true;
     }
-    match state.notifications().told(job).find(|(to, _)| *to == recipient) {
+    match state.notifications().notified(job).find(|(to, _)| *to == recipient) {
         None => true,
         Some((_, notified @ NotifiedAlert { kind: NotificationKind::Missed, .. })) => {
             let own = rules.iter().filter(|rule| recipients(rule).any(|to| to.id() == recipient));

@@ -17,7 +17,7 @@ use mio::Waker;
 use bellwether_base::ident::StoreId;
 use bellwether_base::time::Mono;
 use bellwether_consensus::journal::{Storage, StorageError};
-use bellwether_core::audit::{Archive, ArchiveStatus, AuditNews, AuditTask};
+use bellwether_core::audit::{Archive, ArchiveEvent, ArchiveStatus, AuditTask};
 use bellwether_core::store::AuditCounts;
 use bellwether_sys::clock;
 use bellwether_sys::file::{Access, Dir};
@@ -48,7 +48,7 @@ pub(in crate::agent) struct AuditWriter {
     queue: Queue,
     /// Has a message if the thread has taken tasks since the last one was received.
     taken: Receiver<()>,
-    events: Receiver<AuditNews>,
+    events: Receiver<ArchiveEvent>,
     /// Whether the thread waits without a flush ahead, and must be woken for the next entry.
     is_idle: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -76,7 +76,7 @@ struct Worker {
     archive: Archive,
     status: ArchiveStatus,
     flush_at: Option<Mono>,
-    events: Sender<AuditNews>,
+    events: Sender<ArchiveEvent>,
     waker: Arc<Waker>,
 }
 
@@ -127,7 +127,7 @@ impl AuditWriter {
     }
 
     /// The events that are there by now.
-    pub(in crate::agent) fn take(&self) -> Vec<AuditNews> {
+    pub(in crate::agent) fn take(&self) -> Vec<ArchiveEvent> {
         self.events.try_iter().collect()
     }
 }
@@ -229,11 +229,11 @@ impl Worker {
         let status = self.archive.status(error.map(|error| error.to_string()));
         if status != self.status {
             self.status = status.clone();
-            self.report(AuditNews::Status(Box::new(status)));
+            self.report(ArchiveEvent::Status(Box::new(status)));
         }
     }
 
-    fn report(&self, event: AuditNews) {
+    fn report(&self, event: ArchiveEvent) {
         let _ = self.events.send(event);
         let _ = self.waker.wake();
     }

@@ -30,7 +30,7 @@ use bellwether_base::ident::Index;
 use bellwether_base::time::Mono;
 use bellwether_consensus::journal::{Outputs, SnapshotProgress, WriteError};
 use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_node::{Batch, DiskSpace, Input, SnapshotNews, SnapshotWork};
+use bellwether_node::{Batch, DiskSpace, Input, SnapshotEvent, SnapshotWork};
 use bellwether_sys::{clock, process};
 use datadir::Files;
 use group_commit::{WriteGroup, raw_runs};
@@ -337,7 +337,7 @@ impl Thread {
             SnapshotWork::Part(chunks) => {
                 let written = chunks.iter().try_for_each(|c| journal.snapshot_chunk(storage, c));
                 if written.is_ok() {
-                    self.report(Ok(Input::Snapshot(index, SnapshotNews::PartWritten)));
+                    self.report(Ok(Input::Snapshot(index, SnapshotEvent::PartWritten)));
                 }
                 written
             }
@@ -369,7 +369,7 @@ impl Thread {
             Ok(false) | Err(_) => {
                 warn!(why = "the audit log is not complete"; "snapshot aborted");
                 self.snapshot = None;
-                self.report(Ok(Input::Snapshot(index, SnapshotNews::GivenUp)));
+                self.report(Ok(Input::Snapshot(index, SnapshotEvent::GivenUp)));
                 return self.files.journal.snapshot_abort(&mut self.files.storage);
             }
         }
@@ -380,7 +380,7 @@ impl Thread {
             Ok(SnapshotProgress::Done) => {
                 self.snapshot = None;
                 let digest = journal.snapshot_digest().unwrap_or_default();
-                self.report(Ok(Input::Snapshot(index, SnapshotNews::InForce(digest))));
+                self.report(Ok(Input::Snapshot(index, SnapshotEvent::InForce(digest))));
                 Ok(())
             }
             Err(error) => self.give_up_snapshot(error),
@@ -395,7 +395,7 @@ impl Thread {
             WriteError::NoSpace | WriteError::Damaged(_) | WriteError::NotNewer => {
                 warn!(why:% = error; "snapshot aborted");
                 if let Some(Snapshot { index, .. }) = given_up {
-                    self.report(Ok(Input::Snapshot(index, SnapshotNews::GivenUp)));
+                    self.report(Ok(Input::Snapshot(index, SnapshotEvent::GivenUp)));
                 }
                 Ok(())
             }

@@ -175,7 +175,7 @@ impl Conn {
         wanted: &mut Vec<ConnRequest>,
     ) -> Option<RequestId> {
         let request = self.request?;
-        let is_lost = !self.http.is_answering();
+        let is_lost = !self.http.is_responding();
         let piece = if self.wants_body { self.http.poll_body(now) } else { None };
         // If no body is on its way, the node only waits for the client to end its side. A client
         // that is gone looks like one that sends nothing more.

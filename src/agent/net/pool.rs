@@ -231,7 +231,7 @@ impl Conns {
         let can_write = conn.writable && !conn.http.output().is_empty();
         let again =
             (conn.readable && conn.http.wants_read()) || (conn.request.is_none() && can_write);
-        for (sum, count) in self.responses.iter_mut().zip(conn.http.take_answers()) {
+        for (sum, count) in self.responses.iter_mut().zip(conn.http.take_response_counts()) {
             *sum += count;
         }
         self.held[conn.group] -= conn.held;
@@ -259,7 +259,7 @@ impl Conns {
         let token = self.requests.remove(&id);
         let conn = token.and_then(|token| self.conns.get_mut(&token));
         // If the body of a request was malformed, the protocol has already responded.
-        let Some(conn) = conn.filter(|conn| conn.http.is_answering()) else {
+        let Some(conn) = conn.filter(|conn| conn.http.is_responding()) else {
             wanted.extend(stream.map(ConnRequest::Cancel));
             return None;
         };

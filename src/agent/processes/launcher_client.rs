@@ -309,7 +309,9 @@ impl LauncherLink {
                 }
                 let program = std::env::current_exe().ok();
                 let program = program.as_ref().and_then(|path| path.to_str());
-                if let Some(program) = program.filter(|_| *version >= protocol::STOP_VERSION) {
+                if *version >= protocol::STOP_VERSION
+                    && let Some(program) = program
+                {
                     protocol::encode_program(program, out.end());
                 }
                 // Reset the pauses: if this connection ends, the next attempt is due immediately.

@@ -41,7 +41,7 @@ pub const EPOCH_FIELD: &str = "X-Epoch";
 
 /// The header fields of a response that the leader returns to the forwarding node. Nodes identify a
 /// field by its position in this list, so new fields must be added at the end.
-pub const ANSWER_FIELDS: [&str; 12] = [
+pub const RESPONSE_FIELDS: [&str; 12] = [
     "Allow",
     "Content-Type",
     "ETag",
@@ -59,7 +59,7 @@ pub const ANSWER_FIELDS: [&str; 12] = [
 /// The fields of a request that a page may set, apart from those that need no permission.
 const ALLOWED_FIELDS: &str =
     "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Range";
-/// Fields of responses that pages may see in addition to [`ANSWER_FIELDS`].
+/// Fields of responses that pages may see in addition to [`RESPONSE_FIELDS`].
 const MORE_FIELDS: &str =
     "Content-Range, X-Stale, X-Whom, X-Audit-Last, X-Audit-Next, X-Audit-Pending";
 /// How long a browser may remember what is allowed, in seconds.
@@ -309,7 +309,7 @@ impl ForeignPage {
             .header("Access-Control-Allow-Origin", self.origin.as_str())
             .header("Vary", "Origin");
         if !self.is_preflight {
-            let shown = format!("{}, {MORE_FIELDS}", ANSWER_FIELDS.join(", "));
+            let shown = format!("{}, {MORE_FIELDS}", RESPONSE_FIELDS.join(", "));
             return response.header("Access-Control-Expose-Headers", shown);
         }
         response

@@ -23,8 +23,8 @@ use super::auth::caller::CallerOrigin;
 use super::error::{ApiError, ErrorCode};
 use super::host::DEFINITION_UNREADABLE;
 use super::index::job_lists::ListQuery;
+use super::response::incremental::{self, Outcome};
 use super::response::paging::{JobQuery, Page};
-use super::response::search::{self, Outcome};
 use super::router::params::{CLUSTER, MEMBER_SORT};
 use super::runs::open_runs;
 use super::runs::render::contact;
@@ -46,7 +46,7 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
     if !view.scope.is_limited() {
         return Ok(ApiAction::Now(Response::json(200, node_status(view, role).to_json())));
     }
-    Ok(search::start(view, move |view, _| {
+    Ok(incremental::start(view, move |view, _| {
         let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::default()))?.len();
         let (runs, total) = open_runs(view);
         let here = runs.filter(|(run, _)| run.node == view.me).count();

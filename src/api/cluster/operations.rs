@@ -26,7 +26,7 @@ use crate::router::params::NOTE;
 use crate::runs::render::{HistoryEntry, Style};
 use crate::types::PauseState;
 use crate::{
-    ApiAction, ApiView, Call, CallerOrigin, ChangeLock, Handled, OnApplied, conflict, runs,
+    ApiAction, ApiView, Call, CallerOrigin, ChangeKey, Handled, OnApplied, conflict, runs,
 };
 
 /// How long a node must be unreachable before an operator may forget its runs or remove it. Until
@@ -89,7 +89,7 @@ fn end(
             let change = decide(&mut execution)?;
             let response = shown(call, job, &execution);
             Ok(call.change(
-                ChangeLock::Job(job.name.to_string()),
+                ChangeKey::Job(job.name.to_string()),
                 change,
                 OnApplied::Fixed(response),
             ))
@@ -119,7 +119,7 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
     }
     let body = member_object(call.view, member).to_json();
     let change = Change::Operation(Operation::Remove(member.id));
-    Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(Response::json(200, body))))
+    Ok(call.change(ChangeKey::Members, change, OnApplied::Fixed(Response::json(200, body))))
 }
 
 /// Drains a node: it gets no new runs.
@@ -187,7 +187,7 @@ pub(crate) fn unpause(call: &Call<'_>) -> Handled {
 
 fn set_paused(call: &Call<'_>, operation: Operation, after: &PauseState<'_>) -> Handled {
     let response = Response::json(200, after.to_json());
-    Ok(call.change(ChangeLock::Pause, Change::Operation(operation), OnApplied::Fixed(response)))
+    Ok(call.change(ChangeKey::Pause, Change::Operation(operation), OnApplied::Fixed(response)))
 }
 
 fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
@@ -199,7 +199,7 @@ fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
         return Ok(ApiAction::Now(response));
     }
     let change = Change::Operation(Operation::Drain(member.id, drained));
-    Ok(call.change(ChangeLock::Members, change, OnApplied::Fixed(response)))
+    Ok(call.change(ChangeKey::Members, change, OnApplied::Fixed(response)))
 }
 
 /// The execution that the path names, with its job. It is a run that may still be alive, even if

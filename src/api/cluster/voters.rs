@@ -17,7 +17,7 @@ use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
 use crate::types::{JsonStr, MemberStatus, Voter, VoterList};
-use crate::{ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, cluster, conflict};
+use crate::{ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, cluster, conflict};
 
 /// Most nodes that each list of a request may name.
 const NAMED_MAX: usize = 16;
@@ -189,7 +189,7 @@ fn want(call: &Call<'_>, add: &[NodeId], remove: &[NodeId]) -> Handled {
     }
     let change = Change::Voters(Servers { wanted, ..servers.clone() });
     let then = OnApplied::Voters { is_pretty: false };
-    Ok(call.change(ChangeLock::Members, change, then))
+    Ok(call.change(ChangeKey::Members, change, then))
 }
 
 /// The server with this name or number.

@@ -21,7 +21,7 @@ use crate::response::etag::check_version;
 use crate::response::fields::Fields;
 use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE};
 use crate::{
-    ApiAction, ApiView, Call, ChangeLock, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
+    ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
 };
 
 /// Most child jobs that an error message lists when they prevent the deletion of their parent job.
@@ -51,7 +51,7 @@ pub(crate) fn delete(call: &Call<'_>) -> Handled {
     }
     let body = render::job(call.view, job, Vec::new(), call.job_style());
     let change = Change::Delete { job: authorized, kill: call.has(&KILL) };
-    let lock = ChangeLock::Job(job.name.to_string());
+    let lock = ChangeKey::Job(job.name.to_string());
     Ok(call.change(lock, change, OnApplied::Fixed(Response::json(200, body))))
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn clear_history(call: &Call<'_>) -> Handled {
     let job = call.job()?;
     let change = Change::ClearHistory(call.editor().change(call.view, job)?);
     check_version(call, Some(job))?;
-    let lock = ChangeLock::Job(job.name.to_string());
+    let lock = ChangeKey::Job(job.name.to_string());
     let then = StoredJobResponse { status: 200, ..StoredJobResponse::default() };
     Ok(call.change(lock, change, OnApplied::Stored(then)))
 }
@@ -184,7 +184,7 @@ pub(super) fn store_as(
     if let Some(job) = stored.filter(|job| put.leaves_unchanged(job) && !call.has_key()) {
         return Ok(unchanged(call, job, put, then));
     }
-    let lock = ChangeLock::Job(put.name.clone());
+    let lock = ChangeKey::Job(put.name.clone());
     let mut action = call.change(lock, change(put), OnApplied::Stored(then));
     if let ApiAction::Change(change) = &mut action {
         change.settle = stored.map(|job| job.id);
@@ -226,7 +226,7 @@ fn unchanged(
     mut then: StoredJobResponse,
 ) -> ApiAction {
     then.is_unchanged = true;
-    let lock = ChangeLock::Job(job.name.to_string());
+    let lock = ChangeKey::Job(job.name.to_string());
     if then.run_once == RunOnce::Wanted {
         match claim_manually(call.view, job, false) {
             Ok(claim) => {

@@ -31,10 +31,10 @@ use super::index::order::{Order, Rank, Snapshot};
 use super::response::etag::{Responder, body_hash, job_tag, tagged};
 use super::response::fields::Fields;
 use super::response::fingerprint::Print;
+use super::response::incremental::once;
 use super::response::paging::{JobQuery, Page};
-use super::response::search::once;
 use super::response::stream::{Items, ResponseStream};
-use super::response::{fingerprint, search};
+use super::response::{fingerprint, incremental};
 use super::{ApiAction, Call, Handled};
 use bellwether_base::rng::stable_hash;
 use bellwether_core::job::{RunTotals, known_keys};
@@ -53,7 +53,7 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     let mut by_name = PageByName::default();
     let mut found = None;
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         let (jobs, total, print) = once(&mut found, || {
             let (jobs, total) = if query == JobQuery::default() && !view.scope.is_limited() {
                 (by_name.step(view.state, &page, budget)?, view.state.jobs().len())

@@ -10,8 +10,8 @@ use super::stored::stored_spec;
 use crate::error::{ApiError, ErrorCode};
 use crate::index::Need;
 use crate::index::due_times::Steps;
-use crate::response::search;
-use crate::response::search::Outcome;
+use crate::response::incremental;
+use crate::response::incremental::Outcome;
 use crate::router::call::{bad_query, known_zone};
 use crate::router::params::{COUNT, EXPLAIN, NAME, SCHEDULE, TIMEZONE};
 use crate::types::{JsonStr, SchedulePreview};
@@ -112,7 +112,7 @@ fn explained(
     let warnings = JsonStr::all(warnings);
     let mut preview = SchedulePreview { times, text, warnings, same_second: None };
     let name = name.to_owned();
-    Ok(search::start(call.view, move |view, _| {
+    Ok(incremental::start(call.view, move |view, _| {
         // The count is that of all jobs.
         if !view.scope.is_limited()
             && let Some(at) = first

@@ -10,7 +10,7 @@ use crate::change::Change;
 use crate::cluster::operations::take_note;
 use crate::response::etag::check_version;
 use crate::router::params::SILENCE_KEYS;
-use crate::{ApiAction, Call, ChangeLock, Handled, OnApplied};
+use crate::{ApiAction, Call, ChangeKey, Handled, OnApplied};
 
 /// Silences a job. A silence that has not ended gets the new end, and keeps its note unless the
 /// request has one.
@@ -46,7 +46,7 @@ pub(crate) fn end(call: &Call<'_>) -> Handled {
 }
 
 fn change(call: &Call<'_>, job: &Job, operation: Operation, after: Option<&Silence>) -> ApiAction {
-    let lock = ChangeLock::Job(job.name.to_string());
+    let lock = ChangeKey::Job(job.name.to_string());
     let response = shown(call, job, after);
     call.change(lock, Change::Operation(operation), OnApplied::Fixed(response))
 }

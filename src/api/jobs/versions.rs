@@ -22,7 +22,7 @@ use crate::response::paging::Page;
 use crate::router::params::VERSION;
 use crate::types::JobVersion;
 use crate::{
-    ApiAction, ApiView, Call, ChangeLock, Handled, JobStyle, OnApplied, StoredJobResponse, conflict,
+    ApiAction, ApiView, Call, ChangeKey, Handled, JobStyle, OnApplied, StoredJobResponse, conflict,
 };
 
 /// Most items in one response.
@@ -83,7 +83,7 @@ pub(crate) fn clear(call: &Call<'_>) -> Handled {
         object(&[Step::Stored(version)], current, call.job_style())
     });
     let response = Response::json(200, Vec::from_iter(left).to_json());
-    let lock = ChangeLock::Job(call.segment(0).into());
+    let lock = ChangeKey::Job(call.segment(0).into());
     let change = Operation::ClearVersions(jobs);
     Ok(call.change(lock, Change::Operation(change), OnApplied::Fixed(response)))
 }

@@ -10,7 +10,7 @@ use bellwether_core::json::pretty::pretty;
 use bellwether_core::store::Job;
 use bellwether_http::{Body, Headers, Response};
 
-use super::search::Outcome;
+use super::incremental::Outcome;
 use crate::error::{ApiError, ErrorCode};
 use crate::{Call, ResponseStream};
 

@@ -7,7 +7,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::schedule::{Budget, usual_duration};
 
 use super::fields::Fields;
-use super::search::next_within;
+use super::incremental::next_within;
 use super::stream::{ExecutionItem, spend_on_run};
 use crate::ApiView;
 use crate::index::Pending;

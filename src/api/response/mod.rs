@@ -8,7 +8,7 @@ pub(super) mod etag;
 pub(super) mod fields;
 pub(super) mod fingerprint;
 pub(super) mod group;
+pub(super) mod incremental;
 pub(super) mod paging;
 pub(super) mod pretty;
-pub(super) mod search;
 pub(super) mod stream;

@@ -21,7 +21,7 @@ pub(crate) fn indent_action(action: &mut ApiAction) {
     match action {
         ApiAction::Now(response) => indent_result(response, None),
         ApiAction::Stream(head, stream) => indent_result(head, Some(stream)),
-        ApiAction::Search(search) => search.is_pretty = true,
+        ApiAction::IncrementalRead(incremental) => incremental.is_pretty = true,
         ApiAction::Restore(restore) => restore.is_pretty = true,
         ApiAction::TestNotifications(test) => test.is_pretty = true,
         ApiAction::Wait(wait) => wait.is_pretty = true,

@@ -18,7 +18,7 @@ use super::params::{CONSISTENT, LOCAL_ZONE, PRETTY, Param, ParamKind};
 use crate::auth::caller::Caller;
 use crate::change::{Change, Editor};
 use crate::error::{ApiError, ErrorCode};
-use crate::{ApiAction, ApiView, ChangeLock, ChangeRequest, JobStyle, OnApplied, wants_pretty};
+use crate::{ApiAction, ApiView, ChangeKey, ChangeRequest, JobStyle, OnApplied, wants_pretty};
 
 /// A request whose route is known.
 pub(crate) struct Call<'a> {
@@ -256,7 +256,7 @@ impl<'a> Call<'a> {
     }
 
     /// A change that settles no due times first.
-    pub(crate) fn change(&self, lock: ChangeLock, change: Change, then: OnApplied) -> ApiAction {
+    pub(crate) fn change(&self, lock: ChangeKey, change: Change, then: OnApplied) -> ApiAction {
         ApiAction::Change(Box::new(ChangeRequest {
             lock,
             settle: None,
@@ -272,7 +272,7 @@ impl<'a> Call<'a> {
     /// The change that starts runs of `job`.
     pub(crate) fn claim(&self, job: &Job, claim: Claim) -> ApiAction {
         let then = OnApplied::Claimed { style: self.job_style(), is_pretty: false };
-        self.change(ChangeLock::Job(job.name.to_string()), Change::Claim(claim), then)
+        self.change(ChangeKey::Job(job.name.to_string()), Change::Claim(claim), then)
     }
 }
 

@@ -94,7 +94,7 @@ pub(crate) fn key_of(
 
 /// The response to a repeated request; `None` if no change with this key is known.
 pub(crate) fn repeat(view: &ApiView<'_>, key: &RequestKey, style: JobStyle) -> Option<Response> {
-    let (index, stored) = view.state.answered(&key.text, view.now.wall)?;
+    let (index, stored) = view.state.stored_response(&key.text, view.now.wall)?;
     if stored.key.print != key.print {
         let message = format!("{HEADER} was used for another request less than an hour ago");
         return Some(ApiError::new(ErrorCode::IdempotencyKeyReused, message).into());

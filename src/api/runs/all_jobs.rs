@@ -15,9 +15,9 @@ use super::{RunList, existing_job};
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::index::order::{Rank, Snapshot};
+use crate::response::incremental;
+use crate::response::incremental::{next_within, once};
 use crate::response::paging::{Page, Window};
-use crate::response::search;
-use crate::response::search::{next_within, once};
 use crate::response::stream::ExecutionItem;
 use crate::router::params::JOB;
 use crate::{ApiView, Call, Handled};
@@ -34,7 +34,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         newest.jobs = Some(vec![(Rank::LAST, existing_job(call, name)?.id)].into());
     }
     let list = RunList::of(call, false)?;
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         let (items, total) = newest.step(view, budget)?;
         Ok(list.respond(items, total))
     }))

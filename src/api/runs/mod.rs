@@ -22,10 +22,10 @@ use super::error::{ApiError, ErrorCode};
 use super::response::etag::Responder;
 use super::response::fields::Fields;
 use super::response::fingerprint::Print;
+use super::response::incremental::{Outcome, next_within};
 use super::response::paging::Page;
-use super::response::search::{Outcome, next_within};
 use super::response::stream::{ExecutionItem, Items, ResponseStream};
-use super::response::{fingerprint, search};
+use super::response::{fingerprint, incremental};
 use super::router::params::{OPEN_RUN_SORT, OUTPUT_MAX, RUN_SORT};
 use super::types;
 use super::{ApiAction, ApiView, Call, Handled};
@@ -147,7 +147,7 @@ pub(super) fn busy(call: &Call<'_>) -> Handled {
     let mut unsorted = runs.collect::<Vec<_>>().into_iter();
     let mut sorted = BTreeSet::new();
     let mut unread = 0..total;
-    Ok(search::start(view, move |view, budget| {
+    Ok(incremental::start(view, move |view, budget| {
         while let Some((run, job)) = next_within(budget, &mut unsorted)? {
             budget.spend(2);
             let name = view.state.job_or_deleted(job).map(|job| Rc::clone(&job.name));
@@ -239,7 +239,9 @@ impl RunList {
         mut items: VecDeque<(JobId, ExecutionItem)>,
         total: usize,
     ) -> ApiAction {
-        search::start(view, move |_, _| Ok(self.respond(std::mem::take(&mut items), Some(total))))
+        incremental::start(view, move |_, _| {
+            Ok(self.respond(std::mem::take(&mut items), Some(total)))
+        })
     }
 }
 

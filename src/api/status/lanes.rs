@@ -15,8 +15,8 @@ use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::index::order::Snapshot;
 use crate::response::etag::Responder;
+use crate::response::incremental::{self, next_within, once};
 use crate::response::paging::Page;
-use crate::response::search::{self, next_within, once};
 use crate::router::params::JOB;
 use crate::runs::render::HistoryEntry;
 use crate::status::attention::JobAlerts;
@@ -39,7 +39,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     let mut alerting = None;
     let mut lanes = Vec::new();
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         let (ids, jobs) = once(&mut chosen, || {
             let alerting = once(&mut alerting, || needing_attention(view))?.clone();
             let all = view.overview.list(view, ListQuery::Lanes(period.in_whole_hours()))?;

@@ -5,13 +5,13 @@ use bellwether_core::json::object::ToJson;
 use crate::index::metadata_counts::MetadataCounter;
 use crate::index::{Need, Pending};
 use crate::response::etag::Responder;
-use crate::response::search;
+use crate::response::incremental;
 use crate::{Call, Handled};
 
 pub(crate) fn show(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     let mut own = MetadataCounter::new(call.view);
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         // The node keeps counts only for all jobs together.
         let body = if view.scope.is_limited() {
             own.step(view, budget).ok_or(Pending::Turn)?.to_json()

@@ -16,9 +16,9 @@ use crate::index::job_lists::ListQuery;
 use crate::index::order::Rank;
 use crate::jobs::render::undelivered;
 use crate::response::etag::Responder;
+use crate::response::incremental;
+use crate::response::incremental::once;
 use crate::response::paging::{JobQuery, Page};
-use crate::response::search;
-use crate::response::search::once;
 use crate::response::stream::ExecutionItem;
 use crate::runs::all_jobs::NewestRuns;
 use crate::runs::open_runs;
@@ -42,7 +42,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let mut unstarted = None;
     let mut blocked = BlockedJobs::new();
     // The result of each list is kept, so the lists need not be in the cache at the same time.
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         let attention = once(&mut attention, || Ok(Vec::from(alerts.step(view, budget)?.0)))?;
         let unstarted = once(&mut unstarted, || Ok(Vec::from(runs.step(view, budget)?.0)))?;
         blocked.step(view, budget, SHOWN_MAX)?;

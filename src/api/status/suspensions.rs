@@ -8,8 +8,8 @@ use bellwether_core::store::{JOBS_MAX, Job, REVISIONS_MAX};
 
 use crate::index::job_lists::ListQuery;
 use crate::response::etag::Responder;
+use crate::response::incremental::{self, next_within};
 use crate::response::paging::{JobQuery, Page};
-use crate::response::search::{self, next_within};
 use crate::types::{Suspension, SuspensionKind};
 use crate::{ApiView, Call, Handled};
 
@@ -25,7 +25,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let all: Vec<JobId> = call.view.state.silenced_jobs(call.view.now.wall).collect();
     let mut unread = all.into_iter();
     let mut silenced = Vec::new();
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         while let Some(id) = next_within(budget, &mut unread)? {
             let job = view.state.job(id).filter(|job| view.scope.contains_within(job, budget));
             silenced.extend(job.map(|job| job.id));

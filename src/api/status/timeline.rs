@@ -16,9 +16,9 @@ use crate::index::order::Snapshot;
 use crate::index::{Need, Pending};
 use crate::response::etag::Responder;
 use crate::response::fields::Fields;
+use crate::response::incremental;
+use crate::response::incremental::{Outcome, next_within, once};
 use crate::response::paging::{JobQuery, Page, Window};
-use crate::response::search;
-use crate::response::search::{Outcome, next_within, once};
 use crate::router::params::{DUE_UNTIL, FREQUENT, JOB};
 use crate::types::{Timeline, TimelineStep, UpcomingJob};
 use crate::{ApiError, ApiView, Call, Handled};
@@ -42,7 +42,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         return of_scope(call, steps, frequent);
     }
     let responder = Responder::of(call);
-    Ok(search::start(call.view, move |view, _| {
+    Ok(incremental::start(call.view, move |view, _| {
         let ended = &view.overview.ended;
         let counted = if ended.is_read() { view.overview.due.get(view, &steps) } else { None };
         let Ok(due) = counted.ok_or(Need::Timeline(steps))? else { return Ok(too_much_work()) };
@@ -58,7 +58,7 @@ fn of_scope(call: &Call<'_>, steps: Steps, frequent: Option<bool>) -> Handled {
     let mut due = DueCounts::new(call.view, &steps);
     let mut ended = EndedRuns::default();
     let mut cursor = JobCursor::START;
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         while !budget.is_spent() {
             let Some(job) = cursor.next_with_runs(view.state) else { break };
             if view.scope.contains_within(job, budget) {
@@ -84,7 +84,7 @@ fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {
     let id = call.job_named(name)?.id;
     let responder = Responder::of(call);
     let mut counter = steps.counter(call.view);
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         let mut due = steps.zeros();
         let mut ended = EndedRuns::default();
         if let Some(job) = view.job_or_deleted(id) {
@@ -135,7 +135,7 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     let mut progress = None;
     let mut objects = Vec::new();
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         let (jobs, total, counter) = once(&mut progress, || {
             let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
             let total = jobs.count_before(until.0.saturating_add(1));
@@ -163,7 +163,7 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
 pub(crate) fn attention(call: &Call<'_>) -> Handled {
     let mut alerts = AlertList::new(Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?);
     let responder = Responder::of(call);
-    Ok(search::start(call.view, move |view, budget| {
+    Ok(incremental::start(call.view, move |view, budget| {
         let (found, total) = alerts.step(view, budget)?;
         let items: Vec<_> = found.iter().map(JobAlerts::object).collect();
         Ok(responder.json(items.to_json(), total))

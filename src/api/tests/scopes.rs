@@ -301,7 +301,7 @@ fn a_stream_leaves_out_what_is_outside_the_scope_when_it_is_written() {
     for (text, rest) in [("GET /v1/jobs", "[]"), ("GET /v1/jobs/a/executions/4-n1-1", "null")] {
         let mut world = as_scoped(plain(), Role::Read, own());
         let mut stream = match handle(world.view(), &request(text), &world.peer) {
-            ApiAction::Search(search) => world.finish(*search).1.unwrap(),
+            ApiAction::IncrementalRead(incremental) => world.finish(*incremental).1.unwrap(),
             ApiAction::Stream(_, stream) => stream,
             other => panic!("{other:?}"),
         };

@@ -78,11 +78,11 @@ fn get_while(world: &mut World, target: &str, between: impl Fn(&mut World)) -> (
         match handle(world.view(), &request(&format!("GET /v1/{target}")), &world.peer) {
             ApiAction::Now(response) => (response, None),
             ApiAction::Stream(head, stream) => (head, Some(stream)),
-            ApiAction::Search(mut search) => loop {
+            ApiAction::IncrementalRead(mut incremental) => loop {
                 turns += 1;
                 assert!(turns < 500, "{target} does not end");
                 between(world);
-                if let Some(done) = world.step(&mut search) {
+                if let Some(done) = world.step(&mut incremental) {
                     break done;
                 }
             },

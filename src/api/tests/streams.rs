@@ -7,7 +7,7 @@ use super::*;
 fn stream(world: &mut World, text: &str) -> Box<ResponseStream> {
     match handle(world.view(), &request(text), &world.peer) {
         ApiAction::Stream(_, stream) => stream,
-        ApiAction::Search(search) => world.finish(*search).1.expect("a stream"),
+        ApiAction::IncrementalRead(incremental) => world.finish(*incremental).1.expect("a stream"),
         other => panic!("{text} is not streamed: {other:?}"),
     }
 }

@@ -181,11 +181,11 @@ fn a_preview_counts_the_other_jobs_that_are_due_at_the_same_time() {
 fn a_preview_is_answered_after_one_search() {
     let mut world = world();
     let ask = request("GET /v1/schedule/next?explain&schedule=*+*+*+*+*+*");
-    let ApiAction::Search(search) = handle(world.view(), &ask, &world.peer) else {
+    let ApiAction::IncrementalRead(incremental) = handle(world.view(), &ask, &world.peer) else {
         panic!("known")
     };
     world.now = Now { mono: Mono(3_000_000_000), wall: Wall(NOON.0 + 3_000) };
-    assert!(body_text(&world.finish(*search).0).contains("same_second"));
+    assert!(body_text(&world.finish(*incremental).0).contains("same_second"));
 }
 
 /// A node that has just started has the runs in the histories.

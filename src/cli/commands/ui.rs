@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use bellwether_api::{ANSWER_FIELDS, HostRule, Role, SENT_FIELDS, TokenCheck};
+use bellwether_api::{HostRule, RESPONSE_FIELDS, Role, SENT_FIELDS, TokenCheck};
 use bellwether_api::{check_origin, dashboard_page, read_tokens, token_line};
 use bellwether_base::ident::StreamId;
 use bellwether_http::{Body, Connection, ListenerSettings, Request, Response};
@@ -36,7 +36,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const PIECE_BYTES: usize = 16 * 1024;
 /// The only names by which a browser on this host calls the port, also through `ssh -L`.
 const HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
-/// What the agent gets and sends in addition to [`SENT_FIELDS`] and [`ANSWER_FIELDS`].
+/// What the agent gets and sends in addition to [`SENT_FIELDS`] and [`RESPONSE_FIELDS`].
 const MORE_REQUEST_FIELD: &str = "Range";
 const MORE_RESPONSE_FIELDS: [&str; 3] =
     ["Accept-Ranges", "Content-Range", bellwether_api::STALE_FIELD];
@@ -226,7 +226,7 @@ fn target(request: &Request) -> String {
 fn head_of(from_agent: &ClientResponse) -> Response {
     let mut response = Response::new(from_agent.status, Body::Stream(StreamId(0)));
     for (name, value) in &from_agent.fields {
-        let mut known = ANSWER_FIELDS.iter().chain(&MORE_RESPONSE_FIELDS);
+        let mut known = RESPONSE_FIELDS.iter().chain(&MORE_RESPONSE_FIELDS);
         if let Some(known) = known.find(|known| known.eq_ignore_ascii_case(name)) {
             response = response.header(known, value);
         }

@@ -93,7 +93,7 @@ pub enum ProvenRole {
     Worker(String),
     /// A node that has only the gossip key, while this node has a server key or a worker key. It
     /// may exchange member lists and nothing else.
-    Stranger,
+    UnknownPeer,
 }
 
 /// The data of this node at its start.

@@ -410,7 +410,7 @@ impl Mesh {
             Proof::Server => ProvenRole::Server,
             Proof::Worker(name) if link.is_accepted() => ProvenRole::Worker(name.clone()),
             Proof::Worker(_) => ProvenRole::Server,
-            Proof::Gossip | Proof::Clear if has_better => ProvenRole::Stranger,
+            Proof::Gossip | Proof::Clear if has_better => ProvenRole::UnknownPeer,
             Proof::Gossip | Proof::Clear => ProvenRole::Server,
         };
         Some((session.peer, role))
@@ -431,7 +431,7 @@ impl Mesh {
                 self.refused(address, format!("it rejects this node: {why}"), now.mono);
                 self.close(id);
             }
-            _ if role == ProvenRole::Stranger && !is_list => {
+            _ if role == ProvenRole::UnknownPeer && !is_list => {
                 let why = "a node has the key of gossip alone; a server needs server-key, too, and \
                            a worker worker-key";
                 self.refuse(id, why.into(), now.mono);

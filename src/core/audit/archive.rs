@@ -31,9 +31,9 @@ pub enum AuditTask {
     Refuse(Refusal),
     /// The state has come from a snapshot, and these entries exist.
     Expect(AuditCounts),
-    /// Respond with [`AuditNews::Page`].
+    /// Respond with [`ArchiveEvent::Page`].
     Search(RequestId, Box<AuditQuery>),
-    /// Respond with [`AuditNews::Excerpt`].
+    /// Respond with [`ArchiveEvent::Excerpt`].
     Share(Reader),
     /// Add the missing entries after this number from what other servers have said.
     Fill(LogName, u64, Excerpt),
@@ -73,7 +73,7 @@ variants!(Excerpt "excerpt" { Lines = 0 (lines), Gap = 1 (gap) });
 
 /// What an archive reports to its node.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum AuditNews {
+pub enum ArchiveEvent {
     /// The result of a search, or why the files cannot be read.
     Page(RequestId, Result<AuditPage, String>),
     /// What to send to another server; `None` if this one cannot tell yet.
@@ -113,7 +113,11 @@ impl Archive {
 
     /// Carries out a task. New entries stay in memory until [`Archive::flush`]. `storage` is an
     /// error if the directory cannot be opened.
-    pub fn handle(&mut self, task: AuditTask, storage: Stored<&dyn Storage>) -> Option<AuditNews> {
+    pub fn handle(
+        &mut self,
+        task: AuditTask,
+        storage: Stored<&dyn Storage>,
+    ) -> Option<ArchiveEvent> {
         match task {
             AuditTask::Append(change) => {
                 let log = self.log_mut(change.log());
@@ -129,11 +133,11 @@ impl Archive {
             }
             AuditTask::Search(id, query) => {
                 let page = storage.and_then(|storage| self.log(query.log).search(storage, &query));
-                return Some(AuditNews::Page(id, page.map_err(|error| error.to_string())));
+                return Some(ArchiveEvent::Page(id, page.map_err(|error| error.to_string())));
             }
             AuditTask::Share(reader) => {
                 let excerpt = storage.ok().and_then(|storage| self.excerpt(storage, reader));
-                return Some(AuditNews::Excerpt(reader, excerpt));
+                return Some(ArchiveEvent::Excerpt(reader, excerpt));
             }
             AuditTask::Fill(log, after, excerpt) => fill(self.log_mut(log), after, &excerpt),
         }

@@ -16,7 +16,7 @@ mod read;
 mod refusals;
 mod verify;
 
-pub use archive::{Archive, ArchiveStatus, AuditNews, AuditTask, Excerpt, Gap, Reader};
+pub use archive::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Excerpt, Gap, Reader};
 pub use entry::{Actor, AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes};
 pub use files::Retention;
 pub use positions::{Position, Positions, PositionsKind};

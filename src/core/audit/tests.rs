@@ -47,7 +47,7 @@ impl Server {
         assert_eq!(self.archive.handle(task, Ok(&self.disk)), None);
     }
 
-    fn ask(&mut self, task: AuditTask) -> AuditNews {
+    fn ask(&mut self, task: AuditTask) -> ArchiveEvent {
         self.archive.flush(&mut self.disk).unwrap();
         self.archive.handle(task, Ok(&self.disk)).unwrap()
     }
@@ -63,7 +63,7 @@ impl Server {
         let mut all = Vec::new();
         loop {
             let query = AuditQuery { log, bound, count, filter: filter.clone() };
-            let AuditNews::Page(_, Ok(page)) =
+            let ArchiveEvent::Page(_, Ok(page)) =
                 self.ask(AuditTask::Search(RequestId(1), query.into()))
             else {
                 panic!("a search has a page")
@@ -88,7 +88,7 @@ impl Server {
         while let Some((log, missing)) = self.archive.status(None).missing.pop() {
             let node = NodeId::new(1).unwrap();
             let after = missing.start() - 1;
-            let AuditNews::Excerpt(_, Some(excerpt)) =
+            let ArchiveEvent::Excerpt(_, Some(excerpt)) =
                 other.ask(AuditTask::Share(Reader { node, log, after }))
             else {
                 panic!("the other server has applied these changes")
@@ -315,8 +315,8 @@ fn one_search_reads_and_returns_a_limited_amount() {
     for (who, next) in [(None, 6), (Some("nobody".to_owned()), 22)] {
         let filter = AuditFilter { who, ..AuditFilter::default() };
         let query = AuditQuery { log: LogName::Changes, bound: Bound::Oldest, count: 99, filter };
-        let news = server.ask(AuditTask::Search(RequestId(1), query.into()));
-        assert!(matches!(news, AuditNews::Page(_, Ok(page)) if page.next == Some(next)));
+        let event = server.ask(AuditTask::Search(RequestId(1), query.into()));
+        assert!(matches!(event, ArchiveEvent::Page(_, Ok(page)) if page.next == Some(next)));
     }
 }
 

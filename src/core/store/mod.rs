@@ -436,7 +436,7 @@ impl State {
 
     /// The stored response to the request with the idempotency key `text`, and the index of its
     /// record. `None` when the key is unknown or its response is at least an hour old at `now`.
-    pub fn answered(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
+    pub fn stored_response(&self, text: &str, now: Wall) -> Option<(Index, &StoredResponse)> {
         self.responses.get(text, now)
     }
 

@@ -76,7 +76,7 @@ pub struct Notification {
 /// The alert of a job that a recipient knows of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NotifiedAlert {
-    /// The alert: one of the kinds for which [`NotificationKind::is_trouble`] is true, `Missed` or
+    /// The alert: one of the kinds for which [`NotificationKind::is_alert`] is true, `Missed` or
     /// `Silent`.
     pub kind: NotificationKind,
     /// Since when the alert has been active.
@@ -207,13 +207,13 @@ impl Notifications {
     }
 
     /// The alert of `job` that its recipients know of.
-    pub fn told(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &NotifiedAlert)> {
+    pub fn notified(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &NotifiedAlert)> {
         let range = (job, RecipientId(0))..=(job, RecipientId(u64::MAX));
         self.notified.range(range).map(|((_, recipient), notified)| (*recipient, notified))
     }
 
     /// The jobs of whose alerts recipients know, in order of id. A job may come more than once.
-    pub fn troubled_jobs(&self) -> impl Iterator<Item = JobId> + '_ {
+    pub fn alerted_jobs(&self) -> impl Iterator<Item = JobId> + '_ {
         self.notified.range(..(JobId(NODE_SUBJECT), RecipientId(0))).map(|((job, _), _)| *job)
     }
 
@@ -312,7 +312,7 @@ impl Notifications {
     fn change_alert(&mut self, id: NotificationId, notification: &Notification, wall: Wall) {
         let key = (notification.job, notification.recipient);
         match notification.kind {
-            kind if kind.is_trouble() || kind == NotificationKind::Silent => {
+            kind if kind.is_alert() || kind == NotificationKind::Silent => {
                 if self.notified.len() < NOTIFIED_MAX || self.notified.contains_key(&key) {
                     let first = notification.first.unwrap_or(id);
                     let notified =
@@ -573,7 +573,7 @@ impl Marked {
 
 impl NotifiedAlert {
     fn check(&self) -> Result<(), &'static str> {
-        if self.kind.is_trouble()
+        if self.kind.is_alert()
             || matches!(self.kind, NotificationKind::Missed | NotificationKind::Silent)
         {
             Ok(())
@@ -625,7 +625,7 @@ mod tests {
     }
 
     fn known(notifications: &Notifications, job: u64) -> Vec<(u64, NotificationKind)> {
-        notifications.told(JobId(job)).map(|(to, notified)| (to.0, notified.kind)).collect()
+        notifications.notified(JobId(job)).map(|(to, notified)| (to.0, notified.kind)).collect()
     }
 
     #[test]

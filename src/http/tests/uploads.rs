@@ -25,7 +25,7 @@ fn in_chunks(bytes: usize) -> Vec<u8> {
 fn begun(fields: &[&str], body: &str) -> Peer {
     let mut peer = Peer::with(streaming(1 << 30));
     peer.feed(&post(fields, body));
-    assert!(peer.connection.is_uploading() && peer.connection.is_answering());
+    assert!(peer.connection.is_uploading() && peer.connection.is_responding());
     peer
 }
 
@@ -96,20 +96,20 @@ fn a_client_waits_until_its_piece_is_taken_and_that_time_does_not_count() {
         assert!(peer.connection.poll_body(peer.now).is_none() && peer.connection.wants_read());
         peer.wait(Duration::from_secs(10));
     }
-    assert!(total >= 100 * 16 * 1024 && peer.connection.is_answering());
+    assert!(total >= 100 * 16 * 1024 && peer.connection.is_responding());
     peer.wait(Duration::from_secs(19));
-    assert!(peer.connection.is_answering());
+    assert!(peer.connection.is_responding());
     peer.wait(Duration::from_secs(1));
     peer.drain();
     assert_eq!(peer.statuses(), [408]);
-    assert!(!peer.connection.is_answering() && !peer.connection.is_uploading());
+    assert!(!peer.connection.is_responding() && !peer.connection.is_uploading());
 }
 
 #[test]
 fn a_streamed_body_has_a_slowest_rate() {
     let mut peer = begun(&["Content-Length: 1000000"], "");
     let mut seconds = 0;
-    while peer.connection.is_answering() {
+    while peer.connection.is_responding() {
         peer.connection.received(b"x", peer.now);
         peer.take_body();
         peer.wait(Duration::from_secs(1));
@@ -139,7 +139,7 @@ fn the_connection_itself_ends_malformed_and_truncated_bodies() {
             }
             peer.drain();
             assert_eq!(peer.statuses(), wanted, "{fields}, {rest:?}");
-            assert!(!peer.connection.is_answering() && !peer.connection.is_uploading());
+            assert!(!peer.connection.is_responding() && !peer.connection.is_uploading());
             assert!(peer.connection.poll_body(peer.now).is_none());
             assert_eq!(peer.connection.is_done(), rest.is_none());
         }

@@ -1,5 +1,5 @@
 use bellwether_api::host::ProblemKind;
-use bellwether_core::audit::AuditNews;
+use bellwether_core::audit::ArchiveEvent;
 
 use super::*;
 use crate::testing::{at, every_second, node_after, records_of, sync};
@@ -40,7 +40,7 @@ fn a_log_that_cannot_be_written_is_a_problem_until_it_can() {
     let mut node = node();
     for error in [Some("no space".to_owned()), None] {
         let status = ArchiveStatus { error: error.clone(), ..ArchiveStatus::default() };
-        node.handle(Input::Audit(AuditNews::Status(status.into())), at(0));
+        node.handle(Input::Audit(ArchiveEvent::Status(status.into())), at(0));
         assert_eq!(
             node.health.host().problems().contains_key(&ProblemKind::AuditLog),
             error.is_some()

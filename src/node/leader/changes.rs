@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_api::{
-    self as api, ChangeLock, ChangeRequest, OnApplied, RunOnce, Scope, StoredJobResponse,
+    self as api, ChangeKey, ChangeRequest, OnApplied, RunOnce, Scope, StoredJobResponse,
 };
 use bellwether_base::ident::{Index, JobId, RequestId};
 use bellwether_base::time::Mono;
@@ -36,7 +36,7 @@ pub(super) struct Changes {
     /// The changes whose records are not applied yet, by the index of the record.
     pending: BTreeMap<Index, PendingChange>,
     /// The jobs and other objects that these change.
-    locked: BTreeSet<ChangeLock>,
+    locked: BTreeSet<ChangeKey>,
     /// Those that have an `Idempotency-Key`, by key.
     keys: BTreeMap<String, Index>,
     /// Requests that wait for the change of an object, oldest first.
@@ -47,7 +47,7 @@ pub(super) struct Changes {
 #[derive(Debug)]
 pub(crate) struct WaitingChange {
     request: RequestId,
-    lock: ChangeLock,
+    lock: ChangeKey,
     key: Option<String>,
 }
 
@@ -58,7 +58,7 @@ struct PendingChange {
     request: Option<RequestId>,
     /// The deadline for the response. It is never earlier than that of the previous change.
     late_at: Mono,
-    lock: ChangeLock,
+    lock: ChangeKey,
     actor: String,
     scope: Scope,
     key: Option<RequestKey>,
@@ -82,7 +82,7 @@ impl Leader {
         mut change: ChangeRequest,
     ) {
         // The leader may be ending the pause that the request has seen.
-        let is_stale = change.lock == ChangeLock::Pause
+        let is_stale = change.lock == ChangeKey::Pause
             && cx.replica.unapplied().affects_all_jobs(cx.replica.state());
         if is_stale
             || self.is_locked(&change.lock)
@@ -200,7 +200,7 @@ impl Leader {
         None
     }
 
-    fn let_wait(&mut self, cx: &mut Context<'_>, lock: ChangeLock, client: ClientRequest) {
+    fn let_wait(&mut self, cx: &mut Context<'_>, lock: ChangeKey, client: ClientRequest) {
         if self.changes.waiting.len() < WAITING_MAX {
             let key = client.key().map(String::from);
             self.changes.waiting.push(WaitingChange { request: client.id, lock, key });
@@ -231,7 +231,7 @@ impl Leader {
     }
 
     /// Whether another change of `lock` or a restore is being made.
-    fn is_locked(&self, lock: &ChangeLock) -> bool {
+    fn is_locked(&self, lock: &ChangeKey) -> bool {
         self.is_restoring() || self.changes.locked.contains(lock)
     }
 

@@ -122,7 +122,7 @@ impl Leader {
     /// Whether there is nothing to decide, to send or to respond to, as in most turns of the node.
     fn has_no_notifications(&self, view: View<'_>) -> bool {
         let Notifier { watch, outbox, .. } = &self.notifier;
-        !watch.has_news(view.now.wall.second())
+        !watch.has_events(view.now.wall.second())
             && self.nodes_timeout(view).is_none_or(|at| view.now.mono < at)
             && outbox.is_idle(view.state())
             && view.runner.deliveries().processes().is_empty()
@@ -210,7 +210,7 @@ impl Leader {
         let state = cx.replica.state();
         let rules = &cx.local.settings.notifications.rules;
         let now = cx.now;
-        if self.notifier.watch.has_news(now.wall.second()) {
+        if self.notifier.watch.has_events(now.wall.second()) {
             let of_jobs = self.notifier.watch.decide(state, cx.scheduler, rules, now.wall);
             // The next records may have the same time as the last applied one.
             let unseen = cx.replica.unapplied().first_wall().map(|wall| Wall(wall.0 - 1));

@@ -13,7 +13,7 @@ use bellwether_core::store::{Piece, Record};
 
 use super::Replica;
 use crate::BY_NODE;
-use crate::effect::{Durable, Effect, Effects, Level, SnapshotNews, SnapshotWork};
+use crate::effect::{Durable, Effect, Effects, Level, SnapshotEvent, SnapshotWork};
 
 /// Bytes of a snapshot that are encoded in one turn and passed to the disk together. This takes
 /// about half a millisecond.
@@ -137,7 +137,7 @@ impl Replica {
     pub(crate) fn snapshot_progressed(
         &mut self,
         index: Index,
-        progress: SnapshotNews,
+        progress: SnapshotEvent,
         snapshot_bytes: u64,
         effects: &mut Effects,
     ) {
@@ -145,13 +145,13 @@ impl Replica {
             return;
         }
         match progress {
-            SnapshotNews::PartWritten => self.write_next_part(index, effects),
-            SnapshotNews::InForce(digest) => {
+            SnapshotEvent::PartWritten => self.write_next_part(index, effects),
+            SnapshotEvent::InForce(digest) => {
                 self.checkpoints.replaced(index, digest);
                 self.checkpoints.not_below = 0;
                 self.consensus.rebased(index);
             }
-            SnapshotNews::GivenUp => {
+            SnapshotEvent::GivenUp => {
                 self.state.end_snapshot();
                 self.checkpoints.taking = None;
                 // The cause, such as a full disk, rarely disappears at once.
@@ -223,7 +223,7 @@ mod tests {
                 Effect::Snapshot(index, SnapshotWork::Part(_)) => {
                     parts += 1;
                     node.shorten_logs(Durable { outputs_old: Index(7), ..Durable::default() });
-                    Input::Snapshot(index, SnapshotNews::PartWritten)
+                    Input::Snapshot(index, SnapshotEvent::PartWritten)
                 }
                 Effect::Snapshot(_, SnapshotWork::End(_, keep, keep_before)) => {
                     ends.push((keep, keep_before));

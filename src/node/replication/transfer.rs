@@ -16,7 +16,7 @@ use bellwether_core::store::SnapshotLoader;
 
 use super::{Replica, config_of};
 use crate::effect::{
-    Effect, Effects, Level, PeerMessage, SnapshotNews, SnapshotPart, SnapshotWork,
+    Effect, Effects, Level, PeerMessage, SnapshotEvent, SnapshotPart, SnapshotWork,
 };
 
 /// How long each of the two nodes waits for a response before it repeats its last message.
@@ -170,21 +170,21 @@ impl Replica {
     /// that has replaced the state.
     pub(crate) fn transfer_progressed(
         &mut self,
-        progress: SnapshotNews,
+        progress: SnapshotEvent,
         leader: Option<NodeId>,
         now: Mono,
         effects: &mut Effects,
     ) -> bool {
         match progress {
-            SnapshotNews::PartWritten => {
+            SnapshotEvent::PartWritten => {
                 if let Some(receiving) = &mut self.transfers.receiving {
                     receiving.is_written = true;
                     receiving.request_at = now;
                 }
                 self.request_next_part(leader, now, effects);
             }
-            SnapshotNews::InForce(digest) => return self.use_received_snapshot(digest, effects),
-            SnapshotNews::GivenUp => self.transfers.receiving = None,
+            SnapshotEvent::InForce(digest) => return self.use_received_snapshot(digest, effects),
+            SnapshotEvent::GivenUp => self.transfers.receiving = None,
         }
         false
     }

@@ -8,12 +8,12 @@
 mod audit;
 mod failover;
 mod forward;
+mod incremental;
 mod outputs;
 mod pieces;
 mod reads;
 mod run_waits;
 mod scrapes;
-mod searches;
 mod streams;
 mod table;
 
@@ -35,12 +35,12 @@ use crate::view::View;
 
 use failover::Failover;
 use forward::Forwards;
+use incremental::IncrementalReads;
 use outputs::OutputReader;
 use pieces::{LongBodies, PassedBody};
 use reads::Reads;
 use run_waits::RunWaits;
 use scrapes::Scrape;
-use searches::Searches;
 use streams::Streams;
 use table::{Attempt, Origin, Table, Wait};
 
@@ -55,7 +55,7 @@ pub(crate) struct Requests {
     failover: Failover,
     bodies: LongBodies,
     reads: Reads,
-    searches: Searches,
+    incremental: IncrementalReads,
     run_waits: RunWaits,
     /// The number of the last question for an output.
     last_question: u64,
@@ -110,7 +110,7 @@ impl Requests {
             failover: Failover::default(),
             bodies: LongBodies::default(),
             reads: Reads::new(seed.rotate_left(21) >> 2),
-            searches: Searches::default(),
+            incremental: IncrementalReads::default(),
             run_waits: RunWaits::default(),
             last_question: seed.rotate_left(35) >> 2,
             refusals: Refusals::default(),
@@ -121,7 +121,7 @@ impl Requests {
     /// When a waiting request or response must continue at the latest.
     pub(crate) fn poll_timeout(&self, now: Mono) -> Option<Mono> {
         let timeouts = [
-            self.searches.is_busy().then_some(now),
+            self.incremental.is_busy().then_some(now),
             self.forwards.poll_timeout(),
             self.failover.poll_timeout(),
             self.bodies_timeout(),
@@ -144,7 +144,7 @@ impl Requests {
             scope: Scope::default(),
             state: view.state(),
             unapplied: view.replica.unapplied(),
-            overview: &self.searches.overview,
+            overview: &self.incremental.overview,
             scheduler: view.scheduler,
             leads,
             zones: &*view.local.zones,
@@ -175,7 +175,7 @@ impl Requests {
 
     /// What was read from the state for the latest lists.
     pub(crate) fn overview(&mut self) -> &mut Overview {
-        &mut self.searches.overview
+        &mut self.incremental.overview
     }
 
     /// Notes why this node serves the read `id` instead of the leader; `None` if it need not say

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use bellwether_api::{self as api, Caller, CallerName, ErrorCode, RunWait, Search};
+use bellwether_api::{self as api, Caller, CallerName, ErrorCode, IncrementalRead, RunWait};
 use bellwether_base::ident::{Epoch, NodeId, RequestId};
 use bellwether_base::text::shortened;
 use bellwether_http::{Request, Response};
@@ -84,8 +84,8 @@ pub(super) enum Wait {
     Read(ClientRequest),
     /// The proof that this node still leads, so that this response is right.
     Majority(Response),
-    /// The next step of its search.
-    Search(Box<Search>),
+    /// The next step of its read.
+    IncrementalRead(Box<IncrementalRead>),
     /// The end of the runs that it has started.
     RunEnd(Box<RunWait>),
     /// The end of another change of the same object, or of a restore.
@@ -174,7 +174,7 @@ impl Table {
             Wait::Handler
             | Wait::CatchUp(_)
             | Wait::Majority(_)
-            | Wait::Search(_)
+            | Wait::IncrementalRead(_)
             | Wait::RunEnd(_) => None,
         }
     }
@@ -189,7 +189,7 @@ impl Table {
             Wait::Handler
             | Wait::CatchUp(_)
             | Wait::Majority(_)
-            | Wait::Search(_)
+            | Wait::IncrementalRead(_)
             | Wait::RunEnd(_) => None,
         }
     }

@@ -6,7 +6,7 @@ use bellwether_api::host::ProblemKind;
 use bellwether_base::ident::{Epoch, Index};
 use bellwether_core::store::{MemberState, Record, StateChange};
 
-use crate::effect::{Durable, Effect, Level, SnapshotNews};
+use crate::effect::{Durable, Effect, Level, SnapshotEvent};
 use crate::leader::Leader;
 use crate::replication::{Diverged, ReplicaEvent};
 use crate::{BY_NODE, Node};
@@ -83,7 +83,7 @@ impl Node {
     }
 
     /// Handles a report of the disk about the snapshot at `index`.
-    pub(super) fn snapshot_progressed(&mut self, index: Index, progress: SnapshotNews) {
+    pub(super) fn snapshot_progressed(&mut self, index: Index, progress: SnapshotEvent) {
         if !self.replica.is_receiving(index) {
             let snapshot_bytes = self.local.settings.values.snapshot_bytes;
             return self.replica.snapshot_progressed(

@@ -15,7 +15,7 @@ use bellwether_api::host::ProblemKind;
 use bellwether_base::exec::order::LauncherEvent;
 use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::audit::{AuditNews, Reader};
+use bellwether_core::audit::{ArchiveEvent, Reader};
 use bellwether_core::store::Record;
 
 use crate::audit::Auditor;
@@ -124,7 +124,7 @@ impl Node {
         if is_tick {
             self.continue_applying();
             self.schedule.step(&self.local, self.replica.state());
-            self.responder().continue_searches();
+            self.responder().continue_incremental();
         }
         if self.leads() {
             self.lead(is_tick);
@@ -208,14 +208,16 @@ impl Node {
     }
 
     /// Handles a report of the archive of the audit log.
-    fn audit_event(&mut self, event: AuditNews) {
+    fn audit_event(&mut self, event: ArchiveEvent) {
         match event {
-            AuditNews::Page(id, page) => self.responder().audit_searched(id, api::audit_page(page)),
-            AuditNews::Excerpt(Reader { node, log, after }, Some(excerpt)) => {
+            ArchiveEvent::Page(id, page) => {
+                self.responder().audit_searched(id, api::audit_page(page));
+            }
+            ArchiveEvent::Excerpt(Reader { node, log, after }, Some(excerpt)) => {
                 self.effects.send(node, PeerMessage::AuditExcerpt(log, after, excerpt));
             }
-            AuditNews::Excerpt(_, None) => {}
-            AuditNews::Status(status) => {
+            ArchiveEvent::Excerpt(_, None) => {}
+            ArchiveEvent::Status(status) => {
                 self.auditor.set_status(*status, self.now.mono, &mut self.effects);
                 self.report_audit_problems();
             }

@@ -86,7 +86,9 @@ impl Node {
                     self.handle_request(client);
                 }
             }
-            ApiAction::Search(search) => self.responder().search(id, search),
+            ApiAction::IncrementalRead(incremental) => {
+                self.responder().read_in_steps(id, incremental);
+            }
             ApiAction::Leave => self.leave(id),
             ApiAction::Forward => self.responder().forward(client),
             ApiAction::ForwardOnce => self.responder().forward_once(client),

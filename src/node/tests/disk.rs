@@ -18,8 +18,8 @@ use bellwether_core::run::runs_log::{self, RunsRecord};
 use bellwether_core::store::{Entry, SCHEMA, SnapshotLoader, State, output_in};
 
 use crate::{
-    Batch, DirectoryIdentity, DiskSpace, Durable, Input, RecoveredData, SnapshotNews, SnapshotPart,
-    SnapshotWork,
+    Batch, DirectoryIdentity, DiskSpace, Durable, Input, RecoveredData, SnapshotEvent,
+    SnapshotPart, SnapshotWork,
 };
 
 /// The size of a record of the runs log in this model. It is so large that the log is rewritten
@@ -226,7 +226,7 @@ impl Disk {
             let index = snapshot.index;
             let digest = snapshot.digest();
             self.install(snapshot);
-            self.told_later.push_back(Input::Snapshot(index, SnapshotNews::InForce(digest)));
+            self.told_later.push_back(Input::Snapshot(index, SnapshotEvent::InForce(digest)));
             return;
         }
         let group = self.next_group(rng);
@@ -466,7 +466,7 @@ impl Disk {
         };
         if position.is_some() || work == SnapshotWork::Begin {
             if self.snapshot.as_ref().is_some_and(|old| old.index >= index) {
-                self.told_later.push_back(Input::Snapshot(index, SnapshotNews::GivenUp));
+                self.told_later.push_back(Input::Snapshot(index, SnapshotEvent::GivenUp));
                 return;
             }
             let is_here = self.last().index >= index;
@@ -480,12 +480,12 @@ impl Disk {
         match work {
             _ if rng.chance(1, 9) => {
                 self.writing = None;
-                self.told_later.push_back(Input::Snapshot(index, SnapshotNews::GivenUp));
+                self.told_later.push_back(Input::Snapshot(index, SnapshotEvent::GivenUp));
             }
             SnapshotWork::Begin | SnapshotWork::BeginFrom(_) => unreachable!("handled above"),
             SnapshotWork::Part(chunks) => {
                 writing.chunks.extend(chunks);
-                self.told_later.push_back(Input::Snapshot(index, SnapshotNews::PartWritten));
+                self.told_later.push_back(Input::Snapshot(index, SnapshotEvent::PartWritten));
             }
             SnapshotWork::End(chunks, _, _) => {
                 writing.chunks.extend(chunks);

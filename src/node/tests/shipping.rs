@@ -17,7 +17,7 @@ use bellwether_http::{Headers, Method, Request};
 use crate::testing::wired;
 use crate::{
     DirectoryIdentity, Durable, Effect, Input, Node, NodeSettings, PeerMessage, RELEASE,
-    RecoveredData, SnapshotNews, SnapshotPart, SnapshotWork,
+    RecoveredData, SnapshotEvent, SnapshotPart, SnapshotWork,
 };
 
 /// Chunks in a part.
@@ -215,7 +215,7 @@ impl Group {
 
 impl Server {
     fn snapshot(&mut self, index: Index, work: SnapshotWork) {
-        let news = match work {
+        let event = match work {
             SnapshotWork::Begin => {
                 self.chunks.clear();
                 self.position = LogPosition { index, epoch: self.node.state().epoch(), chain: 5 };
@@ -228,15 +228,15 @@ impl Server {
             }
             SnapshotWork::Part(chunks) => {
                 self.chunks.extend(chunks);
-                SnapshotNews::PartWritten
+                SnapshotEvent::PartWritten
             }
             SnapshotWork::End(chunks, ..) => {
                 self.chunks.extend(chunks);
-                SnapshotNews::InForce([3; 32])
+                SnapshotEvent::InForce([3; 32])
             }
             SnapshotWork::Abort => return,
         };
-        self.inbox.push_back(Input::Snapshot(index, news));
+        self.inbox.push_back(Input::Snapshot(index, event));
     }
 
     fn part(&self, number: u64) -> Option<SnapshotPart> {

@@ -5,7 +5,7 @@
 
 use bellwether_api::types::ErrorBody;
 use bellwether_api::{
-    ANSWER_FIELDS, Caller, CallerOrigin, EPOCH_FIELD, ErrorCode, Role, SENT_FIELDS, Scope,
+    Caller, CallerOrigin, EPOCH_FIELD, ErrorCode, RESPONSE_FIELDS, Role, SENT_FIELDS, Scope,
 };
 use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::Epoch;
@@ -99,7 +99,7 @@ pub(super) fn check_response(response: &Response) -> Result<(), &'static str> {
     if response.headers.len() > PAIRS_MAX {
         return Err("number of fields");
     }
-    if !response.headers.iter().all(|(name, _)| ANSWER_FIELDS.contains(name)) {
+    if !response.headers.iter().all(|(name, _)| RESPONSE_FIELDS.contains(name)) {
         return Err("header field of a response");
     }
     match response.body {
@@ -163,14 +163,14 @@ pub(super) mod sent_request {
 /// A response whose body is complete.
 pub(super) mod sent_response {
     use super::{
-        ANSWER_FIELDS, Body, Decoded, Decoder, Encoder, ForwardedResponse, Response, decode_listed,
-        position_of,
+        Body, Decoded, Decoder, Encoder, ForwardedResponse, RESPONSE_FIELDS, Response,
+        decode_listed, position_of,
     };
 
     pub(crate) fn encode(forwarded: &ForwardedResponse, out: &mut Encoder) {
         let response = &forwarded.response;
         out.u16(response.status).list(response.headers.iter(), |out, (name, value)| {
-            out.u8(position_of(&ANSWER_FIELDS, name)).put(value);
+            out.u8(position_of(&RESPONSE_FIELDS, name)).put(value);
         });
         let body = match &response.body {
             Body::Bytes(body) => Some(body),
@@ -184,7 +184,10 @@ pub(super) mod sent_response {
     pub(crate) fn decode(input: &mut Decoder<'_>) -> Decoded<Box<ForwardedResponse>> {
         let status = input.u16()?;
         let headers = input.list(|input| {
-            Ok((decode_listed(&ANSWER_FIELDS, input, "header field of a response")?, input.get()?))
+            Ok((
+                decode_listed(&RESPONSE_FIELDS, input, "header field of a response")?,
+                input.get()?,
+            ))
         })?;
         let body = input.get::<Option<Vec<u8>>>()?.map_or(Body::Empty, Body::Bytes);
         Ok(Box::new(Response { status, headers, body }.into()))

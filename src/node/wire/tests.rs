@@ -369,7 +369,7 @@ fn a_worker_may_send_only_messages_of_workers() {
     ] {
         assert_eq!(may(message.clone(), &worker), allowed, "{message:?}");
         assert!(may(message.clone(), &ProvenRole::Server), "{message:?}");
-        assert!(!may(message.clone(), &ProvenRole::Stranger), "{message:?}");
+        assert!(!may(message.clone(), &ProvenRole::UnknownPeer), "{message:?}");
     }
 }
 

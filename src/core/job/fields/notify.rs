@@ -65,7 +65,7 @@ pub enum NotificationKind {
 
 impl NotificationKind {
     /// Whether an alert is active from this notification on, until a notification says otherwise.
-    pub fn is_trouble(self) -> bool {
+    pub fn is_alert(self) -> bool {
         matches!(self, Self::Failure | Self::Late | Self::Long | Self::Unstable)
     }
 

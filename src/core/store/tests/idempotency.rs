@@ -17,7 +17,7 @@ fn the_answer_to_a_request_with_a_key_is_stored_for_an_hour() {
     world.line("end 2.1 succeeded");
     world.apply(with_key("gone", Record::JobDelete { job: JobId(1), kill: false }));
     let known = |world: &World, text: &str| {
-        let found = world.state.answered(text, world.state.newest_wall());
+        let found = world.state.stored_response(text, world.state.newest_wall());
         found.map(|(index, of)| (index.0, of.job.0, of.name.to_string(), of.claimed))
     };
     let a = || "a".to_owned();
@@ -61,7 +61,7 @@ fn snapshots_with_unsorted_future_or_duplicate_answers_are_refused() {
     assert!(load(&[good.clone(), vec![responses.clone(), responses]].concat()).is_err(), "twice");
     for (what, first, second) in [("order", (2, "x"), (1, "y")), ("key", (1, "x"), (2, "x"))] {
         let mut state = load(&good).unwrap();
-        let (_, one) = world.state.answered("a", Wall(0)).unwrap();
+        let (_, one) = world.state.stored_response("a", Wall(0)).unwrap();
         let mut bytes = Vec::new();
         for (index, text) in [first, second] {
             let mut one = one.clone();

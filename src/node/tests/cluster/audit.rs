@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bellwether_consensus::journal::Storage;
 use bellwether_consensus::journal::sim::SimStorage;
-use bellwether_core::audit::{Archive, ArchiveStatus, AuditNews, AuditTask, Retention};
+use bellwether_core::audit::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Retention};
 use bellwether_core::store::AuditCounts;
 
 /// An archive that writes as late as the agent's may: a crash loses the newest entries.
@@ -24,20 +24,20 @@ impl AuditLog {
         *self = Self::on(std::mem::take(&mut self.disk));
     }
 
-    pub(super) fn carry_out(&mut self, task: AuditTask) -> Vec<AuditNews> {
+    pub(super) fn carry_out(&mut self, task: AuditTask) -> Vec<ArchiveEvent> {
         let is_entry = matches!(task, AuditTask::Append(_) | AuditTask::Refuse(_));
         if !is_entry {
             self.flush();
         }
-        let mut news = Vec::from_iter(self.archive.handle(task, Ok(&self.disk)));
+        let mut event = Vec::from_iter(self.archive.handle(task, Ok(&self.disk)));
         if !is_entry {
             self.flush();
             let status = self.archive.status(None);
             if std::mem::replace(&mut self.status, status.clone()) != status {
-                news.push(AuditNews::Status(status.into()));
+                event.push(ArchiveEvent::Status(status.into()));
             }
         }
-        news
+        event
     }
 
     pub(super) fn flush(&mut self) {

@@ -102,7 +102,7 @@ fn a_restore_waits_for_fires_that_wait_for_a_worker() {
     let mut world = with_a_choice_that_waits();
     world.run_until(DUE + 3 * SECOND);
     let leader = world.leader().expect("there is a leader");
-    let asked = world.wish(leader, (Method::Post, "/v1/restore"), &format!("[{ON_TWO}]"));
+    let asked = world.intent(leader, (Method::Post, "/v1/restore"), &format!("[{ON_TWO}]"));
     world.run_until(DUE + 20 * SECOND);
     assert_eq!(world.wishes[&asked], 200);
     assert_eq!(targets(&world, "a").len(), 1, "it is decided");
@@ -161,7 +161,7 @@ fn a_thousand_jobs_that_come_due_in_a_failover_run_once_each() {
     };
     let all: Vec<String> = names.iter().map(one).collect();
     let leader = world.leader().unwrap();
-    world.wish(leader, (Method::Post, "/v1/restore"), &format!("[{}]", all.join(",")));
+    world.intent(leader, (Method::Post, "/v1/restore"), &format!("[{}]", all.join(",")));
     world.run_until(DUE - 20 * SECOND);
     assert_eq!(world.watch.oracle.state.jobs_by_name().len(), names.len());
     let gone = world.machines[6].id;

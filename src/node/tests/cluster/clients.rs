@@ -22,7 +22,7 @@ const TRIES_MAX: u32 = 30;
 
 /// A request that a client wants to make.
 #[derive(Clone, Debug)]
-pub(super) struct Wish {
+pub(super) struct Intent {
     pub(super) who: String,
     method: Method,
     path: String,
@@ -35,7 +35,7 @@ pub(super) struct Wish {
 /// A request that has no answer yet.
 pub(super) struct SentRequest {
     pub(super) machine: usize,
-    wish: Wish,
+    intent: Intent,
     at: u64,
     /// The last record that the answer must reflect.
     sees: Option<Index>,
@@ -45,7 +45,7 @@ pub(super) struct Clients {
     rng: Rng,
     pub(super) asked: BTreeMap<u64, SentRequest>,
     /// The requests that will be repeated, and when.
-    pub(super) again: BTreeMap<(u64, u64), Wish>,
+    pub(super) again: BTreeMap<(u64, u64), Intent>,
     next: u64,
     /// When the next new request is sent.
     pub(super) next_at: u64,
@@ -89,7 +89,7 @@ impl Clients {
         self.next_at.min(again).min(self.operator_at)
     }
 
-    fn wish(&mut self, wall: i64) -> Wish {
+    fn intent(&mut self, wall: i64) -> Intent {
         self.next += 1;
         let rng = &mut self.rng;
         let name = NAMES[rng.below(5) as usize];
@@ -114,7 +114,7 @@ impl Clients {
         let changes = method != Method::Get;
         let keyed = changes && rng.chance(1, 2);
         let who = format!("{}{}", if keyed { "k" } else { "r" }, self.next);
-        Wish { who, method, path, body, keyed, changes, tries: 0 }
+        Intent { who, method, path, body, keyed, changes, tries: 0 }
     }
 }
 
@@ -164,7 +164,10 @@ impl World {
     fn operate_with(&mut self, machine: usize, (method, path): (Method, String), body: String) {
         self.clients.next += 1;
         let who = format!("o{}", self.clients.next);
-        self.ask(machine, Wish { who, method, path, body, keyed: false, changes: true, tries: 0 });
+        self.ask(
+            machine,
+            Intent { who, method, path, body, keyed: false, changes: true, tries: 0 },
+        );
     }
 
     /// Lets the next client send a request.
@@ -177,23 +180,23 @@ impl World {
             return self.operator();
         }
         let due = self.clients.again.first_key_value().filter(|((at, _), _)| *at <= t);
-        let wish = match due.map(|(&key, _)| key) {
+        let intent = match due.map(|(&key, _)| key) {
             Some(key) => self.clients.again.remove(&key).unwrap(),
             None => {
                 let gap = self.clients.gap;
                 self.clients.next_at = t + 1 + self.clients.rng.below(2 * gap);
                 let wall = self.now(0).wall.0;
-                self.clients.wish(wall)
+                self.clients.intent(wall)
             }
         };
         let machine = self.clients.rng.below(self.machines.len() as u64) as usize;
-        self.ask(machine, wish);
+        self.ask(machine, intent);
     }
 
     /// Deletes a job, and repeats the request as often as necessary.
     pub(super) fn delete(&mut self, name: &str) {
         self.clients.next += 1;
-        let wish = Wish {
+        let intent = Intent {
             who: format!("k{}", self.clients.next),
             method: Method::Delete,
             path: format!("/v1/jobs/{name}"),
@@ -203,11 +206,11 @@ impl World {
             tries: 0,
         };
         let machine = self.clients.rng.below(self.machines.len() as u64) as usize;
-        self.ask(machine, wish);
+        self.ask(machine, intent);
     }
 
     /// Sends a request from a test.
-    pub(super) fn wish(&mut self, machine: usize, line: (Method, &str), body: &str) -> String {
+    pub(super) fn intent(&mut self, machine: usize, line: (Method, &str), body: &str) -> String {
         self.clients.next += 1;
         let who = format!("r{}", self.clients.next);
         let (method, path) = line;
@@ -216,50 +219,51 @@ impl World {
         let changes = !matches!(method, Method::Get | Method::Head) && writes;
         let path = path.to_owned();
         let body = body.to_owned();
-        let wish = Wish { who: who.clone(), method, path, body, keyed: false, changes, tries: 0 };
-        self.ask(machine, wish);
+        let intent =
+            Intent { who: who.clone(), method, path, body, keyed: false, changes, tries: 0 };
+        self.ask(machine, intent);
         who
     }
 
-    fn ask(&mut self, machine: usize, mut wish: Wish) {
+    fn ask(&mut self, machine: usize, mut intent: Intent) {
         let t = self.t;
-        wish.tries += 1;
+        intent.tries += 1;
         if self.machines[machine].node.is_none() || self.machines[machine].paused_until > t {
-            return self.ask_again(wish);
+            return self.ask_again(intent);
         }
         self.clients.next += 1;
         let id = self.clients.next;
         if self.told {
             let n = machine + 1;
-            let name = wish.method.name();
-            let path = &wish.path;
-            println!("  {:.3}: n{n} is asked {name} {path} by {}", t as f64 / 1e9, wish.who);
+            let name = intent.method.name();
+            let path = &intent.path;
+            println!("  {:.3}: n{n} is asked {name} {path} by {}", t as f64 / 1e9, intent.who);
         }
-        if wish.changes {
+        if intent.changes {
             let id = self.machines[machine].id;
-            let name = wish.method.name();
-            self.say(&format!("somebody asks {id}: {name} {}", wish.path));
+            let name = intent.method.name();
+            self.say(&format!("somebody asks {id}: {name} {}", intent.path));
         }
         let mut headers = Headers::default();
-        if wish.keyed {
-            headers.push("Idempotency-Key", wish.who.as_str());
+        if intent.keyed {
+            headers.push("Idempotency-Key", intent.who.as_str());
         }
         // Half of the reads are consistent: they must see all changes that were answered before.
-        let reads = wish.method == Method::Get && wish.path.starts_with("/v1/");
-        let (path, keys) = wish.path.split_once('?').unwrap_or((&wish.path, ""));
+        let reads = intent.method == Method::Get && intent.path.starts_with("/v1/");
+        let (path, keys) = intent.path.split_once('?').unwrap_or((&intent.path, ""));
         let mut query: BTreeSet<&str> = keys.split('&').filter(|key| !key.is_empty()).collect();
         if reads && id.is_multiple_of(2) {
             query.insert("consistent");
         }
         let consistent = query.contains("consistent");
         let sees = self.clients.answered.filter(|_| consistent);
-        let mut body = wish.body.clone().into_bytes();
+        let mut body = intent.body.clone().into_bytes();
         // Other simulations cover bodies that the leader reads in pieces.
         if path == "/v1/restore" && self.leader() != Some(machine) {
             self.uploads.rest.insert(id, std::mem::take(&mut body));
         }
         let request = Request {
-            method: wish.method.clone(),
+            method: intent.method.clone(),
             path: path.to_owned(),
             query: query.into_iter().map(|key| (key.to_owned(), String::new())).collect(),
             headers,
@@ -267,18 +271,18 @@ impl World {
             host: Some("localhost".into()),
             version_10: false,
         };
-        let who = wish.who.clone();
+        let who = intent.who.clone();
         let peer = Caller::new(Some(Role::Admin), who, bellwether_api::CallerOrigin::UnixSocket);
-        self.clients.asked.insert(id, SentRequest { machine, wish, at: t, sees });
+        self.clients.asked.insert(id, SentRequest { machine, intent, at: t, sees });
         let request = Box::new(request);
         self.input(machine, Input::Request { id: RequestId(id), peer, request });
     }
 
-    fn ask_again(&mut self, wish: Wish) {
-        if wish.keyed && wish.tries < TRIES_MAX {
+    fn ask_again(&mut self, intent: Intent) {
+        if intent.keyed && intent.tries < TRIES_MAX {
             self.clients.next += 1;
             let wait = 300 * MS + self.clients.rng.below(2 * SECOND);
-            self.clients.again.insert((self.t + wait, self.clients.next), wish);
+            self.clients.again.insert((self.t + wait, self.clients.next), intent);
         }
     }
 
@@ -289,14 +293,14 @@ impl World {
             self.clients.asked.extract_if(.., gone).map(|(_, asked)| asked).collect();
         self.uploads.hang_up(machine);
         for asked in gone {
-            self.ask_again(asked.wish);
+            self.ask_again(asked.intent);
         }
     }
 
     pub(super) fn answered(&mut self, machine: usize, id: RequestId, response: Response) {
         let asked = self.clients.asked.remove(&id.0).expect("each request is answered once");
         assert_eq!(asked.machine, machine, "an answer comes from the node that got the request");
-        let Wish { method, path, who, .. } = &asked.wish;
+        let Intent { method, path, who, .. } = &asked.intent;
         let what = format!("{} {path} as {who}", method.name());
         let status = response.status;
         *self.clients.answers.entry(status).or_default() += 1;
@@ -311,14 +315,14 @@ impl World {
         let is_partly_sent = self.uploads.rest.remove(&id.0).is_some();
         assert!(status != 504 || !is_partly_sent, "{what}: without its end, nothing can change");
         self.wishes.insert(who.clone(), status);
-        if !asked.wish.changes {
+        if !asked.intent.changes {
             let applied = self.machines[machine].node.as_ref().unwrap().state().applied();
             let sees = asked.sees.is_none_or(|index| applied >= index || status == 503);
             assert!(sees, "{what} sees {applied}, and {:?} was answered before", asked.sees);
         }
         if let Body::Stream(stream) = response.body {
             // A run that an operator wants to end may be over. The answer then shows its output.
-            let may_be_reached = !asked.wish.changes || who.starts_with('o');
+            let may_be_reached = !asked.intent.changes || who.starts_with('o');
             let has_effect = self.watch.oracle.effects.contains_key(who);
             assert!(has_effect || may_be_reached, "{what} is answered before it is committed");
             let who = who.clone();
@@ -326,7 +330,7 @@ impl World {
             self.read_answer(machine, stream);
             return;
         }
-        if !asked.wish.changes {
+        if !asked.intent.changes {
             return;
         }
         self.say(&format!("{} answers {status}", self.machines[machine].id));
@@ -336,7 +340,7 @@ impl World {
             200..=299 if effect.is_none() && who.starts_with('o') => {}
             // The job was as wanted already. Such an answer to a request with a key is recorded.
             200..=299 if effect.is_none() && is_unchanged(&response) => {
-                assert!(!asked.wish.keyed, "{what}: {response:?}");
+                assert!(!asked.intent.keyed, "{what}: {response:?}");
             }
             200..=299 => {
                 let index = effect.unwrap_or_else(|| {
@@ -350,14 +354,14 @@ impl World {
                 self.clients.answered = self.clients.answered.max(Some(index));
             }
             // The outcome is unknown.
-            504 => self.ask_again(asked.wish),
+            504 => self.ask_again(asked.intent),
             _ => {
                 // Another attempt with the same key may have had an effect.
-                if !asked.wish.keyed {
+                if !asked.intent.keyed {
                     assert_eq!(effect, None, "{what} is refused and has an effect: {response:?}");
                     self.watch.refused.insert(who.clone());
                 } else if status == 503 {
-                    self.ask_again(asked.wish);
+                    self.ask_again(asked.intent);
                 }
             }
         }

@@ -22,7 +22,7 @@ fn sessions(world: &World) -> usize {
 fn run_on_all(world: &mut World) -> usize {
     let spawns = world.watch.spawns;
     let leader = world.leader().unwrap();
-    let who = world.wish(leader, (Method::Post, "/v1/jobs/a/run"), "");
+    let who = world.intent(leader, (Method::Post, "/v1/jobs/a/run"), "");
     world.pass(3 * SECOND);
     let group = world.watch.oracle.effects[&who][0];
     let started = world.machines.iter().filter(|machine| {

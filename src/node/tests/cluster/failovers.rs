@@ -58,7 +58,7 @@ fn a_forwarded_request_is_settled_when_there_is_a_new_leader_and_applied_once() 
             let (mut world, leader, other) = with_job(moment);
             let fault = loss(leader, other);
             let what = format!("{path}, {fault:?} after {moment} ms");
-            let who = world.wish(other, (method.clone(), path), "");
+            let who = world.intent(other, (method.clone(), path), "");
             world.pass(moment * MS);
             lose(&mut world, fault);
             world.pass(*within);
@@ -79,7 +79,7 @@ fn a_request_during_an_election_waits_for_the_next_leader() {
         let (mut world, leader, other) = with_job(delay);
         lose(&mut world, Fault::Agent(leader, 20 * SECOND));
         world.pass(delay * MS);
-        let who = world.wish(other, (Method::Post, "/v1/jobs/a/run"), "");
+        let who = world.intent(other, (Method::Post, "/v1/jobs/a/run"), "");
         world.pass(SECOND);
         assert_eq!(world.wishes.get(&who), Some(&200), "after {delay} ms");
     }
@@ -88,13 +88,13 @@ fn a_request_during_an_election_waits_for_the_next_leader() {
 #[test]
 fn a_request_waits_only_a_moment_if_no_leader_follows() {
     let (mut world, leader, other) = with_job(1);
-    let sent = world.wish(other, (Method::Post, "/v1/jobs/a/run"), "");
-    let read = world.wish(other, (Method::Head, "/v1/summary"), "");
+    let sent = world.intent(other, (Method::Post, "/v1/jobs/a/run"), "");
+    let read = world.intent(other, (Method::Head, "/v1/summary"), "");
     for dead in [leader, 3 - leader - other] {
         lose(&mut world, Fault::Agent(dead, 60 * SECOND));
     }
     world.pass(SECOND);
-    let unsent = world.wish(other, (Method::Post, "/v1/jobs/a/run"), "");
+    let unsent = world.intent(other, (Method::Post, "/v1/jobs/a/run"), "");
     world.pass(1_500 * MS);
     let statuses = [sent, read, unsent].map(|who| world.wishes.get(&who).copied());
     assert_eq!(statuses, [504, 200, 503].map(Some));

@@ -62,7 +62,7 @@ fn no_run_is_ordered_on_a_node_whose_connection_has_closed() {
                 r#"{{"name":"j{number}","schedule":"* * * * * *","command":"true",
                     "run_on":"{run_on}","concurrency":"forbid","start_deadline":"5s"}}"#
             );
-            world.wish(leader, (Method::Post, "/v1/jobs"), &job);
+            world.intent(leader, (Method::Post, "/v1/jobs"), &job);
         }
         world.pass(30 * SECOND);
         let state = &world.watch.oracle.state;

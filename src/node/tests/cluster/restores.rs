@@ -124,7 +124,7 @@ fn a_restore_through_a_follower_is_answered_as_by_the_leader() {
             let at = (pair(&world).0 + distance) % 3;
             assert_eq!(ask(&mut world, at, (Method::Post, "/v1/restore"), &jobs(2)), 200);
             let path = format!("/v1/restore{query}");
-            let who = world.wish(at, (Method::Post, &path), &body);
+            let who = world.intent(at, (Method::Post, &path), &body);
             world.pass(5 * SECOND);
             let shown = world.uploads.complete.get(&who).cloned();
             let status = world.wishes[&who];
@@ -159,7 +159,7 @@ fn an_interrupted_restore_through_a_follower_changes_nothing_or_all() {
         for moment in 0..12 {
             let mut world = calm(3, moment);
             let (leader, other) = pair(&world);
-            let who = world.wish(other, (Method::Post, "/v1/restore"), &jobs(20));
+            let who = world.intent(other, (Method::Post, "/v1/restore"), &jobs(20));
             world.pass(moment * 4 * MS);
             disruption(&mut world, leader, other);
             world.pass(62 * SECOND);

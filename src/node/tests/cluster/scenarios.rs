@@ -41,7 +41,7 @@ fn follower(world: &World) -> usize {
 
 /// Sends a request to a node, and waits for the answer.
 pub(super) fn ask(world: &mut World, at: usize, line: (Method, &str), body: &str) -> u16 {
-    let who = world.wish(at, line, body);
+    let who = world.intent(at, line, body);
     world.pass(SECOND);
     // It may wait for the next leader.
     if !world.wishes.contains_key(&who) {
@@ -113,7 +113,7 @@ fn a_server_says_that_it_waits_for_its_name_and_then_replaces_its_namesake() {
 
 /// Runs a job manually on all nodes, and returns its run on `at`.
 fn run_manually(world: &mut World, at: usize) -> RunId {
-    let who = world.wish(at, (Method::Post, "/v1/jobs/a/run"), "");
+    let who = world.intent(at, (Method::Post, "/v1/jobs/a/run"), "");
     let asked = who.clone();
     world.run_to("the claim", move |world| world.watch.oracle.effects.contains_key(&asked));
     let group = world.watch.oracle.effects[&who][0];
@@ -395,7 +395,7 @@ fn a_leaving_node_leads_again_if_no_other_can() {
     let other = follower(&world);
     world.fault(Fault::Machine(other, 4 * SECOND));
     let job = r#"{"name":"a","schedule":"@manually","command":"true"}"#;
-    world.wish(leader, (Method::Post, "/v1/jobs"), job);
+    world.intent(leader, (Method::Post, "/v1/jobs"), job);
     world.pass(SECOND / 2);
     world.fault(Fault::Leave(leader, 60 * SECOND));
     world.pass(10 * SECOND);
@@ -559,7 +559,7 @@ fn a_leader_dies_between_parent_and_child() {
         let child = r#"{"name":"b","parent_job":"a","command":"true","run_on":"all"}"#;
         assert_eq!(ask(&mut world, other, (Method::Post, "/v1/jobs"), child), 201, "{what}");
         let claims = world.watch.oracle.counts.claims;
-        world.wish(other, (Method::Post, "/v1/jobs/a/run"), "");
+        world.intent(other, (Method::Post, "/v1/jobs/a/run"), "");
         world.run_to(what, |world| reached(world, leader));
         world.fault(Fault::Machine(leader, 15 * SECOND));
         world.pass(40 * SECOND);
@@ -594,7 +594,7 @@ fn a_run_that_is_lost_with_its_node_is_repeated_on_another_one_if_the_job_allows
     let mut world = calm(3, 3);
     let how = r#""any","retries":1,"idempotent":true,"timeout":"1s""#;
     with_job(&mut world, how, Duration::from_secs(2));
-    let who = world.wish(0, (Method::Post, "/v1/jobs/a/run"), "");
+    let who = world.intent(0, (Method::Post, "/v1/jobs/a/run"), "");
     world.run_to("its process", |world| world.watch.spawns == 1);
     let group = world.watch.oracle.effects[&who][0];
     let started = |machine: &Machine| machine.launcher.started.keys().any(|of| of.group == group);
@@ -784,7 +784,7 @@ fn read_of_a_leader_that_was() {
     let wakes = world.machines[leader].paused_until;
     world.run_until(wakes - 1);
     world.t = wakes;
-    let who = world.wish(leader, (Method::Get, "/v1/jobs?consistent"), "");
+    let who = world.intent(leader, (Method::Get, "/v1/jobs?consistent"), "");
     world.pass(5 * SECOND);
     assert_eq!(world.wishes[&who], 503, "it can't say");
     world.pass(15 * SECOND);

@@ -338,17 +338,17 @@ impl World {
             }
             Fault::Leave(at, span) => {
                 self.machines[at].agent_at = t + span;
-                self.wish(at, (Method::Post, "/v1/leave"), "");
+                self.intent(at, (Method::Post, "/v1/leave"), "");
             }
             Fault::Transfer(to) => {
                 let body = format!(r#"{{"to":"n{}"}}"#, to + 1);
-                self.wish(to, (Method::Post, "/v1/voters/transfer"), &body);
+                self.intent(to, (Method::Post, "/v1/voters/transfer"), &body);
             }
             Fault::Vote(at, votes) => {
                 let key = if votes { "add" } else { "remove" };
                 let body = format!(r#"{{"{key}":["n{}"]}}"#, at + 1);
                 let asked = self.rng.below(self.machines.len() as u64) as usize;
-                self.wish(asked, (Method::Post, "/v1/voters"), &body);
+                self.intent(asked, (Method::Post, "/v1/voters"), &body);
             }
             Fault::Room(at, space) => self.machines[at].disk.set_space(space),
             Fault::Restore => {
@@ -358,7 +358,7 @@ impl World {
                     let jobs = jobs.iter().map(|name| random_job(&mut self.rng, name, wall));
                     let body = format!("[{}]", jobs.collect::<Vec<_>>().join(","));
                     let asked = (leader + t as usize % 2) % self.machines.len();
-                    self.wish(asked, (Method::Post, "/v1/restore"), &body);
+                    self.intent(asked, (Method::Post, "/v1/restore"), &body);
                 }
             }
             Fault::Save(at) => self.machines[at].saved = Some(self.machines[at].disk.image()),
@@ -760,7 +760,7 @@ impl World {
         for _ in 0..30 {
             self.pass(10 * SECOND);
             let Some(leader) = self.leader() else { continue };
-            let who = self.wish(leader, (Method::Post, "/v1/voters/replace"), &body);
+            let who = self.intent(leader, (Method::Post, "/v1/voters/replace"), &body);
             self.pass(10 * SECOND);
             let servers = self.watch.oracle.state.servers();
             if self.wishes.get(&who) == Some(&200) && servers.voters == servers.wanted {
@@ -831,7 +831,7 @@ impl World {
         for job in state.jobs().filter(|job| !job.facts.disabled) {
             let failing = RecentRuns::of(job).failing_since.filter(|since| *since < before);
             let failing = failing.filter(|_| job.last_silence().is_none_or(|it| it.until < before));
-            let is_told = state.notifications().told(job.id).next().is_some();
+            let is_told = state.notifications().notified(job.id).next().is_some();
             assert!(failing.is_none() || is_told, "nobody hears that {} fails", job.name);
         }
     }
@@ -867,7 +867,7 @@ impl World {
         let kept = |machine: &Machine| !machine.is_gone && (keeps(machine.id) || !machine.server);
         let kept: Vec<bool> = self.machines.iter().map(kept).collect();
         for at in (0..self.machines.len()).filter(|&at| kept[at]) {
-            let who = self.wish(at, (Method::Get, "/ready"), "");
+            let who = self.intent(at, (Method::Get, "/ready"), "");
             self.pass(SECOND / 10);
             assert_eq!(self.wishes.get(&who), Some(&200), "n{} is ready", at + 1);
         }

@@ -10,7 +10,7 @@ use crate::testing;
 /// What the node does with a read: `forwarded`, or the status and why the answer is stale.
 fn fate(node: &mut Node, path: &str) -> String {
     ask(node, Method::Get, path, "");
-    while node.requests.searches.is_busy() {
+    while node.requests.incremental.is_busy() {
         node.handle(Input::Tick, node.now);
     }
     let fate = |effect| match effect {

@@ -26,9 +26,9 @@ pub(crate) enum Outcome {
     Next(Task),
 }
 
-/// A request that is served in steps. In each turn, call [`Search::prepare`] and, if that returns
-/// true, [`Search::resume`].
-pub struct Search {
+/// A request that is served in steps. In each turn, call [`IncrementalRead::prepare`] and, if that
+/// returns true, [`IncrementalRead::resume`].
+pub struct IncrementalRead {
     task: Task,
     need: Option<Need>,
     scope: Scope,
@@ -41,20 +41,24 @@ pub(crate) fn start(
     view: &ApiView<'_>,
     task: impl FnMut(&ApiView<'_>, &mut Budget) -> Result<Outcome, Pending> + 'static,
 ) -> ApiAction {
-    let mut search =
-        Search { task: Box::new(task), need: None, scope: view.scope.clone(), is_pretty: false };
-    match search.resume(view) {
+    let mut incremental = IncrementalRead {
+        task: Box::new(task),
+        need: None,
+        scope: view.scope.clone(),
+        is_pretty: false,
+    };
+    match incremental.resume(view) {
         Some((response, None)) => ApiAction::Now(response),
         Some((head, Some(stream))) => ApiAction::Stream(head, stream),
-        None => ApiAction::Search(Box::new(search)),
+        None => ApiAction::IncrementalRead(Box::new(incremental)),
     }
 }
 
-impl Search {
-    /// The number of values of [`Search::queue`].
+impl IncrementalRead {
+    /// The number of values of [`IncrementalRead::queue`].
     pub const QUEUES: usize = 5;
 
-    /// The queue in which this search must wait. Searches that fill the same cache would displace
+    /// The queue in which this read must wait. Reads that fill the same cache would displace
     /// each other's results, so only the first of a queue may be prepared.
     pub fn queue(&self) -> usize {
         match self.need {
@@ -66,7 +70,7 @@ impl Search {
         }
     }
 
-    /// Takes a step to fill the cache that the search waits for. Returns whether it can resume.
+    /// Takes a step to fill the cache that the read waits for. Returns whether it can resume.
     pub fn prepare(&self, overview: &mut Overview, view: &ApiView<'_>) -> bool {
         let view = &view.within(&self.scope);
         self.need.as_ref().is_none_or(|need| overview.fill(view, need, &mut Budget::step()))
@@ -103,9 +107,9 @@ impl Search {
     }
 }
 
-impl fmt::Debug for Search {
+impl fmt::Debug for IncrementalRead {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Search").field("need", &self.need).finish_non_exhaustive()
+        f.debug_struct("IncrementalRead").field("need", &self.need).finish_non_exhaustive()
     }
 }
 

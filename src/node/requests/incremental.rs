@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use bellwether_api::{Overview, Search};
+use bellwether_api::{IncrementalRead, Overview};
 use bellwether_base::ident::RequestId;
 
 use super::Responder;
@@ -11,18 +11,18 @@ use super::table::Wait;
 use crate::unavailable::overloaded_by;
 
 /// Most requests that are served in steps.
-const SEARCHES_MAX: usize = 256;
+const READS_MAX: usize = 256;
 
 /// What was read for the latest requests, and the requests that wait until more is read.
 #[derive(Debug, Default)]
-pub(super) struct Searches {
+pub(super) struct IncrementalReads {
     pub(super) overview: Overview,
-    /// By [`Search::queue`], so that a long timeline delays no list.
-    queues: [VecDeque<RequestId>; Search::QUEUES],
+    /// By [`IncrementalRead::queue`], so that a long timeline delays no list.
+    queues: [VecDeque<RequestId>; IncrementalRead::QUEUES],
 }
 
-impl Searches {
-    /// Whether [`Responder::continue_searches`] has something to do.
+impl IncrementalReads {
+    /// Whether [`Responder::continue_incremental`] has something to do.
     pub(super) fn is_busy(&self) -> bool {
         self.waiting() > 0 || self.overview.has_garbage()
     }
@@ -33,43 +33,45 @@ impl Searches {
 }
 
 impl Responder<'_> {
-    /// Lets a request wait until `search` is done. If there are few jobs, that is at once.
-    pub(crate) fn search(&mut self, id: RequestId, search: Box<Search>) {
-        let waiting = self.requests.searches.waiting();
-        if waiting >= SEARCHES_MAX {
+    /// Lets a request wait until `incremental` is done. If there are few jobs, that is at once.
+    pub(crate) fn read_in_steps(&mut self, id: RequestId, incremental: Box<IncrementalRead>) {
+        let waiting = self.requests.incremental.waiting();
+        if waiting >= READS_MAX {
             return self.reply(id, overloaded_by("too many list requests are in progress"));
         }
-        self.requests.searches.queues[search.queue()].push_back(id);
-        self.requests.table.set_wait(id, Wait::Search(search));
+        self.requests.incremental.queues[incremental.queue()].push_back(id);
+        self.requests.table.set_wait(id, Wait::IncrementalRead(incremental));
         if waiting == 0 {
-            self.continue_searches();
+            self.continue_incremental();
         }
     }
 
     /// Takes a step for the first request of each queue, and responds after the last step.
-    pub(crate) fn continue_searches(&mut self) {
-        self.requests.searches.overview.free_garbage();
+    pub(crate) fn continue_incremental(&mut self) {
+        self.requests.incremental.overview.free_garbage();
         if self.view.state().is_half_restored() {
             return;
         }
-        for queue in 0..Search::QUEUES {
-            let Some(id) = self.requests.searches.queues[queue].pop_front() else { continue };
-            let Wait::Search(mut search) = self.requests.table.take_wait(id) else { continue };
-            let mut overview = std::mem::take(&mut self.requests.searches.overview);
-            let is_prepared = search.prepare(&mut overview, &self.api_view());
-            self.requests.searches.overview = overview;
+        for queue in 0..IncrementalRead::QUEUES {
+            let Some(id) = self.requests.incremental.queues[queue].pop_front() else { continue };
+            let Wait::IncrementalRead(mut incremental) = self.requests.table.take_wait(id) else {
+                continue;
+            };
+            let mut overview = std::mem::take(&mut self.requests.incremental.overview);
+            let is_prepared = incremental.prepare(&mut overview, &self.api_view());
+            self.requests.incremental.overview = overview;
             if !is_prepared {
-                self.requests.searches.queues[queue].push_front(id);
-                self.requests.table.set_wait(id, Wait::Search(search));
+                self.requests.incremental.queues[queue].push_front(id);
+                self.requests.table.set_wait(id, Wait::IncrementalRead(incremental));
                 continue;
             }
-            let result = search.resume(&self.api_view());
+            let result = incremental.resume(&self.api_view());
             match result {
                 Some((response, None)) => self.reply(id, response),
                 Some((head, Some(body))) => self.reply_stream(id, head, body),
                 None => {
-                    self.requests.searches.queues[search.queue()].push_back(id);
-                    self.requests.table.set_wait(id, Wait::Search(search));
+                    self.requests.incremental.queues[incremental.queue()].push_back(id);
+                    self.requests.table.set_wait(id, Wait::IncrementalRead(incremental));
                 }
             }
         }
@@ -77,10 +79,10 @@ impl Responder<'_> {
 
     /// Must be called when records were applied, before the next request.
     pub(crate) fn update_lists(&mut self) {
-        if self.requests.searches.overview.is_outdated() {
-            let mut overview = std::mem::take(&mut self.requests.searches.overview);
+        if self.requests.incremental.overview.is_outdated() {
+            let mut overview = std::mem::take(&mut self.requests.incremental.overview);
             overview.update(&self.api_view());
-            self.requests.searches.overview = overview;
+            self.requests.incremental.overview = overview;
         }
     }
 }
@@ -133,7 +135,7 @@ mod tests {
             turns += 1;
         }
         assert!((2..20).contains(&turns), "{turns} turns");
-        assert!(!node.requests.searches.is_busy());
+        assert!(!node.requests.incremental.is_busy());
         ask(&mut node, Method::Get, "/v1/jobs?status=untriggered", "");
         assert!(is_answered(&mut node));
     }
@@ -145,19 +147,20 @@ mod tests {
             ask(&mut node, Method::Get, "/v1/timeline", "");
         }
         ask(&mut node, Method::Get, "/v1/jobs?q=none", "");
-        while node.requests.searches.queues.iter().filter(|queue| !queue.is_empty()).count() > 1 {
+        while node.requests.incremental.queues.iter().filter(|queue| !queue.is_empty()).count() > 1
+        {
             node.handle(Input::Tick, node.now);
         }
-        assert!(node.requests.searches.waiting() > 1, "the list has overtaken the timelines");
+        assert!(node.requests.incremental.waiting() > 1, "the list has overtaken the timelines");
     }
 
     #[test]
     fn too_many_requests_for_lists_are_refused() {
         let mut node = node();
-        for number in 0..=SEARCHES_MAX {
+        for number in 0..=READS_MAX {
             ask(&mut node, Method::Get, &format!("/v1/jobs?q={number}"), "");
             let refused = answered(&mut node);
-            let wanted = if number < SEARCHES_MAX { vec![] } else { vec!["503 overloaded"] };
+            let wanted = if number < READS_MAX { vec![] } else { vec!["503 overloaded"] };
             assert_eq!(refused, wanted, "request {number}");
         }
     }
