@@ -5,6 +5,7 @@ mod examples;
 mod incidents;
 mod migrate;
 mod mistakes;
+mod verbose;
 
 use crate::common::{Agent, DEADLINE, Net, make_key, wait_until};
 use serde_json::json;
