@@ -30,13 +30,26 @@
 //! - A single node is a cluster with one voter. No code asks how many voters there are.
 //! - Tests can break each rule that the safety of a cluster depends on ([`fault`]). A simulated
 //!   cluster must then fail.
-//! - A module uses only modules that are listed above it here, except that those of the first group
-//!   may use each other. `tests/tidy` checks this and the code style.
-//! - The [`launcher`] may run as root. It uses only `logger`, [`exec`], [`sys`] and some of the
-//!   vocabulary, which have a common limit on their size. Before it starts, [`cli`] and [`config`]
-//!   parse the command line of its process, and read nothing else.
+//! - The [`launcher`] may run as root. Its program, `bellwether-launcher`, contains only the crates
+//!   `launcher`, `sys` and `base`, which have a common limit on their size.
 //!
-//! # The modules, lowest layer first
+//! # The crates, lowest layer first
+//! Each is a directory below `src`. This package adds the last four modules, and the two programs.
+//!
+//! | crate | modules | what it knows |
+//! |---|---|---|
+//! | `base` | [`ident`], [`time`], [`codec`], [`text`], [`exec`] and others | the vocabulary |
+//! | `consensus` | [`journal`], [`cluster`], [`mesh`] | what is durable, who leads, who is alive |
+//! | `core` | [`cron`], [`job`], [`store`], [`schedule`], [`run`] and others | jobs and runs |
+//! | [`http`] | | HTTP/1.1, but no route |
+//! | [`api`] | | the routes |
+//! | [`notification`] | | alerts and their delivery |
+//! | [`node`] | | the state machine that contains all of these |
+//! | [`sys`] | | the operating system: the only `libc`, the only `unsafe` |
+//! | [`launcher`] | | the processes of jobs |
+//!
+//! Cargo keeps the crates in their layers. `tests/tidy` checks the order of the modules inside a
+//! crate, that the crates up to `node` stay pure, and the code style.
 #![forbid(unsafe_code)]
 
 // Pure decisions: no clock, file, socket, thread, environment or random source.

@@ -1,8 +1,8 @@
 //! The table of all commands, grouped by task.
 //!
 //! To add a command, add a row. A row that changes something has `--dry-run`, and needs an example
-//! in `tests/commands/dry_run.rs`. `BELLWETHER_TEST_REWRITE=1 cargo test --lib cli::` updates
-//! bellwether(1).
+//! in `tests/system/commands/dry_run.rs`. `BELLWETHER_TEST_REWRITE=1 cargo test --lib cli::`
+//! updates bellwether(1).
 
 mod admin;
 mod audit;
