@@ -9,7 +9,7 @@ use std::slice;
 
 use getopts::{Fail, HasArg, Matches, Occur, Options};
 
-use super::command::{HELP, Kind, Opt};
+use super::command::{HELP, Kind, Opt, VERBOSE};
 
 pub(super) enum Token<'a> {
     /// An option and its value.
@@ -82,9 +82,10 @@ impl Lexer {
     }
 
     /// With an empty variable, `--reason $WHY --dry-run` must not become a real change.
+    /// `--verbose` changes nothing, and released versions take it as a value.
     fn may_be_value(&self, word: &str) -> bool {
         match word.strip_prefix("--") {
-            Some(name) => !name.is_empty() && self.long(name).is_none(),
+            Some(name) => !name.is_empty() && self.long(name).is_none_or(|it| *it == VERBOSE),
             None => true,
         }
     }
