@@ -268,6 +268,9 @@ impl Service {
         for run in ending.collect::<Vec<_>>() {
             self.finish_output(run);
         }
+        if self.table.poll_timeout().is_some_and(|at| at <= now.mono) {
+            self.restart_grace_periods();
+        }
         self.table.handle_timeout(now);
         self.secrets.sweep(now.mono);
     }

@@ -297,6 +297,16 @@ impl Table {
         }
     }
 
+    /// Lets the grace period of a run begin again, because its SIGTERM has not been sent yet. A
+    /// launcher that stops keeps its own deadlines.
+    pub(super) fn restart_grace(&mut self, run: RunId, now: Mono) {
+        let Some(slot) = self.slots.get(&run) else { return };
+        let is_waiting = matches!(slot.state, SlotState::Terminating(_));
+        if is_waiting && !slot.kill_grace.is_zero() && self.unwanted.is_none() {
+            self.arm(run, now + slot.kill_grace);
+        }
+    }
+
     /// The next effect. After every call of another method, call this until it returns `None`.
     pub(super) fn poll_effect(&mut self) -> Option<LauncherEffect> {
         self.effects.pop_front()

@@ -465,6 +465,22 @@ fn a_group_keeps_its_grace_when_only_its_leader_ends_on_term() {
     assert_eq!(std::fs::read_to_string(&marks).unwrap(), "clean\n");
 }
 
+/// Each run is killed in the pause after the sweep for the one before, which outlasts its grace.
+#[test]
+fn a_run_gets_sigterm_first_however_short_its_grace_period_is() {
+    let rig = Rig::new();
+    let mut agent = rig.agent();
+    for number in 1..=5 {
+        let order = order(number, Program::Shell("exec sleep 600".into()));
+        agent.spawn(SpawnOrder { kill_grace_ms: 1, ..order });
+        agent.running(number);
+    }
+    for number in 1..=5 {
+        agent.send(&LauncherCommand::Kill(run_id(number)));
+        assert_eq!(agent.end(number).status, ExitStatus::Signal(15), "run {number}");
+    }
+}
+
 #[test]
 fn two_hundred_at_once_all_start_and_all_end() {
     let rig = Rig::new();

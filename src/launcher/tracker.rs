@@ -117,6 +117,11 @@ impl Tracker {
         }
     }
 
+    /// The runs to which the next sweep will send SIGTERM.
+    pub(super) fn awaiting_sigterm(&self) -> impl Iterator<Item = RunId> {
+        self.runs.iter().filter(|(_, it)| it.phase == Phase::Terminating).map(|(run, _)| *run)
+    }
+
     /// Notes that a child was reaped. It may have been the last process of a run that is ending.
     pub(super) fn child_reaped(&mut self) {
         if self.sweep_at.is_some() {

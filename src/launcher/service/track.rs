@@ -25,7 +25,9 @@ impl Service {
         }
         let began = clock::mono();
         if self.tracker.is_sweep_due(began) {
-            let has_survivors = match self.list_processes() {
+            let list = self.list_processes();
+            self.restart_grace_periods();
+            let has_survivors = match list {
                 Ok(list) => self.sweep(list.as_ref(), true) | self.sweep_orphans(list.as_ref()),
                 // Probably the descriptors are used up. Ending the groups of runs frees some.
                 Err(why) => {
@@ -36,6 +38,14 @@ impl Service {
             };
             self.tracker.swept(began, clock::mono(), has_survivors);
             self.carry_out();
+        }
+    }
+
+    /// SIGTERM waits for a sweep, which may take longer than a grace period on a busy machine.
+    pub(super) fn restart_grace_periods(&mut self) {
+        let now = clock::mono();
+        for run in self.tracker.awaiting_sigterm() {
+            self.table.restart_grace(run, now);
         }
     }
 
