@@ -216,7 +216,7 @@ pub fn run_launcher(settings: &launcher::LauncherSettings, policy: Option<PathBu
         let program = programs::program_beside(programs::LAUNCHER_PROGRAM);
         let args = launcher::command::arguments(settings, policy.as_deref());
         let why = programs::execute_of_root(&program, &args);
-        warn!(program:?, why:%; "cannot execute the separate launcher; this program takes its place");
+        warn!(program:?, why:%; "cannot execute the separate launcher; using the built-in one");
     }
     launcher::run(settings, policy)
 }
