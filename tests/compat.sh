@@ -23,6 +23,8 @@ build() {
     mkdir -p "$dir/source"
     git archive --output "$dir/source.tar" "$1"
     tar -x -m -f "$dir/source.tar" -C "$dir/source"
+    # Otherwise Cargo takes a package below this directory for a member of our workspace.
+    grep -qx '\[workspace]' "$dir/source/Cargo.toml" || printf '\n[workspace]\n' >>"$dir/source/Cargo.toml"
     CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 "$cargo" build --locked \
         --manifest-path "$dir/source/Cargo.toml" --target-dir "$dir/target"
     mv "$dir/target/debug/bellwether" "$dir/bellwether-$1"
