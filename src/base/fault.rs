@@ -92,6 +92,9 @@ pub enum InjectedFault {
     LockWaiterForgotten,
 }
 
+/// Whether this build has the hooks for tests, which cost time.
+pub const HAS_HOOKS: bool = cfg!(any(test, feature = "testing"));
+
 #[cfg(not(any(test, feature = "testing")))]
 pub use off::{clock, is_injected};
 #[cfg(any(test, feature = "testing"))]

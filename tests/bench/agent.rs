@@ -2,8 +2,8 @@
 //! many changes it makes durable. Each stands beside the least that the machine could do, measured
 //! in the same run, because only the ratio says anything on another machine. Asserts no times.
 //!
-//! `cargo bench --bench agent [-- [--runs N] [single] [thousand] [idle] [posts] [large]
-//! [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
+//! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
+//! [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
 //! [tls] [handshakes] [audit] [locks]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
@@ -36,6 +36,9 @@ fn main() {
     // Cargo names itself when it runs benches, and not when it runs all targets as tests.
     if !args.iter().any(|arg| arg == "--bench") {
         return;
+    }
+    if bellwether::fault::HAS_HOOKS {
+        panic!("this build has the hooks of the unit tests; add -p bellwether");
     }
     let runs = args.iter().position(|arg| arg == "--runs").and_then(|at| args.get(at + 1));
     let runs = runs.map_or(RUNS, |runs| runs.parse().expect("--runs takes a number"));
