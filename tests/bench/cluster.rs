@@ -34,7 +34,8 @@ pub(crate) fn failover() {
     let mut agents = Net::draw().found(3, home.path(), |agent| agent);
     let job = json!({"name": "a", "schedule": "@manually", "command": "true", "run_on": "any"});
     agents[0].post("/v1/jobs", job).expect(201);
-    let (mut times, mut statuses) = (Vec::new(), BTreeMap::<u16, usize>::new());
+    let mut times = Vec::new();
+    let mut statuses = BTreeMap::<u16, usize>::new();
     for trial in 0..trials {
         let leader = leader_of(&agents);
         let follower = agents[(leader + 1 + trial / 2 % 2) % 3].unix();

@@ -468,7 +468,8 @@ mod tests {
             let poll = mio::Poll::new().unwrap();
             let now = bellwether_sys::clock::now();
             let waker = Arc::new(mio::Waker::new(poll.registry(), Token(0)).unwrap());
-            let (guests, hosts) = Default::default();
+            let guests = Default::default();
+            let hosts = Default::default();
             // With tokens, no connection waits for the name of its user.
             let users = LocalUsers::new("n", &waker);
             let tokens = Some(api::TokenCheck::default());

@@ -43,7 +43,8 @@ fn with_100_000_jobs_first_rows_come_at_once_and_ten_tabs_cost_little() {
     let servers = Net::draw().found(3, home.path(), |server| server);
     make_jobs(&servers[leader_of(&servers)]);
     let leader = leader_of(&servers);
-    let (leader, follower) = (&servers[leader], &servers[(leader + 1) % 3]);
+    let follower = &servers[(leader + 1) % 3];
+    let leader = &servers[leader];
     wait_until(DEADLINE, "the follower has all jobs", || {
         (follower.get("/v1").json()["agent"]["jobs"] == *JOBS.to_string()).then_some(())
     });

@@ -208,7 +208,8 @@ impl Office {
     /// Appends the beginning of a run. It takes effect in the next turn.
     fn claim(&mut self, name: &str) -> RunId {
         let job = self.node.state().job_named(name).expect("it exists");
-        let (job, version) = (job.id, job.version);
+        let version = job.version;
+        let job = job.id;
         let claim = Record::Claim(Claim {
             job,
             version,
@@ -234,7 +235,8 @@ impl Office {
     /// Three due times of the job are missed.
     fn miss(&mut self, name: &str) {
         let job = self.node.state().job_named(name).expect("it exists");
-        let (job, decided) = (job.id, job.decided_until);
+        let decided = job.decided_until;
+        let job = job.id;
         self.append(Record::Skip(Skip {
             job,
             clock_era: 0,
@@ -605,7 +607,9 @@ fn a_job_on_all_nodes_that_misses_a_dead_one_is_told_once_with_its_blocked_child
     for _ in 0..4 {
         office.wait(100);
         let job = office.node.state().job_named("a").expect("it exists");
-        let (job, version, targets) = (job.id, job.version, vec![worker(0), worker(1)]);
+        let version = job.version;
+        let job = job.id;
+        let targets = vec![worker(0), worker(1)];
         let due = None;
         let clock_era = 0;
         let trigger = FireTrigger::Manual;

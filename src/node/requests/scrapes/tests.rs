@@ -92,7 +92,8 @@ fn claim_of(job: JobId, due: Option<i64>) -> Record {
 
 fn finished(group: u64, end: FinalState, started: i64, seconds: i64) -> Record {
     let run = RunId { group: Index(group), node: node_id(), attempt: 1 };
-    let (started, finished) = (at(started).wall, at(started + seconds).wall);
+    let finished = at(started + seconds).wall;
+    let started = at(started).wall;
     let reason = (!end.may_have_started()).then_some(Reason::DeadlinePassed);
     let decided = Ending::decided(end, Reason::Overlap, finished);
     let duration_ms = seconds as u64 * 1_000;

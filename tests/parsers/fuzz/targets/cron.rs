@@ -72,7 +72,8 @@ fn check_walk(schedule: &Schedule, start: i64, zone: &Zone) {
 /// A due time has the fields that the canonical text asks for, unless the clock has just moved.
 fn check_fields(schedule: &Schedule, due: i64, zone: &Zone) {
     let canonical = schedule.canonical();
-    let (shown, before) = (shown(due, zone), shown(due - 1, zone));
+    let before = shown(due - 1, zone);
+    let shown = shown(due, zone);
     let mut fields: Vec<&str> = canonical.split(' ').collect();
     if fields.len() == 5 {
         fields.insert(0, "0");

@@ -63,7 +63,8 @@ pub(crate) fn job_read(bytes: &[u8]) {
                 continue;
             }
         };
-        let (note, disabled_reason) = Default::default();
+        let note = Default::default();
+        let disabled_reason = Default::default();
         let counted = Spec { disabled: false, note, disabled_reason, ..parsed.spec().clone() };
         assert!(counted.to_bytes().len() <= SPEC_MAX_BYTES);
         let stored = Spec::from_bytes(parsed.canonical()).expect("a stored job is read again");

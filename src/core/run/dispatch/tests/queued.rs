@@ -196,7 +196,8 @@ fn a_waiter_on_a_node_that_is_long_away_does_not_keep_the_lock() {
 fn the_lock_timeout_of_a_retry_begins_after_its_delay() {
     let mut leader = leader(&locked());
     leader.dispatch.claimed(&leader.state, &Scheduler::default(), leader.job, at(10));
-    let (first, _) = (leader.run, polled(&mut leader.dispatch));
+    let first = leader.run;
+    polled(&mut leader.dispatch);
     leader.claim(20, "");
     leader.take(end(first, FinalState::Failed, 30), 30);
     let retry = crate::store::Retry { run: first, node: first.node, not_before: at(50).wall };
