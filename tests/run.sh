@@ -64,7 +64,7 @@ skip() { printf -- '--skip %s ' "$@"; }
 # These unit tests start processes and have deadlines, so they must not starve.
 waiting="bellwether bellwether_launcher bellwether_sys"
 # The longest come first. A program that is named nowhere comes last.
-computing="bellwether_node bellwether_consensus bellwether_core parsers bellwether_api"
+computing="bellwether_node bellwether_consensus bellwether_core bellwether_api parsers"
 for program in $programs; do
     case " system $waiting $computing " in
     *" $program "*) ;;
