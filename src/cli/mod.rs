@@ -209,14 +209,17 @@ pub fn run(
 }
 
 /// Runs a launcher, perhaps with a policy file, and returns the exit code of the process. What
-/// needs root is left to `bellwether-launcher`, unless an installation lacks that program.
+/// needs root is left to `bellwether-launcher`, if that is installed as it must be.
 pub fn run_launcher(settings: &launcher::LauncherSettings, policy: Option<PathBuf>) -> ExitCode {
     logger::start(LevelFilter::Info, false);
     if policy.is_some() || settings.after_stop {
         let program = programs::program_beside(programs::LAUNCHER_PROGRAM);
         let args = launcher::command::arguments(settings, policy.as_deref());
-        let why = programs::execute_of_root(&program, &args);
-        warn!(program:?, why:%; "cannot execute the separate launcher; using the built-in one");
+        let why = match programs::check_installation() {
+            Ok(()) => programs::execute(&program, &args),
+            Err(why) => why,
+        };
+        warn!(why:%; "cannot use bellwether-launcher(8); using the built-in one until a reload");
     }
     launcher::run(settings, policy)
 }

@@ -45,6 +45,11 @@ pub fn main(args: &[OsString]) -> ExitCode {
     match parse(args) {
         Ok(Command::Run(settings, policy)) => {
             logger::start(LevelFilter::Info, false);
+            if policy.is_some()
+                && let Err(why) = programs::check_installation()
+            {
+                log::warn!(why:%; "the programs are installed wrongly; see bellwether-launcher(8)");
+            }
             crate::run(&settings, policy)
         }
         Ok(Command::Reload(dir)) => reload(&dir),

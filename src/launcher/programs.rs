@@ -2,9 +2,11 @@
 //! execute the other one.
 
 use std::ffi::{CString, OsStr, OsString};
-use std::io;
+use std::fmt::Display;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use bellwether_sys::file::check_of_root;
 use bellwether_sys::process;
@@ -29,7 +31,7 @@ pub fn program_beside(name: &str) -> PathBuf {
 
 /// Executes `program` in this process, and returns why that has failed. Children, blocked signals
 /// and inherited descriptors stay as they are, as the upgrade of a launcher needs it.
-pub(crate) fn execute(program: &Path, args: &[OsString]) -> io::Error {
+pub fn execute(program: &Path, args: &[OsString]) -> io::Error {
     let mut words = Vec::new();
     for word in [program.as_os_str()].into_iter().chain(args.iter().map(OsString::as_os_str)) {
         match CString::new(word.as_bytes()) {
@@ -40,11 +42,29 @@ pub(crate) fn execute(program: &Path, args: &[OsString]) -> io::Error {
     process::execute(&words[0], &words)
 }
 
-/// Executes `program` in this process if only root can have written it, and returns why that has
-/// failed.
-pub fn execute_of_root(program: &Path, args: &[OsString]) -> io::Error {
-    match std::fs::metadata(program).and_then(|found| check_of_root(&found)) {
-        Ok(()) => execute(program, args),
-        Err(error) => error,
+/// Checks that a launcher with a policy can be `bellwether-launcher`: only root can write either
+/// program, and the user of a job can execute both.
+///
+/// # Errors
+/// The first fault, with the path that has it.
+pub fn check_installation() -> io::Result<()> {
+    let own = own_program();
+    if !own.ends_with(MAIN_PROGRAM) && !own.ends_with(LAUNCHER_PROGRAM) {
+        return Err(fault(&own, "this program must have its usual name"));
     }
+    for name in [MAIN_PROGRAM, LAUNCHER_PROGRAM] {
+        let program = own.with_file_name(name);
+        let found = fs::symlink_metadata(&program).map_err(|error| fault(&program, error))?;
+        check_of_root(&found).map_err(|error| fault(&program, error))?;
+        for path in program.ancestors() {
+            if fs::metadata(path)?.mode() & 0o001 == 0 {
+                return Err(fault(path, "all users need the permission x"));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn fault(path: &Path, why: impl Display) -> io::Error {
+    io::Error::other(format!("{}: {why}", path.display()))
 }

@@ -6,32 +6,57 @@ use super::upgrades::{install, make_pipe, release, wait_for_program};
 use super::users::{output_as, start, start_with};
 use super::{text, wait_for_state};
 use crate::common::{Agent, NOBODY, copy_program, send};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::fs::{PermissionsExt, chown, symlink};
 use std::path::Path;
 use std::process::Command;
 
 const LAUNCHER: &str = "bellwether-launcher";
-const FALLBACK: &str = "cannot execute the separate launcher";
+const FALLBACK: &str = "cannot use bellwether-launcher(8)";
+
+/// Runs an HTTP job that needs the main program.
+fn request(agent: &Agent, expected: &str) -> Value {
+    let url = format!("http://{}/200/long", serve());
+    let config = json!({"method": "PUT", "url": url, "expectBody": expected});
+    run_with(agent, &json!({"executor": "http", "executor_config": config}))
+}
 
 #[test]
-fn root_runs_the_separate_launcher_unless_it_is_missing_or_others_can_write_it() {
+fn root_runs_the_separate_launcher_unless_it_is_installed_wrongly() {
     let remove = |path: &Path| fs::remove_file(path).expect("it is there");
     let give_away = |path: &Path| chown(path, Some(NOBODY), None).expect("root gives it away");
     let open = |path: &Path| {
         fs::set_permissions(path, Permissions::from_mode(0o775)).expect("it is ours");
     };
+    let close = |path: &Path| {
+        fs::set_permissions(path, Permissions::from_mode(0o700)).expect("it is ours");
+    };
+    let link = |path: &Path| {
+        remove(path);
+        symlink("bellwether", path).expect("it is new");
+    };
+    let rename_main = |path: &Path| {
+        let main = path.with_file_name("bellwether");
+        fs::rename(&main, path.with_file_name("bw")).expect("it is there");
+        symlink("bw", main).expect("it is new");
+    };
+    let give_main_away = |path: &Path| give_away(&path.with_file_name("bellwether"));
     for (change, program, warning) in [
         (&(|_: &Path| {}) as &dyn Fn(&Path), LAUNCHER, None),
         (&remove, "bellwether", Some("No such file")),
         (&give_away, "bellwether", Some("owned by root")),
         (&open, "bellwether", Some("writable only by root")),
+        (&close, "bellwether", Some("all users need the permission x")),
+        (&link, "bellwether", Some("it must be a file")),
+        (&rename_main, "bw", Some("must have its usual name")),
+        (&give_main_away, "bellwether", Some("bellwether: it must be a file")),
     ] {
         let prepare = |home: &Path| change(&home.join(LAUNCHER));
         let Some((home, agent)) = start_with(&[], &prepare) else { return };
         assert_eq!(output_as(&agent, "alice", "id -un"), "alice\n");
         wait_for_program(agent.launcher_pid(), &home.path().join(program));
+        assert_eq!(text(&request(&agent, "UP"), "state"), "succeeded", "{warning:?}");
         let log = agent.log();
         let line = log.lines().find(|line| line.contains(FALLBACK));
         assert_eq!(line.is_some(), warning.is_some(), "{log}");
@@ -77,15 +102,10 @@ pub(crate) fn check_upgrade_from(old: &Path) {
 #[test]
 fn the_separate_launcher_leaves_a_request_to_the_main_program() {
     let Some((home, agent)) = start(&[]) else { return };
-    let url = format!("http://{}/200/long", serve());
-    let request = |expected: &str| {
-        let config = json!({"method": "PUT", "url": url, "expectBody": expected});
-        run_with(&agent, &json!({"executor": "http", "executor_config": config}))
-    };
-    assert_eq!(text(&request("title.{0,100}UP"), "state"), "succeeded");
-    assert_eq!(text(&request("^x"), "reason"), "expectBody does not match the response");
+    assert_eq!(text(&request(&agent, "title.{0,100}UP"), "state"), "succeeded");
+    assert_eq!(text(&request(&agent, "^x"), "reason"), "expectBody does not match the response");
     fs::remove_file(home.path().join("bellwether")).expect("it is there");
-    let run = request("UP");
+    let run = request(&agent, "UP");
     assert_eq!(text(&run, "state"), "failed");
     assert!(text(&run, "output").contains("bellwether-launcher: cannot execute /"), "{run}");
 }
