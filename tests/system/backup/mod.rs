@@ -167,8 +167,9 @@ fn a_restore_during_which_the_agent_is_killed_takes_effect_completely_or_not_at_
     let began = Instant::now();
     let first = names_of(ROUNDS);
     agent.unix().post("/v1/restore?replace", body_of(&first)).expect(200);
-    // On any machine, about half of the restores end before the agent is killed.
-    let longest = 2 * began.elapsed();
+    // About half of the restores are to end before the agent is killed. The load of the machine
+    // changes, so each round corrects this time.
+    let mut longest = 2 * began.elapsed();
     let mut last: BTreeSet<String> = first.into_iter().collect();
     for round in 0..ROUNDS {
         let names = names_of(round);
@@ -191,10 +192,12 @@ fn a_restore_during_which_the_agent_is_killed_takes_effect_completely_or_not_at_
         let wanted: BTreeSet<String> = names.into_iter().collect();
         if found == wanted {
             whole += 1;
+            longest = longest * 2 / 3;
         } else {
             assert!(!ok, "round {round}: it was answered and is not there");
             assert!(found == last, "round {round}: {} jobs are there", found.len());
             none += 1;
+            longest = longest * 3 / 2;
         }
         answered += u32::from(ok);
         last = found;
