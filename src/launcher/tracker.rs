@@ -28,7 +28,8 @@ const SWEEP_PAUSE: Duration = Duration::from_millis(10);
 const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
 /// The time between two samples of the memory of runs, as in Dkron.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
-/// Each of these pauses is at least this many times as long as the work before it.
+/// Each of these pauses is at least this many times the processor time of the work before it. The
+/// elapsed time would hold back the next signal for seconds on a busy machine.
 const PAUSE_FACTOR: u32 = 9;
 
 /// The open runs, and when they are looked at next.
@@ -149,16 +150,16 @@ impl Tracker {
         self.sample_at.is_some_and(|at| at <= now)
     }
 
-    /// Notes a sweep from `began` to `now`, and whether processes are left that must end.
-    pub(super) fn swept(&mut self, began: Mono, now: Mono, has_survivors: bool) {
-        let pause = now.since(began) * PAUSE_FACTOR;
+    /// Notes a sweep that took the processor time `cost`, and whether processes must still end.
+    pub(super) fn swept(&mut self, cost: Duration, now: Mono, has_survivors: bool) {
+        let pause = cost * PAUSE_FACTOR;
         self.rested_at = now + pause.max(SWEEP_PAUSE);
         self.sweep_at = has_survivors.then(|| now + pause.max(SWEEP_INTERVAL));
     }
 
-    /// Notes a sample from `began` to `now`.
-    pub(super) fn sampled(&mut self, began: Mono, now: Mono) {
-        let pause = (now.since(began) * PAUSE_FACTOR).max(SAMPLE_INTERVAL);
+    /// Notes a sample that took the processor time `cost`.
+    pub(super) fn sampled(&mut self, cost: Duration, now: Mono) {
+        let pause = (cost * PAUSE_FACTOR).max(SAMPLE_INTERVAL);
         self.sample_at = self.runs.values().any(TrackedRun::is_sampled).then(|| now + pause);
     }
 }

@@ -23,6 +23,11 @@ pub fn processor_time() -> Duration {
     Duration::try_from(rustix::time::clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default()
 }
 
+/// The processor time that this thread has used.
+pub fn thread_time() -> Duration {
+    Duration::try_from(rustix::time::clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
+
 /// The boot of a system that hides its id.
 pub const UNKNOWN_BOOT: BootId = BootId(0);
 

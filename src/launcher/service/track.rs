@@ -16,15 +16,16 @@ use super::Service;
 impl Service {
     /// Does what is due for the processes of runs.
     pub(super) fn track(&mut self) {
-        let began = clock::mono();
-        self.cgroups.handle_timeout(began);
-        if self.tracker.is_sample_due(began) {
+        let now = clock::mono();
+        self.cgroups.handle_timeout(now);
+        if self.tracker.is_sample_due(now) {
+            let before = clock::thread_time();
             self.sample();
-            self.tracker.sampled(began, clock::mono());
+            self.tracker.sampled(clock::thread_time() - before, clock::mono());
             self.carry_out();
         }
-        let began = clock::mono();
-        if self.tracker.is_sweep_due(began) {
+        if self.tracker.is_sweep_due(clock::mono()) {
+            let before = clock::thread_time();
             let list = self.list_processes();
             self.restart_grace_periods();
             let has_survivors = match list {
@@ -36,7 +37,7 @@ impl Service {
                     true
                 }
             };
-            self.tracker.swept(began, clock::mono(), has_survivors);
+            self.tracker.swept(clock::thread_time() - before, clock::mono(), has_survivors);
             self.carry_out();
         }
     }
