@@ -46,12 +46,20 @@ impl fmt::Display for DurationError {
 
 impl std::error::Error for DurationError {}
 
-/// Parses a duration that may begin with days of 24 hours, such as `2d` or `1d12h`. `None` for any
-/// other text that [`parse`] refuses.
+/// Parses a duration that may begin with years of 365 days, weeks, and days of 24 hours, in this
+/// order: `1y`, `2w3d` or `1d12h`. `None` for any other text that [`parse`] refuses.
 pub fn parse_with_days(text: &str) -> Option<Duration> {
-    let Some((days, rest)) = text.split_once('d') else { return parse(text).ok() };
-    let rest = if rest.is_empty() { Duration::ZERO } else { parse(rest).ok()? };
-    Some(Duration::from_secs(u64::from(days.parse::<u32>().ok()?) * 86_400) + rest)
+    let mut days = 0;
+    let mut rest = text;
+    for (unit, length) in [('y', 365), ('w', 7), ('d', 1)] {
+        if let Some((count, after)) = rest.split_once(unit) {
+            days += u64::from(count.parse::<u32>().ok()?) * length;
+            rest = after;
+        }
+    }
+    let rest =
+        if rest.is_empty() && !text.is_empty() { Duration::ZERO } else { parse(rest).ok()? };
+    Some(Duration::from_secs(days * 86_400) + rest)
 }
 
 /// Parses a duration in Go's format. A number without a unit is an error, except `0`.
@@ -212,6 +220,26 @@ mod tests {
         }
         assert!(parse(&format!("{}1s", "0".repeat(TEXT_MAX_BYTES - 2))).is_ok());
         assert!(parse(&format!("{}1s", "0".repeat(TEXT_MAX_BYTES - 1))).is_err());
+    }
+
+    #[test]
+    fn years_weeks_and_days_may_come_first() {
+        for (text, hours) in [
+            ("2h", Some(2)),
+            ("1d12h", Some(36)),
+            ("1w", Some(7 * 24)),
+            ("1y", Some(365 * 24)),
+            ("1y2w3d4h", Some((365 + 14 + 3) * 24 + 4)),
+            ("4294967295y", Some(4_294_967_295 * 365 * 24)),
+            ("4294967296y", None),
+            ("1d1w", None),
+            ("1.5w", None),
+            ("w", None),
+            ("", None),
+        ] {
+            let wanted = hours.map(|hours: u64| Duration::from_secs(hours * 3_600));
+            assert_eq!(parse_with_days(text), wanted, "{text}");
+        }
     }
 
     #[test]
