@@ -2,7 +2,7 @@
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
-use bellwether_core::job::format::canonical::disabled_reason;
+use bellwether_core::job::SpecReader;
 use bellwether_core::json::object::ToJson;
 use bellwether_core::store::{JOBS_MAX, Job, REVISIONS_MAX};
 
@@ -69,6 +69,6 @@ fn disabling<'a>(view: &ApiView<'_>, job: &'a Job) -> Suspension<'a> {
         since,
         until: job.disabled_until().map(Second::wall),
         author: author.into(),
-        note: disabled_reason(&job.spec).into(),
+        note: SpecReader::new(&job.spec).disabled_reason().get().into(),
     }
 }
