@@ -22,9 +22,10 @@ use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::definition::{malformed, optional_object};
 use crate::jobs::expiry;
+use crate::jobs::suspension::{Terms, about_queued};
 use crate::router::params::NOTE;
 use crate::runs::render::{HistoryEntry, Style};
-use crate::types::PauseState;
+use crate::types::{JsonStr, PauseState};
 use crate::{
     ApiAction, ApiView, Call, CallerOrigin, ChangeKey, Handled, OnApplied, conflict, runs,
 };
@@ -145,25 +146,49 @@ pub(crate) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
         since: Some(pause.map(|pause| pause.since.wall())),
         until: pause.and_then(|pause| pause.until).map(Second::wall),
         author: pause.map_or("", |pause| &pause.author).into(),
+        warnings: Vec::new(),
     }
 }
 
 /// Pauses the cluster: jobs have no due times from this moment on. For a cluster that is already
-/// paused, this changes only the end of the pause, and its note if the request has one.
+/// paused, this changes only the end of the pause, and its note if the request has one. With
+/// `extend`, it changes nothing unless that end is later.
 pub(crate) fn pause(call: &Call<'_>) -> Handled {
     let mut keys = optional_object(call)?;
-    let paused = call.view.state.paused();
+    let state = call.view.state;
+    let paused = state.paused();
     let until = expiry::take_end(call, &mut keys)?;
     let note = take_note(&mut keys)?.or(paused.map(|it| it.note.clone())).unwrap_or_default();
-    if paused.is_some_and(|paused| paused.note == note && paused.until == until) {
-        return pause_state(call);
+    let terms = |reason, until: Option<Second>| Terms {
+        noun: "pause",
+        until: until.map(Second::wall),
+        reason,
+    };
+    let current = paused.map(|paused| terms(&paused.note, paused.until));
+    let wanted = terms(&note, until);
+    let queued = state.open_runs().filter(|&(run, _)| state.is_queued(run)).count();
+    let warnings =
+        |first: Option<String>| JsonStr::all(first.into_iter().chain(about_queued(queued, None)));
+    if let Some(current) = current
+        && (current == wanted || current.prevail(call, wanted))
+    {
+        let kept =
+            PauseState { warnings: warnings(current.kept(wanted)), ..pause_object(call.view) };
+        return Ok(ApiAction::Now(
+            Response::json(200, kept.to_json()).header("X-Unchanged", "true"),
+        ));
     }
+    let warnings = warnings(current.and_then(|it| it.replaced(Some(wanted), call.view.now.wall)));
     let operation = match until {
         Some(until) => Operation::PauseUntil(note, until),
         None => Operation::Pause(note),
     };
     let until = until.map(Second::wall);
-    set_paused(call, operation, &PauseState { paused: true, until, ..PauseState::default() })
+    set_paused(
+        call,
+        operation,
+        &PauseState { paused: true, until, warnings, ..PauseState::default() },
+    )
 }
 
 /// Removes the `note` from the keys of a body; `None` if they have none.

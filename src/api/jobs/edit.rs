@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Map;
+
 use bellwether_base::ident::{Index, check_job_name};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::cron::{self, moment::Direction};
@@ -13,6 +15,7 @@ use super::definition::{
     FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
 };
 use super::stored::stored_spec;
+use super::suspension::{Terms, about_queued};
 use super::trigger::claim_manually;
 use super::{definition, expiry, locks, render};
 use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
@@ -151,16 +154,27 @@ fn set_disabled(call: &Call<'_>, disabled: bool, since: Option<Second>) -> Handl
     if let Some(reason) = keys.remove(REASON.key) {
         keys.insert("disabled_reason".to_owned(), reason);
     }
-    let job = ValidJob::annotated(&old, &keys, until.map(Second::wall)).map_err(|error| {
-        // Released versions have this code for an invalid note.
-        let mut error = ApiError::from(error).of_job(&old.name);
-        error.code = ErrorCode::Malformed;
-        error
-    })?;
+    let annotated = |keys: &Map<_, _>, until| {
+        ValidJob::annotated(&old, keys, until).map_err(|error| {
+            // Released versions have this code for an invalid note.
+            let mut error = ApiError::from(error).of_job(&old.name);
+            error.code = ErrorCode::Malformed;
+            error
+        })
+    };
+    let mut job = annotated(&keys, until.map(Second::wall))?;
+    let mut then = StoredJobResponse { status: 200, ..StoredJobResponse::default() };
+    if let Some(current) = Terms::of_job(&old)
+        && let Some(wanted) = Terms::of_job(job.spec())
+        && current.prevail(call, wanted)
+    {
+        then.warnings.extend(current.kept(wanted));
+        job = annotated(&Map::new(), current.until)?;
+    }
     let now = call.view.now.wall.second();
     // The leader never moves the mark before a decided due time.
     let times = times(Some(&old), job.spec(), since.map_or(now, |since| since.min(now)));
-    store(call, job, times, StoredJobResponse { status: 200, ..StoredJobResponse::default() })
+    store(call, job, times, then)
 }
 
 /// Authorizes and stores `job`.
@@ -177,9 +191,10 @@ pub(super) fn store_as(
     change: impl FnOnce(Authorized<JobPut>) -> Change,
 ) -> Handled {
     let put = call.editor().put(call.view, &job, times)?;
-    let warnings = [job.warnings, then.warnings].concat();
-    let then = StoredJobResponse { warnings, ignored: job.ignored, ..then };
     let stored = call.view.state.job_named(&put.name);
+    let effects = stored.map(|stored| about_effects(call.view, stored, &job)).unwrap_or_default();
+    let warnings = [effects, job.warnings, then.warnings].concat();
+    let then = StoredJobResponse { warnings, ignored: job.ignored, ..then };
     // The response to a request with a key is kept, and only a record can do that.
     if let Some(job) = stored.filter(|job| put.leaves_unchanged(job) && !call.has_key()) {
         return Ok(unchanged(call, job, put, then));
@@ -190,6 +205,22 @@ pub(super) fn store_as(
         change.settle = stored.map(|job| job.id);
     }
     Ok(action)
+}
+
+/// The warnings about what `new` does to the suspension of `stored`, and about its queued runs.
+fn about_effects(view: &ApiView<'_>, stored: &Job, new: &ValidJob) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if stored.facts.disabled
+        && let Ok(old) = stored_spec(stored)
+        && let Some(current) = Terms::of_job(&old)
+    {
+        warnings.extend(current.replaced(Terms::of_job(new.spec()), view.now.wall));
+    }
+    let is_edited = !stored.facts.disabled && *stored.spec != *new.canonical();
+    if new.spec().disabled || is_edited {
+        warnings.extend(about_queued(stored.queued_runs().count(), Some(&stored.name)));
+    }
+    warnings
 }
 
 /// Moves the mark, up to which due times are decided, and the anchor, from which `@every` counts,

@@ -18,6 +18,7 @@ pub(super) mod recipients;
 pub(super) mod render;
 pub(super) mod silence;
 mod stored;
+pub(super) mod suspension;
 pub(super) mod trigger;
 pub(super) mod versions;
 pub(super) mod why;

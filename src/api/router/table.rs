@@ -13,11 +13,11 @@ use super::openapi;
 use super::params::{
     ADD, ADOPT, AFTER_ENTRY, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER, COUNT,
     DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT, ENTRIES,
-    EXPLAIN, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS, JOB_NOTE,
-    JOB_SORT, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT, NAME, NEW, NODE, NOTE,
-    OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE, REACHES, REASON, REMOVE,
-    REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE,
-    STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
+    EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, JOB, JOB_FILTERS,
+    JOB_NOTE, JOB_SORT, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MEMBER_SORT, NAME, NEW, NODE,
+    NOTE, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARTIAL, PRUNE, REACHES, REASON,
+    REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START,
+    STATE, STEP, TIMEZONE, TO, UNTIL, VERSION, WAIT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -118,7 +118,7 @@ fn jobs_routes() -> Vec<Route> {
             .takes(&[OWED_SINCE, LOCAL_ZONE]),
         sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE, ENDS_AFTER, ENDS_AT])
             .does("Disable a job", Filtered)
-            .takes(&[LOCAL_ZONE]),
+            .takes(&[EXTEND, LOCAL_ZONE]),
         changes(Post, "/v1/jobs/{job}/notify-test", Role::Run, results, notify::test)
             .does("Send a test notification to each recipient of a job", Filtered)
             .unrecorded(),
@@ -253,7 +253,7 @@ fn control_routes() -> Vec<Route> {
             .does("Repeat the due time of an execution", Filtered),
         controls(Post, "/v1/jobs/{job}/silence", Role::Write, ReplyBody::Job, silence::begin)
             .does("Send no notifications about a job for some time", Filtered)
-            .takes(&[LOCAL_ZONE])
+            .takes(&[EXTEND, LOCAL_ZONE])
             .with(BodyKind::Keys(&SILENCE_KEYS)),
         controls(Post, "/v1/jobs/{job}/unsilence", Role::Write, ReplyBody::Job, silence::end)
             .does("End the silence of a job", Filtered),
@@ -301,7 +301,7 @@ fn cluster_routes() -> Vec<Route> {
             .does("Show whether the cluster is paused", Jobless),
         pauses("/v1/pause", operations::pause)
             .does("Pause all schedules", Refused)
-            .takes(&[LOCAL_ZONE])
+            .takes(&[EXTEND, LOCAL_ZONE])
             .with(BodyKind::Keys(&[NOTE, ENDS_AFTER, ENDS_AT])),
         pauses("/v1/unpause", operations::unpause).does("Resume all schedules", Refused),
         reads("/v1/voters", voter_list, voters::list).does("List the voters", Jobless),

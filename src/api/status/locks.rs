@@ -17,6 +17,8 @@ use crate::{ApiAction, Call, Handled};
 
 /// Most locks in one response.
 const SHOWN_MAX: usize = 1_000;
+/// Most waiting runs that are named for each.
+const WAITERS_MAX: usize = 20;
 
 /// Lists the locks that are held, in order of name. A lock of each node has one item for each.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
@@ -49,7 +51,7 @@ fn object<'a>(
     state: &'a State,
     LockInstance { name, used, node, holders }: LockInstance<'a>,
 ) -> HeldLock<'a> {
-    let holder = |&(run, _): &(RunId, u16)| LockHolder {
+    let holder = |run| LockHolder {
         job: job_of(state, run).map_or("", |job| &job.name).into(),
         run: execution_id(state, run).into(),
         node: node_name(state, run).into(),
@@ -59,7 +61,8 @@ fn object<'a>(
         scope: node.map_or(LockScope::Cluster, |_| LockScope::Node).as_str().into(),
         node: node.map(|node| state.last_name(node).unwrap_or_default().into()),
         slots: holders.iter().map(|&(_, slots)| slots).min().unwrap_or(1),
-        holders: holders.iter().map(holder).collect(),
-        waiting: used.waiting(node),
+        holders: holders.iter().map(|&(run, _)| holder(run)).collect(),
+        waiting: used.waiters(node).count(),
+        waiters: used.waiters(node).take(WAITERS_MAX).map(holder).collect(),
     }
 }

@@ -51,7 +51,8 @@ fn a_waiting_run_names_the_holder_also_after_its_timeout() {
             "GET /v1/locks",
             concat!(
                 r#"200 | = [{"name":"db","scope":"cluster","node":null,"slots":1,"#,
-                r#""holders":[{"job":"full","run":"6-n1-1","node":"n1"}],"waiting":1}]"#
+                r#""holders":[{"job":"full","run":"6-n1-1","node":"n1"}],"waiting":1,"#,
+                r#""waiters":[{"job":"a","run":"7-n1-1","node":"n1"}]}]"#
             ),
         ),
     ]);
@@ -62,6 +63,25 @@ fn a_waiting_run_names_the_holder_also_after_its_timeout() {
     world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
     let missed = "not free within its lock_timeout; db was held by full (run 6-n1-1)";
     world.talk(&[("GET /v1/jobs/a/why", &format!("200 | ~ \"slug\":\"lock\" | ~ {missed}"))]);
+}
+
+#[test]
+fn the_first_waiters_are_listed_in_order_and_no_change_hides_that_they_start() {
+    let mut world = world();
+    world.talk(&[(&put("a", r#""lock":"db""#), "201"), (&put("b", r#""lock":"db""#), "201")]);
+    world.talk(&[("POST /v1/jobs/a", "200"), ("POST /v1/jobs/b", "200")]);
+    world.talk(&[("POST /v1/jobs/a", "200"); 20]);
+    let first = r#"[{"job":"b","run":"7-n1-1","node":"n1"},{"job":"a","run":"8-n1-1","#;
+    let listed = format!("200 | ~ \"waiting\":21,\"waiters\":{first} | ~ 26-n1-1 | ! 27-n1-1");
+    world.talk(&[
+        ("GET /v1/locks", &listed),
+        (&put("b", r#""lock":"db""#), "201 | ! queued run"),
+        ("PATCH /v1/jobs/b\n\n{\"command\":\"new\"}", "201 | ~ 1 queued run will still start"),
+        ("POST /v1/jobs/a/disable", "200 | ~ 20 queued runs | ~ kill | ~ runs a --state queued"),
+        ("POST /v1/jobs/a/enable", "200 | ! queued run"),
+        ("POST /v1/pause", "200 | ~ 21 queued runs | ~ kill | ~ runs --state queued"),
+        ("POST /v1/pause", "200 | ~ 21 queued runs"),
+    ]);
 }
 
 #[test]

@@ -29,6 +29,92 @@ fn an_end_is_a_duration_or_a_time_in_the_next_year() {
 }
 
 #[test]
+fn a_request_names_the_suspension_that_it_replaces_and_with_extend_shortens_none() {
+    // Each row has the earlier and the wanted hours, the query, and the warning. 0 is no end.
+    for (earlier, wanted, query, verb) in [
+        (2, 1, "", "shortens"),
+        (0, 1, "", "shortens"),
+        (1, 2, "", "extends"),
+        (1, 0, "", "removes the end of"),
+        (1, 1, "", "replaces the reason of"),
+        (2, 1, "extend", "keeps"),
+        (0, 1, "extend", "keeps"),
+        (1, 1, "extend", "keeps"),
+        (0, 0, "extend", "keeps"),
+        (1, 2, "extend", "extends"),
+        (1, 0, "extend", "removes the end of"),
+    ] {
+        for (path, key, noun, list) in [
+            ("jobs/a/silence", "note", "silence", "GET /v1/suspensions"),
+            ("jobs/a/disable", "reason", "suspension", "GET /v1/suspensions"),
+            ("pause", "note", "pause", "GET /v1/pause"),
+        ] {
+            if noun == "silence" && earlier * wanted == 0 {
+                continue;
+            }
+            let request = |query: &str, hours, reason| {
+                let end = if hours == 0 { String::new() } else { format!(r#","for":"{hours}h""#) };
+                format!("POST /v1/{path}?{query}\n\n{{\"{key}\":\"{reason}\"{end}}}")
+            };
+            let time = |hours| format!("2026-06-01T{}:00:00Z", 12 + hours);
+            let in_force = |hours, reason| match hours {
+                0 => format!("200 | ~ {reason} | ! \"until\":\""),
+                _ => format!("200 | ~ {reason} | ~ \"until\":\"{}", time(hours)),
+            };
+            let end = if earlier == 0 {
+                "without an end".into()
+            } else {
+                format!("until {}", time(earlier))
+            };
+            let is_kept = verb == "keeps";
+            let unchanged = if is_kept { "X-Unchanged: true" } else { "-X-Unchanged" };
+            let warned =
+                format!(r#"200 | ~ {verb} the earlier {noun} ({end}: \"old\") | {unchanged}"#);
+            let after = if is_kept { in_force(earlier, "old") } else { in_force(wanted, "new") };
+            let mut world = world();
+            world.talk(&[
+                (&put("a", ""), "201"),
+                (&request(query, earlier, "old"), "200 | ! earlier"),
+                (&request(query, earlier, "old"), "200 | ! earlier"),
+                (&request(&format!("dry-run&{query}"), wanted, "new"), &warned),
+                (list, &in_force(earlier, "old")),
+                (&request(query, wanted, "new"), &warned),
+                (list, &after),
+            ]);
+        }
+    }
+}
+
+#[test]
+fn no_change_of_a_job_ends_its_suspension_without_a_warning() {
+    for (request, wanted) in [
+        (&*put("a", ""), "201 | ~ ends the earlier suspension (until 2026-06-01T14:00:00Z"),
+        (&put("a", r#""disabled":true"#), "201 | ~ removes the end of the earlier suspension"),
+        ("PATCH /v1/jobs/a\n\n{\"disabled_until\":\"1h\"}", "201 | ~ shortens the earlier"),
+        ("PATCH /v1/jobs/a\n\n{\"owner\":\"ann\"}", "201 | ~ T14:00:00Z | ! earlier"),
+        ("POST /v1/jobs/a/rollback", "200 | ~ T14:00:00Z | ! earlier"),
+        ("POST /v1/jobs/a/toggle", "200 | ~ ends the earlier"),
+        ("POST /v1/jobs/a/enable", "200 | ~ ends the earlier"),
+    ] {
+        world().talk(&[
+            (&put("a", r#""owner":"bob""#), "201"),
+            (&put("a", ""), "201"),
+            ("POST /v1/jobs/a/disable\n\n{\"for\":\"2h\"}", "200"),
+            (request, wanted),
+        ]);
+    }
+}
+
+#[test]
+fn the_note_of_a_job_is_not_the_reason_of_its_suspension() {
+    world().talk(&[
+        (&put("a", r#""note":"fixed""#), "201"),
+        ("POST /v1/jobs/a/disable", "200"),
+        ("GET /v1/suspensions", "200 | ~ \"note\":\"\""),
+    ]);
+}
+
+#[test]
 fn a_silence_is_shown_while_it_lasts_and_explained_afterwards() {
     let mut world = world();
     let silence = |keys: &str| format!("POST /v1/jobs/a/silence\n\n{{{keys}}}");
@@ -96,7 +182,7 @@ fn the_list_says_who_has_suspended_what_until_when_and_why() {
             "400 | ~ must end in the future",
         ),
         ("PATCH /v1/jobs/a\n\n{\"disabled_until\":\"1h\"}", "201 | ~ 2026-06-01T13:05:00Z"),
-        ("POST /v1/jobs/a/enable", "200 | ~ \"disabled_until\":null | ! warnings"),
+        ("POST /v1/jobs/a/enable", "200 | ~ \"disabled_until\":null | ! not stored"),
         ("POST /v1/pause\n\n{\"for\":\"1h\",\"note\":\"kernel\"}", "200"),
         ("POST /v1/pause\n\n{\"for\":\"2h\"}", "200"),
         (

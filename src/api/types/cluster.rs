@@ -192,6 +192,9 @@ json_struct! {
         /// Who requested the pause, if that is known.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub author: JsonStr<'a>,
+        /// In the response to a change: its effect on an earlier pause and on queued runs.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub warnings: Vec<JsonStr<'a>>,
     }
 
     /// One change in the audit trail.

@@ -88,9 +88,11 @@ json_struct! {
         pub holders: Vec<LockHolder<'a>>,
         /// How many runs wait for it.
         pub waiting: usize,
+        /// The first 20 of them, in the order in which they get the lock.
+        pub waiters: Vec<LockHolder<'a>>,
     }
 
-    /// A run that holds a lock.
+    /// A run that holds a lock, or waits for it.
     pub struct LockHolder<'a> {
         /// The name of its job.
         pub job: JsonStr<'a>,

@@ -54,9 +54,9 @@ impl LockUse {
         self.holders.iter().map(|(&(place, run), &slots)| (place, run, slots))
     }
 
-    /// How many runs wait for the lock of `node`, or for that of the cluster.
-    pub fn waiting(&self, node: Option<NodeId>) -> usize {
-        at(&self.waiters, node).count()
+    /// The runs that wait for the lock of `node`, or for that of the cluster, the next one first.
+    pub fn waiters(&self, node: Option<NodeId>) -> impl Iterator<Item = RunId> + '_ {
+        at(&self.waiters, node).map(|(_, run, _)| run)
     }
 
     /// The holders that a run at `place` must wait for.

@@ -1,0 +1,84 @@
+//! Decides what a request does to a pause, a silence or the disabling of a job that is in force
+//! already, and what its response says about that. The rules are in `docs/incidents.md`.
+
+use bellwether_base::english::counted;
+use bellwether_base::text::quoted;
+use bellwether_base::time::Wall;
+use bellwether_core::cron::civil::format_utc;
+use bellwether_core::job::Spec;
+
+use crate::Call;
+use crate::router::params::EXTEND;
+
+/// How long a suspension lasts, and why.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Terms<'a> {
+    /// What messages call it.
+    pub(crate) noun: &'static str,
+    /// `None` if it does not end by itself.
+    pub(crate) until: Option<Wall>,
+    pub(crate) reason: &'a str,
+}
+
+impl<'a> Terms<'a> {
+    /// The terms on which `spec` is disabled; `None` if it is enabled.
+    pub(super) fn of_job(spec: &'a Spec) -> Option<Self> {
+        let reason = &spec.disabled_reason;
+        spec.disabled.then_some(Self { noun: "suspension", until: spec.disabled_until, reason })
+    }
+
+    /// Whether these terms stay although `call` wants others: it may only extend a suspension, and
+    /// `wanted` does not end later.
+    pub(crate) fn prevail(self, call: &Call<'_>, wanted: Self) -> bool {
+        call.has(&EXTEND) && self.end() >= wanted.end()
+    }
+
+    /// The warning that these terms stay in place of `wanted`, unless both are the same.
+    pub(crate) fn kept(self, wanted: Self) -> Option<String> {
+        (self != wanted).then(|| self.warning("keeps"))
+    }
+
+    /// The warning that `new` takes the place of these terms at `now`, if an end or a reason is
+    /// lost by that. `None` stands for no suspension.
+    pub(crate) fn replaced(self, new: Option<Self>, now: Wall) -> Option<String> {
+        let verb = match new {
+            _ if self.end() <= now => return None,
+            None if self.until.is_none() && self.reason.is_empty() => return None,
+            None => "ends",
+            Some(new) if new.end() < self.end() => "shortens",
+            Some(Self { until: None, .. }) if self.until.is_some() => "removes the end of",
+            Some(new) if new.end() > self.end() => "extends",
+            Some(new) if self.reason.is_empty() || self.reason == new.reason => return None,
+            Some(_) => "replaces the reason of",
+        };
+        Some(self.warning(verb))
+    }
+
+    fn end(self) -> Wall {
+        self.until.unwrap_or(Wall(i64::MAX))
+    }
+
+    fn warning(self, verb: &str) -> String {
+        let mut about = match self.until {
+            Some(until) => format!("until {}", format_utc(until)),
+            None => "without an end".to_owned(),
+        };
+        if !self.reason.is_empty() {
+            about += &format!(": {}", quoted(self.reason));
+        }
+        format!("this {verb} the earlier {} ({about})", self.noun)
+    }
+}
+
+/// The warning that a change does not affect `count` queued runs of `job`, or of all jobs.
+pub(crate) fn about_queued(count: usize, job: Option<&str>) -> Option<String> {
+    if count == 0 {
+        return None;
+    }
+    let runs = counted(count, "queued run");
+    let job = job.map_or(String::new(), |name| format!("{name} "));
+    Some(format!(
+        "{runs} will still start unchanged; bellwether kill removes a run, see: bellwether runs \
+         {job}--state queued"
+    ))
+}
