@@ -7,7 +7,7 @@ use bellwether_api::types::{Member, MemberStatus, PauseState, VoterList};
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::escape_control;
 
-use super::silence::{Ending, until};
+use super::silence::{Ending, change, until};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::{Request, in_path};
 use crate::cli::context::Context;
@@ -44,17 +44,21 @@ pub(in crate::cli) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if note.is_some() && !cx.line.args.is_empty() {
         return Err(Failure::usage("NOTE cannot be used with --note"));
     }
-    let is_timed = cx.line.has("for") || cx.line.has("until");
-    // A later end keeps the note of the pause.
-    let note = Some(note.unwrap_or(&words)).filter(|note| !note.is_empty() || !is_timed);
+    // Without a note, an earlier pause keeps its own.
+    let note = if words.is_empty() { note } else { Some(words.as_str()) };
     let keys = note.map(|note| ("note".to_owned(), note.into())).into_iter().collect();
-    let pause: PauseState<'_> = cx.client.fetch(Ending::of(cx, keys)?.request("/v1/pause"))?;
+    let request = Ending::of(cx, keys, false)?.request("/v1/pause");
+    let (pause, is_changed) = change::<PauseState<'_>>(cx, request)?;
+    for warning in &pause.warnings {
+        log::warn!("{warning}");
+    }
     let until = until(cx, pause.until);
     let done = match until.as_str() {
         "" => "No job is started by its schedule now. To resume: bellwether unpause".to_owned(),
         until => format!("No job is started by its schedule{until}."),
     };
-    cx.report(&done, &format!("suspend the schedules of all jobs{until}"))?;
+    let planned = format!("suspend the schedules of all jobs{until}");
+    cx.report(&done, if is_changed { &planned } else { "not change the pause" })?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -13,7 +13,7 @@ use bellwether_core::job::format::file;
 use super::edit::as_file;
 use super::lists::{cause, job_row};
 use super::selection::{self, Selected};
-use super::silence::{Ending, until};
+use super::silence::{Ending, change_job, until};
 use crate::cli::client::failure::Failure;
 use crate::cli::client::http::REFUSED;
 use crate::cli::client::{Request, job_path};
@@ -86,12 +86,17 @@ fn report(cx: &Context<'_>, job: &Job, done: &str, planned: &str) -> Result<(), 
     for warning in &job.totals.warnings {
         log::warn!("{name}: {warning}");
     }
-    let next = match cx.time(job.totals.next) {
+    let next = next_run(cx, job);
+    cx.report(&format!("{name} {done}{next}"), &format!("{planned} {name}{next}"))
+}
+
+/// The clause about the next run of a stored job.
+fn next_run(cx: &Context<'_>, job: &Job) -> String {
+    match cx.time(job.totals.next) {
         next if !next.is_empty() => format!("; next run: {next}"),
         _ if cx.line.is_dry_run() => String::new(),
         _ => "; it has no next run".to_owned(),
-    };
-    cx.report(&format!("{name} {done}{next}"), &format!("{planned} {name}{next}"))
+    }
 }
 
 /// Shows jobs as a file would have them, and their state in comments.
@@ -136,32 +141,54 @@ pub(in crate::cli) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 pub(in crate::cli) fn enable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    switch(cx, "enable", "note")
+    let mut names = Vec::new();
+    for Selected { name, .. } in selection::to_change(cx)? {
+        if let Some(reason) = cx.line.option("if-reason")
+            && let job = cx.client.job_with_definition(&name)?.1
+            && job["disabled"] == true
+            && job["disabled_reason"].as_str().unwrap_or_default() != reason
+        {
+            cx.report(&format!("{name} stays disabled"), &format!("not change {name}"))?;
+        } else {
+            names.push(name);
+        }
+    }
+    switch(cx, &names, ("enable", "note"), false)
 }
 
 pub(in crate::cli) fn disable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    switch(cx, "disable", "reason")
+    let names = selection::names(&selection::to_change(cx)?);
+    switch(cx, &names, ("disable", "reason"), selection::is_for_many(cx))
 }
 
 /// Enables or disables jobs. `option` is sent as the key of the same name in the body.
-fn switch(cx: &Context<'_>, action: &str, option: &str) -> Result<ExitCode, Failure> {
-    let names = selection::names(&selection::to_change(cx)?);
+fn switch(
+    cx: &Context<'_>,
+    names: &[String],
+    (action, option): (&str, &str),
+    only_extends: bool,
+) -> Result<ExitCode, Failure> {
     let keys = cx.line.option(option).map(|value| (option.to_owned(), value.into()));
-    let ending = Ending::of(cx, keys.into_iter().collect())?;
+    let ending = Ending::of(cx, keys.into_iter().collect(), only_extends)?;
     let request = |name: &str| ending.request(&format!("{}/{action}", job_path(name)));
-    selection::check_all(cx, &names, request)?;
-    for name in &names {
-        let job: Job = cx.client.fetch(request(name)).map_err(|failure| failure.about(name))?;
-        if cx.line.option("reason").is_some_and(|reason| job.disabled_reason != reason) {
+    selection::check_all(cx, names, request)?;
+    for name in names {
+        let (job, is_changed) = change_job(cx, name, request(name))?;
+        let has_reason = cx.line.option("reason").is_some_and(|reason| !reason.is_empty());
+        if has_reason && is_changed && job.disabled_reason.is_empty() {
             log::warn!("{name}: the reason is not stored; that needs an upgrade of all servers");
         }
-        match until(cx, job.disabled_until) {
-            until if until.is_empty() => report(cx, &job, &format!("is {action}d"), action)?,
-            until => {
-                let done = format!("{name} is disabled{until}");
-                cx.report(&done, &format!("disable {name}{until}"))?;
-            }
-        }
+        let rest = match until(cx, job.disabled_until) {
+            until if until.is_empty() => next_run(cx, &job),
+            until => until,
+        };
+        let name = &job.name;
+        let planned = if is_changed {
+            format!("{action} {name}{rest}")
+        } else {
+            format!("not change {name}")
+        };
+        cx.report(&format!("{name} is {action}d{rest}"), &planned)?;
     }
     Ok(ExitCode::SUCCESS)
 }

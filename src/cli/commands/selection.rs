@@ -26,12 +26,14 @@ impl Selected {
     }
 }
 
-/// The jobs to change, each once: either those with the given names, or those of `--set`.
+/// The jobs to change, each once: those with the given names, those of `--set`, or `--all`.
 ///
 /// # Errors
 /// When a job does not exist, or when the command line has both names and a set, or neither.
 pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     match (cx.line.args.as_slice(), cx.line.option("set")) {
+        ([], None) if cx.line.has("all") => listed(cx, ""),
+        _ if cx.line.has("all") => Err(Failure::usage("JOB cannot be used with --all")),
         ([], None) => Err(missing(cx)),
         ([], Some(set)) => of_set(cx, set),
         (_, Some(_)) => {
@@ -43,6 +45,11 @@ pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
             names.map(|name| cx.client.job(name).map(Selected::of)).collect()
         }
     }
+}
+
+/// Whether the command is for many jobs, even if it finds only one.
+pub(super) fn is_for_many(cx: &Context<'_>) -> bool {
+    cx.line.args.len() > 1 || cx.line.has("set") || cx.line.has("all")
 }
 
 /// The whole names of the jobs to show: those that the arguments begin, and those of `--set`.
@@ -89,14 +96,19 @@ pub(super) fn check_all(
 }
 
 fn of_set(cx: &Context<'_>, set: &str) -> Result<Vec<Selected>, Failure> {
-    let target = format!("/v1/jobs?metadata[set]={}&fields=name,dependent_jobs", in_path(set));
-    let mut jobs = Vec::new();
-    each(cx.client.open(&target)?, &mut |job| {
-        jobs.push(Selected::of(job));
-        Ok(())
-    })?;
+    let jobs = listed(cx, &format!("metadata[set]={}&", in_path(set)))?;
     if jobs.is_empty() {
         return Err(Failure::refused(format!("no job belongs to the set {}", quoted(set))));
     }
+    Ok(jobs)
+}
+
+/// The jobs that match `filters`, each of which ends with `&`.
+fn listed(cx: &Context<'_>, filters: &str) -> Result<Vec<Selected>, Failure> {
+    let mut jobs = Vec::new();
+    each(cx.client.open(&format!("/v1/jobs?{filters}fields=name,dependent_jobs"))?, &mut |job| {
+        jobs.push(Selected::of(job));
+        Ok(())
+    })?;
     Ok(jobs)
 }

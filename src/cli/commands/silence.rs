@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use bellwether_api::types::Job;
@@ -19,14 +20,19 @@ pub(in crate::cli) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let names = selection::names(&selection::to_change(cx)?);
     let note = cx.line.option("reason").map(|reason| ("note".to_owned(), reason.into()));
-    let ending = Ending::of(cx, note.into_iter().collect())?;
+    let ending = Ending::of(cx, note.into_iter().collect(), selection::is_for_many(cx))?;
     let request = |name: &str| ending.request(&format!("{}/silence", job_path(name)));
     selection::check_all(cx, &names, request)?;
     for name in &names {
-        let job: Job = cx.client.fetch(request(name)).map_err(|failure| failure.about(name))?;
+        let (job, is_changed) = change_job(cx, name, request(name))?;
         let until = until(cx, job.totals.silence.map(|silence| silence.until));
         let name = &job.name;
-        cx.report(&format!("{name} is silenced{until}"), &format!("silence {name}{until}"))?;
+        let planned = if is_changed {
+            format!("silence {name}{until}")
+        } else {
+            format!("not change {name}")
+        };
+        cx.report(&format!("{name} is silenced{until}"), &planned)?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -37,9 +43,8 @@ pub(in crate::cli) fn unsilence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let request = |name: &str| Request::post(&format!("{}/unsilence", job_path(name)));
     selection::check_all(cx, &names, request)?;
     for name in &names {
-        let response = cx.client.send(request(name)).map_err(|failure| failure.about(name))?;
-        let was_silenced = response.field("X-Unchanged").is_none();
-        let name = read_json::<Job>(response)?.name;
+        let (Job { name, .. }, was_silenced) =
+            change(cx, request(name)).map_err(|failure| failure.about(name))?;
         if was_silenced {
             cx.report(
                 &format!("{name} is no longer silenced"),
@@ -52,6 +57,29 @@ pub(in crate::cli) fn unsilence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Sends `request`. Returns its response, and whether it changes anything.
+pub(super) fn change<T: DeserializeOwned>(
+    cx: &Context<'_>,
+    request: Request,
+) -> Result<(T, bool), Failure> {
+    let response = cx.client.send(request)?;
+    let is_changed = response.field("X-Unchanged").is_none();
+    Ok((read_json(response)?, is_changed))
+}
+
+/// The same for a request about the job `name`, whose warnings it prints.
+pub(super) fn change_job(
+    cx: &Context<'_>,
+    name: &str,
+    request: Request,
+) -> Result<(Job, bool), Failure> {
+    let (job, is_changed) = change::<Job>(cx, request).map_err(|failure| failure.about(name))?;
+    for warning in &job.totals.warnings {
+        log::warn!("{}: {warning}", job.name);
+    }
+    Ok((job, is_changed))
+}
+
 /// The body and the query of a request for something that `--for` or `--until` may end.
 pub(super) struct Ending {
     body: Value,
@@ -59,25 +87,33 @@ pub(super) struct Ending {
 }
 
 impl Ending {
-    /// Adds the options to the other `keys` of the body.
+    /// Adds the options to the other `keys` of the body. With `only_extends` or `--extend`, the
+    /// request never shortens an earlier suspension.
     ///
     /// # Errors
     /// If one of them is given, and a server would ignore it.
-    pub(super) fn of(cx: &Context<'_>, mut keys: Map<String, Value>) -> Result<Self, Failure> {
+    pub(super) fn of(
+        cx: &Context<'_>,
+        mut keys: Map<String, Value>,
+        only_extends: bool,
+    ) -> Result<Self, Failure> {
         for option in ["for", "until"] {
             let Some(value) = cx.line.option(option) else { continue };
             cx.client.require_upgrade(&format!("{} --{option}", cx.line.command.name))?;
             keys.insert(option.into(), value.into());
         }
-        let mut query = String::new();
-        if cx.line.has("until") {
-            query = format!("?timezone={}", in_path(cx.zone().name()));
+        let mut query = Vec::new();
+        if only_extends || cx.line.has("extend") {
+            query.push("extend".to_owned());
         }
-        Ok(Self { body: keys.into(), query })
+        if cx.line.has("until") {
+            query.push(format!("timezone={}", in_path(cx.zone().name())));
+        }
+        Ok(Self { body: keys.into(), query: query.join("&") })
     }
 
     pub(super) fn request(&self, path: &str) -> Request {
-        Request::post(&format!("{path}{}", self.query)).json(&self.body)
+        Request::post(format!("{path}?{}", self.query).trim_end_matches('?')).json(&self.body)
     }
 }
 

@@ -14,14 +14,17 @@ const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::Job);
 const JOBS: &[Arg] = &[JOB.optional().repeated()];
 const SET: Opt =
     Opt::value("set", "NAME").kind(Kind::Name).help("Selects all jobs of this set instead of JOB.");
+const ALL: Opt = Opt::flag("all").excludes("set").help("Selects all jobs instead of JOB.");
 const FILE: Opt = Opt::value("file", "PATH").short('f').kind(Kind::File);
 const FOLLOW: Opt = Opt::flag("follow").short('f');
 const VERSION: Arg = Arg::new("VERSION", Kind::Text).optional();
 const FOR: Opt = Opt::value("for", "DURATION")
     .excludes("until")
-    .help("Ends by itself after this time, such as 90m or 2d.");
+    .help("Ends by itself after this time, such as 90m, 2d or 1w.");
 const UNTIL: Opt =
     Opt::value("until", "TIME").help("Ends by itself at this time. See TIMES in bellwether(1).");
+const EXTEND: Opt = Opt::flag("extend")
+    .help("Keeps an earlier suspension that lasts at least as long. Implied for several jobs.");
 
 /// The options that released versions accept with every action of `job`.
 const RELEASED_JOB_OPTIONS: &[Opt] = &[
@@ -158,7 +161,7 @@ times come last:
         .guesses(&["lock"])
         .for_one_job("why")
         .help(
-            "Lists the locks that runs hold, and how many runs wait for each:
+            "Lists the locks that runs hold, and the runs that wait for each, in order:
   bellwether locks",
         )
         .remote(locks::locks),
@@ -236,9 +239,14 @@ times that have succeeded since, were killed or skipped, or are lost and not ide
         .remote(follow::kill),
     changes("pause", "suspend the schedules of all jobs")
         .args(&[Arg::new("NOTE", Kind::Text).optional().repeated()])
-        .takes(&[FOR, UNTIL, Opt::value("note", "TEXT")
-            .alias("reason")
-            .help("The note, which may then be the name of a job.")])
+        .takes(&[
+            FOR,
+            UNTIL,
+            EXTEND.help("Keeps an earlier pause that lasts at least as long."),
+            Opt::value("note", "TEXT")
+                .alias("reason")
+                .help("The note, which may then be the name of a job."),
+        ])
         .guesses(&["stop", "suspend"])
         .help(
             "Pauses the cluster: no job is due until the pause ends. Open runs continue. Due
@@ -259,7 +267,14 @@ The name of a job is refused as the first argument. To suspend single jobs, use 
         .remote(cluster::unpause),
     changes("silence", "suspend the notifications about a job")
         .args(JOBS)
-        .takes(&[SET, FOR, UNTIL, Opt::value("reason", "TEXT").alias("note").help("Says why.")])
+        .takes(&[
+            SET,
+            ALL,
+            FOR,
+            UNTIL,
+            EXTEND,
+            Opt::value("reason", "TEXT").alias("note").help("Says why."),
+        ])
         .aliases(&["job silence"])
         .guesses(&["mute", "snooze", "ack", "job mute"])
         .help(
@@ -270,7 +285,7 @@ run. A job that still fails when its silence ends is reported:
         .remote(silence::silence),
     changes("unsilence", "end the silence of a job")
         .args(JOBS)
-        .takes(&[SET])
+        .takes(&[SET, ALL])
         .aliases(&["job unsilence"])
         .guesses(&["unmute"])
         .help(
@@ -393,7 +408,8 @@ name. Use it if a version has a password:
   bellwether job apply -f jobs/ --set shop --prune
 
 A job file has a section [NAME] for each job, with lines key = value. Values have no quotes or
-escapes. At a terminal, --prune asks before it deletes a job.",
+escapes. At a terminal, --prune asks before it deletes a job. A job that is disabled for some time
+stays so, unless its file has the key disabled.",
         )
         .remote(apply::apply),
     changes("job disable", "suspend the schedule of a job")
@@ -402,6 +418,7 @@ escapes. At a terminal, --prune asks before it deletes a job.",
             SET,
             FOR,
             UNTIL,
+            EXTEND,
             Opt::value("reason", "TEXT")
                 .alias("note")
                 .help("Says why, until the job is enabled. The note of the job is kept."),
@@ -416,7 +433,11 @@ escapes. At a terminal, --prune asks before it deletes a job.",
         .remote(jobs::disable),
     changes("job enable", "resume the schedule of a job")
         .args(JOBS)
-        .takes(&[SET, Opt::value("note", "TEXT").help("Also replaces the note of the job.")])
+        .takes(&[
+            SET,
+            Opt::value("if-reason", "TEXT").help("Only jobs that are disabled with this reason."),
+            Opt::value("note", "TEXT").help("Also replaces the note of the job."),
+        ])
         .aliases(&["enable"])
         .guesses(&["start", "resume", "job start", "job resume", "job unpause"])
         .help(

@@ -114,6 +114,51 @@ fn what_is_suspended_is_listed_and_resumes_after_a_restart() {
 }
 
 #[test]
+fn a_deployment_leaves_other_suspensions_alone() {
+    let agent = Agent::start();
+    let path = agent.home().join("shop.conf");
+    let write = |more: &str| {
+        let job = |name| format!("[{name}]\nschedule = @manually\ncommand = true\n{more}\n");
+        fs::write(&path, job("a") + &job("b")).expect("room");
+    };
+    let run = |line: &str, out: &[&str], err: &[&str]| {
+        let words =
+            line.split(' ').map(|it| if it == "FILE" { path.to_str().expect("UTF-8") } else { it });
+        check(&agent, &words.collect::<Vec<_>>(), 0, out, err);
+    };
+    let terms = |name| {
+        let job = job(&agent, name);
+        ["disabled", "disabled_reason", "disabled_until"].map(|key| job[key].clone())
+    };
+    let apply = "job apply -f FILE --set shop";
+    write("");
+    run(apply, &[], &[]);
+    run("job disable b --for 1w --reason disk", &[], &[]);
+    let before = terms("b");
+    let kept = ["b: this keeps the earlier suspension (until 20", "\"disk\")"];
+    run("job disable a b --for 1h --dry-run", &["would disable a", "would not change b"], &kept);
+    run("job disable b --for 1h --extend", &[], &kept);
+    run("job disable --set shop --for 1h --reason deploy", &[], &kept);
+    let stays = ["a stays disabled until 20", "b stays disabled until 20"];
+    run(apply, &["2 unchanged"], &stays);
+    write("owner = ann");
+    run(&format!("{apply} --dry-run"), &["2 replaced"], &stays);
+    run(apply, &["2 replaced"], &stays);
+    run("job enable --set shop --if-reason deploy", &["a is enabled", "b stays disabled"], &[]);
+    assert_eq!((terms("a"), terms("b")), ([json!(false), json!(""), Value::Null], before));
+    run("job disable b --for 1h", &[], &["b: this shortens the earlier suspension"]);
+    write("disabled = false");
+    run(apply, &["disabled_until: 20"], &["b was disabled, and is now enabled"]);
+
+    run("silence b --for 1w", &[], &[]);
+    run("silence --all --for 1h", &["a is silenced"], &["b: this keeps the earlier silence"]);
+    run("unsilence --all", &["a is no longer", "b is no longer"], &[]);
+    run("pause audit", &[], &[]);
+    run("pause --for 1h --extend", &["To resume"], &["keeps the earlier pause"]);
+    run("pause --for 1h deploy", &[], &["shortens the earlier pause (without an end: \"audit\")"]);
+}
+
+#[test]
 fn two_jobs_with_one_lock_run_one_after_the_other() {
     let agent = Agent::start();
     let script = agent.home().join("backup");
@@ -132,7 +177,8 @@ fn two_jobs_with_one_lock_run_one_after_the_other() {
     check(&agent, &["pause"], 0, &[], &[]);
     check(&agent, &["run", "full", "--force"], 0, &[], &[]);
     check(&agent, &["run", "incremental", "--force"], 0, &["is queued"], &[]);
-    follow(&agent, locks, &["database", "full"]);
+    follow(&agent, locks, &["database", "full (", "incremental ("]);
+    check(&agent, &["job", "disable", "incremental"], 0, &[], &["1 queued run will", "kill"]);
     follow(&agent, why, &["waits for the lock database, held by full"]);
     fs::write(agent.home().join("gate"), "").expect("room");
     wait_until_idle(&agent);
