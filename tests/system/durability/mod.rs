@@ -23,6 +23,8 @@ use std::time::{Duration, Instant};
 
 /// Clients that change jobs, half of them over TCP.
 const WRITERS: usize = 8;
+/// So many rounds of 600 KB are three times as much as the largest snapshot.
+const SNAPSHOT_ROUNDS_MAX: usize = 40;
 /// Kills in each of the four trials.
 const ROUNDS: u32 = 50;
 
@@ -244,13 +246,17 @@ impl Trial {
         let file = self.agent.data_dir().join("snapshot");
         let found = || fs::metadata(&file).map(|found| (found.ino(), found.mtime_nsec())).ok();
         let before = found();
-        wait_until(DEADLINE, "a snapshot was taken", || {
+        // The journal must grow by the size of a snapshot, however long a busy machine takes.
+        for _ in 0..SNAPSHOT_ROUNDS_MAX {
             for number in 0..10 {
                 unix.post("/v1/jobs", scratch(number)).expect(201);
             }
             remove_scratch(&unix);
-            (found() != before).then_some(())
-        });
+            if found() != before {
+                return;
+            }
+        }
+        wait_until(DEADLINE, "a snapshot was taken", || (found() != before).then_some(()));
     }
 }
 
